@@ -404,7 +404,7 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_LOG_READ:
     case EV_SNAP_READ: n->faults->catch_up_read(n, g, ev); break;
     case EV_BACKLOG_WRITTEN:
-    case EV_BACKLOG_LOADED: services_file_io_done(n, g, ev); break;
+    case EV_BACKLOG_LOADED: queue_on_disk(n, g, ev); break;
     case EV_DROPPED: retire_on_dropped(g); break;
     case EV_CLUSTER_META_WRITTEN: cluster_meta_on_written(n, ev->index, ev->ok); break;
     case EV_SHUTDOWN: node_shutdown(n); break;
@@ -445,7 +445,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
     bool woke = n->now_ms - previous_ms > STOOD_STILL_MS && busy_waited_ms(n, previous_ms) > STOOD_STILL_MS;
     wall_clock_set(n, ev->wall_ms);
     n->fx = fx;
-    services_update_clock(n);
+    cache_update_clock(n);
     if (!n->begun) {
         for (uint32_t i = 0; i < n->startup_effects.count; i++) {
             effects_move(fx, &n->startup_effects.items[i]);
@@ -457,7 +457,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
         consensus_set_wall_clock(n->groups[0].consensus, n->wall_ms);
     }
     for (uint32_t i = 0; woke && i < n->opt.groups; i++) {
-        services_process_resumed(n, &n->groups[i]);
+        locks_restart_ttls(n, &n->groups[i]);
     }
     node_dispatch(n, ev);
     if (n->unreadable != NULL) {

@@ -39,11 +39,6 @@ void services_attach(struct node *n)
 
 /* --- The event loop */
 
-void services_update_clock(struct node *n)
-{
-    cache_update_clock(n);
-}
-
 void services_turn(struct node *n)
 {
     batcher_flush(n);
@@ -60,11 +55,6 @@ void services_flush(struct node *n)
     pubsub_turn(n);
 }
 
-void services_entry_applied(struct node_group *g, uint64_t index)
-{
-    cache_entry_applied(g, index);
-}
-
 void services_node_cron(struct node *n)
 {
     deadlocks_duty(n);
@@ -72,11 +62,6 @@ void services_node_cron(struct node *n)
     access_cron(n);
     memory_sharing_update(n);
     pubsub_cron(n);
-}
-
-void services_process_resumed(struct node *n, struct node_group *g)
-{
-    locks_restart_ttls(n, g);
 }
 
 bool services_delay_shutdown(struct node *n, uint64_t since_ms)
@@ -90,26 +75,6 @@ struct request_counts services_awaited_requests(struct node *n)
     return (struct request_counts){n->n_requests - watches.idle, n->n_parked - watches.idle_parked};
 }
 
-enum eviction_policy services_eviction_policy(struct node *n, uint32_t database)
-{
-    return eviction_policy_of(n, database);
-}
-
-uint32_t services_key_events(struct node *n)
-{
-    return eviction_key_events(n);
-}
-
-uint8_t services_key_store(void)
-{
-    return SERVICE_CACHE;
-}
-
-uint8_t services_message_store(void)
-{
-    return SERVICE_QUEUE;
-}
-
 const char *services_why_no_key_events(const struct node *n)
 {
     if (n->opt.cache_back) {
@@ -119,11 +84,6 @@ const char *services_why_no_key_events(const struct node *n)
     return cluster_uses_engine(n) ? NULL : engine_unavailable_text(n);
 }
 
-void services_set_cluster_config(struct call *c, const struct policy_changes *changes)
-{
-    eviction_set_policies(c, changes);
-}
-
 struct memory_limits services_memory_limits(struct node *n)
 {
     uint64_t chosen = eviction_max_memory(n);
@@ -131,32 +91,7 @@ struct memory_limits services_memory_limits(struct node *n)
     return (struct memory_limits){chosen, memory_sharing_capacity(n), memory_sharing_limit(n)};
 }
 
-bool services_write_back(const struct node *n)
-{
-    return n->opt.cache_back;
-}
-
 /* --- Clients */
-
-void services_input_ended(struct node *n, struct conn *c)
-{
-    blocked_clients_input_ended(n, c);
-}
-
-bool services_lack_memory_for(struct call *c, bool *is_behind)
-{
-    return predict_out_of_memory(c, is_behind);
-}
-
-bool services_script_is_read_only(struct node *n, const struct command *cmd, slice_t script)
-{
-    return predict_read_only_script(n, cmd, script);
-}
-
-bool services_fit_transaction(struct call *c)
-{
-    return engine_fits_transaction(c, "ERR");
-}
 
 uint64_t services_call_wall_ms(const struct call *c)
 {
@@ -190,16 +125,6 @@ void services_on_untrusted_message(struct node *n, struct node_peer *p, const st
     }
 }
 
-void services_announce_pause(struct node *n, struct node_peer *to)
-{
-    client_pause_announce(n, to);
-}
-
-void services_receive_pause(struct node *n, struct node_peer *from, struct reader *r)
-{
-    client_pause_receive(n, from, r);
-}
-
 void services_peer_disconnected(struct node *n, node_id_t peer)
 {
     doors_cache_unlinked(n, peer);
@@ -215,17 +140,7 @@ void services_peer_restarted(struct node *n, node_id_t peer)
     access_forget_peer(n, peer);
 }
 
-void services_origin_gone(struct node *n, uint64_t origin)
-{
-    route_origin_gone(n, origin);
-}
-
 /* --- Groups */
-
-void services_leader_hint_changed(struct node *n, struct node_group *g)
-{
-    cache_home_moved(n, g);
-}
 
 void services_replica_removed(struct node *n, struct node_group *g)
 {
@@ -240,11 +155,6 @@ void services_before_install(struct node *n, struct node_group *g)
     waiters_recheck(n);
     cache_end_memory(n, g);
     pubsub_replica_reset(n, g);
-}
-
-void services_view_changed(struct node_group *g)
-{
-    locks_view_changed(g);
 }
 
 bool services_entry_is_costly(const struct node_group *g, slice_t payload)
@@ -265,26 +175,6 @@ uint64_t services_settled_index(const struct node_group *g)
 }
 
 /* --- Files that a replica keeps beside its log and snapshot */
-
-void services_file_io_done(struct node *n, struct node_group *g, const struct event *ev)
-{
-    queue_on_disk(n, g, ev);
-}
-
-uint64_t services_unwritten_bytes(const struct node_group *g)
-{
-    return queue_unwritten_bytes(g);
-}
-
-void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all)
-{
-    queue_reclaimable_bytes(g, now, after_snapshot, all);
-}
-
-void services_prune_files(struct node *n, struct node_group *g)
-{
-    queue_keep_files(n, g);
-}
 
 /* --- Requests */
 
@@ -365,16 +255,6 @@ void services_txn_part_abandoned(struct node *n, struct request *r)
 
 /* --- Tracing and checks */
 
-void services_set_tracing(struct node *n, bool on)
-{
-    cache_set_tracing(n, on);
-}
-
-void services_report_events(struct node *n, struct node_group *g, uint64_t index)
-{
-    locks_report_events(n, g, index);
-}
-
 void services_check_invariants(const struct node *n, const struct node_group *g)
 {
     queue_check_invariants(n, g);
@@ -382,26 +262,6 @@ void services_check_invariants(const struct node *n, const struct node_group *g)
 }
 
 /* --- Between services */
-
-bool services_has_string(const struct node_group *g, slice_t name)
-{
-    return cache_has_string(g, name);
-}
-
-bool services_has_collection(const struct node_group *g, slice_t name)
-{
-    return stream_name_is_collection(g, name);
-}
-
-void services_consumer_created(struct node_group *g, slice_t stream)
-{
-    key_events_new_consumer(g, stream);
-}
-
-bool services_streams_await_adoption(const struct node_group *g)
-{
-    return streams_await_adoption(g);
-}
 
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database)
 {

@@ -1,8 +1,7 @@
-/* Direct calls from the node to particular services.
+/* The functions that the node's shared code calls in particular services, whose headers it may not include.
  *
- * The node's shared code may not name a service. Where only one or two services have work to do, it calls one of these
- * functions, and service_calls.c calls those services by name. What several services have in common is a hook of struct
- * service instead (service.h). */
+ * Those named services_* are in service_calls.c, and call several services or choose one. The others are defined by the
+ * service that does the work. What all services have in common is a hook of struct service instead (service.h). */
 #ifndef SYN_NODES_SERVICE_CALLS_H
 #define SYN_NODES_SERVICE_CALLS_H
 
@@ -17,8 +16,8 @@ void services_attach(struct node *n);
 
 /* --- The event loop */
 
-/* Tells the services that the node's time has advanced. Called before each event. */
-void services_update_clock(struct node *n);
+/* Passes the node's time to the cacher, which holds this node's cached copies. Called before each event. */
+void cache_update_clock(struct node *n);
 
 /* Lets the services act on the events of this turn (one iteration of the event loop). Called twice at the end of each
  * turn: before and after committed entries are applied. */
@@ -28,16 +27,17 @@ void services_turn(struct node *n);
  * sent. */
 void services_flush(struct node *n);
 
-/* Called after a service has applied the entry at `index`, before any of its results is sent. */
-void services_entry_applied(struct node_group *g, uint64_t index);
+/* Notifies the listeners of the streams that the entry at `index` has changed, unless cache_commands_applied() has.
+ * Called after each entry, before any of its results is sent. */
+void cache_entry_applied(struct node_group *g, uint64_t index);
 
 /* Does the periodic work that belongs to no group. Called about ten times a second, after service.cron of all groups.
  */
 void services_node_cron(struct node *n);
 
-/* Reports that this process was paused for several seconds. Called for every group, with or without a replica here,
- * before the first event after the pause. */
-void services_process_resumed(struct node *n, struct node_group *g);
+/* Makes the leader give all locks and sessions their full TTL again before it expires any. Called after an election,
+ * and for every group, with or without a replica here, after this process was paused for several seconds. */
+void locks_restart_ttls(struct node *n, struct node_group *g);
 
 /* Returns true if a service must finish some work before this node hands over its leaderships. Called repeatedly during
  * a shutdown that began `since_ms` ago. */
@@ -60,36 +60,33 @@ struct memory_limits {
 };
 struct memory_limits services_memory_limits(struct node *n);
 
-/* Returns true if a write may be acknowledged before it is in the log. */
-bool services_write_back(const struct node *n);
-
 /* Returns the eviction policy of a database, as far as this node knows. */
-enum eviction_policy services_eviction_policy(struct node *n, uint32_t database);
+enum eviction_policy eviction_policy_of(struct node *n, uint32_t database);
 
 /* Returns the classes of notify-keyspace-events (utils/key_event_classes.h), as far as this node knows. */
-uint32_t services_key_events(struct node *n);
+uint32_t eviction_key_events(struct node *n);
 
 /* Returns the reason why this cluster cannot have keyspace notifications, or NULL if it can. */
 const char *services_why_no_key_events(const struct node *n);
 
-/* Changes replicated settings for CONFIG SET. It has the duties of a command handler. */
-void services_set_cluster_config(struct call *c, const struct policy_changes *changes);
+/* Implements CONFIG SET for replicated settings, and replies once every group has the change. */
+void eviction_set_policies(struct call *c, const struct policy_changes *changes);
 
 /* --- Clients */
 
-/* Reports that a client has closed its sending side. */
-void services_input_ended(struct node *n, struct conn *c);
+/* Lets the pop of a client that has closed its sending side time out now, because it can receive no element. */
+void blocked_clients_input_ended(struct node *n, const struct conn *c);
 
-/* Returns false, with an error in the call, if the command cannot be queued after MULTI in this cluster. */
-bool services_fit_transaction(struct call *c);
+/* Returns false, with an error that begins with `word`, if this cluster cannot run the command in a transaction. */
+bool engine_fits_transaction(struct call *c, const char *word);
 
-/* Returns true if this node's replica shows that the command would be refused for lack of memory. It sets *is_behind if
- * that replica has entries left to apply. */
-bool services_lack_memory_for(struct call *c, bool *is_behind);
+/* Returns true if this node's replica shows that the command needs memory that neither eviction nor expiry will free.
+ * It sets *is_behind if that replica has entries left to apply. */
+bool predict_out_of_memory(struct call *c, bool *is_behind);
 
 /* Returns true if this node knows that the script has the flag no-writes. `script` is the first argument of `cmd`,
  * which is EVAL or EVALSHA. */
-bool services_script_is_read_only(struct node *n, const struct command *cmd, slice_t script);
+bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t script);
 
 /* Returns the Unix time that a command sees. In a script, that is the time of the log entry. */
 uint64_t services_call_wall_ms(const struct call *c);
@@ -102,9 +99,9 @@ void services_on_peer_message(struct node *n, struct node_peer *p, const struct 
 /* Does the same under PBFT, and drops every message that a faulty peer could abuse. */
 void services_on_untrusted_message(struct node *n, struct node_peer *p, const struct peer_msg *m);
 
-/* These send the state of CLIENT PAUSE on a new link, and handle ADMIN_CLIENT_PAUSE (doors/client_pause.h). */
-void services_announce_pause(struct node *n, struct node_peer *to);
-void services_receive_pause(struct node *n, struct node_peer *from, struct reader *r);
+/* These send the state of CLIENT PAUSE on a new link, before any message of a group, and handle ADMIN_CLIENT_PAUSE. */
+void client_pause_announce(struct node *n, struct node_peer *to);
+void client_pause_receive(struct node *n, struct node_peer *from, struct reader *r);
 
 /* Reports that the link to a peer has closed. The peer's process may still be running. */
 void services_peer_disconnected(struct node *n, node_id_t peer);
@@ -113,14 +110,14 @@ void services_peer_disconnected(struct node *n, node_id_t peer);
  * and its slot was freed. */
 void services_peer_restarted(struct node *n, node_id_t peer);
 
-/* Reports that a node's process counts as gone, because the node has restarted or has been unreachable for a long time.
- * `origin` is the number that identified that process in its request IDs. */
-void services_origin_gone(struct node *n, uint64_t origin);
+/* Removes the lock waiters of `origin`, a node process that has restarted or has long been unreachable, from the groups
+ * that this node leads. Does nothing under PBFT. */
+void route_origin_gone(struct node *n, uint64_t origin);
 
 /* --- Groups */
 
-/* Reports that a peer has named a new leader for a group of which this node is not a member. */
-void services_leader_hint_changed(struct node *n, struct node_group *g);
+/* Resends the cache's requests that are in flight to the group's leader. Called when the leader may have changed. */
+void cache_home_moved(struct node *n, struct node_group *g);
 
 /* Reports that this node's replica has been removed from the group, so its clients must be served from elsewhere.
  * Called after service.close_replica. */
@@ -129,9 +126,9 @@ void services_replica_removed(struct node *n, struct node_group *g);
 /* Reports that the machines of `g` are about to be replaced, by those of a received snapshot or by empty ones. */
 void services_before_install(struct node *n, struct node_group *g);
 
-/* Under PBFT, reports that the next operation is the first of a new view, that is, under a new primary. Called on every
- * replica; it changes the replicated state. */
-void services_view_changed(struct node_group *g);
+/* Gives all locks and sessions their full TTL again. Every PBFT replica calls it before the first operation of a new
+ * view, and it changes the replicated state. */
+void locks_view_changed(struct node_group *g);
 
 /* Returns true if applying `payload`, an operation with its first byte, may take long because it runs a Lua script. The
  * node limits such work per turn (base_node/replica/costly_entries.h). */
@@ -144,16 +141,16 @@ uint64_t services_settled_index(const struct node_group *g);
 /* --- Files that a replica keeps beside its log and snapshot: the queue's messages (the "backlog") */
 
 /* Handles EV_BACKLOG_WRITTEN and EV_BACKLOG_LOADED. */
-void services_file_io_done(struct node *n, struct node_group *g, const struct event *ev);
+void queue_on_disk(struct node *n, struct node_group *g, const struct event *ev);
 
 /* Returns how many bytes stay in memory until they have been written to these files. */
-uint64_t services_unwritten_bytes(const struct node_group *g);
+uint64_t queue_unwritten_bytes(const struct node_group *g);
 
 /* Reports how many bytes of these files can be deleted now, how many more after the next snapshot, and their size. */
-void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
+void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
 
 /* Tells the store which files are still needed, so that it deletes the others (EF_BACKLOG_KEEP). */
-void services_prune_files(struct node *n, struct node_group *g);
+void queue_keep_files(struct node *n, struct node_group *g);
 
 /* --- Requests */
 
@@ -195,35 +192,31 @@ void services_txn_part_abandoned(struct node *n, struct request *r);
 
 /* --- Tracing and checks */
 
-/* Reports that the node has started or stopped tracing its events (base_node/observability/protocol_trace.h). */
-void services_set_tracing(struct node *n, bool on);
+/* Starts or stops tracing the state changes of cached copies (base_node/observability/protocol_trace.h). */
+void cache_set_tracing(struct node *n, bool on);
 
-/* Passes the events of the entry at `index` to the observer's on_output, unless the service did so while applying it.
- * Called after each entry if on_output is set. */
-void services_report_events(struct node *n, struct node_group *g, uint64_t index);
+/* Passes the lock events of the entry at `index` to the observer's on_output, which must be set. */
+void locks_report_events(struct node *n, struct node_group *g, uint64_t index);
 
 /* Asserts the invariants of a replica. Called after each event if node_options.sim_checks is set. */
 void services_check_invariants(const struct node *n, const struct node_group *g);
-
-/* These return the IDs of the cache and of the queue, one of which also holds the streams (service_layout.h). */
-uint8_t services_key_store(void);
-uint8_t services_message_store(void);
 
 /* --- Between services */
 
 /* Returns true if a string has this name in the replicated state of `g`. The caller's reply may reveal the last write
  * of that key. So this also makes the group hold back such replies until no node can serve an older cached value
  * (base_node/replica/settled_index.h). */
-bool services_has_string(const struct node_group *g, slice_t name);
+bool cache_has_string(const struct node_group *g, slice_t name);
 
 /* Returns true if a list, set, hash or sorted set has this name. */
-bool services_has_collection(const struct node_group *g, slice_t name);
+bool stream_name_is_collection(const struct node_group *g, slice_t name);
 
-/* Records the keyspace notification for a consumer that the entry being applied has added to this stream. */
-void services_consumer_created(struct node_group *g, slice_t stream);
+/* Records the event "xgroup-createconsumer" for an XREADGROUP that the queue has applied outside the engine. */
+void key_events_new_consumer(struct node_group *g, slice_t name);
 
-/* Returns true if the topic directory owns streams of this group, which are therefore missing from its key table. */
-bool services_streams_await_adoption(const struct node_group *g);
+/* Returns true if the topic directory still owns streams of this group. Its key table is then incomplete, so commands
+ * of the engine and listings of keys must wait. The result depends only on the replicated state. */
+bool streams_await_adoption(const struct node_group *g);
 
 /* Returns the number of streams in a database that count as keys, but are not in the key table yet. */
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database);

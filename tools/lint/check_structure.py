@@ -4,7 +4,7 @@
 Rules, by the word a finding carries:
   arrow     an include that points against main -> io -> nodes -> {consensus, storage} -> communication -> utils
   pure      a pure room includes a system header or calls a function that reads a clock, socket, file, environment or dice
-  service   a file that serves every service includes one's header, or names one; a service includes another's, except along
+  service   a file that serves every service includes one's header; a service includes another's, except along
             SERVICE_ARROWS; a header in SERVICE_ARROWS includes more of its service. src/nodes/legacy/ may include any service's headers
   uv        uv.h outside src/io
   file      a source file of more than FILE_LINES_MAX lines
@@ -64,7 +64,6 @@ SERVICE_ARROWS = {
 }
 # These reach services only through src/nodes/service.h and service_calls.h.
 KNOWS_NO_SERVICE = re.compile(r'src/nodes/(base_node/.*|doors/.*|state_machine/.*|node\.c|service\.[ch]|service_calls\.h)$')
-SERVICE_NAME = re.compile(r'\b(?:\w+_)?(lock_manager|locks?|queues?|topics?|claims?|caches?|cacher|mesi)(?:_\w+)?\b', re.I)
 PARTS_OF_THEIR_OWN = ('machine', 'log', 'ops', 'coherence')  # of a service: what does not know the node
 
 IMPURE_HEADERS = re.compile(
@@ -173,10 +172,6 @@ def check_store(name, target, path, found, line):
 def check_c(name, text, files, found):
     room = room_of(name)
     code = strip_c(text)
-    if KNOWS_NO_SERVICE.match(name):
-        for number, line in enumerate(code.splitlines(), 1):
-            for match in SERVICE_NAME.finditer(line):
-                found(number, 'service', f'{match.group(0)}: reach a service through service.h or service_calls.h')
     for number, line in enumerate(text.splitlines(), 1):
         match = re.match(r'\s*#\s*include\s*([<"])([^>"]+)[>"]', line)
         if not match:

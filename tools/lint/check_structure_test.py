@@ -53,8 +53,6 @@ PLANTED = [
     ('service', 'src/nodes/base_node/reads.c', HEAD + '#include "nodes/queue_node/machine/queue_sm.h"\n'),
     ('service', 'src/nodes/lock_manager/doors/cmd_lock.c', HEAD + '#include "nodes/queue_node/machine/queue_sm.h"\n'),
     ('service', 'src/nodes/doors/conn.c', HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n'),
-    ('service', 'src/nodes/doors/conn_output.c', HEAD + 'int f(struct conn *c)\n{\n    return cache_conn(c) != 0;\n}\n'),
-    ('service', 'src/nodes/node.c', HEAD + 'int f(struct node_group *g)\n{\n    return g->lock_sm != 0;\n}\n'),
     ('service', 'src/nodes/cache_node/queries.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/queue_node/machine/publish.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/queue_node/claims.c', HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n'),

@@ -471,7 +471,7 @@ uint64_t group_next_due_ms(const struct node_group *g)
 void group_weigh(struct node *n, struct node_group *g)
 {
     uint64_t now = g->consensus != NULL ? consensus_log_bytes(g->consensus) : 0;
-    now += services_unwritten_bytes(g);
+    now += queue_unwritten_bytes(g);
     n->held_bytes += now - g->held_bytes;
     g->held_bytes = now;
 }

@@ -181,7 +181,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     uint64_t origin = node_origin(h->uuid, h->incarnation);
     bool restarted = p->origin != 0 && p->origin != origin;
     if (restarted) {
-        services_origin_gone(n, p->origin);
+        route_origin_gone(n, p->origin);
         reads_forget(n, h->node);
         services_peer_restarted(n, h->node);
     }
@@ -214,7 +214,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
     cluster_version_send(n, p);
     if (!consensus_is_bft(n->opt.protocol)) {
-        services_announce_pause(n, p);
+        client_pause_announce(n, p);
         members_announce(n, p);
         members_tell_led(n, p);
     }
@@ -525,7 +525,7 @@ static void link_timers(struct node *n, struct node_peer *p)
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {
         p->gone_told = true;
-        services_origin_gone(n, p->origin);
+        route_origin_gone(n, p->origin);
     }
 }
 

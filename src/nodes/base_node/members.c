@@ -432,14 +432,14 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
         g->term = p->term;
         g->leader = p->leader;
         if (other) {
-            services_leader_hint_changed(n, g);
+            cache_home_moved(n, g);
         }
     } else if (g->hosted && p->term >= g->heard_term && p->leader != n->opt.self) {
         bool other = g->heard_leader != p->leader && !group_takes_part(n, g);
         g->heard_term = p->term;
         g->heard_leader = p->leader;
         if (other) {
-            services_leader_hint_changed(n, g);
+            cache_home_moved(n, g);
         }
     }
     /* A former leader forgets the requests that waited there. A replica that takes part resends its own in group_notice.

@@ -271,7 +271,7 @@ void snapshot_finish(struct node *n, struct node_group *g)
     consensus_snapshot_made(g->consensus, s->index, s->term, 1);
     snapshot_holds_update(n, g);
     snapshot_trim(n);
-    services_prune_files(n, g);
+    queue_keep_files(n, g);
     group_touch(n, g);
     if (g->checkpoints != NULL) {
         checkpoint_snapshot_written(n, g);
@@ -329,7 +329,7 @@ void snapshot_install_abandon(struct node *n, struct node_group *g)
         buf_fini(&g->snap.files);
         snapshot_put_files(n, g);
     }
-    services_prune_files(n, g);
+    queue_keep_files(n, g);
 }
 
 bool snapshot_install_is_busy(const struct node *n, const struct node_group *g)
@@ -510,7 +510,7 @@ static void install_machines(struct node *n, struct node_group *g)
     if (!g->may.keeps_proposals) {
         route_leader_changed(n, g); /* what was applied meanwhile is answered from the table of answered requests */
     }
-    services_prune_files(n, g);
+    queue_keep_files(n, g);
 }
 
 void snapshot_installed(struct node *n, struct node_group *g)

@@ -40,7 +40,7 @@ struct scripts *cache_scripts(struct node *n)
 
 static const char *other_type(void *group, slice_t key)
 {
-    return services_streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
+    return streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
 }
 
 static void *create(struct node *n, uint32_t group)
@@ -323,8 +323,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
     /* The client's node may have learned of the upgrade before this one. */
     bool upgraded = cluster_uses_engine(n) || cache_query_is_engine_listing(operation(buf_slice(&rd->query)));
-    if (must_settle(n, g, operation(buf_slice(&rd->query))) ||
-        (lists_keys && upgraded && services_streams_await_adoption(g))) {
+    if (must_settle(n, g, operation(buf_slice(&rd->query))) || (lists_keys && upgraded && streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }

@@ -5,9 +5,6 @@
 
 #include "nodes/service.h"
 
-/* Passes the node's current time to the cacher, which holds this node's cached copies of keys (lines). */
-void cache_update_clock(struct node *n);
-
 /* Queues this turn's output: invalidations for clients that use CLIENT TRACKING, and cache coherence messages for
  * peers. */
 void cache_flush_output(struct node *n);
@@ -19,16 +16,9 @@ bool cache_delays_shutdown(struct node *n, uint64_t since_ms);
 /* Handles PEER_CACHE, a batch of coherence messages. Under PBFT it is refused. */
 void cache_on_peer_frame(struct node *n, struct node_peer *p, const struct peer_msg *m);
 
-/* Starts or stops reporting the state changes of cache lines to the trace. */
-void cache_set_tracing(struct node *n, bool on);
-
 /* Asserts the invariants of the group's keys and of the node's lines. Most calls do nothing, because the check is slow.
  */
 void cache_check_invariants(const struct node *n, const struct node_group *g);
-
-/* Resends at once the cache requests that are in flight to the group's home (the directory of cached copies at its
- * leader). Called when the leader may have changed. */
-void cache_home_moved(struct node *n, struct node_group *g);
 
 /* Tells the homes at this node that a peer has connected with a new process. */
 void cache_peer_restarted(struct node *n, node_id_t peer);

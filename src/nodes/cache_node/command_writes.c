@@ -5,6 +5,7 @@
 
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 

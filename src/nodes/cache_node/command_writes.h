@@ -45,9 +45,6 @@ void cache_commands_applied(struct node *n, struct node_group *g, const struct c
  * invalidates the cached copies of its key. */
 void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index);
 
-/* Called after each entry. Notifies the listeners of its changed streams, unless cache_commands_applied() has. */
-void cache_entry_applied(struct node_group *g, uint64_t index);
-
 /* Sends and frees a reply that was held for invalidations. */
 void cache_commands_release(struct group_cache *q, struct cache_held *take_h);
 

@@ -178,7 +178,4 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie);
 void doors_cache_seen(struct node *n, node_id_t from, const struct cache_msg *m); /* LOOK and SEEN */
 void doors_cache_unlinked(struct node *n, node_id_t peer);  /* what it was asked it will not answer */
 
-/* Implements services_has_string() (queries.c). */
-bool cache_has_string(const struct node_group *g, slice_t name);
-
 #endif

@@ -6,6 +6,7 @@
 
 #include "communication/resp.h"
 #include "nodes/legacy_handlers.h"
+#include "nodes/service_calls.h"
 #include "utils/database.h"
 
 /* Who asks says it behind the rest from FEATURE_DATABASES on. False: all databases are meant. */

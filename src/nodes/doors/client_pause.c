@@ -68,7 +68,7 @@ static bool uses_keyspace(const struct command *cmd)
 static bool may_write(struct node *n, const struct command *cmd, slice_t first)
 {
     return (cmd->flags & CMD_WRITE || strcmp(cmd->name, "PFCOUNT") == 0) && uses_keyspace(cmd) &&
-           !(cmd->traits & TRAIT_RUNS_SCRIPT && services_script_is_read_only(n, cmd, first));
+           !(cmd->traits & TRAIT_RUNS_SCRIPT && predict_read_only_script(n, cmd, first));
 }
 
 static bool must_wait(struct node *n, const struct command *cmd, slice_t first)

@@ -21,10 +21,4 @@ bool client_pause_refuses(struct call *c);
 /* Ends a pause whose time has passed. */
 void client_pause_timers(struct node *n);
 
-/* Sends the state of CLIENT PAUSE to a peer. Call it on a new link before any message of a group. */
-void client_pause_announce(struct node *n, struct node_peer *to);
-
-/* Handles the arguments of ADMIN_CLIENT_PAUSE. */
-void client_pause_receive(struct node *n, struct node_peer *from, struct reader *r);
-
 #endif

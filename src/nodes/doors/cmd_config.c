@@ -193,11 +193,11 @@ static void config_get(struct call *c)
     visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
     for (uint32_t i = 0; i <= POLICY_OF_CLUSTER; i++) {
-        enum eviction_policy policy = services_eviction_policy(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
+        enum eviction_policy policy = eviction_policy_of(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
         append_if_matched(&l, policy_name_of(i).text, eviction_policy_name(policy), NULL);
     }
     char classes[KEY_EVENT_CLASSES_TEXT_BYTES];
-    key_event_classes_print(services_key_events(c->n), classes);
+    key_event_classes_print(eviction_key_events(c->n), classes);
     append_if_matched(&l, KEY_EVENTS_NAME, classes, NULL);
     resp_map(c->reply, l.count);
     buf_append_slice(c->reply, buf_slice(&l.out));
@@ -442,7 +442,7 @@ static void config_set(struct call *c)
     *c->n->doors->latency = changes.latency;
     slowlog_configure(c->n, changes.slowlog);
     if (replicated) {
-        services_set_cluster_config(c, &changes.cluster);
+        eviction_set_policies(c, &changes.cluster);
     } else {
         resp_simple(c->reply, "OK");
     }

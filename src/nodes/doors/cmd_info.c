@@ -238,7 +238,7 @@ static void put_info(struct call *c)
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
     if (is_section_requested(c, "memory")) { /* This last line of the section depends on the connection. */
-        buf_printf(&b, "maxmemory_policy:%s\r\n", eviction_policy_name(services_eviction_policy(c->n, c->conn->db)));
+        buf_printf(&b, "maxmemory_policy:%s\r\n", eviction_policy_name(eviction_policy_of(c->n, c->conn->db)));
     }
     put_sections(c, &stats, 1, &b);
     apis_each (k) {

@@ -5,7 +5,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/doors/gather.h"
-#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
 
@@ -155,12 +154,12 @@ static void handle_waitaof(struct call *c)
 
 bool waitaof_is_refused(struct call *c)
 {
-    if (c->cmd->fn != handle_waitaof || (c->n->cluster_version >= FEATURE_REDIS_7_4 && !services_write_back(c->n))) {
+    if (c->cmd->fn != handle_waitaof || (c->n->cluster_version >= FEATURE_REDIS_7_4 && !c->n->opt.cache_back)) {
         return false;
     }
     call_error(
         c, "ERR", "unknown command 'WAITAOF' %s",
-        services_write_back(c->n)
+        c->n->opt.cache_back
             ? "with CACHE_WRITE_POLICY=back, where acknowledged writes may not be in the log yet: use CACHE.FLUSH"
             : "before cluster version 9: retry if the cluster has just started; otherwise upgrade every node and send "
               "CLUSTER.UPGRADE");

@@ -15,7 +15,7 @@ static void end_wait(struct node *n, struct conn *c, uint64_t slot)
         return;
     }
     const struct command *cmd = n->doors->table[s->stats - n->doors->stats];
-    /* A blocking pop ends by itself, because it may have to put an element back (services_input_ended). */
+    /* A blocking pop ends by itself, because it may have to put an element back (blocked_clients_input_ended). */
     if (cmd->names[0].kind == NAME_RESOURCE || cmd->traits & TRAIT_BLOCKING_POP) {
         return;
     }
@@ -44,7 +44,7 @@ void half_close_begin(struct node *n, conn_id_t id)
     struct conn *c = conn_find(n, id);
     if (c != NULL) {
         c->hung_up = true;
-        services_input_ended(n, c);
+        blocked_clients_input_ended(n, c);
         half_close_check(n, c);
     }
 }

@@ -173,7 +173,7 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
         call_error(c, "ERR", NOT_IN_TRANSACTION_TEXT ": '%s'; %s", name,
                    reason != NULL ? reason : "send it without MULTI");
     } else {
-        return is_full(c, m, bytes) || !services_fit_transaction(c);
+        return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
     }
     return true;
 }
@@ -209,7 +209,7 @@ static void reply_queued(struct call *c, struct parked_call *parked)
     struct conn *conn = c->conn;
     bool is_behind = false;
     bool full = c->n->opt.strict_redis && c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
-                services_lack_memory_for(c, &is_behind);
+                predict_out_of_memory(c, &is_behind);
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
         conn->multi_refused = true;

@@ -15,6 +15,7 @@
 #include "nodes/keyspace/received_batch.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/service_calls.h"
 
 static uint8_t batch_flags(slice_t op)
 {

@@ -108,9 +108,6 @@ void route_internal(struct node *n, uint32_t group, struct lock_op *op);
  * request. */
 void route_lock_op(struct node *n, uint32_t group, struct lock_op *op, request_done_fn done, uint64_t arg,
                    uint64_t arg2);
-/* Removes the waiters of `origin`, a node process that has restarted or has long been unreachable, from the groups that
- * this node leads. Does nothing under PBFT. */
-void route_origin_gone(struct node *n, uint64_t origin);
 /* On the leader, periodically removes the waiters of node processes that are gone. Under PBFT no node is trusted to say
  * that of another. Each node then removes only the waiters of its own earlier processes, and sends heartbeats so that
  * the waiters of its current process do not time out. */

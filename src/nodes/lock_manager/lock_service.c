@@ -13,6 +13,7 @@
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
+#include "nodes/service_calls.h"
 
 /* --- machine */
 

@@ -4,17 +4,6 @@
 
 #include "nodes/service.h"
 
-/* Makes the leader give all locks and sessions their full TTL again before it expires any. Called when holders could
- * not renew for a while, for example during an election. */
-void locks_restart_ttls(struct node *n, struct node_group *g);
-
-/* Gives all locks and sessions their full TTL again after a PBFT view change, during which holders could not renew. */
-void locks_view_changed(struct node_group *g);
-
-/* Passes the lock events of the entry at `index` to n->observer.on_output, a hook for tests and the simulator. The hook
- * must be set. */
-void locks_report_events(struct node *n, struct node_group *g, uint64_t index);
-
 /* Handles a request that has failed on this node. If it may still be waiting for a lock at the leader, cancels it
  * there. */
 void locks_request_failed(struct node *n, const struct request *r);

@@ -8,6 +8,7 @@
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
 #include "nodes/lock_manager/group_locks.h"
+#include "nodes/service_calls.h"
 
 #include "communication/resp.h"
 #include "utils/limits.h"

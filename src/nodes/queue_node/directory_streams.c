@@ -4,6 +4,7 @@
 #include "nodes/legacy/replay/stream_adoption.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/service_calls.h"
 
 bool streams_await_adoption(const struct node_group *g)
 {

@@ -15,10 +15,6 @@ enum adoption_step {
     ADOPTION_FORGET,      /* The directory removes rows of the group whose u32 number follows. */
 };
 
-/* Returns true if the group still has streams to adopt. Until it has none, its key table is incomplete, so commands of
- * the engine and listings of keys must wait. The result depends only on the replicated state. */
-bool streams_await_adoption(const struct node_group *g);
-
 /* On a leader, takes the next step of the adoption, unless none is needed or one is under way. */
 void directory_streams_continue(struct node *n, struct node_group *g);
 

@@ -3,6 +3,7 @@
  * Not responsible for what is kept where (queue_log.c) nor for files (storage/embedded/backlog.c). A backlog file is removed only when neither this
  * node's queue_log nor the newest durable snapshot of the group names it. */
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/service_calls.h"
 
 #include "storage/store_job.h"
 #include "utils/hash.h"

@@ -79,7 +79,7 @@ static void apply_queue(struct node *n, struct node_group *g, const struct appli
     }
     slice_t name;
     if (out->n_results > first && out->results[first].new_consumer && queue_sm_topic(queue_machine(g)->sm, out->results[first].topic, NULL, &name, NULL)) {
-        services_consumer_created(g, name);
+        key_events_new_consumer(g, name);
     }
     take_messages(n, g, out);
     tell_keys(n, g, out, e);

@@ -221,7 +221,5 @@ void chunks_free(struct group_queue *q);
 
 /* queue_node/group_log.c: backlog files */
 struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct queue_machine *m); /* what asks m whether a message is needed */
-void queue_on_disk(struct node *n, struct node_group *g, const struct event *ev);
-void queue_keep_files(struct node *n, struct node_group *g);
 
 #endif

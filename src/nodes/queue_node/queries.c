@@ -261,8 +261,8 @@ static void stream_query(struct node_group *g, slice_t name, struct buf *reply)
         put_stream_row(&(struct rows){.out = reply, .q = m}, queue_topic_id(t));
     } else {
         buf_put_u8(reply, TOPIC_UNKNOWN);
-        bool is_collection = cluster_version_of(m->n, g) >= FEATURE_REDIS_7_4 && services_has_collection(g, name);
-        buf_put_u8(reply, services_has_string(g, name) ? NAME_OF_STRING : is_collection ? NAME_OF_COLLECTION : NAME_OF_NOTHING);
+        bool is_collection = cluster_version_of(m->n, g) >= FEATURE_REDIS_7_4 && stream_name_is_collection(g, name);
+        buf_put_u8(reply, cache_has_string(g, name) ? NAME_OF_STRING : is_collection ? NAME_OF_COLLECTION : NAME_OF_NOTHING);
     }
 }
 

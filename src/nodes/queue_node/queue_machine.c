@@ -27,7 +27,7 @@ static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *ne
 static bool has_string(void *arg, slice_t name)
 {
     const struct node_group *g = arg;
-    return g->cluster_version >= FEATURE_STREAM_KEYS && services_has_string(g, name);
+    return g->cluster_version >= FEATURE_STREAM_KEYS && cache_has_string(g, name);
 }
 
 static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition,

@@ -11,6 +11,7 @@
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
+#include "nodes/service_calls.h"
 
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 

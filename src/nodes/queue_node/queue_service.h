@@ -30,12 +30,6 @@ void queue_check_invariants(const struct node *n, const struct node_group *g);
  * replaces. */
 void queue_before_install(struct node *n, struct node_group *g);
 
-/* Returns the size in bytes of the messages that are kept in memory because they are not yet in a message file. */
-uint64_t queue_unwritten_bytes(const struct node_group *g);
-
-/* Reports how many bytes of message files can be deleted now, and how many more after the next snapshot. */
-void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
-
 /* Ends the wait of this node's old claims, so that a leader change finds young ones, which are safe to resend. */
 void claims_renew(struct node *n);
 

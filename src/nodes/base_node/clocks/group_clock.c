@@ -368,7 +368,7 @@ uint64_t group_clock_advance(const struct node *n, struct node_group *g, const s
     c.batch_ms = entry_ms;
     if (e->term != c.term) {
         c.term = e->term;
-        services_view_changed(g);
+        locks_view_changed(g);
     }
     group_clock_set(g, &c);
     return g->applied_time + step;

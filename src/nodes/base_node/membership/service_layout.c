@@ -89,7 +89,7 @@ static bool has_service(const struct service_layout *s, uint8_t id)
 
 void layout_place_streams(struct service_layout *s, bool with_keys)
 {
-    uint8_t keys = services_key_store(), messages = services_message_store();
+    uint8_t keys = SERVICE_CACHE, messages = SERVICE_QUEUE;
     bool has_messages = has_service(s, messages);
     s->has_keys = has_service(s, keys);
     s->messages_apart = s->has_keys && has_messages && s->groups_of[messages].first != s->groups_of[keys].first;

@@ -142,7 +142,7 @@ void trace_set_watchers(struct node *n, bool local, bool remote)
     t->remote_watchers = remote;
     if (t->on != (local || remote)) {
         t->on = local || remote;
-        services_set_tracing(n, t->on);
+        cache_set_tracing(n, t->on);
     }
     if (!t->on) {
         buf_fini(&t->batch);

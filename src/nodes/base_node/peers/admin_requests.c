@@ -112,7 +112,7 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         old_copy_on_notice(n, &r);
         resp_simple(reply, "OK");
     } else if (code == ADMIN_CLIENT_PAUSE && node_peer_of(n, from) != NULL) {
-        services_receive_pause(n, node_peer_of(n, from), &r);
+        client_pause_receive(n, node_peer_of(n, from), &r);
         resp_simple(reply, "OK");
     } else if (code == ADMIN_UPGRADE) {
         return cluster_version_upgrade(n, g, reply);

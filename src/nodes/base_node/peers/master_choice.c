@@ -15,7 +15,7 @@ enum { REPEAT_MS = 5000, REFERRED_BYTES_MAX = 64 * 1024 };
 /* Returns the group of database 0. In a sharded cluster it is one of several. */
 static const struct node_group *database_0_group(const struct node *n)
 {
-    return &n->groups[node_name_group(n, services_key_store(), SLICE_LIT(""))];
+    return &n->groups[node_name_group(n, SERVICE_CACHE, SLICE_LIT(""))];
 }
 
 node_id_t master_choice_for_group(const struct node *n, uint32_t group)

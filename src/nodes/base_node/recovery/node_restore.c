@@ -74,7 +74,7 @@ static enum store_status run_effects(struct restoring *r)
         st = store_backlog_write(r->s, r->g->id, file, offset, buf_slice(&e->data));
         struct event ev = {
             .type = EV_BACKLOG_WRITTEN, .group = r->g->id, .index = file, .offset = offset, .ok = st == STORE_OK};
-        services_file_io_done(r->n, r->g, &ev);
+        queue_on_disk(r->n, r->g, &ev);
     }
     effects_clear(&r->fx);
     return st == STORE_FAILED ? st : STORE_OK;

@@ -142,7 +142,7 @@ static void run_effects(struct reseeding *r)
             struct event ev = {
                 .type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
             record_failure(r, st, r->from);
-            services_file_io_done(r->n, &r->n->groups[group], &ev);
+            queue_on_disk(r->n, &r->n->groups[group], &ev);
         }
     }
     effects_clear(&r->fx);

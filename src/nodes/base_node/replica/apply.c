@@ -102,7 +102,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
         members_apply(n, g, e->index, op->op);
     } else if (s != NULL && (op->requester == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
         s->apply(n, g, op);
-        services_entry_applied(g, op->index);
+        cache_entry_applied(g, op->index);
     } else {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
     }
@@ -114,7 +114,7 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
         n->observer.applied(n->observer.arg, g->id, e->index, e->term, e->payload, group_digest(g));
     }
     if (n->observer.on_output != NULL) {
-        services_report_events(n, g, e->index);
+        locks_report_events(n, g, e->index);
     }
 }
 

@@ -243,11 +243,11 @@ void space_duty(struct node *n, struct node_group *g)
     if (n->now_ms >= s->next_check_ms || n->disk.low) {
         uint64_t reclaimable = 0, pinned = 0, all = 0;
         s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
-        services_reclaimable_bytes(g, &reclaimable, &pinned, &all);
+        queue_reclaimable_bytes(g, &reclaimable, &pinned, &all);
         set_files(n, g, all);
         s->dead_bytes = pinned + shrunk_bytes(s, space_estimate_state(g));
         if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
-            services_prune_files(n, g);
+            queue_keep_files(n, g);
         }
     }
     if (s->log_from != 0) {

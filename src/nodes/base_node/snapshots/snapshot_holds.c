@@ -37,7 +37,7 @@ static void update_snapshots(struct node *n, struct node_group *g, const struct 
         buf_append_slice(&e->data, buf_slice(&indexes));
         buf_swap(&indexes, &h->indexes);
         if (indexes.len > 0) {
-            services_prune_files(n, g); /* A hold may have ended. */
+            queue_keep_files(n, g); /* A hold may have ended. */
         }
     }
     buf_fini(&indexes);

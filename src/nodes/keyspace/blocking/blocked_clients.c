@@ -11,6 +11,7 @@
 #include "nodes/keyspace/blocking/blocking_commands.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/database.h"
 #include "utils/errors.h"

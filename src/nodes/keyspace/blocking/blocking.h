@@ -20,9 +20,6 @@ void blocked_clients_handle(struct call *c);
 /* Implements service_api.unblock. */
 bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
-/* Lets the pop of a client that has closed its sending side time out now, because it can receive no element. */
-void blocked_clients_input_ended(struct node *n, const struct conn *c);
-
 /* Withdraws the pop of a connection that has closed, and reports the replies that were written to it. */
 void blocked_clients_conn_closed(struct node *n, const struct conn *c);
 

@@ -11,6 +11,7 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/queue_node/directory_streams.h"
+#include "nodes/service_calls.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"
 

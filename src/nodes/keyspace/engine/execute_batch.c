@@ -6,6 +6,7 @@
 #include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/queue_node/directory_streams.h"
+#include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

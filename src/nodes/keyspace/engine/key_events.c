@@ -6,6 +6,7 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/machine/engine_machine.h"
+#include "nodes/service_calls.h"
 #include "utils/database.h"
 #include "utils/key_event_classes.h"
 

@@ -12,7 +12,4 @@ void key_created_event(struct command_context *c, slice_t name);
 /* The callback `expired` of struct cache_sm_options. `group` is a struct node_group. */
 void key_events_expired(void *group, slice_t name, bool only_fields, bool key_remains);
 
-/* Records the event "xgroup-createconsumer" for an XREADGROUP that the queue has applied outside the engine. */
-void key_events_new_consumer(struct node_group *g, slice_t name);
-
 #endif

@@ -9,6 +9,7 @@
 #include "nodes/keyspace/engine/stream_records.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/service_calls.h"
 #include "utils/database.h"
 
 enum {

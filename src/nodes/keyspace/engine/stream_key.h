@@ -68,9 +68,6 @@ uint64_t stream_key_root(void *group, slice_t name);
 bool stream_has_room(void *group, uint64_t bytes);
 bool stream_has_free_room(void *group, uint64_t bytes);
 
-/* Returns true if the name belongs to a list, set, hash or sorted set after the applied entries. */
-bool stream_name_is_collection(const struct node_group *g, slice_t name);
-
 /* The callback has_unlisted of struct cache_sm_options. */
 bool stream_may_lack_key(void *group);
 

@@ -40,17 +40,8 @@ struct eviction_group {
 
 /* --- Policies (policies.c) */
 
-/* Returns the policy of a database, as far as this node knows. */
-enum eviction_policy eviction_policy_of(struct node *n, uint32_t database);
-
-/* Returns the classes of notify-keyspace-events, as far as this node knows. */
-uint32_t eviction_key_events(struct node *n);
-
 /* Returns policy_table.max_memory, as far as this node knows. */
 uint64_t eviction_max_memory(struct node *n);
-
-/* Implements CONFIG SET, and replies once every group has the change. */
-void eviction_set_policies(struct call *c, const struct policy_changes *changes);
 
 /* Spreads the policies, and keeps the table of uses in shape. Call it before the memory in use is measured. */
 void eviction_update(struct node *n);

@@ -9,6 +9,7 @@
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/eviction/key_usage.h"
+#include "nodes/service_calls.h"
 #include "utils/hash.h"
 
 #include <string.h>

@@ -6,6 +6,7 @@
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
 #include "nodes/keyspace/eviction/key_usage.h"
+#include "nodes/service_calls.h"
 #include "utils/hash.h"
 
 enum {

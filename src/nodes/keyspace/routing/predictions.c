@@ -10,6 +10,7 @@
 #include "nodes/keyspace/eviction/eviction.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/service_calls.h"
 
 /* A unit is assumed to make a change if it needs more work than this, or if more bytes would have to be searched. */
 enum { PREDICTION_WORK = 50 * 1000, SEARCHED_BYTES = 64 * 1024 };

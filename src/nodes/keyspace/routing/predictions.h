@@ -6,14 +6,6 @@
 #include "nodes/doors/command.h"
 #include "nodes/keyspace/engine/unit.h"
 
-/* Returns true if the command needs memory, its database has none left, and neither eviction nor expiry will make room.
- * It sets *is_behind if the replica has unapplied entries, which may have freed memory already.
- */
-bool predict_out_of_memory(struct call *c, bool *is_behind);
-
-/* Returns true if `script`, the first argument of EVAL or EVALSHA, has the flag no-writes. */
-bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t script);
-
 /* Returns true if the unit will probably change nothing, and should be sent as a read. A wrong guess costs a round
  * trip or an entry, but cannot affect the result. */
 bool predict_no_change(struct node *n, uint32_t group, const struct unit *unit);

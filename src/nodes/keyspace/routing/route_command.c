@@ -11,6 +11,7 @@
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/keyspace/routing/split_keys.h"
+#include "nodes/service_calls.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
 

@@ -48,10 +48,6 @@ bool engine_find_group(struct call *c, uint32_t *group);
 /* Returns the groups that have the keys of a TRAIT_WHOLE_DATABASE or TRAIT_ALL_DATABASES command. */
 struct group_span engine_groups_of(const struct call *c);
 
-/* Returns false, with the error `word` in the call, if the command needs more groups than a transaction can use.
- * It also returns false, with a LOADING error, for a command on keys that needs the engine if the cluster has none. */
-bool engine_fits_transaction(struct call *c, const char *word);
-
 /* Returns true if a command that is split into single-key parts may begin now. Otherwise it sets c->again. */
 bool engine_may_split(struct call *c);
 

@@ -8,6 +8,7 @@
 #include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/service_calls.h"
 #include "utils/database.h"
 
 struct key_page {

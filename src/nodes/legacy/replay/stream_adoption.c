@@ -16,6 +16,7 @@
 #include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/service_calls.h"
 
 enum { PAGE = 512, RETRY_MS = 20 };
 

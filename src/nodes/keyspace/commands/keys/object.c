@@ -5,6 +5,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/string_value.h"
+#include "nodes/service_calls.h"
 #include "utils/number.h"
 
 enum { OBJECT_ENCODING, OBJECT_REFCOUNT, OBJECT_IDLETIME, OBJECT_FREQ, OBJECT_HELP };
