@@ -134,6 +134,8 @@ def check_new_cluster(layout, env=None, **options):
         start(cluster, TRACED)
         wait_raised(cluster)
         check('bootstrap')
+        back_up(cluster, f'{cluster.base}/backup')
+        check('a backup of unused groups')
         services, last = services_of(*cluster.all), cluster.all[-1]
         request_every_route(last, services)
         check('routes')
@@ -145,7 +147,7 @@ def check_new_cluster(layout, env=None, **options):
         check('replaying the log')
         if CACHE in services and len(layout) > 2:
             move_large_values(last)
-        back_up(cluster, f'{cluster.base}/backup')
+        back_up(cluster, f'{cluster.base}/second backup')
         assert any(node.metric('synaxis_snapshots_total') for node in cluster.all)
         restart(cluster)
         check('snapshots')
