@@ -69,9 +69,9 @@ class Skip(Exception):
     """Raised by a test that cannot run here; its text says why."""
 
 
-def needs_one_program(why):
-    """For what nodes of an earlier release do not do: skipped where they take part."""
-    if BESIDE:
+def needs_one_program(why, since=9):
+    """Skips the test beside a release whose cluster version is below `since`."""
+    if BESIDE and _version_of(BESIDE) < since:
         raise Skip(f'an earlier release takes part: {why}')
 
 
@@ -141,6 +141,10 @@ def cluster_version(node):
 def _version_of(release):
     """Returns the cluster version of the clusters that a binary of released() creates."""
     return RELEASE_VERSIONS[os.path.basename(release).split('-')[1][:7]]
+
+
+BESIDE_LEGACY = bool(BESIDE) and _version_of(BESIDE) < 8  # The clusters serve their clients through src/nodes/legacy/.
+ANY_RELEASE = float('inf')
 
 
 def wait_raised(cluster):

@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-from harness import BESIDE, ROOT, Skip, wait_for
+from harness import BESIDE_LEGACY, ROOT, Skip, wait_for
 from manual_examples import GO, PYTHON
 from resp import as_map
 from test_drivers import need, node_modules, run
@@ -31,7 +31,7 @@ def named_port(node):
 def agreed_master(nodes):
     """Waits until these nodes name the same one of them, and returns it. Beside an older release, the first decides."""
     def agreed():
-        ports = {named_port(node) for node in (nodes[:1] if BESIDE else nodes)}
+        ports = {named_port(node) for node in (nodes[:1] if BESIDE_LEGACY else nodes)}
         return next((node for node in nodes if ports == {node.resp}), None)
     return wait_for('the nodes to name one master', agreed, 40)
 

@@ -311,7 +311,7 @@ PBFT_SAMPLE = [
     'test_transactions.test_a_changed_watched_key_aborts_the_transaction',
 ]
 
-# The tiers below --full select only these under --beside, which is how ./test --full runs src/nodes/legacy/ on mixed clusters.
+# The tiers below --full select only these under --beside. ./test --full runs them beside the previous release, and beside one that needs src/nodes/legacy/.
 BESIDE_SAMPLE = """
     test_cache test_cache_coherence test_cache_lease test_cache_scripts test_cache_track test_databases test_eval test_large_values
     test_locks test_queue_fence test_released_limits test_stream_keys test_streams test_transactions test_transactions_drivers

@@ -1,7 +1,7 @@
 """Tests the errors of the Redis commands that Synaxis leaves out, and ACL rules that name them."""
 import os
 
-from harness import Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
 from test_waitaof import check_redissons_probe
@@ -69,7 +69,7 @@ def test_acl_rules_may_name_everything_that_redis_has():
 
 
 def test_scripts_of_version_8_get_the_errors_of_its_release():
-    needs_one_program('the test chooses the releases itself')
+    needs_one_program('the test chooses the releases itself', ANY_RELEASE)
     needs_raft('the version rises by itself')
     lines = [*'PFADD PFDEBUG GEOSEARCH HGETEX MSETEX DUMP MIGRATE WAITAOF BGSAVE'.split(), 'BITCOUNT k x', 'BITPOS k 1 x']
 
@@ -90,7 +90,7 @@ def test_scripts_of_version_8_get_the_errors_of_its_release():
 
 
 def test_an_older_node_follows_rules_that_name_absent_commands():
-    needs_one_program('the test chooses the releases itself')
+    needs_one_program('the test chooses the releases itself', ANY_RELEASE)
     needs_raft('the rules are stored in the same way')
     with Cluster(3, start=False) as cluster:
         older, newer = cluster.nodes[:2]

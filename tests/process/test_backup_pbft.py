@@ -11,7 +11,7 @@ import threading
 import time
 
 from compat_data import data_sets, open_stored, speaker, stored_backup
-from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
 from test_backup import Work, check_restored, consume_all, fill, tool
 from test_inspect import inspect
@@ -169,7 +169,7 @@ def test_nodes_with_another_state_are_refused():
 
 
 def test_a_backup_is_refused_until_all_nodes_are_upgraded():
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     with Cluster(4, pbft=True, start=False) as cluster:
         *upgraded, older = cluster.nodes
         older.start(released('a027c02'))

@@ -5,7 +5,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import BINARY, CALM, PBFT, RETRY_WORDS, SLOW, Cluster, needs_one_program, needs_raft, released, retry, wait_for
+from harness import ANY_RELEASE, BINARY, CALM, PBFT, RETRY_WORDS, SLOW, Cluster, needs_one_program, needs_raft, released, retry, wait_for
 from test_growth import grow
 
 
@@ -67,7 +67,7 @@ def test_a_single_node_may_not_stop():
 
 def test_versions_of_all_nodes():
     needs_raft('there is no earlier release with it')
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     old = released()
     with Cluster(3, start=False) as cluster:
         for node in cluster.nodes:

@@ -2,7 +2,7 @@
 import json
 import subprocess
 
-from harness import CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
+from harness import ANY_RELEASE, CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
 from test_growth import groups_of, newcomers
 from test_node_types import typed, types_of
 from test_status import command, fill, run
@@ -142,14 +142,14 @@ def upgrade_from(release, cluster):
 
 def test_upgrade_waits_for_the_nodes_with_an_older_program():
     needs_raft('the next test covers it')
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     for commit in ('3d04532', 'a027c02'):
         with Cluster(3, start=False) as cluster:
             upgrade_from(released(commit), cluster)
 
 
 def test_under_pbft_only_upgrade_applies():
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     with Cluster(4, pbft=True, start=False) as cluster:
         upgrade_from(released('a027c02'), cluster)
         for words in (('add', 'n5@127.0.0.1:1'), ('remove', 'n1'), ('transfer', '0', 'n2')):
@@ -158,7 +158,7 @@ def test_under_pbft_only_upgrade_applies():
 
 def test_against_an_older_release():
     needs_raft('its members are fixed')
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     with Cluster(4, start=False) as cluster:
         for node in cluster.all:
             node.start(released('a027c02'))
@@ -190,7 +190,7 @@ def test_add_waits_until_the_node_serves_something():
 
 def test_remove_when_the_members_do_not_report_former_members():
     needs_raft('its members are fixed')
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     old = released('a027c02')
     with Cluster(3, start=False) as cluster:
         rest = cluster.all[:2]

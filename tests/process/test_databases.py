@@ -7,7 +7,8 @@ import streams_script
 import test_cache
 import test_streams
 from cache_script import SCENARIOS
-from harness import BESIDE, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import (BESIDE_LEGACY, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry,
+                     wait_for, wait_raised)
 from openapi import Checked
 from resp import as_map, encode
 from streams_compare import Redis, steps_of
@@ -168,7 +169,7 @@ def test_name_length_errors_exclude_the_database_prefix():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 12)
-        most = 1017 if BESIDE else 16384
+        most = 1017 if BESIDE_LEGACY else 16384
         assert client.cmd('SET', 'x' * most, 1) == 'OK'
         assert expect_error('ERR', client.cmd, 'SET', 'x' * (most + 1), 1) == f'ERR the key has {most + 1} bytes, the most is {most}'
         assert expect_error('LIMIT', client.cmd, 'LOCK.INFO', 'x' * 1018) == 'LIMIT the resource must have between 1 and 1017 bytes, not 1018'

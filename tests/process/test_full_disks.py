@@ -20,7 +20,7 @@ def give_small_disks(stack, cluster):
 
 @contextlib.contextmanager
 def cluster_on_small_disks():
-    needs_one_program('it keeps leading with a full disk')
+    needs_one_program('it keeps leading with a full disk', since=10)
     with contextlib.ExitStack() as stack, Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
         give_small_disks(stack, cluster)
         cluster.start()

@@ -11,7 +11,7 @@ import subprocess
 from command_table import all_calls
 from compat_data import agree, data_sets, open_stored, restart, services_of, speaker, upgraded
 from compat_engine import CACHE, LAYOUTS, LOCKS, QUEUE
-from harness import BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from openapi import load
 from resp import RespError, as_map, encode
 from test_backup import back_up
@@ -34,7 +34,7 @@ def symbols(path, *options):
 
 
 def start(cluster, program):
-    needs_one_program('the test needs a special build')
+    needs_one_program('the test needs a special build', ANY_RELEASE)
     for node in cluster.all:
         node.program = str(program)
         node.env['LEGACY_TRACE'] = f'{cluster.base}/trace'

@@ -30,7 +30,7 @@ def write(client, text):
 
 
 def test_a_replaced_disk_does_not_vote():
-    needs_one_program('it counts the vote of any disk')
+    needs_one_program('it counts the vote of any disk', since=10)
     with Cluster(3) as cluster:
         first, second, third = cluster.all
         third.kill()

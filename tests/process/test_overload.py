@@ -7,7 +7,7 @@ import socket
 import struct
 import subprocess
 
-from harness import (BINARY, CALM, MEMORY_SLACK, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program,
+from harness import (ANY_RELEASE, BINARY, CALM, MEMORY_SLACK, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program,
                      released, retry, wait_for, wait_raised)
 from resp import RespError, encode
 
@@ -145,7 +145,7 @@ def test_accounting_is_close_to_resident_memory():
 
 def test_a_full_cache_of_a_release_survives_the_new_accounting():
     """Memory accounting changes only when the cluster version is raised. All keys then remain, but new ones get OOM."""
-    needs_one_program('it chooses its programs itself')
+    needs_one_program('it chooses its programs itself', ANY_RELEASE)
     with Cluster(1, env={**CALM, 'CACHE_MEMORY': '4mb', 'GROUPS': '1'}, start=False) as cluster:
         node = cluster.nodes[0].start(released('a027c02'))
         cluster.wait_ready()

@@ -1,12 +1,12 @@
 """The limits of transactions while a node of an earlier release takes part. They stay as that release has them."""
-from harness import BESIDE, Cluster, Skip, acquire, expect_error, retry, wait_raised
+from harness import BESIDE_LEGACY, Cluster, Skip, acquire, expect_error, retry, wait_raised
 from resp import RespError, as_map
 from test_transactions import together
 
 
 def needs_earlier_release():
-    if not BESIDE:
-        raise Skip('this test needs --beside')
+    if not BESIDE_LEGACY:
+        raise Skip('this test needs --beside with a release before cluster version 8')
 
 
 def test_oversized_replies_abort_the_transaction():

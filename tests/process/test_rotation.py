@@ -1,6 +1,6 @@
 """Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/security.md, "Changing secrets")."""
 from all_clients import Clients
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
+from harness import ANY_RELEASE, CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
 from resp import Client
 
 FIRST = {'REQUIREPASS': 'first password', 'PEER_SECRET': 'the first secret of the nodes'}
@@ -52,7 +52,7 @@ def test_secrets_change_while_clients_go_on():
 
 def test_an_older_release_links_with_the_old_secret():
     """The older release does not indicate which secret it uses. Links must come up whichever side connects."""
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     needs_raft('there is no earlier release with it')
     old = released()
     with Cluster(3, env={**CALM, **FIRST}, start=False) as cluster:

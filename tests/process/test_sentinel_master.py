@@ -5,7 +5,7 @@ import os
 import signal
 
 from faults import Faults
-from harness import BINARY, CALM, PBFT, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
 from sentinel_drivers import ASK, agreed_master, named_port, sentinels, wait_linked
@@ -192,7 +192,7 @@ def test_an_unreliable_prediction_is_not_repeated():
 
 def test_drivers_leave_a_node_of_an_older_release():
     """Such a node names itself, so its drivers depend on an event from the others."""
-    needs_one_program('it chooses the programs')
+    needs_one_program('it chooses the programs', ANY_RELEASE)
     with Cluster(3, CALM, start=False) as cluster:
         older, *upgraded = cluster.all
         for node in cluster.all:

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from redis_state import RedisState
 from resp import as_map
 
@@ -208,7 +208,7 @@ def test_hosts_are_the_names_of_nodes():
 def test_a_released_cluster_keeps_its_names():
     """The earlier release named the hosts n1, n2 and n3. Those names stay if NODE_ID is a host name or unset."""
     needs_raft('there is no earlier release with it')
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     hosts, names, old = Hosts(), ['lock-1', 'lock-2', 'lock-3'], released()
     with host_cluster(names) as cluster:
         hosts.place(cluster.nodes, names)

@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import BESIDE, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BESIDE_LEGACY, PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, consumer_creations, documented, steps_of
 from streams_script import SCENARIOS
@@ -186,9 +186,9 @@ def test_streams_that_are_large():
         fat = answer(client, 'XRANGE', 'fat', '-', '+')
         return read, radix, fat if isinstance(fat, str) else len(fat), len(client.cmd('XRANGE', 'fat', '-', '+', 'COUNT', '2'))
     theirs, ours = both(script)
-    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == ([1000, 1100, 1201, 1000, 201] if BESIDE else theirs[0]), (theirs, ours)
+    assert theirs[0] == [1201, 1100, 1201, 1201] and ours[0] == ([1000, 1100, 1201, 1000, 201] if BESIDE_LEGACY else theirs[0]), (theirs, ours)
     assert theirs[1] == 13 and ours[1] == 1, (theirs, ours)
-    assert theirs[2:] == (4, 2) and (ours[2].startswith('-LIMIT ') if BESIDE else ours[2] == 4) and ours[3] == 2, (theirs, ours)
+    assert theirs[2:] == (4, 2) and (ours[2].startswith('-LIMIT ') if BESIDE_LEGACY else ours[2] == 4) and ours[3] == 2, (theirs, ours)
 
 
 def test_streams_pending_that_is_large():
@@ -236,7 +236,7 @@ def test_streams_pending_that_are_many():
 def test_streams_say_when_too_much_is_pending():
     """A cluster without the engine has a fixed limit. A reader is told at once, and goes on when something was acknowledged."""
     types = {f'n{i + 1}': 'queue_node' for i in range(4 if PBFT else 1)}
-    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) if BESIDE else not_upgraded(released('68e3423'), types) as cluster, \
+    with Cluster(1, env={'NODE_TYPE': 'queue_node'}) if BESIDE_LEGACY else not_upgraded(released('68e3423'), types) as cluster, \
             cluster.nodes[0].client(timeout=30 * SLOW) as client:
         for begin in range(1, 100_001, 10_000):
             client.send(b''.join(encode('XADD', 's', f'{i}-1', 'f', 'v') for i in range(begin, begin + 10_000)))

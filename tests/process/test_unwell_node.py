@@ -191,7 +191,7 @@ def replace_disk(cluster, node):
 
 
 def check(fault, leads):
-    needs_one_program('it does not cope with an unwell node')
+    needs_one_program('it does not cope with an unwell node', since=10)
     needs_raft('the simulator has these faults under PBFT')
     hosts = SEVERAL_HOSTS if fault is slow_cpu else None
     with contextlib.ExitStack() as disks, ProxiedCluster(3, {'REQUEST_TIMEOUT': '60s'}, start=False, hosts=hosts) as cluster:
@@ -235,7 +235,7 @@ def test_a_follower_with_a_slow_cpu():
 
 
 def test_an_idle_node_with_a_slow_cpu_is_named():
-    needs_one_program('it does not cope with an unwell node')
+    needs_one_program('it does not cope with an unwell node', since=10)
     needs_raft('the measurement does not depend on the protocol')
     with ProxiedCluster(3, hosts=SEVERAL_HOSTS) as cluster, throttled(cluster.all[0]):
         wait_for('status to name the node', lambda: f'{cluster.all[0].name} lacks processor time' in status(cluster.all[1]), 45)

@@ -4,7 +4,7 @@ from compat_contents import FAR
 from compat_data import agree, answer, restart, services_of, speaker, steady
 from compat_engine import CACHE, LAYOUTS, LOCKS, QUEUE, check_engine_is_used
 from compat_streams import add_stream, in_database, stream_questions
-from harness import BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
 from test_upgrade import start_as, stop
 
 # Each service has three replicas, and groups of its own, on only four nodes.
@@ -56,7 +56,7 @@ def fill(cluster, layout):
 
 
 def upgrade(release, layout, env=None, pbft=False):
-    needs_one_program('it starts an earlier release itself')
+    needs_one_program('it starts an earlier release itself', ANY_RELEASE)
     print(f'{release}: {layout}')
     groups = 2 * min(3, len({tuple(services) for services in layout}))
     with Cluster(len(layout), env={'GROUPS': str(groups), **(env or {})}, per_node=node_types(layout), start=False, pbft=pbft) as cluster:

@@ -7,7 +7,7 @@ import itertools
 import threading
 
 from compat_engine import LOCKS, QUEUE
-from harness import BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, encode, text
 from test_large_values import MB, get, value_of
@@ -268,7 +268,7 @@ def prepare(cluster, release):
 
 
 def switch(settings, release='a027c02', layout=(), rounds=PIPELINES, activities=INTERRUPTED):
-    needs_one_program('this test has its own')
+    needs_one_program('this test has its own', ANY_RELEASE)
     settings = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': str(int(10000 * SLOW)), **settings}
     with ProxiedCluster(len(layout) or 3 + PBFT, settings, start=False, per_node=node_types(layout)) as cluster, contextlib.ExitStack() as connections:
         old_nodes = prepare(cluster, release)

@@ -5,7 +5,7 @@ import resource
 import select
 import subprocess
 
-from harness import (BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
+from harness import (ANY_RELEASE, BINARY, RETRY_WORDS, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
                      wait_for, wait_raised)
 from openapi import Checked, load
 from resp import as_map, encode
@@ -225,7 +225,7 @@ def test_wrong_priorities_and_delays_are_refused():
 
 
 def test_a_group_of_an_earlier_release_continues_through_the_upgrade():
-    needs_one_program('the test chooses its own releases')
+    needs_one_program('the test chooses its own releases', ANY_RELEASE)
     needs_raft('the cluster version rises by itself')
     script = "return redis.call('QUEUE.PUBLISH', KEYS[1], 'urgent', ARGV[1], ARGV[2])"
     with Cluster(3, start=False) as cluster:

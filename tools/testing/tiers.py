@@ -115,7 +115,8 @@ FULL: list[Step] = [
     Costs('simulator-costs'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
-    Processes('process-beside', '--tier default extended --beside a027c02'),
+    Processes('process-beside', '--tier default extended --beside f38ca02'),
+    Processes('process-beside-legacy', '--tier default extended --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
