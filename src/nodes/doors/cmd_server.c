@@ -2,7 +2,7 @@
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/doors/subcommands.h"
+#include "nodes/doors/command_metadata.h"
 #include "nodes/service_calls.h"
 #include "utils/number.h"
 

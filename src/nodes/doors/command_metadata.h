@@ -5,7 +5,7 @@
 
 #include "nodes/access/command_catalogue.h"
 
-/* --- Texts (subcommand_docs.c) */
+/* --- Subcommands and texts (subcommands.c) */
 
 struct command_text {
     const char *syntax, *summary; /* as in struct command */
@@ -14,6 +14,12 @@ struct command_text command_text_of(const struct access_entry *e);
 
 /* Replies to HELP with the subcommands of the call's command. */
 void command_put_help(struct call *c);
+
+/* Returns true if the call is this subcommand, followed by between `least` and `most` arguments. */
+bool call_is_subcommand(const struct call *c, const char *name, uint32_t least, uint32_t most);
+
+/* Answers HELP with the subcommands, and anything else with an error. */
+void call_help_or_refuse(struct call *c);
 
 /* --- COMMAND INFO (command_metadata.c) */
 

@@ -2,7 +2,7 @@
 #include "nodes/doors/latency.h"
 
 #include "nodes/doors/command_stats.h"
-#include "nodes/doors/subcommands.h"
+#include "nodes/doors/command_metadata.h"
 #include "nodes/doors/slowlog.h"
 #include "utils/alloc.h"
 

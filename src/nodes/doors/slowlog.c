@@ -10,7 +10,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/doors/latency.h"
 #include "nodes/doors/pipeline_order.h"
-#include "nodes/doors/subcommands.h"
+#include "nodes/doors/command_metadata.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
 

@@ -3,7 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/doors/audit.h"
-#include "nodes/doors/partial_error.h"
+#include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
