@@ -139,6 +139,11 @@ static json_t *field(const struct json_in *in, const char *name)
     return json_is_null(v) ? NULL : v;
 }
 
+bool json_is_given(const struct json_in *in, const char *name)
+{
+    return field(in, name) != NULL;
+}
+
 static bool take_ms(struct json_in *in, const char *name, const json_t *v, uint64_t min_ms, uint64_t max_ms, uint64_t *out_ms)
 {
     json_int_t ms = json_integer_value(v);
@@ -172,13 +177,6 @@ bool json_duration_named(struct json_in *in, const char *seconds, const char *ms
         return fail(in, "%s and %s exclude each other", seconds, ms);
     }
     return m != NULL ? take_ms(in, ms, m, min_ms, max_ms, out_ms) : s == NULL || take_seconds(in, seconds, s, min_ms, max_ms, out_ms);
-}
-
-bool json_duration(struct json_in *in, const char *name, uint64_t min_ms, uint64_t max_ms, uint64_t *out_ms)
-{
-    char ms[NAME_SHOWN_BYTES];
-    snprintf(ms, sizeof ms, "%s_ms", name);
-    return json_duration_named(in, name, ms, min_ms, max_ms, out_ms);
 }
 
 bool json_id(struct json_in *in, const char *name, bool need, uint64_t *out)

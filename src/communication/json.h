@@ -21,12 +21,12 @@ void json_end(struct json_in *in);
 /* False: there is a field that `names` (NULL-terminated) does not list. */
 bool json_only(struct json_in *in, const char *const *names);
 bool json_has(const struct json_in *in, const char *name);
+/* Returns true if the field is present and not null. `name` may be NULL, which no field has. */
+bool json_is_given(const struct json_in *in, const char *name);
 
 /* Absent fields, and null, leave *out alone and answer true unless `need`. Slices point into the document. */
 bool json_text(struct json_in *in, const char *name, bool need, size_t bytes_max, slice_t *out);
-/* A number in milliseconds under <name>_ms, or in seconds (fractions allowed) under <name>; min and max in milliseconds. */
-bool json_duration(struct json_in *in, const char *name, uint64_t min_ms, uint64_t max_ms, uint64_t *out_ms);
-/* The same for fields whose names do not follow that pattern: `seconds` or `ms` may be NULL. */
+/* A duration under the name `ms`, or in seconds (fractions allowed) under the name `seconds`. Either may be NULL. */
 bool json_duration_named(struct json_in *in, const char *seconds, const char *ms, uint64_t min_ms, uint64_t max_ms, uint64_t *out_ms);
 /* A 64-bit number as a string of digits or as a number. */
 bool json_id(struct json_in *in, const char *name, bool need, uint64_t *out);

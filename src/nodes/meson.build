@@ -143,6 +143,7 @@ service_files += files(
   'doors/half_close.c',
   'doors/http_cors.c',
   'doors/http_events.c',
+  'doors/http_fields.c',
   'doors/http_long_body.c',
   'doors/http_metrics.c',
   'doors/http_page.c',

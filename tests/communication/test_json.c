@@ -139,7 +139,7 @@ static void durations_are_seconds_or_milliseconds(void **state)
         struct json_in in;
         uint64_t ms = 9;
         assert_true(json_begin(&in, slice_str(cases[i].text)));
-        if (json_duration(&in, "ttl", 100, 60000, &ms) != cases[i].ok || ms != cases[i].ms) {
+        if (json_duration_named(&in, "ttl", "ttl_ms", 100, 60000, &ms) != cases[i].ok || ms != cases[i].ms) {
             fail_msg("%s: %llu, %s", cases[i].text, (unsigned long long)ms, in.why);
         }
         json_end(&in);
@@ -163,7 +163,7 @@ static bool take(struct json_in *in, const char *name)
     bool ok = false;
     switch (name[0]) {
     case 't': ok = json_text(in, name, true, 10, &s); break;
-    case 'd': ok = json_duration(in, "d", 1, 60000, &v); break;
+    case 'd': ok = json_duration_named(in, "d", "d_ms", 1, 60000, &v); break;
     case 'i': ok = json_id(in, name, true, &v); break;
     case 'c': ok = json_count(in, name, 1, 10, &v); break;
     case 'l': ok = json_list(in, name, 10, &n) && json_list_text(in, name, 0, 10, &s); break;

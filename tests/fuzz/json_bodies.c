@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             syn_assert(b.len >= text.len + 2 && b.ptr[0] == '"');
             buf_fini(&b);
         }
-        if (json_duration(&in, "ttl", 10, 86400000, &ms)) {
+        if (json_duration_named(&in, "ttl", "ttl_ms", 10, 86400000, &ms)) {
             syn_assert(ms >= 10 && ms <= 86400000);
         }
         (void)json_id(&in, "lock_id", true, &id);

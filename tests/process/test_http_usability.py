@@ -104,6 +104,26 @@ def test_responses_can_be_reused_as_requests():
         assert door.request('POST', '/lock/release', {'resource_id': 'a@b'})[0] == 400
 
 
+def test_invalid_fields_are_reported_in_a_fixed_order():
+    """Makes every field invalid, and then removes the reported one until none is left."""
+    needs_one_program('it has fewer fields')
+    cases = [
+        ('/lock/acquire', {'resource_id': 'r'}, 'lock_type client_id ttl wait_ms max_hold_ms session meta once key'),
+        ('/publish', {'topic': 't', 'payload': 'x'}, 'messages encoding id delay_ms key priority fence headers'),
+        ('/consume', {'topic': 't', 'consumer_group': 'g', 'consumer_id': 'c'},
+         'max_messages shared timeout max_poll_ms visibility_ms'),
+        ('/nack', {'topic': 't', 'consumer_group': 'g'}, 'mode reason delay_ms'),
+        ('/topic', {'topic': 't'}, 'ordered partitions replicas'),
+    ]
+    with Cluster(1) as cluster:
+        for path, valid, order in cases:
+            names = order.split()
+            for i, name in enumerate(names):
+                invalid = {later: [] for later in sorted(names[i:])}
+                status, answer = cluster.nodes[0].request('POST', path, {**valid, **invalid})
+                assert status == 400 and answer['error'].startswith(f'{name} must be'), (path, name, answer)
+
+
 def test_names_of_any_characters():
     """Each name is used in the path and as a query parameter, both fully and minimally percent-encoded."""
     names = ['a b', 'ä/ö', '日本語', '🔒', 'a%2Fb', '100%', 'a+b', 'a?b#c', 'a&b=c', '"quoted"', "it's", 'a\\b', '/', '//', '/a/', 'a/',

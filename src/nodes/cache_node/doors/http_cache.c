@@ -1,11 +1,9 @@
 /* The cache over HTTP: values as text or base64, with version and the state of this node's line (share/openapi.json). */
 #include "nodes/doors/http_cors.h"
-#include "nodes/doors/http_door.h"
+#include "nodes/doors/http_fields.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/limits.h"
-
-#include <stdio.h>
 
 static void put_number(struct buf *b, const char *name, uint64_t v)
 {
@@ -92,24 +90,12 @@ static void http_value_put(struct http_call *h)
 
 static void http_cache_set(struct http_call *h)
 {
-    static const char *const fields[] = {"key", "value", "ttl", "ttl_ms", NULL};
-    struct json_in in;
-    slice_t key = SLICE_NONE;
-    struct buf value = {0};
-    uint64_t ttl_ms = 0;
-    if (http_body(h, &in, fields)) {
-        if (json_text(&in, "key", true, LIMIT_NAME_BYTES, &key) && json_value(&in, "value", LIMIT_VALUE_BYTES, &value) &&
-            json_duration(&in, "ttl", 1, LIMIT_EXPIRY_MS, &ttl_ms)) {
-            char ms[24];
-            int n = snprintf(ms, sizeof ms, "%llu", (unsigned long long)ttl_ms);
-            const slice_t argv[] = {SLICE_LIT("SET"), key, buf_slice(&value), SLICE_LIT("PX"), slice_of(ms, (size_t)n)};
-            http_command(h, argv, ttl_ms > 0 ? 5 : 3, view_ok);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
-    buf_fini(&value);
+    static const struct http_field fields[] = {
+        {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
+        {"value", .type = http_value, .max = LIMIT_VALUE_BYTES},
+        {"ttl_ms", "PX", .type = http_duration, .min = 1, .max = LIMIT_EXPIRY_MS, .seconds = "ttl"},
+        {0}};
+    http_post(h, "SET", fields, view_ok);
 }
 
 static void view_dropped(struct http_answer *a, slice_t reply)
@@ -124,18 +110,10 @@ static void view_dropped(struct http_answer *a, slice_t reply)
 
 static void http_cache_invalidate(struct http_call *h)
 {
-    static const char *const fields[] = {"key", NULL};
-    struct json_in in;
-    slice_t key = SLICE_NONE;
-    if (http_body(h, &in, fields)) {
-        if (json_text(&in, "key", true, LIMIT_NAME_BYTES, &key)) {
-            const slice_t argv[] = {SLICE_LIT("CACHE.INVALIDATE"), key};
-            http_command(h, argv, 2, view_dropped);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
+        {0}};
+    http_post(h, "CACHE.INVALIDATE", fields, view_dropped);
 }
 
 /* Of this node. */

@@ -1,52 +1,11 @@
 /* Locks and sessions over HTTP: JSON fields to the arguments of the RESP command, its reply to JSON (share/openapi.json).
  *
  * A lock_id here is "id@resource", so that release, renew and convert need nothing else. Ids and tokens are strings. */
-#include "nodes/doors/http_door.h"
+#include "nodes/doors/http_fields.h"
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
-
-#include <stdio.h>
-
-enum { ARGS_MAX = 24, NUMBERS_MAX = 6 };
-
-struct args {
-    slice_t v[ARGS_MAX];
-    uint32_t n;
-    char numbers[NUMBERS_MAX][24];
-    uint32_t n_numbers;
-};
-
-static void arg(struct args *a, slice_t s)
-{
-    syn_assert(a->n < ARGS_MAX);
-    a->v[a->n++] = s;
-}
-
-static void arg_option(struct args *a, const char *name, slice_t value)
-{
-    if (value.len > 0) {
-        arg(a, slice_str(name));
-        arg(a, value);
-    }
-}
-
-static slice_t number(struct args *a, uint64_t v)
-{
-    syn_assert(a->n_numbers < NUMBERS_MAX);
-    char *text = a->numbers[a->n_numbers++];
-    int n = snprintf(text, sizeof a->numbers[0], "%llu", (unsigned long long)v);
-    return slice_of(text, (size_t)n);
-}
-
-static void arg_number(struct args *a, const char *name, uint64_t v)
-{
-    if (v > 0) {
-        arg(a, slice_str(name));
-        arg(a, number(a, v));
-    }
-}
 
 static const char *const ID_KEYS[] = {"token", "lock_id", "session", "id", NULL};
 
@@ -113,78 +72,58 @@ static void view_grant(struct http_answer *a, slice_t reply)
 }
 
 /* "exclusive" or "shared", as the command spells it. */
-static bool lock_type(struct json_in *in, bool need, slice_t *out)
+static bool lock_type(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    slice_t s = SLICE_NONE;
-    if (!json_text(in, "lock_type", need, LIMIT_KEY_BYTES, &s)) {
+    slice_t s = SLICE_LIT("exclusive");
+    if (!json_text(in, f->name, f->required, LIMIT_KEY_BYTES, &s)) {
         return false;
     }
-    if (s.len > 0 && !slice_ieq(s, "exclusive") && !slice_ieq(s, "shared")) {
-        snprintf(in->why, sizeof in->why, "lock_type must be \"exclusive\" or \"shared\"");
-        return false;
+    if (!slice_ieq(s, "exclusive") && !slice_ieq(s, "shared")) {
+        return http_invalid(in, "lock_type must be \"exclusive\" or \"shared\"");
     }
-    *out = s.len > 0 ? s : SLICE_LIT("exclusive");
+    http_add_arg(a, NULL, s);
     return true;
 }
 
 static void http_lock_acquire(struct http_call *h)
 {
-    static const char *const fields[] = {"resource_id", "lock_type", "client_id", "ttl",  "ttl_ms",      "timeout",
-                                         "wait_ms",     "session",   "meta",      "max_hold_ms", "once", "key", NULL};
-    struct json_in in;
-    struct args a = {0};
-    slice_t resource = SLICE_NONE, type = SLICE_NONE, client = SLICE_NONE, meta = SLICE_NONE, key = SLICE_NONE;
-    uint64_t ttl_ms = 0, wait_ms = 0, hold_ms = 0, session = 0;
-    bool once = false;
-    if (http_body(h, &in, fields)) {
-        if (json_text(&in, "resource_id", true, LIMIT_KEY_BYTES, &resource) && lock_type(&in, false, &type) &&
-            json_text(&in, "client_id", false, LIMIT_OWNER_BYTES, &client) && json_duration(&in, "ttl", 1, LIMIT_TTL_MS, &ttl_ms) &&
-            json_duration_named(&in, "timeout", "wait_ms", 0, LIMIT_TTL_MS, &wait_ms) &&
-            json_duration_named(&in, NULL, "max_hold_ms", 1, LIMIT_TTL_MS, &hold_ms) && json_id(&in, "session", false, &session) &&
-            json_text(&in, "meta", false, LIMIT_META_BYTES, &meta) && json_flag(&in, "once", &once) && json_text(&in, "key", false, LIMIT_LOCK_KEY_BYTES, &key)) {
-            arg(&a, SLICE_LIT("LOCK.ACQUIRE"));
-            arg(&a, resource);
-            arg(&a, type);
-            arg_option(&a, "OWNER", client);
-            if (once) {
-                arg(&a, SLICE_LIT("ONCE"));
-            }
-            arg_number(&a, "SESSION", session);
-            arg_number(&a, "TTL", ttl_ms);
-            arg_number(&a, "WAIT", wait_ms);
-            arg_number(&a, "MAXHOLD", hold_ms);
-            arg_option(&a, "META", meta);
-            arg_option(&a, "KEY", key);
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_grant);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"lock_type", .type = lock_type},
+        {"client_id", "OWNER", .type = http_text, .max = LIMIT_OWNER_BYTES},
+        {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
+        {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
+        {"session", "SESSION", .type = http_id, .omit_zero = true, .error_rank = 1},
+        {"meta", "META", .type = http_text, .max = LIMIT_META_BYTES, .error_rank = 1},
+        {"max_hold_ms", "MAXHOLD", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS},
+        {"once", "ONCE", .type = http_flag, .error_rank = 1},
+        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES, .error_rank = 1},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        {0}};
+    http_post(h, "LOCK.ACQUIRE", fields, view_grant);
 }
 
 /* lock_id "id@resource", or the bare id, or the fencing token in its place, with resource_id beside it. */
-static bool held_lock(struct json_in *in, slice_t *resource, slice_t *id)
+static bool held_lock(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    slice_t given = SLICE_NONE, token = SLICE_NONE;
-    *id = SLICE_NONE;
-    if (!json_text(in, "lock_id", !json_has(in, "fencing_token"), LIMIT_KEY_BYTES + 24, id) || (id->len == 0 && !json_text(in, "fencing_token", true, 24, &token)) ||
+    slice_t given = SLICE_NONE, id = SLICE_NONE;
+    if (!json_text(in, f->name, !json_has(in, "fencing_token"), LIMIT_KEY_BYTES + 24, &id) ||
+        (id.len == 0 && !json_text(in, "fencing_token", true, 24, &id)) ||
         !json_text(in, "resource_id", false, LIMIT_KEY_BYTES, &given)) {
         return false;
     }
-    *id = id->len > 0 ? *id : token;
-    const uint8_t *at = memchr(id->ptr, '@', id->len);
-    *resource = given;
+    const uint8_t *at = memchr(id.ptr, '@', id.len);
+    slice_t resource = given;
     if (at != NULL) {
-        *resource = slice_of(at + 1, id->len - (size_t)(at + 1 - id->ptr));
-        id->len = (size_t)(at - id->ptr);
+        resource = slice_of(at + 1, id.len - (size_t)(at + 1 - id.ptr));
+        id.len = (size_t)(at - id.ptr);
     }
-    if (resource->len == 0 || (given.len > 0 && !slice_eq(given, *resource))) {
-        snprintf(in->why, sizeof in->why, at == NULL ? "lock_id must be \"id@resource\", or come with resource_id"
-                                                     : "lock_id and resource_id name different resources");
-        return false;
+    if (resource.len == 0 || (given.len > 0 && !slice_eq(given, resource))) {
+        return http_invalid(in, at == NULL ? "lock_id must be \"id@resource\", or come with resource_id"
+                                           : "lock_id and resource_id name different resources");
     }
+    http_add_arg(a, NULL, resource);
+    http_add_arg(a, NULL, id);
     return true;
 }
 
@@ -203,63 +142,47 @@ static void view_renewed(struct http_answer *a, slice_t reply)
 /* The answer of an acquire, sent back as it is: what is not asked for here is not looked at. */
 static void http_lock_release(struct http_call *h)
 {
-    struct json_in in;
-    slice_t resource, id, key = SLICE_NONE;
-    if (http_body(h, &in, NULL)) {
-        if (held_lock(&in, &resource, &id) && json_text(&in, "key", false, LIMIT_LOCK_KEY_BYTES, &key)) {
-            struct args a = {.v = {SLICE_LIT("LOCK.RELEASE"), resource, id}, .n = 3};
-            arg_option(&a, "KEY", key);
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_released);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"lock_id", .type = held_lock},
+        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        {.name = HTTP_ANY_FIELD},
+        {0}};
+    http_post(h, "LOCK.RELEASE", fields, view_released);
 }
 
 /* What else an acquire answers: it may be sent back with what is to change. */
-#define OF_A_GRANT "fencing_token", "waited_ms", "expires_at"
+#define OF_A_GRANT {.name = "fencing_token"}, {.name = "waited_ms"}, {.name = "expires_at"}
 
 static void http_lock_renew(struct http_call *h)
 {
-    static const char *const fields[] = {"lock_id", "resource_id", "client_id", "ttl", "ttl_ms", "key", OF_A_GRANT, "lock_type", NULL};
-    struct json_in in;
-    slice_t resource, id, key = SLICE_NONE;
-    uint64_t ttl_ms = 0;
-    if (http_body(h, &in, fields)) {
-        if (held_lock(&in, &resource, &id) && json_duration(&in, "ttl", 1, LIMIT_TTL_MS, &ttl_ms) && json_text(&in, "key", false, LIMIT_LOCK_KEY_BYTES, &key)) {
-            struct args a = {.v = {SLICE_LIT("LOCK.RENEW"), resource, id}, .n = 3};
-            arg_option(&a, "KEY", key);
-            arg_number(&a, "TTL", ttl_ms);
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_renewed);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"lock_id", .type = held_lock},
+        {.name = "resource_id"},
+        {.name = "client_id"},
+        {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
+        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        OF_A_GRANT,
+        {.name = "lock_type"},
+        {0}};
+    http_post(h, "LOCK.RENEW", fields, view_renewed);
 }
 
 static void http_lock_convert(struct http_call *h)
 {
-    static const char *const fields[] = {"lock_id", "resource_id", "client_id", "lock_type", "timeout", "wait_ms", "key", OF_A_GRANT, "ttl_ms", NULL};
-    struct json_in in;
-    slice_t resource, id, type, key = SLICE_NONE;
-    uint64_t wait_ms = 0;
-    if (http_body(h, &in, fields)) {
-        if (held_lock(&in, &resource, &id) && lock_type(&in, true, &type) &&
-            json_duration_named(&in, "timeout", "wait_ms", 0, LIMIT_TTL_MS, &wait_ms) && json_text(&in, "key", false, LIMIT_LOCK_KEY_BYTES, &key)) {
-            struct args a = {.v = {SLICE_LIT("LOCK.CONVERT"), resource, id, type}, .n = 4};
-            arg_option(&a, "KEY", key);
-            arg_number(&a, "WAIT", wait_ms);
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_grant);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"lock_id", .type = held_lock},
+        {.name = "resource_id"},
+        {.name = "client_id"},
+        {"lock_type", .type = lock_type, .required = true},
+        {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
+        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        OF_A_GRANT,
+        {.name = "ttl_ms"},
+        {0}};
+    http_post(h, "LOCK.CONVERT", fields, view_grant);
 }
 
 static void view_forced(struct http_answer *a, slice_t reply)
@@ -272,19 +195,12 @@ static void view_forced(struct http_answer *a, slice_t reply)
 
 static void http_lock_force(struct http_call *h)
 {
-    static const char *const fields[] = {"resource_id", "reason", NULL};
-    struct json_in in;
-    slice_t resource = SLICE_NONE, reason = SLICE_NONE;
-    if (http_body(h, &in, fields)) {
-        if (json_text(&in, "resource_id", true, LIMIT_KEY_BYTES, &resource) && json_text(&in, "reason", true, LIMIT_REASON_BYTES, &reason)) {
-            struct args a = {.v = {SLICE_LIT("LOCK.FORCE"), resource, SLICE_LIT("REASON"), reason}, .n = 4};
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_forced);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"reason", "REASON", .type = http_text, .max = LIMIT_REASON_BYTES, .required = true},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        {0}};
+    http_post(h, "LOCK.FORCE", fields, view_forced);
 }
 
 /* The owners of `holders`, as JSON strings. */
@@ -361,23 +277,16 @@ static void view_locks(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '}');
 }
 
-static void query_option(struct http_call *h, struct args *a, const char *param, const char *option)
-{
-    slice_t v;
-    if (http_query(h->req, param, &v)) {
-        arg(a, slice_str(option));
-        arg(a, v);
-    }
-}
-
 static void http_locks(struct http_call *h)
 {
-    struct args a = {.v = {SLICE_LIT("LOCK.LIST")}, .n = 1};
-    query_option(h, &a, "match", "MATCH");
-    query_option(h, &a, "group", "GROUP");
-    query_option(h, &a, "cursor", "CURSOR");
-    query_option(h, &a, "count", "COUNT");
-    http_command(h, a.v, a.n, view_locks);
+    static const struct http_field parameters[] = {
+        {"match", .option = "MATCH"},
+        {"group", .option = "GROUP"},
+        {"cursor", .option = "CURSOR"},
+        {"count", .option = "COUNT"},
+        {0}};
+    const slice_t argv[] = {SLICE_LIT("LOCK.LIST")};
+    http_get(h, argv, 1, parameters, view_locks);
 }
 
 static void view_edges(struct http_answer *a, slice_t reply)
@@ -398,7 +307,7 @@ static void view_dot(struct http_answer *a, slice_t reply)
 
 static void http_locks_graph(struct http_call *h)
 {
-    struct args a = {.v = {SLICE_LIT("LOCK.WAITGRAPH")}, .n = 1};
+    static const struct http_field parameters[] = {{"group", .option = "GROUP"}, {0}};
     slice_t format = SLICE_LIT("json");
     http_query(h->req, "format", &format);
     bool dot = slice_eq(format, SLICE_LIT("dot"));
@@ -406,11 +315,8 @@ static void http_locks_graph(struct http_call *h)
         http_refuse(h, 400, "ERR", NULL, "format must be json or dot");
         return;
     }
-    if (dot) {
-        arg(&a, SLICE_LIT("DOT"));
-    }
-    query_option(h, &a, "group", "GROUP");
-    http_command(h, a.v, a.n, dot ? view_dot : view_edges);
+    const slice_t argv[] = {SLICE_LIT("LOCK.WAITGRAPH"), SLICE_LIT("DOT")};
+    http_get(h, argv, dot ? 2 : 1, parameters, dot ? view_dot : view_edges);
 }
 
 static void view_session(struct http_answer *a, slice_t reply)
@@ -426,22 +332,13 @@ static void view_session(struct http_answer *a, slice_t reply)
 
 static void http_session_create(struct http_call *h)
 {
-    static const char *const fields[] = {"ttl", "ttl_ms", "name", NULL};
-    struct json_in in;
-    slice_t name = SLICE_NONE;
-    uint64_t ttl_ms = 0;
-    if (http_body(h, &in, fields)) {
-        if (json_duration(&in, "ttl", LIMIT_SESSION_TTL_MS_MIN, LIMIT_TTL_MS, &ttl_ms) && json_text(&in, "name", false, LIMIT_SESSION_NAME_BYTES, &name)) {
-            struct args a = {.v = {SLICE_LIT("SESSION.CREATE")}, .n = 1};
-            arg_number(&a, "TTL", ttl_ms);
-            arg_option(&a, "NAME", name);
-            arg_option(&a, "IDEM", h->req->idempotency_key);
-            http_command(h, a.v, a.n, view_session);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
+    static const struct http_field fields[] = {
+        {"ttl_ms", "TTL", .type = http_duration, .min = LIMIT_SESSION_TTL_MS_MIN, .max = LIMIT_TTL_MS,
+         .seconds = "ttl"},
+        {"name", "NAME", .type = http_text, .max = LIMIT_SESSION_NAME_BYTES},
+        {NULL, "IDEM", .type = http_idempotency_key},
+        {0}};
+    http_post(h, "SESSION.CREATE", fields, view_session);
 }
 
 static void view_kept(struct http_answer *a, slice_t reply)

@@ -2,191 +2,85 @@
  *
  * A command that must wait for its topic's row is put off with its own copy of the arguments (queue_topics.c) and answers in its reply
  * place, whatever the door. */
+#include "nodes/doors/http_fields.h"
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "utils/array.h"
 
 enum { MAX_MESSAGES_DEFAULT = 10, RECEIPT_BYTES = 96 };
 
-/* Arguments as they come; what is made for them (numbers, decoded bytes) lives until args_fini. */
-struct args {
-    slice_t *v;
-    uint32_t n, cap;
-    struct made { struct made *next; } *made;
-    bool named; /* a delivery by its message: for queue_settle_by_id */
-};
-
-static void arg(struct args *a, slice_t s)
+static bool take_header(void *a, slice_t key, slice_t value)
 {
-    *array_push(a->v, a->n, a->cap) = s;
-}
-
-static void arg_str(struct args *a, const char *s)
-{
-    arg(a, slice_str(s));
-}
-
-/* A copy that lives as long as the arguments. */
-static slice_t keep(struct args *a, slice_t s)
-{
-    struct made *m = xmalloc(sizeof *m + s.len);
-    m->next = a->made;
-    a->made = m;
-    if (s.len > 0) {
-        memcpy(m + 1, s.ptr, s.len);
-    }
-    return slice_of(m + 1, s.len);
-}
-
-static slice_t number(struct args *a, uint64_t v)
-{
-    char text[24];
-    int n = snprintf(text, sizeof text, "%llu", (unsigned long long)v);
-    return keep(a, slice_of(text, (size_t)n));
-}
-
-static void option(struct args *a, const char *name, slice_t value)
-{
-    if (value.len > 0) {
-        arg_str(a, name);
-        arg(a, value);
-    }
-}
-
-static void option_number(struct args *a, const char *name, uint64_t v)
-{
-    if (v != UINT64_MAX) {
-        arg_str(a, name);
-        arg(a, number(a, v));
-    }
-}
-
-static void args_fini(struct args *a)
-{
-    while (a->made != NULL) {
-        struct made *m = a->made;
-        a->made = m->next;
-        free(m);
-    }
-    free(a->v);
-}
-
-/* One POST from its body to its command: the fields it takes, and what makes arguments of them. False: refused, in->why says so. */
-struct post {
-    const char *const *fields;
-    bool (*fill)(struct http_call *h, struct json_in *in, struct args *a);
-    http_view_fn view;
-};
-
-static void post(struct http_call *h, const struct post *p)
-{
-    struct json_in in;
-    struct args a = {0};
-    if (http_body(h, &in, p->fields)) {
-        if (!p->fill(h, &in, &a)) {
-            http_bad_field(h, &in);
-        } else if (a.named) {
-            http_command_as(h, &queue_settle_by_id, a.v, a.n, p->view);
-        } else {
-            http_command(h, a.v, a.n, p->view);
-        }
-    }
-    json_end(&in);
-    args_fini(&a);
-}
-
-static bool take_header(void *arg_, slice_t key, slice_t value)
-{
-    struct args *a = arg_;
-    arg_str(a, "HEADER");
-    arg(a, key);
-    arg(a, value);
+    http_add_arg(a, "HEADER", key);
+    http_add_arg(a, NULL, value);
     return true;
+}
+
+static bool headers(struct json_in *in, const struct http_field *f, struct http_args *a)
+{
+    return json_pairs(in, "headers", f->max, take_header, a);
 }
 
 /* "fence": {"resource": name, "token": number}. */
-static bool fence_option(struct json_in *in, struct args *a)
+static bool fence_option(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    static const char *const fields[] = {"resource", "token", NULL};
+    static const struct http_field fields[] = {
+        {"resource", "FENCE", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"token", .type = http_id, .required = true},
+        {0}};
     struct json_in fence;
-    slice_t resource = SLICE_NONE;
-    uint64_t token = 0;
-    if (!json_object_in(in, "fence", &fence) || fence.root == NULL) {
+    if (!json_object_in(in, f->name, &fence) || fence.root == NULL) {
         return fence.root == NULL;
     }
-    if (!json_only(&fence, fields) || !json_text(&fence, "resource", true, LIMIT_KEY_BYTES, &resource) || !json_id(&fence, "token", true, &token)) {
+    if (!http_read_object(&fence, fields, a)) {
         snprintf(in->why, sizeof in->why, "fence: %.200s", fence.why);
         return false;
     }
-    arg_str(a, "FENCE");
-    arg(a, resource);
-    arg(a, number(a, token));
     return true;
 }
 
-/* Options of one message, behind what is there already. */
-static bool message_options(struct json_in *in, struct args *a, slice_t idem)
+/* A message without an ID takes the Idempotency-Key header as its ID. */
+static bool message_id(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    slice_t id = idem;
-    uint64_t delay_ms = UINT64_MAX;
-    if (!json_text(in, "id", false, LIMIT_IDEM_BYTES, &id) || !json_duration_named(in, NULL, "delay_ms", 0, DELAY_MS_MAX, &delay_ms)) {
-        return false;
-    }
-    uint64_t priority = UINT64_MAX;
-    slice_t key = SLICE_NONE;
-    if (!json_text(in, "key", false, LIMIT_KEY_BYTES, &key) || !json_count(in, "priority", 0, LIMIT_PRIORITY, &priority)) {
-        return false;
-    }
-    option(a, "KEY", key);
-    option(a, "ID", id);
-    option_number(a, "PRIORITY", priority);
-    option_number(a, "DELAY", delay_ms);
-    return fence_option(in, a) && json_pairs(in, "headers", LIMIT_MESSAGE_HEADERS, take_header, a);
+    return json_is_given(in, f->name) ? http_text(in, f, a) : http_idempotency_key(in, f, a);
 }
 
-static bool payload(struct json_in *in, struct args *a)
-{
-    struct buf bytes = {0};
-    bool ok = json_bytes(in, "payload", LIMIT_VALUE_BYTES, &bytes);
-    if (ok) {
-        arg(a, keep(a, buf_slice(&bytes)));
-    }
-    buf_fini(&bytes);
-    return ok;
-}
-
-static bool why(struct json_in *in, const char *text)
-{
-    snprintf(in->why, sizeof in->why, "%s", text);
-    return false;
-}
+/* The fields of one message, whether it is published alone or as an item of "messages". */
+static const struct http_field PUBLISH_FIELDS[] = {
+    {"payload", .type = http_bytes, .max = LIMIT_VALUE_BYTES},
+    {.name = "encoding"},
+    {"key", "KEY", .type = http_text, .max = LIMIT_KEY_BYTES, .error_rank = 1},
+    {"id", "ID", .type = message_id, .max = LIMIT_IDEM_BYTES},
+    {"delay_ms", "DELAY", .type = http_duration, .max = DELAY_MS_MAX},
+    {"priority", "PRIORITY", .type = http_count, .max = LIMIT_PRIORITY, .error_rank = 1},
+    {.name = "headers"},
+    {"fence", .type = fence_option, .error_rank = 1},
+    {.type = headers, .max = LIMIT_MESSAGE_HEADERS, .error_rank = 1}, /* The command checks HEADER after FENCE. */
+    {0}};
 
 /* Payload, how many words follow, and these. */
-static bool one_of_many(struct json_in *in, struct args *a)
+static bool one_of_many(struct json_in *in, struct http_args *a)
 {
-    static const char *const fields[] = {"payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence", NULL};
-    if (!json_only(in, fields) || !payload(in, a)) {
+    uint32_t at = a->argc + 1;
+    if (!http_read_object(in, PUBLISH_FIELDS, a)) {
         return false;
     }
-    uint32_t at = a->n;
-    arg(a, SLICE_NONE);
-    if (!message_options(in, a, SLICE_NONE)) {
-        return false;
-    }
-    slice_t words = number(a, a->n - at - 1);
-    a->v[at] = words;
+    slice_t words = http_format_number(a, a->argc - at);
+    *array_insert(a->argv, a->argc, a->argv_cap, at) = words;
     return true;
 }
 
-static bool many(struct json_in *in, struct args *a, size_t count)
+static bool many(struct json_in *in, struct http_args *a, size_t count)
 {
-    static const char *const alone[] = {"payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence"};
-    for (size_t i = 0; i < sizeof alone / sizeof alone[0]; i++) {
-        if (json_has(in, alone[i])) {
-            return why(in, "messages is a list of messages: their fields belong into it");
+    for (const struct http_field *f = PUBLISH_FIELDS; f->name != NULL || f->type != NULL; f++) {
+        if (f->name != NULL && json_has(in, f->name)) {
+            return http_invalid(in, "messages is a list of messages: their fields belong into it");
         }
     }
-    arg(a, number(a, count));
+    a->command = &queue_publish_many;
+    a->view = view_published_many;
+    a->idempotency_key = SLICE_NONE; /* One ID cannot name several messages. */
+    http_add_arg(a, NULL, http_format_number(a, count));
     for (size_t i = 0; i < count; i++) {
         struct json_in item;
         if (!json_list_object(in, "messages", i, &item)) {
@@ -200,75 +94,38 @@ static bool many(struct json_in *in, struct args *a, size_t count)
     return true;
 }
 
-static void http_publish(struct http_call *h)
+static bool one_or_many(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    static const char *const fields[] = {"topic", "payload", "encoding", "key", "id", "delay_ms", "priority", "headers", "fence", "messages", NULL};
-    struct json_in in;
-    struct args a = {0};
-    slice_t topic = SLICE_NONE;
     size_t count = 0;
-    if (http_body(h, &in, fields)) {
-        arg_str(&a, "QUEUE.PUBLISH");
-        bool ok = json_text(&in, "topic", true, LIMIT_KEY_BYTES, &topic) && json_list(&in, "messages", LIMIT_HTTP_MESSAGES, &count);
-        arg(&a, topic);
-        if (ok && count > 0 && many(&in, &a, count)) {
-            http_command_as(h, &queue_publish_many, a.v, a.n, view_published_many);
-        } else if (ok && count == 0 && payload(&in, &a) && message_options(&in, &a, h->req->idempotency_key)) {
-            http_command(h, a.v, a.n, view_published);
-        } else {
-            http_bad_field(h, &in);
-        }
-    }
-    json_end(&in);
-    args_fini(&a);
+    return json_list(in, "messages", LIMIT_HTTP_MESSAGES, &count) &&
+           (count > 0 ? many(in, a, count) : http_read_fields(in, f->fields, a));
 }
 
-static bool fill_consume(struct http_call *h, struct json_in *in, struct args *a)
+static void http_publish(struct http_call *h)
 {
-    slice_t topic = SLICE_NONE, group = SLICE_NONE, consumer = SLICE_NONE;
-    uint64_t count = MAX_MESSAGES_DEFAULT, wait_ms = 0, visibility_ms = UINT64_MAX, max_poll_ms = UINT64_MAX;
-    bool shared = false;
-    (void)h;
-    if (!json_text(in, "topic", true, LIMIT_KEY_BYTES, &topic) || !json_text(in, "consumer_group", true, LIMIT_CONSUMER_BYTES, &group) ||
-        !json_text(in, "consumer_id", true, LIMIT_CONSUMER_BYTES, &consumer) ||
-        !json_count(in, "max_messages", 1, LIMIT_CLAIM_MESSAGES, &count) || !json_flag(in, "shared", &shared) ||
-        !json_duration_named(in, "timeout", "wait_ms", 0, LIMIT_TTL_MS, &wait_ms) ||
-        !json_duration_named(in, NULL, "max_poll_ms", 100, LIMIT_TTL_MS, &max_poll_ms) ||
-        !json_duration_named(in, NULL, "visibility_ms", 10, LIMIT_TTL_MS, &visibility_ms)) {
-        return false;
-    }
-    arg_str(a, "QUEUE.CONSUME");
-    arg(a, topic);
-    option(a, "GROUP", group);
-    option(a, "CONSUMER", consumer);
-    option_number(a, "COUNT", count);
-    option_number(a, "BLOCK", wait_ms > 0 ? wait_ms : UINT64_MAX);
-    option_number(a, "VISIBILITY", visibility_ms);
-    option_number(a, "MAXPOLL", max_poll_ms);
-    if (shared) {
-        arg_str(a, "SHARED");
-    }
-    return true;
+    static const struct http_field fields[] = {
+        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {.type = one_or_many, .fields = PUBLISH_FIELDS},
+        {.name = "messages"},
+        {0}};
+    http_post(h, "QUEUE.PUBLISH", fields, view_published);
 }
 
 static void http_consume(struct http_call *h)
 {
-    static const char *const fields[] = {"topic",   "consumer_group", "consumer_id",   "max_messages",
-                                         "timeout", "wait_ms",        "visibility_ms", "max_poll_ms", "shared", NULL};
-    post(h, &(struct post){fields, fill_consume, view_consumed});
-}
-
-/* Command, topic, GROUP group. */
-static bool fill_group(struct json_in *in, struct args *a, const char *command)
-{
-    slice_t topic = SLICE_NONE, group = SLICE_NONE;
-    if (!json_text(in, "topic", true, LIMIT_KEY_BYTES, &topic) || !json_text(in, "consumer_group", true, LIMIT_CONSUMER_BYTES, &group)) {
-        return false;
-    }
-    arg_str(a, command);
-    arg(a, topic);
-    option(a, "GROUP", group);
-    return true;
+    static const struct http_field fields[] = {
+        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+        {"consumer_id", "CONSUMER", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+        {"max_messages", "COUNT", .type = http_count, .min = 1, .max = LIMIT_CLAIM_MESSAGES,
+         .default_number = MAX_MESSAGES_DEFAULT},
+        {"wait_ms", "BLOCK", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true,
+         .error_rank = 1},
+        {"visibility_ms", "VISIBILITY", .type = http_duration, .min = 10, .max = LIMIT_TTL_MS, .error_rank = 2},
+        {"max_poll_ms", "MAXPOLL", .type = http_duration, .min = 100, .max = LIMIT_TTL_MS, .error_rank = 1},
+        {"shared", "SHARED", .type = http_flag},
+        {0}};
+    http_post(h, "QUEUE.CONSUME", fields, view_consumed);
 }
 
 /* Which delivery: by its receipt, which message_id may be as well, or by its message, where topic and consumer group need not be said. */
@@ -284,14 +141,14 @@ static bool delivery_fields(struct json_in *in, struct delivery_named *d)
     }
     bool by_message = get_message_id(d->id, &topic, &partition, &offset);
     if (d->receipt.len > 0 && d->id.len > 0 && !by_message) {
-        return why(in, "receipt and message_id exclude each other where both are receipts");
+        return http_invalid(in, "receipt and message_id exclude each other where both are receipts");
     }
     if (!json_text(in, "topic", !by_message, LIMIT_KEY_BYTES, &d->topic) ||
         !json_text(in, "consumer_group", !by_message, LIMIT_CONSUMER_BYTES, &d->group)) {
         return false;
     }
     if (by_message && d->topic.len > 0 && !slice_eq(topic, d->topic)) {
-        return why(in, "message_id (topic:partition:offset) is of another topic than topic says");
+        return http_invalid(in, "message_id (topic:partition:offset) is of another topic than topic says");
     }
     d->topic = by_message ? topic : d->topic;
     d->receipt = by_message || d->receipt.len > 0 ? d->receipt : d->id;
@@ -299,157 +156,140 @@ static bool delivery_fields(struct json_in *in, struct delivery_named *d)
     return true;
 }
 
-/* Command, topic, GROUP, group, and the receipt if there is one: the arguments of the command, or those of queue_settle_by_id. */
-static bool fill_delivery(struct json_in *in, struct args *a, const char *command, bool *has)
+/* Appends the topic, GROUP, the group and any receipt, as the command or queue_settle_by_id expects them. */
+static bool delivery(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
     struct delivery_named d = {0};
+    (void)f;
     if (!delivery_fields(in, &d)) {
         return false;
     }
-    arg_str(a, command);
-    arg(a, d.topic);
-    arg_str(a, "GROUP");
-    arg(a, d.group);
-    a->named = d.id.len > 0 && (d.receipt.len == 0 || d.group.len == 0);
-    if (a->named) {
-        arg(a, d.id);
+    http_add_arg(a, NULL, d.topic);
+    http_add_arg(a, "GROUP", d.group);
+    if (d.id.len > 0 && (d.receipt.len == 0 || d.group.len == 0)) {
+        a->command = &queue_settle_by_id;
+        http_add_arg(a, NULL, d.id);
     }
-    if (a->named || d.receipt.len > 0) {
-        arg(a, d.receipt);
+    if (a->command != NULL || d.receipt.len > 0) {
+        http_add_arg(a, NULL, d.receipt);
     }
-    *has = a->named || d.receipt.len > 0;
     return true;
 }
 
-static bool fill_ack(struct http_call *h, struct json_in *in, struct args *a)
+static bool names_delivery(struct json_in *in)
+{
+    return json_is_given(in, "receipt") || json_is_given(in, "message_id") ||
+           http_invalid(in, "say which delivery: message_id (topic:partition:offset) or receipt, "
+                            "as /consume gave them");
+}
+
+static bool receipts(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
     size_t count = 0;
-    bool has = false;
-    (void)h;
-    if (!fill_delivery(in, a, "QUEUE.ACK", &has) || !json_list(in, "receipts", LIMIT_HTTP_RECEIPTS, &count)) {
+    if (!json_list(in, f->name, f->max, &count)) {
         return false;
     }
-    if (a->named && count > 0) {
-        return why(in, "receipts and message_id exclude each other");
+    if (a->command == &queue_settle_by_id && count > 0) {
+        return http_invalid(in, "receipts and message_id exclude each other");
     }
     for (size_t i = 0; i < count; i++) {
         slice_t receipt = SLICE_NONE;
-        if (!json_list_text(in, "receipts", i, RECEIPT_BYTES, &receipt)) {
+        if (!json_list_text(in, f->name, i, RECEIPT_BYTES, &receipt)) {
             return false;
         }
-        arg(a, receipt);
+        http_add_arg(a, NULL, receipt);
     }
-    return has || count > 0 || why(in, "say which delivery: message_id (topic:partition:offset), receipt, or receipts (a list of them)");
+    return count > 0 || names_delivery(in) ||
+           http_invalid(in, "say which delivery: message_id (topic:partition:offset), receipt, "
+                            "or receipts (a list of them)");
 }
 
 /* What else /consume says of a message: it may be sent back as it is. */
-#define OF_A_MESSAGE "partition", "offset", "key", "payload", "encoding", "headers", "timestamp", "deliveries"
+#define OF_A_MESSAGE {.name = "partition"}, {.name = "offset"}, {.name = "key"}, {.name = "payload"}, \
+                     {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}
 
 static void http_ack(struct http_call *h)
 {
-    static const char *const fields[] = {"topic", "consumer_group", "receipt", "receipts", "message_id", OF_A_MESSAGE, NULL};
-    post(h, &(struct post){fields, fill_ack, view_acked});
+    static const struct http_field fields[] = {
+        {"topic", .type = delivery},
+        {.name = "consumer_group"},
+        {.name = "receipt"},
+        {"receipts", .type = receipts, .max = LIMIT_HTTP_RECEIPTS},
+        {.name = "message_id"},
+        OF_A_MESSAGE,
+        {0}};
+    http_post(h, "QUEUE.ACK", fields, view_acked);
 }
 
-static bool fill_nack(struct http_call *h, struct json_in *in, struct args *a)
+static bool check_nack(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    slice_t mode = SLICE_NONE, reason = SLICE_NONE;
-    uint64_t delay_ms = UINT64_MAX;
-    bool has = false;
-    (void)h;
-    if (!fill_delivery(in, a, "QUEUE.NACK", &has) || !json_text(in, "mode", false, 16, &mode) ||
-        !json_text(in, "reason", false, LIMIT_VALUE_BYTES, &reason) ||
-        !json_duration_named(in, NULL, "delay_ms", 0, DELAY_MS_MAX, &delay_ms)) {
-        return false;
-    }
-    if (!has) {
-        return why(in, "say which delivery: message_id (topic:partition:offset) or receipt, as /consume gave them");
-    }
-    if (mode.len > 0 && !slice_ieq(mode, "fail") && !slice_ieq(mode, "silent") && !slice_ieq(mode, "fatal")) {
-        return why(in, "mode must be \"fail\", \"silent\" or \"fatal\"");
-    }
-    if (mode.len > 0) {
-        arg(a, mode);
-    }
-    option_number(a, "DELAY", delay_ms);
-    option(a, "REASON", reason);
-    return true;
+    slice_t mode = SLICE_LIT("fail");
+    (void)f, (void)a;
+    return names_delivery(in) && json_text(in, "mode", false, SIZE_MAX, &mode) &&
+           (slice_ieq(mode, "fail") || slice_ieq(mode, "silent") || slice_ieq(mode, "fatal") ||
+            http_invalid(in, "mode must be \"fail\", \"silent\" or \"fatal\""));
 }
 
 static void http_nack(struct http_call *h)
 {
-    static const char *const fields[] = {"topic", "consumer_group", "receipt", "message_id", "delay_ms", "mode", "reason", OF_A_MESSAGE, NULL};
-    post(h, &(struct post){fields, fill_nack, view_nacked});
+    static const struct http_field fields[] = {
+        {"topic", .type = delivery},
+        {.name = "consumer_group"},
+        {.name = "receipt"},
+        {.name = "message_id"},
+        {"delay_ms", "DELAY", .type = http_duration, .max = DELAY_MS_MAX, .error_rank = 1},
+        {"mode", .type = http_text, .max = 16},
+        {"reason", "REASON", .type = http_text, .max = LIMIT_VALUE_BYTES},
+        {.type = check_nack, .error_rank = 1},
+        OF_A_MESSAGE,
+        {0}};
+    http_post(h, "QUEUE.NACK", fields, view_nacked);
 }
 
-static bool fill_extend(struct http_call *h, struct json_in *in, struct args *a)
+static bool extension(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    uint64_t ms = UINT64_MAX;
-    bool has = false;
-    (void)h;
-    if (!fill_delivery(in, a, "QUEUE.EXTEND", &has) || !json_duration_named(in, NULL, "ms", 0, LIMIT_TTL_MS, &ms)) {
-        return false;
-    }
-    if (!has || ms == UINT64_MAX) {
-        return why(in, has ? "ms is missing: milliseconds from now" : "say which delivery: message_id (topic:partition:offset) or receipt, as /consume gave them");
-    }
-    arg(a, number(a, ms));
-    return true;
+    return http_duration(in, f, a) && names_delivery(in) &&
+           (json_is_given(in, f->name) || http_invalid(in, "ms is missing: milliseconds from now"));
 }
 
 static void http_extend(struct http_call *h)
 {
-    static const char *const fields[] = {"topic", "consumer_group", "receipt", "message_id", "ms", OF_A_MESSAGE, NULL};
-    post(h, &(struct post){fields, fill_extend, view_extended});
-}
-
-static bool fill_redrive(struct http_call *h, struct json_in *in, struct args *a)
-{
-    uint64_t count = UINT64_MAX;
-    (void)h;
-    if (!fill_group(in, a, "QUEUE.REDRIVE") || !json_count(in, "count", 1, UINT32_MAX, &count)) {
-        return false;
-    }
-    option_number(a, "COUNT", count);
-    return true;
+    static const struct http_field fields[] = {
+        {"topic", .type = delivery},
+        {.name = "consumer_group"},
+        {.name = "receipt"},
+        {.name = "message_id"},
+        {"ms", .type = extension, .max = LIMIT_TTL_MS},
+        OF_A_MESSAGE,
+        {0}};
+    http_post(h, "QUEUE.EXTEND", fields, view_extended);
 }
 
 static void http_redrive(struct http_call *h)
 {
-    static const char *const fields[] = {"topic", "consumer_group", "count", NULL};
-    post(h, &(struct post){fields, fill_redrive, view_redriven});
-}
-
-static bool fill_create(struct http_call *h, struct json_in *in, struct args *a)
-{
-    static const struct { const char *field, *word; uint64_t max; } numbers[] = {
-        {"partitions", "PARTITIONS", LIMIT_PARTITIONS},   {"max_deliver", "MAXDELIVER", 1000000},
-        {"visibility_ms", "VISIBILITY", LIMIT_TTL_MS},    {"retention_bytes", "RETENTION", INT64_MAX},
-        {"max_age_ms", "MAXAGE", INT64_MAX},              {"backoff_ms", "BACKOFF", LIMIT_TTL_MS},
-        {"backoff_max_ms", "BACKOFFMAX", LIMIT_TTL_MS},   {"replicas", "REPLICAS", 15}};
-    slice_t topic = SLICE_NONE, ordered = SLICE_NONE;
-    (void)h;
-    if (!json_text(in, "topic", true, LIMIT_KEY_BYTES, &topic) || !json_text(in, "ordered", false, 8, &ordered)) {
-        return false;
-    }
-    arg_str(a, "QUEUE.CREATE");
-    arg(a, topic);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        uint64_t v = UINT64_MAX;
-        if (!json_count(in, numbers[i].field, 0, numbers[i].max, &v)) {
-            return false;
-        }
-        option_number(a, numbers[i].word, v);
-    }
-    option(a, "ORDERED", ordered);
-    return true;
+    static const struct http_field fields[] = {
+        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+        {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+        {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
+        {0}};
+    http_post(h, "QUEUE.REDRIVE", fields, view_redriven);
 }
 
 static void http_topic_create(struct http_call *h)
 {
-    static const char *const fields[] = {"topic",      "partitions",     "max_deliver", "visibility_ms", "retention_bytes", "max_age_ms",
-                                         "backoff_ms", "backoff_max_ms", "replicas",    "ordered",       NULL};
-    post(h, &(struct post){fields, fill_create, view_topic_created});
+    static const struct http_field fields[] = {
+        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true, .error_rank = -1},
+        {"partitions", "PARTITIONS", .type = http_count, .max = LIMIT_PARTITIONS},
+        {"max_deliver", "MAXDELIVER", .type = http_count, .max = 1000000},
+        {"visibility_ms", "VISIBILITY", .type = http_count, .max = LIMIT_TTL_MS},
+        {"retention_bytes", "RETENTION", .type = http_count, .max = INT64_MAX},
+        {"max_age_ms", "MAXAGE", .type = http_count, .max = INT64_MAX},
+        {"backoff_ms", "BACKOFF", .type = http_count, .max = LIMIT_TTL_MS},
+        {"backoff_max_ms", "BACKOFFMAX", .type = http_count, .max = LIMIT_TTL_MS},
+        {"replicas", "REPLICAS", .type = http_count, .max = 15},
+        {"ordered", "ORDERED", .type = http_text, .max = 8, .error_rank = -1},
+        {0}};
+    http_post(h, "QUEUE.CREATE", fields, view_topic_created);
 }
 
 static void http_topics(struct http_call *h)
@@ -466,15 +306,14 @@ static void http_topic_info(struct http_call *h)
 
 static void http_dlq(struct http_call *h)
 {
-    slice_t group, count;
+    static const struct http_field parameters[] = {{"count", .option = "COUNT"}, {0}};
+    slice_t group;
     if (!http_query(h->req, "group", &group)) {
         http_refuse(h, 400, "ERR", NULL, "name the consumer group: ?group=");
         return;
     }
-    slice_t argv[] = {SLICE_LIT("QUEUE.DLQ"), h->rest, SLICE_LIT("GROUP"), group, SLICE_LIT("COUNT"), SLICE_NONE};
-    bool counted = http_query(h->req, "count", &count);
-    argv[5] = counted ? count : SLICE_NONE;
-    http_command(h, argv, counted ? 6 : 4, view_dead);
+    const slice_t argv[] = {SLICE_LIT("QUEUE.DLQ"), h->rest, SLICE_LIT("GROUP"), group};
+    http_get(h, argv, 4, parameters, view_dead);
 }
 
 static void http_peek(struct http_call *h)
