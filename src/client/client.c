@@ -5,6 +5,7 @@
 #include "tls/tls_context.h"
 #include "utils/database.h"
 #include "utils/limits.h"
+#include "utils/mutant.h"
 
 #include <poll.h>
 #include <stdarg.h>
@@ -200,7 +201,7 @@ enum synaxis_status connection_request(struct connection *c, enum request_kind k
         return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
     }
     prepare(c);
-    c->resp.at_most_once = kind == REQUEST_ONCE;
+    c->resp.at_most_once = kind == REQUEST_ONCE && !MUTANT("CLIENT_REPEAT");
     enum call_status status = resp_call(&c->resp, now_ms() + limit_ms, argv, argc, reply);
     share_failover(c);
     if (status == CALL_OK && !resp_is_error(*reply)) {

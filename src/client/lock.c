@@ -4,6 +4,7 @@
 #include "cli/lock_keeper.h"
 #include "client/alarm_fd.h"
 #include "utils/limits.h"
+#include "utils/mutant.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -120,7 +121,7 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
         if (status == SYNAXIS_OK) {
             lock->granted_ms = a->first_sent_ms;
             status = read_grant(lock, reply);
-            status = status == SYNAXIS_OK ? confirm_grant(lock) : status;
+            status = status == SYNAXIS_OK && !MUTANT("CLIENT_EXPIRED") ? confirm_grant(lock) : status;
             if (status != SYNAXIS_LOCK_LOST) {
                 return status;
             }
@@ -304,7 +305,7 @@ static enum synaxis_status fail_as_lost(const struct synaxis_lock *lock)
 
 enum synaxis_status lock_add_fence(struct words *w, struct synaxis_lock *lock)
 {
-    if (lock == NULL) {
+    if (lock == NULL || (MUTANT("CLIENT_FENCE") && !synaxis_lock_lost(lock))) {
         return SYNAXIS_OK;
     }
     words_add(w, "FENCE");

@@ -17,7 +17,7 @@ libsynaxis_files = client_files + files(
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',
   '../utils/alloc.c', '../utils/assert.c', '../utils/buf.c', '../utils/database.c', '../utils/decimal.c',
-  '../utils/decimal_short.c', '../utils/number.c',
+  '../utils/decimal_short.c', '../utils/mutant.c', '../utils/number.c',
 )
 libsynaxis_deps = [ssl_dep, crypto_dep, m_dep, threads_dep]
 libsynaxis_objects = static_library('synaxis_objects', libsynaxis_files,

@@ -6,6 +6,7 @@
 #include "collections/btree.h"
 
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 #include "utils/prefetch.h"
 #include "utils/slice_order.h"
 
@@ -97,7 +98,7 @@ static void node_release(struct btree_node *node)
 static void node_unshare(struct btree_node **slot)
 {
     struct btree_node *node = *slot;
-    if (atomic_load_explicit(&node->references, memory_order_acquire) > 1) {
+    if (atomic_load_explicit(&node->references, memory_order_acquire) > 1 && !MUTANT("COLLECTION_SHARED")) {
         *slot = node_new(node->height, node->n, node->bytes, node->used);
         for (uint32_t i = 0; node->height > 0 && i < node->n; i++) {
             node_hold(children(node)[i].node);

@@ -5,6 +5,7 @@
 #include "collections/container.h"
 
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 #include "utils/number.h"
 #include "utils/slice_order.h"
 
@@ -322,7 +323,7 @@ uint64_t container_scan(const struct container *box, uint64_t cursor, bool (*vis
     btree_cursor_init(&at.elements, elements);
     for (; position < elements->count; position++) {
         uint64_t tag = btree_cursor_read(&at.elements, position, &e);
-        if (!wants_more && tag != cursor) {
+        if (!wants_more && (tag != cursor || MUTANT("COLLECTION_SCAN"))) {
             return tag;
         }
         cursor = tag;

@@ -3,6 +3,7 @@
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 #include "utils/slice_order.h"
 
 static const uint64_t DIGEST_KEY = 0x656c656d656e7473u;
@@ -87,7 +88,7 @@ bool indexed_put(struct indexed *x, const struct element *e)
         account(x, &old, -1);
     }
     account(x, e, 1);
-    move_score(x, e->member, exists ? old.score : 0, e->score);
+    move_score(x, e->member, exists && !MUTANT("COLLECTION_SCORE") ? old.score : 0, e->score);
     (exists ? btree_replace : btree_insert)(&x->elements, position, tag, e);
     return !exists;
 }

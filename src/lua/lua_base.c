@@ -5,6 +5,7 @@
 #include "lua/interpreter.h"
 #include "lua/lua_internals.h"
 #include "lua/metered_core.h"
+#include "utils/mutant.h"
 
 /* Lua's own limit on the number of stack slots of one C function. */
 enum { VALUES_MAX = 8000 };
@@ -20,7 +21,7 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
     struct source *source = arg;
     /* Lua recognizes bytecode by its first byte. A leading space makes it parse the input as source text instead, so
      * bytecode is never loaded. */
-    if (source->is_code) {
+    if (source->is_code && !MUTANT("LUA_BYTECODE")) {
         source->is_code = false;
         *size = 1;
         return " ";

@@ -10,6 +10,7 @@
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
+#include "utils/mutant.h"
 
 #define CHUNK_NAME "@user_script"
 /* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
@@ -401,7 +402,7 @@ static struct script_outcome begin_compiled(struct scripts *s, const struct scri
     outcome.compile_work = (uint64_t)(budget - scripts_work_left(s));
     if (outcome.compiled) {
         struct script_image *added = image_cache_add(&s->images, request->sha, s->meter.arena);
-        added->compile_work = outcome.compile_work;
+        added->compile_work = MUTANT("LUA_CACHED_WORK") ? 0 : outcome.compile_work;
         added->text_bytes = s->meter.text_bytes;
         added->ceiling = request->ceiling;
         note_image(s->memory, added);

@@ -7,6 +7,7 @@
 #include "lua/lua_internals.h"
 #include "lua/metered_core.h"
 #include "utils/assert.h"
+#include "utils/mutant.h"
 
 static uint32_t offset_of(const struct state_reset *r, const void *p)
 {
@@ -62,7 +63,7 @@ void state_reset_init(struct state_reset *r, struct arena *arena, lua_State *L)
         if (o->type == LUA_TTABLE) {
             syn_assert(r->n_tables < STATE_TABLES_MAX);
             r->table_flags[r->n_tables++] = offset_of(r, o) + (uint32_t)offsetof(struct lua_table, flags);
-        } else if (o->type == LUA_TUSERDATA) {
+        } else if (o->type == LUA_TUSERDATA && !MUTANT("LUA_LEFTOVER")) {
             add_userdata(r, o);
         }
     }

@@ -1,6 +1,7 @@
 /* Reads what surrounds the values of an RDB file or a DUMP payload: the version, opcodes, keys and the checksum. */
 #include "rdb/reader_state.h"
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 
 static bool read_record(struct rdb_reader *r);
 
@@ -29,7 +30,7 @@ static bool read_header(struct rdb_reader *r)
 
 static void check_checksum(struct rdb_reader *r, uint64_t stored, uint64_t computed)
 {
-    if (stored != computed) {
+    if (stored != computed && !(r->source == NULL && MUTANT("RDB_CHECKSUM"))) {
         rdb_fail(r, RDB_BAD_CHECKSUM, "the data is corrupt: its checksum is wrong");
     }
 }
@@ -60,7 +61,7 @@ bool rdb_yield_unsupported(struct rdb_reader *r, const char *what, rdb_step next
 static bool leave_key(struct rdb_reader *r)
 {
     r->in_key = r->has_metadata = false;
-    r->next_expires_ms = 0;
+    r->next_expires_ms = MUTANT("RDB_KEY_TTL") ? r->next_expires_ms : 0;
     return rdb_continue(r, r->source != NULL ? read_record : read_end);
 }
 

@@ -1,6 +1,7 @@
 /* Writes strings, lists, sets, sorted sets and hashes, and what surrounds the values of a file or payload. */
 #include "rdb/writer_state.h"
 #include "utils/decimal.h"
+#include "utils/mutant.h"
 
 #include <math.h>
 
@@ -74,7 +75,7 @@ void rdb_add_element(struct rdb_value *v, const struct rdb_element *element)
         v->count += element->name.len;
         return;
     }
-    if (element->expires_ms != 0 && v->encoding != ENCODING_HASH_TTL) {
+    if (element->expires_ms != 0 && v->encoding != ENCODING_HASH_TTL && !MUTANT("RDB_FIELD_TTL")) {
         allow_field_ttls(v);
     }
     if (v->encoding == ENCODING_HASH_TTL) {

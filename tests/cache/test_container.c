@@ -210,6 +210,36 @@ static void test_scan_visits_lasting_members_once(void **state)
     container_fini(&box);
 }
 
+static bool count_and_end_page(void *arg, const struct element *e)
+{
+    (void)e;
+    ++*(uint32_t *)arg;
+    return false;
+}
+
+/* The cursor is a 32-bit hash, which a few of so many members share. A page that ended between them would be repeated.
+ */
+static void test_scan_keeps_equal_hashes_on_one_page(void **state)
+{
+    enum { MEMBERS = 200000 };
+    struct container box;
+    uint64_t cursor = 0;
+    uint32_t pages = 0, visits = 0;
+    (void)state;
+    container_init(&box, KIND_SET, 7);
+    for (uint32_t i = 0; i < MEMBERS; i++) {
+        char text[16];
+        container_put(&box, &(struct element){.member = slice_of(text, (size_t)snprintf(text, sizeof text, "m%u", i))});
+    }
+    do {
+        cursor = container_scan(&box, cursor, count_and_end_page, &visits);
+        pages++;
+    } while (cursor != 0 && visits <= MEMBERS);
+    assert_int_equal(visits, MEMBERS);
+    assert_true(pages < MEMBERS);
+    container_fini(&box);
+}
+
 static void test_damaged_packed_forms_are_refused(void **state)
 {
     struct container box;
@@ -230,6 +260,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_changes),
         cmocka_unit_test(test_scan_visits_lasting_members_once),
+        cmocka_unit_test(test_scan_keeps_equal_hashes_on_one_page),
         cmocka_unit_test(test_damaged_packed_forms_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

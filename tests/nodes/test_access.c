@@ -395,6 +395,22 @@ static void test_users_outlive_the_process(void **state)
     one_stop(&o);
 }
 
+/* A node remembers the passwords that it has verified, and must forget one that is removed. */
+static void test_a_removed_password_stops_working(void **state)
+{
+    (void)state;
+    static struct one_node o;
+    one_start(&o, 1);
+    one_open(&o, 1, DOOR_RESP);
+    one_open(&o, 2, DOOR_RESP);
+    assert_string_equal(one_ask(&o, 1, "ACL SETUSER alice on >old"), "+OK\r\n");
+    assert_string_equal(one_ask(&o, 2, "AUTH alice old"), "+OK\r\n");
+    assert_string_equal(one_ask(&o, 1, "ACL SETUSER alice resetpass >new"), "+OK\r\n");
+    assert_non_null(strstr(one_ask(&o, 2, "AUTH alice old"), "-WRONGPASS"));
+    assert_string_equal(one_ask(&o, 2, "AUTH alice new"), "+OK\r\n");
+    one_stop(&o);
+}
+
 static void test_simultaneous_logins_share_one_hash(void **state)
 {
     (void)state;
@@ -442,6 +458,7 @@ int main(void)
                                        cmocka_unit_test(test_passwords_match_their_hashes),
                                        cmocka_unit_test(test_a_change_needs_the_current_version),
                                        cmocka_unit_test(test_a_full_table_accepts_changes_that_fit),
+                                       cmocka_unit_test(test_a_removed_password_stops_working),
                                        cmocka_unit_test(test_simultaneous_logins_share_one_hash),
                                        cmocka_unit_test(test_users_outlive_the_process)};
     catalogue = access_catalogue_new();

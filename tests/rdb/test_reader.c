@@ -1,5 +1,7 @@
-/* Tests the RDB reader with the files that real servers wrote (make_files.py). It runs in their directory. */
+/* Tests the RDB reader with the files that real servers wrote (make_files.py). It runs in their directory.
+ * It also reads back DUMP payloads of the writer. */
 #include "rdb/reader.h"
+#include "rdb/writer.h"
 #include "utils/buf.h"
 
 #include <inttypes.h>
@@ -182,6 +184,58 @@ static void names_what_it_cannot_read(void **state)
     assert_int_equal(status_of(SLICE_LIT("REDIS0012\xff\0\0\0\0\0\0\0\0"), ""), RDB_DONE);
 }
 
+/* The first TTL makes the writer re-encode the fields before it. */
+static const uint64_t FIELD_EXPIRIES_MS[] = {0, 1900000000000, 0, 1800000000000};
+enum { FIELDS = sizeof FIELD_EXPIRIES_MS / sizeof FIELD_EXPIRIES_MS[0] };
+
+static struct buf dump_hash(void)
+{
+    struct rdb_value hash = {.type = RDB_HASH};
+    struct buf payload = {0};
+    for (size_t i = 0; i < FIELDS; i++) {
+        struct rdb_element field = {
+            .name = slice_of(&"abcd"[i], 1), .value = SLICE_LIT("value"), .expires_ms = FIELD_EXPIRIES_MS[i]};
+        rdb_add_element(&hash, &field);
+    }
+    rdb_value_end(&hash);
+    rdb_put_payload(&payload, &hash);
+    rdb_value_fini(&hash);
+    return payload;
+}
+
+static void a_dumped_hash_keeps_the_ttls_of_its_fields(void **state)
+{
+    (void)state;
+    struct buf payload = dump_hash();
+    struct rdb_reader *r = rdb_read_payload(buf_slice(&payload), FILE_BYTES_MAX);
+    assert_int_equal(rdb_next(r)->kind, RDB_KEY);
+    for (size_t i = 0; i < FIELDS; i++) {
+        const struct rdb_element *field = &rdb_next(r)->element;
+        assert_true(slice_eq(field->name, slice_of(&"abcd"[i], 1)) && slice_eq(field->value, SLICE_LIT("value")));
+        assert_int_equal(field->expires_ms, FIELD_EXPIRIES_MS[i]);
+    }
+    assert_int_equal(rdb_next(r)->kind, RDB_KEY_END);
+    assert_null(rdb_next(r));
+    assert_int_equal(rdb_reader_status(r), RDB_DONE);
+    rdb_reader_free(r);
+    buf_fini(&payload);
+}
+
+static void a_damaged_payload_yields_nothing(void **state)
+{
+    (void)state;
+    struct buf payload = dump_hash();
+    for (size_t i = 0; i < payload.len; i++) {
+        payload.ptr[i] ^= 0x40;
+        struct rdb_reader *r = rdb_read_payload(buf_slice(&payload), FILE_BYTES_MAX);
+        assert_null(rdb_next(r));
+        assert_int_equal(rdb_reader_status(r), RDB_BAD_CHECKSUM);
+        rdb_reader_free(r);
+        payload.ptr[i] ^= 0x40;
+    }
+    buf_fini(&payload);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +248,8 @@ int main(void)
         cmocka_unit_test_prestate(notices_every_truncation_and_damaged_byte, (char[]){"redis-6.2"}),
         cmocka_unit_test_prestate(notices_every_truncation_and_damaged_byte, (char[]){"redis-8.8"}),
         cmocka_unit_test(names_what_it_cannot_read),
+        cmocka_unit_test(a_dumped_hash_keeps_the_ttls_of_its_fields),
+        cmocka_unit_test(a_damaged_payload_yields_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -19,6 +20,8 @@ from shell import ROOT, query
 
 SKIPPED = 77
 HEALTHY_TIMEOUT_S = 1800
+# This is less than any limit of killer(), so that the runner of a process test is left to stop the test's nodes.
+PROCESS_TIMEOUT_S = 90
 # The simulator's workloads, and the divisor that gives the number of seeds for each.
 WORKLOADS = {'': 1, '--work cache': 5, '--consensus pbft --on op_snapshot': 5, '--work transactions': 5, '--work keyspace': 5, '--work collections': 5,
              '--work collections --only client_dies --operators none': 300, '--recovery --work queues --nodes 3 --groups 1 --on wipe,disk_flip': 5}
@@ -26,7 +29,7 @@ WORKLOADS = {'': 1, '--work cache': 5, '--consensus pbft --on op_snapshot': 5, '
 
 @dataclass
 class Candidate:
-    """A unit test or a range of simulator seeds."""
+    """A unit test, a process test or a range of simulator seeds."""
     name: str
     command: list[str]
     folder: str = ROOT
@@ -64,6 +67,16 @@ def unit_tests(build: str) -> list[Candidate]:
     tests = json.loads(query(['meson', 'introspect', build, '--tests']))
     return [Candidate(f"{test['suite'][0].split(':')[-1]} / {test['name']}", test['cmd'], test['workdir'] or os.path.join(ROOT, build), test['env'])
             for test in tests]
+
+
+def library_tests(build: str) -> list[Candidate]:
+    """Returns the default tier's process tests of libsynaxis, which has no unit tests.
+
+    The program that uses the library inherits the mutant. The nodes do not, because the harness clears their environment.
+    """
+    runner = [sys.executable, 'tests/process/run.py', '--binary', os.path.join(build, 'synaxis'), '--timeout', str(PROCESS_TIMEOUT_S)]
+    names = query([*runner, '--list', '--tier', 'default', '--filter', r'^test_c_(client|worker)\.']).split()
+    return [Candidate(f'process / {name}', [*runner, '--filter', f'^{re.escape(name)}$']) for name in names]
 
 
 def simulator_runs(build: str, seeds: int) -> list[Candidate]:

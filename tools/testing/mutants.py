@@ -4,7 +4,7 @@
   tools/testing/mutants.sh [--seeds N] [NAME ...]    all mutants found in src/ and sim/, or those named
 
 A mutant is a MUTANT("name") in the source: false in every ordinary build, true in a -Dmutants=true build when the environment
-says SYN_MUTANT=name. The unit tests and simulator seeds that reach it run, fastest first, until one fails.
+says SYN_MUTANT=name. The unit tests, simulator seeds and tests of libsynaxis that reach it run, fastest first, until one fails.
 Exit code 1 when a mutant survived, or when a test fails with no mutant planted.
 """
 import argparse
@@ -198,6 +198,21 @@ WHAT = {
     'I31': 'JSON may nest as deep as it likes',
     'I31_BODY': 'a body of any length is taken',
     'FRAME_CRC': 'the checksum of a frame is not looked at',
+    'RDB_KEY_TTL': 'an imported key without a TTL gets the TTL of an earlier key',
+    'RDB_CHECKSUM': 'RESTORE accepts a payload whose checksum is wrong',
+    'RDB_FIELD_TTL': 'a hash is dumped or exported without the TTLs of its fields',
+    'CLIENT_EXPIRED': 'libsynaxis returns a lock that expired before its grant was read',
+    'CLIENT_FENCE': 'libsynaxis checks a fence itself, and does not send it to the server',
+    'CLIENT_REPEAT': 'libsynaxis resends a command that may already have been executed',
+    'LUA_BYTECODE': 'a script may load bytecode',
+    'LUA_LEFTOVER': "a script's cjson settings carry over to its next run",
+    'LUA_CACHED_WORK': 'only replicas that have not cached a script charge for compiling it',
+    'ACL_OLD_PASSWORD': 'a removed password still works on a node that has verified it',
+    'ACL_FIRST_KEY': "only the first key of a command is checked against the user's patterns",
+    'ACL_LEASE': 'a node that is cut off serves a deleted user for ever',
+    'COLLECTION_SHARED': 'a write to a large collection also changes its copies',
+    'COLLECTION_SCORE': 'a member of a large sorted set is still listed under its old score',
+    'COLLECTION_SCAN': 'a page ends between members with equal hashes, so a scan may never end',
 }
 
 
@@ -241,7 +256,7 @@ def main():
         parser.error('no such mutant: ' + ', '.join(sorted(unknown)))
     selected = list(options.names or mutants)
     build()
-    tests = mutant_search.simulator_runs(BUILD, options.seeds) + mutant_search.unit_tests(BUILD)
+    tests = mutant_search.simulator_runs(BUILD, options.seeds) + mutant_search.unit_tests(BUILD) + mutant_search.library_tests(BUILD)
 
     def search(name):
         begun = time.monotonic()

@@ -11,6 +11,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
+#include "utils/mutant.h"
 
 #include <sodium.h>
 #include <stdlib.h>
@@ -90,7 +91,7 @@ static void account_set(struct node *n, struct access_account *a, slice_t line)
     struct access_user u;
     access_user_init(&u);
     bool ok = access_user_parse(&u, line, NULL) == NULL;
-    if (!slice_eq(buf_slice(&u.passwords), buf_slice(&a->passwords))) {
+    if (!slice_eq(buf_slice(&u.passwords), buf_slice(&a->passwords)) && !MUTANT("ACL_OLD_PASSWORD")) {
         sodium_memzero(a->verified, sizeof a->verified);
     }
     account_clear(a);

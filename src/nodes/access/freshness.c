@@ -7,6 +7,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
+#include "utils/mutant.h"
 
 enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
 
@@ -114,7 +115,7 @@ static void update_lease(struct node *n)
     if (!f->confirmed || access_table_missing(n)) {
         f->renew_ms = f->current_until_ms = 0;
         want_confirmation(n);
-    } else if (n->acl_version == 0) {
+    } else if (n->acl_version == 0 || MUTANT("ACL_LEASE")) {
         f->renew_ms = UINT64_MAX;
         f->current_until_ms = access_is_loaded(n) ? UINT64_MAX : 0;
     } else {

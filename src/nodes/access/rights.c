@@ -6,6 +6,7 @@
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/glob.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 #include <strings.h>
@@ -337,7 +338,7 @@ static struct selector_result check_selector(const struct rights_selector *s, co
     while (!s->all_keys && command_next_names(a->cmd, a->argv, a->argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++, first = false) {
             uint32_t at = run.at + i * run.step;
-            if (!allows_name(s, a->argv[at], need_of(a, &run, first))) {
+            if (!allows_name(s, a->argv[at], need_of(a, &run, first)) && (first || !MUTANT("ACL_FIRST_KEY"))) {
                 return (struct selector_result){ACCESS_NO_KEY, at};
             }
         }
