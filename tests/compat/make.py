@@ -26,6 +26,7 @@ import compat_data  # noqa: E402
 import compat_contents as fill  # noqa: E402
 import compat_engine  # noqa: E402
 import compat_limits  # noqa: E402
+import compat_logs  # noqa: E402
 import compat_streams  # noqa: E402
 import compat_version_9  # noqa: E402
 from redis_state import RedisState  # noqa: E402
@@ -33,6 +34,7 @@ from resp import Client, encode  # noqa: E402
 
 # Fixed peer ports for the data sets whose members changed or have different types, because their data contains the addresses.
 PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
+LOG_PORTS = {'n1': 19385, 'n2': 19386}
 PLAIN_BACKUP_BYTES_MAX = 1 << 20
 NO_SERVICE = {'error': 'NOSERVICE'}
 # A filled cluster: its remaining nodes, hash tags of different groups, and the names of the settings needed to reopen it.
@@ -338,6 +340,29 @@ def make(path: str, made: Made) -> None:
     print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
 
 
+def make_log(path: str, nodes: dict[str, dict[str, str]], write_log: Callable[[harness.Cluster], list[fill.Command]], founder: str = '') -> None:
+    """Records a data set of compat_logs.py. Its replies come from the process that wrote the log, which is then killed.
+
+    `founder` names the release that creates the cluster, if that is an earlier one.
+    """
+    with unstarted(len(nodes), per_node=nodes) as cluster:
+        for node in cluster.nodes:
+            node.program = harness.released(founder) if founder else harness.BINARY
+        cluster.start()
+        is_version_1 = not has_version(compat_data.speaker(cluster.nodes[0]), 2)
+        if not is_version_1:
+            harness.wait_raised(cluster)
+        reads = write_log(cluster)
+        replies = record_settled(cluster.nodes[0].client(proto=3, timeout=30), reads, {})
+        assert is_version_1 or not any(node.metric('synaxis_snapshots_total') for node in cluster.nodes)
+        for node in cluster.nodes:
+            node.kill()
+        pack(cluster, path + '.tar.xz')
+    write(path, nodes, [{'ask': replies, 'do': []}])
+    compat_data.converse(path)
+    print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
+
+
 def back_up(path: str) -> None:
     """Uses the release to write a backup of a data set, next to the data set's files."""
     cluster, _ = compat_data.open_stored(path)
@@ -366,17 +391,29 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'pauses_pbft': lambda: with_pauses(unstarted(4, pbft=True)),
     **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
 }
+LOG_MEMBERS = ','.join(f'{name}@127.0.0.1:{port}' for name, port in LOG_PORTS.items())
+LOG_MAKERS: dict[str, Callable[[str], None]] = {
+    'log_version_1': lambda path: make_log(path, {'n1': {'GROUPS': '1'}}, compat_logs.version_1),
+    'log_directed': lambda path: make_log(path, {'n1': {'GROUPS': '2', **compat_logs.MEMORY}}, compat_logs.directed),
+    'log_random': lambda path: make_log(path, {'n1': {'GROUPS': '2'}}, compat_logs.at_random),
+    'log_version_8': lambda path: make_log(path, {
+        name: {'GROUPS': '2', 'NODE_TYPE': services, 'PEER_PORT': str(LOG_PORTS[name]), 'CLUSTER_NODES': LOG_MEMBERS}
+        for name, services in (('n1', 'lock_manager,cache_node'), ('n2', 'queue_node'))}, compat_logs.version_8),
+    'log_adoption': lambda path: make_log(path, {'n1': {'GROUPS': '2'}}, lambda cluster: compat_logs.adoption(cluster, harness.BINARY), 'a027c02'),
+}
 # The data sets of each release, and those of them that it also stores as a backup.
 RELEASES: dict[str, tuple[list[str], list[str]]] = {
-    '3d04532': (['one', 'three', 'members', 'streams'], []),
-    'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis'], ['three', 'streams']),
-    '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', *compat_engine.LAYOUTS], ['engine', 'engine_pbft']),
-    'f38ca02': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart'], ['engine', 'engine_pbft']),
+    '3d04532': (['one', 'three', 'members', 'streams', 'log_version_1'], []),
+    'a027c02': (['one', 'three', 'members', 'pbft', 'streams', 'streams_pbft', 'streams_redis', 'log_directed', 'log_random'], ['three', 'streams']),
+    '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', 'log_version_8', *compat_engine.LAYOUTS],
+                ['engine', 'engine_pbft']),
+    'f38ca02': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'log_adoption'],
+                ['engine', 'engine_pbft']),
 }
 
 
 def main() -> None:
-    if len(sys.argv) < 2 or sys.argv[1] not in RELEASES or not set(sys.argv[2:]) <= set(MAKERS):
+    if len(sys.argv) < 2 or sys.argv[1] not in RELEASES or not set(sys.argv[2:]) <= {*MAKERS, *LOG_MAKERS}:
         sys.exit(__doc__)
     harness.BINARY = harness.released(sys.argv[1])
     # Message IDs are remembered for two minutes of log time, and opening a data set uses up one. Writing it must be quick.
@@ -385,7 +422,10 @@ def main() -> None:
     os.makedirs(folder, exist_ok=True)
     names, backed_up = RELEASES[sys.argv[1]]
     for name in sys.argv[2:] or names:
-        make(os.path.join(folder, name), MAKERS[name]())
+        if name in LOG_MAKERS:
+            LOG_MAKERS[name](os.path.join(folder, name))
+        else:
+            make(os.path.join(folder, name), MAKERS[name]())
         if name in backed_up:
             back_up(os.path.join(folder, name))
 

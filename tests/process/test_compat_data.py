@@ -116,6 +116,34 @@ def test_a_replay_keeps_the_pauses_of_its_version_under_pbft():
     hold_conversations('pauses_pbft')
 
 
+def replay_log(name):
+    """Compares the state after a replay with the one that the release had when it wrote the log (compat_logs.py)."""
+    paths = data_sets(name)
+    assert paths
+    for path in paths:
+        converse(path)
+
+
+def test_the_log_of_version_1_is_replayed():
+    replay_log('log_version_1')
+
+
+def test_the_log_of_scripts_and_transactions_is_replayed():
+    replay_log('log_directed')
+
+
+def test_the_log_of_random_commands_is_replayed():
+    replay_log('log_random')
+
+
+def test_the_log_of_version_8_without_the_engine_is_replayed():
+    replay_log('log_version_8')
+
+
+def test_the_log_of_an_adoption_of_streams_is_replayed():
+    replay_log('log_adoption')
+
+
 def test_streams_are_upgraded():
     upgrade_streams('streams')
 
