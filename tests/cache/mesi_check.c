@@ -6,6 +6,7 @@
  * has, and all goes on holding from there. What was read away so never comes back (`dead`). */
 #include "mesi_world.h"
 
+#include "mesi_engine.h"
 #include "nodes/cache_node/coherence/cacher_internal.h"
 #include "nodes/cache_node/coherence/home_internal.h"
 #include "utils/assert.h"
@@ -249,6 +250,9 @@ static void check_key(struct world *w, uint8_t key)
 void world_check(struct world *w)
 {
     look_for_loss(w);
+    if (w->o.engine) {
+        engine_check(w);
+    }
     for (uint8_t key = 0; key < w->o.keys; key++) {
         check_key(w, key);
     }

@@ -4,6 +4,7 @@
  *  - transactions of a node and key: they are compared for equality, and a new one is above all;
  *  - what a home says about a key (seq), per epoch: compared by order, a new one is above all;
  *  - versions of a key: likewise, 0 stays 0; of all keys together where one entry writes several;
+ *  - the entry that delayed reads wait for: its place in the log;
  *  - ops that wait: what they do and what they may return, not their number; ops that ended are gone;
  *  - the network is a multiset; nodes have no names: they are numbered in the order of their own digests (who leads goes along, as does the order of holders), and
  *    of the ways to number equal ones the least digest counts.
@@ -156,7 +157,7 @@ static uint64_t write_digest(struct view *v, const struct world_write *x)
     uint64_t h = mix(x->kind, x->n | (uint64_t)x->repeated << 8 | (uint64_t)x->unsure << 9 | (uint64_t)x->refused << 10 | x->epoch << 16);
     for (uint32_t p = 0; p < x->n; p++) {
         uint8_t key = x->parts[p].key;
-        h = mix(mix(h, op_of(v->w, x->parts[p].cookie)), x->ours[p]);
+        h = mix(mix(h, op_of(v->w, x->parts[p].cookie)), x->ours[p] | (uint64_t)x->parts[p].bypasses_line << 8);
         const struct world_op *o = &v->w->ops[x->parts[p].cookie]; /* what memory says when it comes (again) */
         h = mix(mix(h, version_of(v, key, o->version)), version_of(v, key, o->before));
         h = x->ours[p] ? mix(h, seq_of(v, x->epoch, key, x->seq[p])) : h;
@@ -242,6 +243,9 @@ static uint64_t key_digest(struct view *v, const struct home *h, uint8_t key, co
     }
     x = k->writes > 0 ? mix(x, version_of(v, key, k->newest)) : x;
     x = k->reserved != NULL ? mix(x, k->reserved->until_ms) : x;
+    if (k->reserved != NULL && !h->o.back && h->o.epoch == v->w->epoch) { /* A deposed home applies no more entries. */
+        x = mix(x, k->reserved->index - v->w->index);
+    }
     list_each(it, (struct list *)&k->asking) {
         const struct asking *a = CONTAINER_OF(it, struct asking, link);
         x = mix(mix(x, slot(h, a->slot, as) << 8 | a->kind), txn_of(v, h->holders[a->slot].node - 1, key, a->txn));

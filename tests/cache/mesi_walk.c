@@ -14,6 +14,7 @@
 #include "mesi_walk.h"
 
 #include "arena.h"
+#include "mesi_engine.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -46,8 +47,8 @@ struct walk {
     struct walk_result r;
 };
 
-static const char *const STEP_NAMES[] = {"read", "write", "twice", "pair", "joint", "clear", "expire", "deliver", "double", "drop", "apply", "tick", "interval", "renewal", "short lease", "lease", "crash",
-                                         "home", "evict", "refuse", "again"};
+static const char *const STEP_NAMES[] = {"read", "write", "twice", "pair", "joint", "clear", "script", "mixed", "expire", "deliver", "double", "drop", "apply", "tick", "interval",
+                                         "renewal", "short lease", "lease", "crash", "home", "evict", "refuse", "again"};
 
 /* --- states that were seen */
 
@@ -97,8 +98,10 @@ static void do_step(struct world *w, struct step s)
     case STEP_WRITE: world_write(w, s.a, s.b); break;
     case STEP_TWICE: world_write_two(w, s.a, s.b, s.b); break;
     case STEP_PAIR: world_write_two(w, s.a, 0, 1); break;
-    case STEP_JOINT: world_write_joint(w, s.a, false); break;
-    case STEP_CLEAR: world_write_joint(w, s.a, true); break;
+    case STEP_JOINT: world_write_joint(w, s.a, WRITE_JOINT); break;
+    case STEP_CLEAR: world_write_joint(w, s.a, WRITE_CLEAR); break;
+    case STEP_SCRIPT: world_write_joint(w, s.a, WRITE_SCRIPT); break;
+    case STEP_MIXED: engine_write_mixed(w, s.a, s.b != 0); break;
     case STEP_EXPIRE: world_expire(w, s.b); break;
     case STEP_DELIVER: world_deliver(w, s.a, false); break;
     case STEP_AGAIN:
@@ -156,6 +159,7 @@ static struct step *put_ops(const struct walk *k, const uint8_t *used, struct st
             for (uint8_t key = 0; key < (of_key ? k->s->o.keys : 1); key++) {
                 out = put(out, kind, node, key);
             }
+            out = kind == STEP_MIXED ? put(out, kind, node, 1) : out; /* Its two writes come in either order. */
         }
     }
     return out;
@@ -346,6 +350,9 @@ static uint64_t digest_of(struct walk *k, const uint8_t *used)
 {
     uint64_t digest = world_digest(k->w);
     for (uint32_t i = 0; i < STEP_KINDS; i++) {
+        if (!k->s->o.engine && (i == STEP_SCRIPT || i == STEP_MIXED)) {
+            continue; /* Only the engine has these steps. */
+        }
         digest = digest * 31 + (i != STEP_DELIVER && i != STEP_APPLY ? used[i] : 0u);
     }
     digest = hash_u64(digest);

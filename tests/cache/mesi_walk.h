@@ -5,7 +5,8 @@
 #include "mesi_world.h"
 
 enum step_kind {
-    STEP_READ, STEP_WRITE, STEP_TWICE /* two writes of a key in one turn */, STEP_PAIR /* of two keys */, STEP_JOINT, STEP_CLEAR, STEP_EXPIRE, STEP_DELIVER, STEP_DOUBLE,
+    STEP_READ, STEP_WRITE, STEP_TWICE /* two writes of a key in one turn */, STEP_PAIR /* of two keys */, STEP_JOINT, STEP_CLEAR,
+    STEP_SCRIPT /* writes undeclared keys */, STEP_MIXED /* engine_write_mixed */, STEP_EXPIRE, STEP_DELIVER, STEP_DOUBLE,
     STEP_DROP, STEP_APPLY, STEP_TICK, STEP_INTERVAL /* CACHE_FLUSH_INTERVAL */, STEP_RENEWAL /* of short leases */, STEP_SHORT_LEASE, STEP_LEASE, STEP_CRASH, STEP_HOME, STEP_EVICT,
     STEP_REFUSE, STEP_AGAIN /* a write is asked for, and once more later */, STEP_KINDS
 };

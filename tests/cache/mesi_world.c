@@ -6,6 +6,7 @@
 #include "nodes/legacy/replay/ops/cache_op.h"
 
 #include "arena.h"
+#include "mesi_engine.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -102,7 +103,7 @@ static void bag_add_msg(struct world *w, uint8_t to_home, uint8_t node, const st
     buf_fini(&b);
 }
 
-static void bag_add_write(struct world *w, uint8_t kind, uint8_t node, const struct world_write *write)
+void bag_add_write(struct world *w, uint8_t kind, uint8_t node, const struct world_write *write)
 {
     uint8_t bytes[1 + sizeof *write];
     bytes[0] = kind;
@@ -152,7 +153,7 @@ static void on_write(void *arg, uint32_t group, slice_t key, slice_t op, uint64_
     struct world_ref *r = arg;
     struct world *w = r->w;
     struct world_write alone = {.kind = WRITE_BATCH, .node = r->number}, *write = w->in_turn ? &w->turn : &alone;
-    write->parts[write->n++] = (struct world_part){key_of(key), op.ptr[1], (uint8_t)cookie};
+    write->parts[write->n++] = (struct world_part){key_of(key), op.ptr[1], (uint8_t)cookie, false};
     if (!w->in_turn) {
         bag_add_write(w, MSG_REQUEST, r->number, write);
     }
@@ -166,7 +167,7 @@ static void lookup(void *arg, slice_t key, struct cache_item *item, uint64_t *ve
     *version = m->version;
 }
 
-static bool leads(const struct world_ref *r)
+bool leads(const struct world_ref *r)
 {
     return r->number == r->w->n_homes - 1;
 }
@@ -258,6 +259,10 @@ static void home_open(struct world *w, uint8_t node)
     w->home_refs[at] = (struct world_ref){w, (uint8_t)at};
     struct home_options o = {.epoch = ++w->epoch, .lease_ms = WORLD_LEASE_MS, .hash_key = 2, .back = w->o.back, .keys_max = w->o.directory};
     struct home_io io = {&w->home_refs[at], from_home, lookup, on_flush, on_fence, on_hold, on_vouch, on_release, NULL, NULL, NULL, NULL, NULL};
+    if (w->o.engine) {
+        io.release = engine_release;
+        io.expiry_awaits = w->o.back ? NULL : engine_expiry_awaits;
+    }
     w->home_node[at] = node;
     w->homes[at] = home_new(&o, &io, w->now_ms, holders, n);
     for (uint32_t i = 0; i < n; i++) {
@@ -281,7 +286,7 @@ struct world *world_open(const struct world_options *o)
 
 /* --- ops */
 
-static uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write)
+uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write)
 {
     syn_assert(w->n_ops < WORLD_OPS && w->next_value[key] + 1 < WORLD_VALUES);
     struct world_op *o = &w->ops[w->n_ops];
@@ -292,6 +297,10 @@ static uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write)
 
 static void op(struct world *w, uint8_t node, uint8_t key, bool write)
 {
+    if (write && w->o.engine && engine_bypasses_line(w, node, key)) {
+        engine_write_declared(w, node, key);
+        return;
+    }
     uint8_t cookie = op_new(w, node, key, write);
     uint8_t bytes[] = {!write ? 'R' : w->o.counts ? 'A' : 'W', w->ops[cookie].value, key};
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
@@ -320,12 +329,12 @@ void world_write_two(struct world *w, uint8_t node, uint8_t a, uint8_t b)
     }
 }
 
-void world_write_joint(struct world *w, uint8_t node, bool clear)
+void world_write_joint(struct world *w, uint8_t node, enum write_kind kind)
 {
-    struct world_write write = {.kind = clear ? WRITE_CLEAR : WRITE_JOINT, .node = node, .n = (uint8_t)w->o.keys};
+    struct world_write write = {.kind = (uint8_t)kind, .node = node, .n = (uint8_t)w->o.keys};
     for (uint8_t key = 0; key < w->o.keys; key++) {
         uint8_t cookie = op_new(w, node, key, true);
-        write.parts[key] = (struct world_part){key, w->ops[cookie].value, cookie};
+        write.parts[key] = (struct world_part){key, w->ops[cookie].value, cookie, false};
     }
     bag_add_write(w, MSG_REQUEST, node, &write);
 }
@@ -351,7 +360,8 @@ static void on_result(struct world *w, struct cacher *c, const struct world_writ
         }
         uint8_t bytes[] = {w->o.counts ? 'A' : 'W', o->value, part->key};
         enum cacher_outcome out = write->unsure ? CACHER_UNSURE : write->refused ? CACHER_NOT_DONE : write->ours[p] ? CACHER_DONE_OWNED : CACHER_DONE;
-        if (write->kind == WRITE_BATCH) {
+        if (write->kind == WRITE_BATCH && !part->bypasses_line) {
+            out = !write->refused && engine_shares_key(write, part) ? CACHER_UNSURE : out;
             cacher_wrote(c, 0, key_name(part->key), slice_of(bytes, sizeof bytes), out, write->epoch, write->before[p], write->version, write->seq[p]);
         }
     }
@@ -390,7 +400,10 @@ static bool on_request(struct world *w, const struct world_write *write)
     if (!all_settled(w, write)) {
         return false;
     }
-    for (uint32_t p = 0; write->kind != WRITE_CLEAR && p < write->n; p++) {
+    if (w->o.engine) {
+        engine_proposed(w, h, write);
+    }
+    for (uint32_t p = 0; !w->o.engine && write->kind != WRITE_CLEAR && p < write->n; p++) {
         home_proposed(h, write->kind == WRITE_BATCH ? write->node + 1u : 0, key_name(write->parts[p].key), w->ops[write->parts[p].cookie].version != 0);
     }
     log_add(&w->home_refs[w->n_homes - 1], (struct world_log){.kind = LOG_WRITE, .node = write->node, .write = *write});
@@ -519,6 +532,10 @@ static void apply_write(struct world *w, struct home *h, struct world_write *wri
     syn_assert(w->n_waiting < WORLD_LOG);
     w->tickets[w->n_waiting] = ticket;
     w->waiting[w->n_waiting++] = *write;
+    if (w->o.engine) {
+        engine_applied(w, h, write);
+        return;
+    }
     if (write->kind == WRITE_CLEAR) {
         home_applied_all(h, ticket);
     }
@@ -570,7 +587,11 @@ void world_apply(struct world *w)
         struct world_log e = w->log[0];
         memmove(w->log, w->log + 1, --w->n_log * sizeof *w->log);
         home_clock(home_now(w), w->now_ms);
+        uint64_t index = w->index + 1;
         apply(w, home_now(w), &e);
+        if (w->o.engine && e.kind != LOG_WRITE) { /* The server does this in propose_due() of cache_service.c. */
+            engine_entry_applied(w, home_now(w), index);
+        }
     }
 }
 
@@ -597,6 +618,7 @@ static void ask_again(struct world *w, struct world_write write, enum world_fate
     if (w->ops[write.parts[0].cookie].done) {
         return; /* its node has crashed */
     }
+    engine_forget_reply(&write);
     write.unsure = fate == FATE_UNSURE;
     write.repeated |= write.version != 0 && !write.unsure;
     bag_add_write(w, write.unsure ? MSG_RESULT : MSG_REQUEST, write.node, &write);

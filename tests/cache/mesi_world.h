@@ -12,8 +12,11 @@ enum {
 };
 
 /* A write on its way to memory: of one entry, so its parts have one version. */
-enum write_kind { WRITE_BATCH = 1, WRITE_JOINT, WRITE_CLEAR }; /* ops of one node; a command over several keys; FLUSHALL: the last two are nobody's */
-struct world_part { uint8_t key, value, cookie; };
+enum write_kind {
+    WRITE_BATCH = 1, WRITE_JOINT, WRITE_CLEAR, /* ops of one node; a command over several keys; FLUSHALL: the last two are nobody's */
+    WRITE_SCRIPT,                              /* A script writes all keys without declaring them. Only the engine has it. */
+};
+struct world_part { uint8_t key, value, cookie; bool bypasses_line; /* Only in a batch of the engine. */ };
 struct world_write {
     uint8_t kind, node, n, repeated;
     struct world_part parts[WORLD_PARTS];
@@ -36,6 +39,7 @@ struct world_options {
     bool back;
     bool counts;                          /* writes look at the value they replace */
     bool short_leases;
+    bool engine;                          /* Writes take the path of the command engine (mesi_engine.h). */
     uint64_t directory;                   /* keys at most; 0: no bound */
 };
 
@@ -81,7 +85,7 @@ struct world *world_open(const struct world_options *o); /* there is one at a ti
 void world_read(struct world *w, uint8_t node, uint8_t key);
 void world_write(struct world *w, uint8_t node, uint8_t key);
 void world_write_two(struct world *w, uint8_t node, uint8_t a, uint8_t b); /* in one turn: one entry when they go through */
-void world_write_joint(struct world *w, uint8_t node, bool clear);         /* all keys at once, past the lines */
+void world_write_joint(struct world *w, uint8_t node, enum write_kind kind); /* all keys at once, past the lines */
 void world_expire(struct world *w, uint8_t key);            /* memory changes by itself */
 void world_deliver(struct world *w, uint32_t i, bool keep); /* keep: it comes again, or may */
 bool world_is_ready(struct world *w, const struct world_msg *m); /* else it waits for a home that is active */
@@ -100,6 +104,11 @@ void world_toggle_tracking(struct world *w, uint8_t node);
 
 void world_broken(struct world *w, const char *why);
 uint8_t world_newer(const struct world *w, uint8_t key, uint8_t a, uint8_t b);
+
+/* mesi_engine.c shares these functions of mesi_world.c. */
+uint8_t op_new(struct world *w, uint8_t node, uint8_t key, bool write); /* Records a client's operation, and returns its cookie. */
+void bag_add_write(struct world *w, uint8_t kind, uint8_t node, const struct world_write *write); /* Sends a MSG_REQUEST or MSG_RESULT. */
+bool leads(const struct world_ref *r);                      /* Returns false for a deposed home. */
 
 /* mesi_check.c */
 void world_took(struct world *w, uint8_t key, uint8_t value, uint8_t over); /* a write was done on a value; OVER_ANY: it did not look */

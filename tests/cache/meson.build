@@ -1,6 +1,7 @@
 memory_world = static_library('memory_world', 'memory_world.c', 'fake_ops.c', dependencies : [cache_dep, cmocka_dep])
 memory_world_dep = declare_dependency(link_with : memory_world, dependencies : [cache_dep, cmocka_dep])
 test('cache_sm', executable('test_cache_sm', 'test_cache_sm.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
+test('cache_store', executable('test_cache_store', 'test_cache_store.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
 test('cache_sm_cases', executable('test_cache_sm_cases', 'test_cache_sm_cases.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_scan', executable('test_cache_scan', 'test_cache_scan.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_sm_fill', executable('test_cache_sm_fill', 'test_cache_sm_fill.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
@@ -18,7 +19,7 @@ test('home', executable('test_home', 'test_home.c', dependencies : [cache_dep, c
 test('home_leases', executable('test_home_leases', 'test_home_leases.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('home_writes', executable('test_home_writes', 'test_home_writes.c', dependencies : [cache_dep, cmocka_dep]), suite : 'cache')
 test('cacher', executable('test_cacher', 'test_cacher.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache')
-test_mesi = executable('test_mesi', 'test_mesi.c', 'arena.c', 'mesi_check.c', 'mesi_cover_cacher.c', 'mesi_cover_home.c', 'mesi_cover_lines.c', 'mesi_cover_on.c', 'mesi_digest.c', 'mesi_walk.c', 'mesi_world.c',
+test_mesi = executable('test_mesi', 'test_mesi.c', 'arena.c', 'mesi_check.c', 'mesi_cover_cacher.c', 'mesi_cover_home.c', 'mesi_cover_lines.c', 'mesi_cover_on.c', 'mesi_digest.c', 'mesi_engine.c', 'mesi_walk.c', 'mesi_world.c',
   dependencies : cache_dep, link_args : ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=free'])
 test('mesi', test_mesi, suite : ['cache', 'slow'], timeout : 600)
 executable('hit_ratio', 'hit_ratio.c', dependencies : [cache_dep, cc.find_library('m', required : false)])

@@ -1,4 +1,5 @@
 /* Memory behind the cache against a naive model, on replicas whose tables differ; test_cache_sm_cases.c has what the model does not reach.
+ * This test writes with the entries of older cluster versions; test_cache_store.c writes as the command engine does.
  *
  * The model is told of every entry and says what each key then has. A second replica with another hash key applies the same, and is now and then replaced by one
  * restored from a snapshot that was taken in slices while entries went on (MC8, R5, R15, K12). */

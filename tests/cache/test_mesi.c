@@ -2,10 +2,12 @@
  * messages lost and doubled, a node that crashes, a home that changes, leases that end, lines that are evicted. mesi_walk.c walks, mesi_check.c says what must
  * hold, here are the scenarios: who there is, what happened before, and how often each thing may happen.
  *
- *   test_mesi              each scenario to its end, or to its budget; fails when a cell of the tables that has a next state is used by none
+ *   test_mesi              each scenario to its end, or to its budget; fails when a cell of the tables that has a next state is used by none,
+ *                          or when none reaches some case of the engine's write path (mesi_engine.c)
  *   test_mesi 0            each to its end, however long that takes
  *   test_mesi BUDGET [N]   states at most in each (only in the Nth) */
 #include "mesi_cover.h"
+#include "mesi_engine.h"
 #include "mesi_walk.h"
 
 #include <stdio.h>
@@ -18,6 +20,10 @@
 #define SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true} /* the same, with short leases */
 #define WD(n, k, d) {.nodes = n, .keys = k, .counts = true, .directory = d}
 #define BD(n, k, d) {.nodes = n, .keys = k, .back = true, .counts = true, .directory = d}
+#define ENGINE(n, k) {.nodes = n, .keys = k, .counts = true, .engine = true}
+#define ENGINE_BACK(n, k) {.nodes = n, .keys = k, .back = true, .counts = true, .engine = true}
+#define ENGINE_SHORT(n, k) {.nodes = n, .keys = k, .short_leases = true, .engine = true}
+#define ENGINE_DIRECTORY(n, k, d) {.nodes = n, .keys = k, .counts = true, .engine = true, .directory = d}
 #define R [STEP_READ]
 #define WR [STEP_WRITE]
 #define DUP [STEP_DOUBLE]
@@ -34,6 +40,7 @@
 #define CLEAR [STEP_CLEAR]
 #define REFUSE [STEP_REFUSE]
 #define AGAIN [STEP_AGAIN]
+#define JOINT [STEP_JOINT]
 #define LOSSES {R = 1, WR = 1, DUP = 1, DROP = 1, CRASH = 1, HOME = 1}
 #define ALL_FAULTS {R = 1, WR = 1, DUP = 1, DROP = 1, TICK = 1, LEASE = 1, CRASH = 1, HOME = 1, EVICT = 1}
 
@@ -42,6 +49,9 @@
 #define B3 "r0e0r2e2w1"
 #define W2 "r0e0r1"
 #define B2 "r0e0w1"
+/* All nodes have a lease, and the last one owns the key because it has written through its line. */
+#define OWNED3 "r0r1r2w2"
+#define OWNED2 "r0r1w1"
 
 static const struct scenario all[] = {
     {"through 3x1: from nothing", W(3, 1), "", {R = 1, WR = 1}, 0, 0},
@@ -112,6 +122,35 @@ static const struct scenario all[] = {
     {"through 2x2: all faults", W(2, 2), W2, ALL_FAULTS, 30000, 0},
     {"back 3x1: all faults", B(3, 1), B3, ALL_FAULTS, 30000, 0},
     {"back 2x2: all faults", B(2, 2), B2, ALL_FAULTS, 30000, 0},
+    /* The scenarios above write with the entries of older cluster versions, and those below with the command engine. */
+    {"engine 3x1: from nothing", ENGINE(3, 1), "", {R = 1, WR = 1}, 20000, 0},
+    {"engine 3x1: two writes, a read", ENGINE(3, 1), W3, {R = 1, WR = 2}, 20000, 0},
+    {"engine 3x1: an owner, two reads, a write", ENGINE(3, 1), OWNED3, {R = 2, WR = 1}, 20000, 0},
+    {"engine 2x1: sharers, two reads, two writes", ENGINE(2, 1), "r0r1", {R = 2, WR = 2}, 20000, 0},
+    {"engine 2x1: a write past the owner's line", ENGINE(2, 1), OWNED2, {R = 1, WR = 1, JOINT = 1}, 20000, 0},
+    {"engine 2x1: two writes in one entry", ENGINE(2, 1), W2, {R = 1, WR = 1, [STEP_TWICE] = 1}, 20000, 0},
+    {"engine 2x1: one entry writes through the line and past it", ENGINE(2, 1), OWNED2, {R = 2, [STEP_MIXED] = 1}, 20000, 0},
+    {"engine 2x1: a script writes an undeclared key", ENGINE(2, 1), W2, {R = 1, WR = 1, [STEP_SCRIPT] = 1}, 20000, 0},
+    {"engine 2x1: an owner, expiry", ENGINE(2, 1), OWNED2, {R = 1, WR = 1, EXPIRE = 1}, 20000, 0},
+    {"engine 2x1: an owner, a write is resent", ENGINE(2, 1), OWNED2, {R = 1, WR = 1, AGAIN = 1}, 20000, 0},
+    {"engine 2x1: two writes, one is resent", ENGINE(2, 1), W2, {R = 1, WR = 2, AGAIN = 1}, 20000, 0},
+    {"engine 2x1: two writes, one is refused", ENGINE(2, 1), "r0r1", {R = 1, WR = 2, REFUSE = 1}, 20000, 0},
+    {"engine 2x1: the delay of a read times out", ENGINE(2, 1), "r0r1", {R = 1, WR = 1, TICK = 1}, 20000, 0},
+    {"engine 3x1: duplicated and lost", ENGINE(3, 1), W3, {R = 1, WR = 1, DUP = 1, DROP = 1}, 20000, 0},
+    {"engine 3x1: an owner, lost and resent", ENGINE(3, 1), OWNED3, {R = 1, WR = 1, DROP = 1, TICK = 1}, 20000, 0},
+    {"engine 2x1: an owner, leases expire", ENGINE(2, 1), OWNED2, {R = 1, WR = 1, LEASE = 1}, 20000, 0},
+    {"engine 3x1: a crash", ENGINE(3, 1), W3, {R = 1, WR = 1, CRASH = 1}, 20000, 0},
+    {"engine 2x1: a home change", ENGINE(2, 1), W2, {R = 1, WR = 1, HOME = 1}, 20000, 0},
+    {"engine 2x1: short leases expire", ENGINE_SHORT(2, 1), W2, {R = 1, WR = 1, SHORT_LEASE = 1}, 20000, 0},
+    {"engine 2x2: writes and a read", ENGINE(2, 2), W2, {R = 1, WR = 2}, 20000, 0},
+    {"engine 2x2: both keys in one entry", ENGINE(2, 2), W2, {R = 1, WR = 1, [STEP_PAIR] = 1}, 20000, 0},
+    {"engine 2x2: a command over both keys", ENGINE(2, 2), W2, {R = 2, JOINT = 1}, 20000, 0},
+    {"engine 2x2: FLUSHALL", ENGINE(2, 2), W2, {R = 1, WR = 1, CLEAR = 1}, 20000, 0},
+    {"engine 2x2: a directory of one", ENGINE_DIRECTORY(2, 2, 1), W2, {R = 2, WR = 1}, 20000, 0},
+    {"engine back 2x1: a command is resent", ENGINE_BACK(2, 1), B2, {R = 1, JOINT = 1, AGAIN = 1}, 20000, 0},
+    {"engine back 2x2: a command over both keys", ENGINE_BACK(2, 2), B2, {R = 1, WR = 1, JOINT = 1}, 20000, 0},
+    {"engine 3x1: all faults", ENGINE(3, 1), OWNED3, ALL_FAULTS, 20000, 0},
+    {"engine 2x2: all faults", ENGINE(2, 2), W2, ALL_FAULTS, 20000, 0},
 };
 
 static double seconds(clock_t since)
@@ -168,6 +207,6 @@ int main(int argc, char **argv)
         }
     }
     printf("%llu states, %llu steps, %.0f s\n", (unsigned long long)sum.states, (unsigned long long)sum.steps, seconds(began));
-    uint32_t unused = only == 0 ? unused_cells() : 0;
+    uint32_t unused = only == 0 ? unused_cells() + engine_report_unreached() : 0;
     return failed || (argc == 1 && unused > 0);
 }

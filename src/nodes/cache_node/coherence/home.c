@@ -508,7 +508,7 @@ void home_declared(struct home *h, slice_t key, uint64_t index)
     struct home_key *k = home_key_find(h, key);
     h->stats.writes++;
     if (k != NULL && copies(k) != 0) {
-        step(h, k, HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});
+        step(h, k, MUTANT("DECLARED_OWNER") && k->state == HOME_O ? HOME_WRITE : HOME_WRITE_O, &(struct cause){.slot = NO_SLOT});
     }
     if (k != NULL) {
         reservation_for_entry(h, k, index);

@@ -4,6 +4,8 @@
  * Not responsible for the command, which its node keeps and asks again, nor for what is granted: home.c looks whether a key is reserved. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
+#include "utils/mutant.h"
+
 #include <stdlib.h>
 
 static void reservation_begin(struct home *h, struct home_key *k, uint64_t index)
@@ -82,7 +84,7 @@ void home_delay_reads(struct home *h, slice_t key, uint64_t index)
 void home_entry_applied(struct home *h, uint64_t index)
 {
     h->entry_applied = index;
-    while (!list_empty(&h->reserved) && CONTAINER_OF(h->reserved.next, struct reservation, link)->index <= index) {
+    while (!list_empty(&h->reserved) && CONTAINER_OF(h->reserved.next, struct reservation, link)->index <= index - MUTANT("DELAYED_READ")) {
         unreserve(h, CONTAINER_OF(h->reserved.next, struct reservation, link)->key);
     }
 }

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "utils/assert.h"
+#include "utils/mutant.h"
 
 void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 {
@@ -132,7 +133,7 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     if (flags & STORE_FILLED && item->exists) {
         sm_mark_filled(m, c);
     }
-    if (!is_noted) {
+    if (!is_noted && !MUTANT("STORE_WATCH")) {
         sm_changes_note(m, key, m->index);
     }
     return created ? STORE_CREATED : STORE_CHANGED;
@@ -169,7 +170,7 @@ uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key)
 
 void cache_sm_clear(struct cache_sm *m)
 {
-    m->puts++;
+    m->puts += !MUTANT("STORE_POSITION");
     sm_clear(m);
 }
 
