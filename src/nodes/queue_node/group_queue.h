@@ -88,15 +88,15 @@ enum {
 };
 enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader replies at once. */
 
-/* Queries of the queue, after the service byte (queue_node/queries.c). Replies: u8 queue_code or topic_code, then
+/* Queries of the queue, after the service byte (queue_node/queries.c). machine/reply_rows.h has the _ROW layouts. Replies: u8 queue_code or topic_code, then
  *   TOPIC      topic row                      LIST       u32 n, then rows
- *   GROUPS     u32 n, then (name, u64 generation, u32 members, u64 rebalances); with by_id, newer programs add a u8 for each: 1 if shared
- *   MEMBERS    u32 n, then (consumer, u64 node, u64 ttl_ms, u64 since heard, u32 n, u32 partitions)
- *   INFO       u32 n partitions, each: u32 number, the fields of partition_info in order as u64, u32 n groups, then group rows
+ *   GROUPS     u32 n, then GROUP_ROWs; with by_id, newer programs add a u8 for each: 1 if shared
+ *   MEMBERS    u32 n, then (MEMBER_ROW, u32 n, u32 partitions)
+ *   INFO       u32 n partitions, each: PARTITION_ROW, u32 n groups, then POSITION_ROWs
  *   RANGE      u32 n messages (reply_put_message). With a name: none, or QUEUE_NO_TOPIC when a topic has that name by now
- *   DEAD       u32 n, each: u32 partition, u32 deliveries, u64 died wall ms, reason, then a message
+ *   DEAD       u32 n, each: DEAD_ROW, then a message
  *   SEEK       u64 offset
- *   PENDING    u32 n rows    CONSUMERS  u32 n rows    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
+ *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
  *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/handlers/stream_queries.h
  *   HELD       u8 1 when all of these deliveries are still in flight
@@ -183,7 +183,7 @@ enum { MESSAGE_GONE = 255 };                /* the flags of a message that is de
 enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 /* Works like queue_get_message, for a reply that can wait. A damaged chunk counts as still loading. */
 enum queue_log_got queue_read_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
-void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* u64 offset, id, u8 flags, body */
+void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m); /* a MESSAGE_ROW */
 bool reply_get_message(struct reader *r, struct queue_message *m);
 /* The result of a claim or take: its deliveries with their messages, sent when they are read. */
 void reply_with_deliveries(struct node *n, struct node_group *g, const struct queue_result *r, slice_t reply);

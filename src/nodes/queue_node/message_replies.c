@@ -13,6 +13,7 @@
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
@@ -53,18 +54,14 @@ struct message_reply {
 
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
-    buf_put_u64(out, offset);
-    stream_id_write(out, m->id);
-    buf_put_u8(out, m->flags);
-    buf_put_bytes(out, m->body);
+    struct queue_message row = *m;
+    row.offset = offset;
+    MESSAGE_ROW(ROW_PUT, (&row));
 }
 
 bool reply_get_message(struct reader *r, struct queue_message *m)
 {
-    m->offset = reader_u64(r);
-    m->id = stream_id_read(r);
-    m->flags = reader_u8(r);
-    m->body = reader_bytes(r);
+    MESSAGE_ROW(ROW_GET, m);
     return r->ok;
 }
 
@@ -329,9 +326,7 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
         if (overflows_frame(g, f, &m)) {
             break;
         }
-        buf_put_u32(&f->out, o.d.deliveries);
-        buf_put_u64(&f->out, o.d.died_wall_ms);
-        buf_put_bytes(&f->out, o.d.reason);
+        dead_row_put(&f->out, &o.d);
         reply_put_message(&f->out, o.d.offset, &m);
         f->count++;
         f->next = o.d.offset + 1;

@@ -6,6 +6,7 @@
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "nodes/service_calls.h"
 #include "utils/limits.h"
@@ -89,10 +90,7 @@ static bool put_topic_row(void *arg, const struct topic_row *row)
 static void put_topic_group(void *arg, const struct topic_group_info *g)
 {
     struct rows *rows = arg;
-    buf_put_bytes(rows->out, g->name);
-    buf_put_u64(rows->out, g->generation);
-    buf_put_u32(rows->out, g->members);
-    buf_put_u64(rows->out, g->rebalances);
+    group_row_put(rows->out, g);
     rows->count++;
 }
 
@@ -104,10 +102,9 @@ static void put_group_mode(void *out, const struct topic_group_info *g)
 static void put_member(void *arg, const struct topic_member_info *m)
 {
     struct rows *rows = arg;
-    buf_put_bytes(rows->out, m->consumer);
-    buf_put_u64(rows->out, m->node);
-    buf_put_u64(rows->out, m->ttl_ms);
-    buf_put_u64(rows->out, rows->now > m->heard_ms ? rows->now - m->heard_ms : 0);
+    struct topic_member_info row = *m;
+    row.heard_ms = rows->now > m->heard_ms ? rows->now - m->heard_ms : 0;
+    member_row_put(rows->out, &row);
     buf_put_u32(rows->out, m->n_parts);
     for (uint32_t i = 0; i < m->n_parts; i++) {
         buf_put_u32(rows->out, m->parts[i]);
@@ -121,30 +118,20 @@ static void put_group(void *arg, const struct group_info *g)
     if (rows->only.len > 0 && !slice_eq(rows->only, g->name)) {
         return;
     }
-    buf_put_bytes(rows->out, g->name);
-    buf_put_bytes(rows->out, g->owner);
-    const uint64_t v[] = {g->generation, g->next,     g->pending,       g->available, g->waiting,   g->dead,       g->lag,       g->delivered,
-                          g->redelivered, g->acked, g->dead_lettered, g->redriven, g->oldest_ms > 0 && rows->now > g->oldest_ms ? rows->now - g->oldest_ms : 0,
-                          g->last_id.ms, g->last_id.seq, g->consumers};
-    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
-        buf_put_u64(rows->out, v[i]);
-    }
+    struct group_info row = *g;
+    row.oldest_ms = g->oldest_ms > 0 && rows->now > g->oldest_ms ? rows->now - g->oldest_ms : 0;
+    position_row_put(rows->out, &row);
     rows->count++;
 }
 
 static void put_partition(void *arg, uint32_t partition)
 {
     struct rows *rows = arg;
-    struct partition_info p;
-    if (!queue_sm_partition(rows->q->sm, rows->topic, partition, &p)) {
+    struct partition_row row = {.number = partition};
+    if (!queue_sm_partition(rows->q->sm, rows->topic, partition, &row.info)) {
         return;
     }
-    buf_put_u32(rows->out, partition);
-    const uint64_t v[] = {p.start, p.end, p.deleted, p.bytes, p.delayed, p.published, p.expired, p.first_id.ms, p.first_id.seq,
-                          p.last_id.ms, p.last_id.seq, p.entries_added, p.max_deleted_id.ms, p.max_deleted_id.seq};
-    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
-        buf_put_u64(rows->out, v[i]);
-    }
+    partition_row_put(rows->out, &row);
     struct rows groups = rows_begin(rows->out);
     groups.only = rows->only;
     groups.now = rows->now;
@@ -159,21 +146,15 @@ static void put_pending(void *arg, const struct pending_info *p)
     if ((rows->only.len > 0 && !slice_eq(rows->only, p->consumer)) || rows->count >= rows->max) {
         return;
     }
-    buf_put_bytes(rows->out, p->consumer);
-    const uint64_t v[] = {p->offset, p->id.ms, p->id.seq, p->idle_ms, p->deliveries, p->generation, p->delivery};
-    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
-        buf_put_u64(rows->out, v[i]);
-    }
+    pending_row_put(rows->out, p);
     rows->count++;
 }
 
 static void put_consumer(void *arg, const struct consumer_info *c)
 {
     struct rows *rows = arg;
-    buf_put_bytes(rows->out, c->name);
-    buf_put_u64(rows->out, c->pending);
-    buf_put_u64(rows->out, c->idle_ms);
-    buf_put_u64(rows->out, c->inactive_ms);
+    struct buf *out = rows->out;
+    CONSUMER_ROW(ROW_PUT, c);
     rows->count++;
 }
 

@@ -1,12 +1,22 @@
 /* Defines the expected format of each reply to a queue operation or query. base_node/routing/reply.h explains the
- * notation. The fields are described in machine/queue_sm.h, machine/topics.h and group_queue.h. */
+ * notation. The rows are declared in machine/reply_rows.h, and the other fields are described in machine/queue_sm.h,
+ * machine/topics.h and group_queue.h. */
 #include "nodes/queue_node/queue_reply_format.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
-#define DELIVERY "wqqqwqq"
-#define MESSAGE "qqqbs"
+/* Expands a row's list of fields into its format. */
+#define FORMAT(FIELDS) FIELDS(FORMAT_OF_FIELD, unused)
+#define FORMAT_OF_FIELD(type, member) FORMAT_##type
+#define FORMAT_u8 "b"
+#define FORMAT_u32 "w"
+#define FORMAT_u64 "q"
+#define FORMAT_bytes "s"
+
+#define DELIVERY FORMAT(DELIVERY_ROW)
+#define MESSAGE FORMAT(MESSAGE_ROW)
 /* A topic's entry in the topic directory: its configuration, followed by the consensus group of each partition. */
 #define ROW "qqspwqqqwwb(g)"
 #define ASSIGNMENT "q[wq]"
@@ -17,7 +27,7 @@ static struct reply_format operation_format(slice_t request)
         /* A trailing "*" accepts any further bytes, because a refusal may carry details after its code. */
         [QUEUE_OP_OPEN] = "b",
         [QUEUE_OP_DROP] = "b",
-        [QUEUE_OP_PUBLISH] = "0[=bqqq]",
+        [QUEUE_OP_PUBLISH] = "0[=" FORMAT(PUBLISH_ROW) "]",
         [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* "*" also covers a list of deliveries to undo */
         [QUEUE_OP_SETTLE] = "b{[=b]}",
         [QUEUE_OP_RELEASE] = "b",
@@ -74,14 +84,14 @@ static struct reply_format query_format(slice_t request)
     static const char *const forms[QQ_MAX] = {
         [QQ_TOPIC] = "b{" ROW "}",
         [QQ_LIST] = "b{[" ROW "]}",
-        [QQ_GROUPS] = "b{[sqwq]}*",
-        [QQ_MEMBERS] = "b{[sqqq[w]]}",
-        [QQ_INFO] = "b{[wqqqqqqqqqqqqqq[ssqqqqqqqqqqqqqqqq]]}",
+        [QQ_GROUPS] = "b{[" FORMAT(GROUP_ROW) "]}*",
+        [QQ_MEMBERS] = "b{[" FORMAT(MEMBER_ROW) "[w]]}",
+        [QQ_INFO] = "b{[" FORMAT(PARTITION_ROW) "[" FORMAT(POSITION_ROW) "]]}",
         [QQ_RANGE] = "b{[" MESSAGE "]}",
-        [QQ_DEAD] = "b{[wqs" MESSAGE "]}",
+        [QQ_DEAD] = "b{[" FORMAT(DEAD_ROW) MESSAGE "]}",
         [QQ_SEEK] = "b{q}",
-        [QQ_PENDING] = "b{[sqqqqqqq]}",
-        [QQ_CONSUMERS] = "b{[sqqq]}",
+        [QQ_PENDING] = "b{[" FORMAT(PENDING_ROW) "]}",
+        [QQ_CONSUMERS] = "b{[" FORMAT(CONSUMER_ROW) "]}",
         [QQ_RESOLVE] = "b{[=q]}",
         [QQ_FETCH] = "b{[=" MESSAGE "]}",
         [QQ_KEY] = "bbqq",

@@ -6,6 +6,7 @@
 #include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/stream_entry_format.h"
 
 enum {
@@ -99,12 +100,8 @@ static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t r
 {
     struct queue_query *q = &f->query;
     for (uint32_t i = 0; i < rows && q->count > 0; i++) {
-        struct pending_info p = {.consumer = reader_bytes(page)};
-        p.offset = reader_u64(page);
-        p.id = stream_id_read(page);
-        p.idle_ms = reader_u64(page);
-        p.deliveries = (uint32_t)reader_u64(page);
-        reader_take(page, 2 * sizeof(uint64_t)); /* The row ends with a receipt. */
+        struct pending_info p;
+        pending_row_get(page, &p);
         q->first.ms = p.offset + 1;
         if (!page->ok || stream_id_less(q->last, p.id)) {
             q->count = 0;

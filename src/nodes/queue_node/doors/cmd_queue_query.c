@@ -3,6 +3,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 
@@ -85,38 +86,6 @@ static void handle_queue_list(struct call *c)
     multi_begin(m);
 }
 
-struct group_row {
-    slice_t name, owner;
-    uint64_t generation, next, pending, available, waiting, dead, lag, delivered, redelivered, acked, dead_lettered, redriven, oldest_ms;
-    uint64_t last_ms, last_seq, consumers;
-};
-
-static bool get_group_row(struct reader *r, struct group_row *g)
-{
-    g->name = reader_bytes(r);
-    g->owner = reader_bytes(r);
-    uint64_t *const v[] = {&g->generation, &g->next, &g->pending, &g->available, &g->waiting, &g->dead, &g->lag, &g->delivered,
-                           &g->redelivered, &g->acked, &g->dead_lettered, &g->redriven, &g->oldest_ms, &g->last_ms, &g->last_seq, &g->consumers};
-    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
-        *v[i] = reader_u64(r);
-    }
-    return r->ok;
-}
-
-struct part_row { uint32_t number; uint64_t start, end, deleted, bytes, delayed, published, expired, first_ms, first_seq, last_ms, last_seq, added, deleted_ms, deleted_seq; uint32_t groups; };
-
-static bool get_part_row(struct reader *r, struct part_row *p)
-{
-    p->number = reader_u32(r);
-    uint64_t *const v[] = {&p->start, &p->end, &p->deleted, &p->bytes, &p->delayed, &p->published, &p->expired, &p->first_ms, &p->first_seq, &p->last_ms, &p->last_seq,
-                           &p->added, &p->deleted_ms, &p->deleted_seq};
-    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
-        *v[i] = reader_u64(r);
-    }
-    p->groups = reader_u32(r);
-    return r->ok;
-}
-
 /* One question to each group that has partitions of the topic. */
 static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
 {
@@ -129,7 +98,7 @@ static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
     }
 }
 
-static void put_group_in_info(struct buf *b, const struct group_row *g)
+static void put_group_in_info(struct buf *b, const struct group_info *g)
 {
     resp_map(b, 14);
     resp_field_bulk(b, "group", g->name);
@@ -153,25 +122,26 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
-    struct part_row p;
-    for (uint32_t i = 0; i < n && get_part_row(&r, &p); i++) {
+    struct partition_row p;
+    for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         multi_row_begin(m, p.number);
         resp_map(&m->out, 10);
         resp_field_u64(&m->out, "partition", p.number);
         resp_field_u64(&m->out, "group", part);
-        resp_field_u64(&m->out, "start", p.start);
-        resp_field_u64(&m->out, "end", p.end);
-        resp_field_u64(&m->out, "messages", p.end - p.start - p.deleted);
-        resp_field_u64(&m->out, "bytes", p.bytes);
-        resp_field_u64(&m->out, "delayed", p.delayed);
-        resp_field_u64(&m->out, "published", p.published);
-        resp_field_u64(&m->out, "expired", p.expired);
+        resp_field_u64(&m->out, "start", p.info.start);
+        resp_field_u64(&m->out, "end", p.info.end);
+        resp_field_u64(&m->out, "messages", p.info.end - p.info.start - p.info.deleted);
+        resp_field_u64(&m->out, "bytes", p.info.bytes);
+        resp_field_u64(&m->out, "delayed", p.info.delayed);
+        resp_field_u64(&m->out, "published", p.info.published);
+        resp_field_u64(&m->out, "expired", p.info.expired);
         resp_bulk_str(&m->out, "groups");
-        resp_array(&m->out, p.groups);
-        m->sum += p.end - p.start - p.deleted;
-        m->stale += p.bytes;
-        struct group_row g;
-        for (uint32_t k = 0; k < p.groups && get_group_row(&r, &g); k++) {
+        uint32_t groups = reader_u32(&r);
+        resp_array(&m->out, groups);
+        m->sum += p.info.end - p.info.start - p.info.deleted;
+        m->stale += p.info.bytes;
+        struct group_info g;
+        for (uint32_t k = 0; k < groups && position_row_get(&r, &g); k++) {
             put_group_in_info(&m->out, &g);
         }
         multi_row_end(m);
@@ -200,7 +170,7 @@ static void handle_queue_info(struct call *c)
 }
 
 /* GROUPS: members and generation from group 0, sums over partitions from the others. */
-static void add_lag_row(struct multi *m, uint32_t partition, const struct group_row *g)
+static void add_lag_row(struct multi *m, uint32_t partition, const struct group_info *g)
 {
     m->args[0] += g->lag;
     multi_row_begin(m, partition);
@@ -219,11 +189,11 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
-    struct part_row p;
-    for (uint32_t i = 0; i < n && get_part_row(&r, &p); i++) {
-        struct group_row g;
+    struct partition_row p;
+    for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
+        struct group_info g;
         bool found = false;
-        for (uint32_t k = 0; k < p.groups && get_group_row(&r, &g); k++) {
+        for (uint32_t k = reader_u32(&r); k > 0 && position_row_get(&r, &g); k--) {
             found = true;
             m->args[6]++;
             m->args[1] += g.pending;
@@ -233,7 +203,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
             add_lag_row(m, p.number, &g);
         }
         if (!found) { /* nobody has consumed there yet: all of it is to come */
-            add_lag_row(m, p.number, &(struct group_row){.lag = p.end - p.start - p.deleted, .owner = SLICE_LIT("")});
+            add_lag_row(m, p.number, &(struct group_info){.lag = p.info.end - p.info.start - p.info.deleted, .owner = SLICE_LIT("")});
         }
     }
 }
@@ -264,8 +234,9 @@ static void handle_queue_lag(struct call *c)
 /* Returns a reader of the modes that follow the n rows of a QQ_GROUPS reply. It yields 0 if the reply has none. */
 static struct reader group_modes(struct reader rows, uint32_t n)
 {
+    struct topic_group_info g;
     for (uint32_t i = 0; i < n; i++) {
-        reader_bytes(&rows), reader_u64(&rows), reader_u32(&rows), reader_u64(&rows);
+        group_row_get(&rows, &g);
     }
     return rows;
 }
@@ -293,16 +264,13 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
     }
     uint32_t n = reader_u32(&r);
     struct reader modes = group_modes(r, n);
-    for (uint32_t i = 0; i < n; i++) {
-        slice_t name = reader_bytes(&r);
-        uint64_t generation = reader_u64(&r);
-        uint32_t members = reader_u32(&r);
-        uint64_t rebalances = reader_u64(&r);
+    struct topic_group_info g;
+    for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
         resp_map(&m->out, 4 + shows_mode(m));
-        resp_field_bulk(&m->out, "group", name);
-        resp_field_u64(&m->out, "generation", generation);
-        resp_field_u64(&m->out, "members", members);
-        resp_field_u64(&m->out, "rebalances", rebalances);
+        resp_field_bulk(&m->out, "group", g.name);
+        resp_field_u64(&m->out, "generation", g.generation);
+        resp_field_u64(&m->out, "members", g.members);
+        resp_field_u64(&m->out, "rebalances", g.rebalances);
         put_mode(&m->out, m, reader_u8(&modes));
         m->rows++;
     }
@@ -315,16 +283,15 @@ static void put_members(struct multi *m, struct buf *b, slice_t reply)
         return;
     }
     uint32_t n = reader_u32(&r);
-    for (uint32_t i = 0; i < n; i++) {
-        slice_t name = reader_bytes(&r);
-        uint64_t node = reader_u64(&r), ttl = reader_u64(&r), heard = reader_u64(&r);
+    struct topic_member_info row;
+    for (uint32_t i = 0; i < n && member_row_get(&r, &row); i++) {
         uint32_t parts = reader_u32(&r);
         resp_map(b, 5);
-        resp_field_bulk(b, "consumer", name);
+        resp_field_bulk(b, "consumer", row.consumer);
         resp_bulk_str(b, "node");
-        resp_bulk_str(b, node == m->n->opt.self ? node_name_of(m->n, m->n->opt.self) : node_name_of(m->n, (node_id_t)node));
-        resp_field_u64(b, "ttl_ms", ttl);
-        resp_field_u64(b, "heard_ms", heard);
+        resp_bulk_str(b, row.node == m->n->opt.self ? node_name_of(m->n, m->n->opt.self) : node_name_of(m->n, (node_id_t)row.node));
+        resp_field_u64(b, "ttl_ms", row.ttl_ms);
+        resp_field_u64(b, "heard_ms", row.heard_ms);
         resp_bulk_str(b, "partitions");
         resp_array(b, parts);
         for (uint32_t k = 0; k < parts; k++) {
@@ -365,16 +332,13 @@ static void take_generation(struct multi *m, slice_t reply)
     struct reader r = reader_of(reply);
     uint32_t n = reader_u8(&r) == TOPIC_DONE ? reader_u32(&r) : 0;
     struct reader modes = group_modes(r, n);
-    for (uint32_t i = 0; i < n; i++) {
-        slice_t name = reader_bytes(&r);
-        uint64_t generation = reader_u64(&r);
-        reader_u32(&r);
-        uint64_t rebalances = reader_u64(&r);
+    struct topic_group_info g;
+    for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
         uint8_t shared = reader_u8(&modes);
-        if (slice_eq(name, buf_slice(&m->name))) {
+        if (slice_eq(g.name, buf_slice(&m->name))) {
             m->args[7] = shared;
-            m->args[4] = generation;
-            m->args[5] = rebalances;
+            m->args[4] = g.generation;
+            m->args[5] = g.rebalances;
             m->args[6]++;
         }
     }
@@ -506,14 +470,12 @@ static void take_dlq(struct multi *m, uint32_t partition, slice_t reply)
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
     for (uint32_t i = 0; i < n && m->rows < m->want; i++) {
-        uint32_t deliveries = reader_u32(&r);
-        uint64_t died = reader_u64(&r);
-        slice_t reason = reader_bytes(&r);
+        struct dead_info dead;
         struct queue_message msg;
-        if (!reply_get_message(&r, &msg)) {
+        if (!dead_row_get(&r, &dead) || !reply_get_message(&r, &msg)) {
             break;
         }
-        put_dead(&m->out, m->topic, partition, deliveries, died, reason, &msg);
+        put_dead(&m->out, m->topic, partition, dead.deliveries, dead.died_wall_ms, dead.reason, &msg);
         m->rows++;
     }
     if (m->rows < m->want && partition + 1 < m->topic->config.partitions) {

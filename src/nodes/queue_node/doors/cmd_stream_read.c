@@ -12,6 +12,7 @@
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include <stdlib.h>
 
@@ -101,10 +102,10 @@ static bool stream_last_id(slice_t reply, struct stream_id *last)
 {
     struct reader r = reader_of(reply);
     reader_u8(&r);
-    uint32_t partitions = reader_u32(&r);
-    reader_take(&r, sizeof(uint32_t) + 9 * sizeof(uint64_t)); /* the fields of a QQ_INFO row before its last ID */
-    *last = stream_id_read(&r);
-    return partitions > 0 && r.ok;
+    struct partition_row row = {0};
+    bool found = reader_u32(&r) > 0 && partition_row_get(&r, &row);
+    *last = row.info.last_id;
+    return found;
 }
 
 /* The parsers that the handlers share with the command functions use only these fields. */

@@ -7,6 +7,7 @@
 
 #include "nodes/doors/multi.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/array.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_MESSAGES_MAX = 8192 };
@@ -284,19 +285,18 @@ void publish_in_script(struct call *c, struct publish_item *it, const slice_t *k
     size_t item_at = op.len;
     queue_put_item(&op, it);
     /* The operation is applied like a step of a transaction, which expects its fence to have been checked. */
-    uint64_t newest = 0;
-    bool fenced = x->version >= FEATURE_SCRIPT_FENCES && it->guard.len > 0 && queue_is_fenced(queue_machine(x->g)->sm, it, &newest);
-    if (!fenced) {
+    struct publish_row row = {.status = PUBLISH_FENCED};
+    bool answered = false;
+    if (x->version < FEATURE_SCRIPT_FENCES || it->guard.len == 0 || !queue_is_fenced(queue_machine(x->g)->sm, it, &row.offset)) {
         execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
+        struct reader r = reader_of(buf_slice(&result));
+        reader_u8(&r), reader_u32(&r);
+        answered = publish_row_get(&r, &row);
     }
-    struct reader r = reader_of(buf_slice(&result));
-    reader_u8(&r), reader_u32(&r);
-    enum publish_status st = fenced ? PUBLISH_FENCED : (enum publish_status)reader_u8(&r);
-    uint64_t offset = fenced ? newest : reader_u64(&r);
-    if (r.ok && (st == PUBLISH_OK || st == PUBLISH_DUPLICATE)) {
-        put_message_id(c->reply, c->argv[1], it->partition, offset);
+    if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
+        put_message_id(c->reply, c->argv[1], it->partition, row.offset);
     } else {
-        put_refusal(c->reply, st, c->argv[1], offset, reader_of(slice_of(op.ptr + item_at, op.len - item_at)));
+        put_refusal(c->reply, row.status, c->argv[1], row.offset, reader_of(slice_of(op.ptr + item_at, op.len - item_at)));
     }
     buf_fini(&op);
     buf_fini(&result);
@@ -330,19 +330,19 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
     syn_assert(count == b->n);
     for (uint32_t i = 0; i < count; i++) {
         const struct publish_target *t = &b->targets[i];
-        enum publish_status st = (enum publish_status)reader_u8(&r);
-        uint64_t offset = reader_u64(&r);
-        struct stream_id id = stream_id_read(&r);
+        struct publish_row row;
+        publish_row_get(&r, &row);
+        enum publish_status st = row.status;
         if (st == PUBLISH_NO_TOPIC && try_again(n, t, &items)) {
             continue;
         }
         buf_clear(&out);
         if (st == PUBLISH_OK || st == PUBLISH_DUPLICATE) {
-            put_id(&out, t, offset, id);
+            put_id(&out, t, row.offset, row.id);
         } else if (st == PUBLISH_NO_TOPIC) {
             resp_error(&out, "LOADING", "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
         } else {
-            put_refusal(&out, st, topic_name(t->topic), offset, items);
+            put_refusal(&out, st, topic_name(t->topic), row.offset, items);
         }
         if (st != PUBLISH_NO_TOPIC && queue_doors(n)->walking_items) {
             struct publish_item skip;
@@ -359,12 +359,11 @@ static bool any_to_walk(slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t count = reader_u32(&r);
-    for (uint32_t i = 0; i < count; i++) {
-        uint8_t st = reader_u8(&r);
-        if (st == PUBLISH_NO_TOPIC || st == PUBLISH_FENCED) {
+    struct publish_row row;
+    for (uint32_t i = 0; i < count && publish_row_get(&r, &row); i++) {
+        if (row.status == PUBLISH_NO_TOPIC || row.status == PUBLISH_FENCED) {
             return true;
         }
-        reader_take(&r, 24);
     }
     return false;
 }

@@ -5,6 +5,7 @@
  * ends in between, the receipt is stale and nothing is done. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/units.h"
 
@@ -58,21 +59,14 @@ static void query_pending(struct multi *m, slice_t group)
 /* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. */
 static void on_groups_reply(struct multi *m, slice_t reply)
 {
-    enum { PARTITION_FIELDS = 14, GROUP_FIELDS = 16, PENDING = 2 };
     struct reader r = reader_of(reply);
+    struct partition_row partition;
+    struct group_info group;
     reader_u8(&r);
-    for (uint32_t parts = reader_u32(&r); parts > 0 && r.ok; parts--) {
-        bool ours = reader_u32(&r) == m->args[0];
-        reader_take(&r, PARTITION_FIELDS * sizeof(uint64_t));
-        for (uint32_t groups = reader_u32(&r); groups > 0 && r.ok; groups--) {
-            slice_t name = reader_bytes(&r);
-            uint64_t v[GROUP_FIELDS];
-            reader_bytes(&r);
-            for (size_t i = 0; i < GROUP_FIELDS; i++) {
-                v[i] = reader_u64(&r);
-            }
-            if (r.ok && ours && v[PENDING] > 0) {
-                query_pending(m, name);
+    for (uint32_t parts = reader_u32(&r); parts > 0 && partition_row_get(&r, &partition); parts--) {
+        for (uint32_t groups = reader_u32(&r); groups > 0 && position_row_get(&r, &group); groups--) {
+            if (partition.number == m->args[0] && group.pending > 0) {
+                query_pending(m, group.name);
             }
         }
     }
@@ -122,22 +116,17 @@ static void on_reply(struct multi *m, uint32_t step, slice_t reply)
     }
     struct reader r = reader_of(reply), names = reader_of(slice_of(m->name.ptr + step, m->name.len - step));
     slice_t group = reader_bytes(&names);
-    bool done = reader_u8(&r) == QUEUE_DONE;
-    if (!done || reader_u32(&r) == 0) {
+    struct pending_info p;
+    if (reader_u8(&r) != QUEUE_DONE || reader_u32(&r) == 0 || !pending_row_get(&r, &p)) {
         return;
     }
-    reader_bytes(&r);
-    uint64_t offset = reader_u64(&r);
-    reader_take(&r, 4 * sizeof(uint64_t)); /* Skip the stream ID, the idle time and the delivery count. */
-    struct receipt found = {.partition = (uint32_t)m->args[0],
-                            .generation = reader_u64(&r),
-                            .offset = offset,
-                            .delivery = reader_u64(&r)},
-                   expected;
+    struct receipt found = {
+        .partition = (uint32_t)m->args[0], .generation = p.generation, .offset = p.offset, .delivery = p.delivery};
+    struct receipt expected;
     slice_t given = m->sum == 0 ? m->deferred->call.argv[ARG_RECEIPT] : SLICE_NONE;
     bool mismatch = given.len > 0 && get_receipt(given, &expected) &&
                     (expected.generation != found.generation || expected.delivery != found.delivery);
-    if (!r.ok || offset != m->args[1] || mismatch) {
+    if (p.offset != m->args[1] || mismatch) {
         return;
     }
     buf_append_str(&m->out, m->sum > 0 ? ", " : "");

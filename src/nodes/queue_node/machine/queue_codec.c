@@ -3,6 +3,7 @@
  *
  * A decoder takes all that is left and refuses bytes left over, unknown bits and lengths beyond limits.h; it never asserts. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/version_limits.h"
 
 enum { CLAIM_PART_BYTES = 4 + 8 };
@@ -482,26 +483,20 @@ bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o)
     return reader_done(r);
 }
 
+/* Every replica encodes every delivery, so this reserves the space once instead of using ROW_PUT. */
+#define STORE(type, member) STORE_##type(member);
+#define STORE_u32(member) le32_put(p, member), p += sizeof(uint32_t)
+#define STORE_u64(member) le64_put(p, member), p += sizeof(uint64_t)
+
 void queue_put_delivery(struct buf *out, const struct delivery *d)
 {
-    uint8_t *p = buf_reserve(out, 48);
-    le32_put(p, d->receipt.partition);
-    le64_put(p + 4, d->receipt.generation);
-    le64_put(p + 12, d->receipt.offset);
-    le64_put(p + 20, d->receipt.delivery);
-    le32_put(p + 28, d->deliveries);
-    le64_put(p + 32, d->id.ms);
-    le64_put(p + 40, d->id.seq);
-    out->len += 48;
+    uint8_t *start = buf_reserve(out, sizeof *d), *p = start;
+    DELIVERY_ROW(STORE, d);
+    out->len += (size_t)(p - start);
 }
 
 bool queue_get_delivery(struct reader *r, struct delivery *d)
 {
-    d->receipt.partition = reader_u32(r);
-    d->receipt.generation = reader_u64(r);
-    d->receipt.offset = reader_u64(r);
-    d->receipt.delivery = reader_u64(r);
-    d->deliveries = reader_u32(r);
-    d->id = stream_id_read(r);
+    DELIVERY_ROW(ROW_GET, d);
     return r->ok;
 }

@@ -6,6 +6,7 @@
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/version_limits.h"
 
@@ -535,13 +536,10 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
     buf_put_u32(out, n);
     uint32_t taken = 0;
     for (uint32_t i = 0; i < n; i++) {
-        uint64_t offset = 0;
-        struct stream_id id = {0, 0};
+        struct publish_row row = {0};
         queue_get_item(&whole, &it);
-        enum publish_status s = publish_one(sm, &it, taken, &offset, &id);
-        taken += s == PUBLISH_OK;
-        buf_put_u8(out, (uint8_t)s);
-        buf_put_u64(out, offset);
-        stream_id_write(out, id);
+        row.status = (uint8_t)publish_one(sm, &it, taken, &row.offset, &row.id);
+        taken += row.status == PUBLISH_OK;
+        publish_row_put(out, &row);
     }
 }

@@ -1,6 +1,7 @@
 /* The commands that change the ends of a stream: XADD, XTRIM and XSETID. */
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_removal.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 /* Parses "*", "ms-*" or an explicit ID. */
 static bool parse_new_id(struct command_context *c, slice_t arg, struct publish_item *item)
@@ -37,6 +38,7 @@ static bool add_entry(struct command_context *c, const struct stream *s, struct 
 {
     struct buf body = {0}, op = {0};
     struct reader result;
+    struct publish_row row;
     buf_put_u32(&body, c->argc - first);
     for (uint32_t i = first; i < c->argc; i++) {
         buf_put_bytes(&body, c->argv[i]);
@@ -47,9 +49,9 @@ static bool add_entry(struct command_context *c, const struct stream *s, struct 
     queue_put_item(&op, &item);
     buf_fini(&body);
     bool added = stream_change(c, s, QUEUE_OP_PUBLISH, &op, &result) && reader_u32(&result) == 1 &&
-                 check_published(c, reader_u8(&result));
+                 publish_row_get(&result, &row) && check_published(c, row.status);
     if (added) {
-        put_stream_id(c->reply, stream_partition(s)->last_id);
+        put_stream_id(c->reply, row.id);
     }
     buf_fini(&op);
     return added;

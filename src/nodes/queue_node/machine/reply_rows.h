@@ -1,0 +1,90 @@
+/* The rows of the queue's binary replies. Nodes of different releases exchange them, so a layout never changes.
+ *
+ * Each layout is declared once, as a list that calls F(type, member) for every field in its order on the wire. The
+ * row's encoder, its decoder and the format that validates a peer's reply (queue_reply_format.c) all expand that list.
+ * A type is u8, u32, u64 or bytes. Decoded slices point into the reply. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
+
+#include "nodes/queue_node/log/queue_log.h"
+#include "nodes/queue_node/machine/topics.h"
+
+/* These are the values of F. ROW_PUT appends to a buffer named `out`, and ROW_GET reads from a reader named `r`. */
+#define ROW_PUT(type, member) buf_put_##type(out, member);
+#define ROW_GET(type, member) member = (__typeof__(member))reader_##type(r);
+
+/* Defines the encoder and the decoder of a row. The decoder returns false if the reply ends too early. */
+#define ROW_CODEC(put, get, tag, FIELDS)                                                                               \
+    static inline void put(struct buf *out, const struct tag *row)                                                     \
+    {                                                                                                                  \
+        FIELDS(ROW_PUT, row);                                                                                          \
+    }                                                                                                                  \
+    static inline bool get(struct reader *r, struct tag *row)                                                          \
+    {                                                                                                                  \
+        FIELDS(ROW_GET, row);                                                                                          \
+        return r->ok;                                                                                                  \
+    }
+
+/* The lists are laid out by hand, because the formatter would indent them like nested calls. */
+/* clang-format off */
+#define ID_FIELDS(F, id) F(u64, (id).ms) F(u64, (id).seq)
+
+/* QUEUE_OP_PUBLISH has this row for each message. After PUBLISH_FENCED, `offset` is the newest fencing token. */
+struct publish_row {
+    uint8_t status; /* an enum publish_status */
+    uint64_t offset;
+    struct stream_id id;
+};
+#define PUBLISH_ROW(F, p) F(u8, p->status) F(u64, p->offset) ID_FIELDS(F, p->id)
+ROW_CODEC(publish_row_put, publish_row_get, publish_row, PUBLISH_ROW)
+
+/* A struct delivery, for queue_put_delivery() and queue_get_delivery(). */
+#define DELIVERY_ROW(F, d) \
+    F(u32, d->receipt.partition) F(u64, d->receipt.generation) F(u64, d->receipt.offset) F(u64, d->receipt.delivery) \
+    F(u32, d->deliveries) ID_FIELDS(F, d->id)
+
+/* A struct queue_message, for reply_put_message() and reply_get_message(). */
+#define MESSAGE_ROW(F, m) F(u64, m->offset) ID_FIELDS(F, m->id) F(u8, m->flags) F(bytes, m->body)
+
+/* In QQ_DEAD, this row precedes each message. */
+#define DEAD_ROW(F, d) F(u32, d->deliveries) F(u64, d->died_wall_ms) F(bytes, d->reason)
+ROW_CODEC(dead_row_put, dead_row_get, dead_info, DEAD_ROW)
+
+/* In QQ_INFO, this row precedes the list of the partition's consumer groups. It leaves out info.groups. */
+struct partition_row {
+    uint32_t number;
+    struct partition_info info;
+};
+#define PARTITION_ROW(F, p) \
+    F(u32, p->number) F(u64, p->info.start) F(u64, p->info.end) F(u64, p->info.deleted) F(u64, p->info.bytes) \
+    F(u64, p->info.delayed) F(u64, p->info.published) F(u64, p->info.expired) ID_FIELDS(F, p->info.first_id) \
+    ID_FIELDS(F, p->info.last_id) F(u64, p->info.entries_added) ID_FIELDS(F, p->info.max_deleted_id)
+ROW_CODEC(partition_row_put, partition_row_get, partition_row, PARTITION_ROW)
+
+/* A consumer group's position at a partition, in QQ_INFO. Here `oldest_ms` is an age instead of a log time. */
+#define POSITION_ROW(F, g) \
+    F(bytes, g->name) F(bytes, g->owner) F(u64, g->generation) F(u64, g->next) F(u64, g->pending) \
+    F(u64, g->available) F(u64, g->waiting) F(u64, g->dead) F(u64, g->lag) F(u64, g->delivered) \
+    F(u64, g->redelivered) F(u64, g->acked) F(u64, g->dead_lettered) F(u64, g->redriven) F(u64, g->oldest_ms) \
+    ID_FIELDS(F, g->last_id) F(u64, g->consumers)
+ROW_CODEC(position_row_put, position_row_get, group_info, POSITION_ROW)
+
+/* A message in flight, in QQ_PENDING. */
+#define PENDING_ROW(F, p) \
+    F(bytes, p->consumer) F(u64, p->offset) ID_FIELDS(F, p->id) F(u64, p->idle_ms) F(u64, p->deliveries) \
+    F(u64, p->generation) F(u64, p->delivery)
+ROW_CODEC(pending_row_put, pending_row_get, pending_info, PENDING_ROW)
+
+/* A consumer at a partition, in QQ_CONSUMERS. */
+#define CONSUMER_ROW(F, c) F(bytes, c->name) F(u64, c->pending) F(u64, c->idle_ms) F(u64, c->inactive_ms)
+
+/* A consumer group in the topic directory, in QQ_GROUPS. */
+#define GROUP_ROW(F, g) F(bytes, g->name) F(u64, g->generation) F(u32, g->members) F(u64, g->rebalances)
+ROW_CODEC(group_row_put, group_row_get, topic_group_info, GROUP_ROW)
+
+/* In QQ_MEMBERS, this row precedes the list of the member's partitions. Here `heard_ms` is an age. */
+#define MEMBER_ROW(F, m) F(bytes, m->consumer) F(u64, m->node) F(u64, m->ttl_ms) F(u64, m->heard_ms)
+ROW_CODEC(member_row_put, member_row_get, topic_member_info, MEMBER_ROW)
+/* clang-format on */
+
+#endif
