@@ -283,7 +283,7 @@ struct call {
     bool more_input;
     /* True if the handler of a TRAIT_MAY_USE_ENGINE command has chosen the engine (call_take_turn). */
     bool joins_engine;
-    /* True if the engine has handed the command back, and its handler runs again (keyspace/routing/hand_back.h). */
+    /* True if the engine has handed the command back, and its handler runs again (keyspace/routing/hand_back.c). */
     bool handed_back;
     /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
     bool again;

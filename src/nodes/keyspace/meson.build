@@ -50,7 +50,6 @@ service_files += files(
   'commands/streams/stream_info.c',
   'commands/streams/stream_read.c',
   'commands/streams/stream_state.c',
-  'commands/streams/stream_trim.c',
   'commands/streams/stream_write.c',
   'commands/strings/bitfield.c',
   'commands/strings/bitmaps.c',

@@ -70,7 +70,6 @@ service_files += files(
   'doors/cmd_queue_fence.c',
   'doors/cmd_queue_query.c',
   'doors/cmd_queue_settle.c',
-  'doors/cmd_stream_multi_read.c',
   'doors/cmd_stream_read.c',
   'doors/cmd_stream_route.c',
   'doors/http_queue.c',

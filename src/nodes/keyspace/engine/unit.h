@@ -90,7 +90,7 @@ enum unit_status {
     UNIT_AWAITS_ROOM,   /* The unit is a read whose long reply the node has no room for. It must be sent again. */
     UNIT_NEEDS_LOG,     /* The unit was sent as a read, but makes a change or is long. It needs an entry. */
     UNIT_REDIRECTED,    /* The script needs another group. The body is a struct redirection. */
-    UNIT_HANDED_BACK,   /* The command has delivered nothing, and its handler must take over (hand_back.h). */
+    UNIT_HANDED_BACK,   /* The command has delivered nothing, and its handler must take over (hand_back.c). */
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */
 };
 

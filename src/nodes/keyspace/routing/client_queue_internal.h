@@ -1,4 +1,4 @@
-/* What client_queue.c and batch_results.c share. */
+/* What client_queue.c, batch_results.c and hand_back.c share. */
 #ifndef SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_INTERNAL_H
 #define SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_INTERNAL_H
 
@@ -30,7 +30,7 @@ struct client_queue {
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
-    bool awaits_handler;  /* the command in flight has been handed back (hand_back.h) */
+    bool awaits_handler;  /* the command in flight has been handed back (hand_back.c) */
     bool refused;         /* the leading units that need no space are sent without the others, which were refused */
     bool passed_over;     /* none of the units that were sent last has been answered */
     bool is_shared;       /* see client_queue_add_shared() */
@@ -96,5 +96,13 @@ void unit_upload_add(struct node *n, struct open_batch *b);
 
 /* Handles the reply to a batch, and frees the batch. `resent` says whether its request was sent more than once. */
 void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent);
+
+/* Call it when a queue has nothing in flight. Returns true if its first unit had been handed back. That command then
+ * counts as in flight until it is answered, which may be before this returns. If the client has gone, the function
+ * drops such units instead, and those that may block. */
+bool hand_back_begin(struct client_queue *q);
+
+/* Lets the queue continue after the command has been answered, or its client has gone. This may free the queue. */
+void hand_back_end(struct client_queue *q);
 
 #endif

@@ -1,6 +1,7 @@
-/* Implements hand_back.h. */
-#include "nodes/keyspace/routing/hand_back.h"
-
+/* Returns a command that the engine cannot complete to its handler (docs/internals/engine.md, "Streams").
+ *
+ * The handler runs again, with call.handed_back, once the client's earlier commands have been answered. It must not
+ * use the client's queue, because the units there wait for its reply. */
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/pipeline_order.h"
 #include "nodes/keyspace/engine/execution.h"

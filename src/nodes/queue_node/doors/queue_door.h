@@ -48,7 +48,7 @@ struct queue_doors {
     struct map shared_offers;
     struct timer_wheel offers_wheel;
     struct buf body;           /* a message being encoded */
-    struct list multi_reads;       /* cmd_stream_multi_read.c */
+    struct list multi_reads;       /* cmd_stream_route.c */
 };
 static inline struct queue_doors *queue_doors(const struct node *n) { return n->doors->priv[SERVICE_QUEUE]; }
 
@@ -271,7 +271,7 @@ void consumes_closed(struct node *n, struct conn *c);
 bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 /* Its answer is wanted now: what is still on its way is given back, or with NOACK waited for. False: none of this reply place waits. */
 bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot);
-bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_multi_read.c */
+bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_route.c */
 void multi_read_timers(struct node *n);
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */
 uint64_t consume_deadline(const struct node *n);

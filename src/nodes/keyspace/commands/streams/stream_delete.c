@@ -1,6 +1,6 @@
 /* The commands that delete entries of a stream by their IDs: XDEL, XDELEX and XACKDEL. */
 #include "nodes/keyspace/commands/command_tables.h"
-#include "nodes/keyspace/commands/streams/stream_removal.h"
+#include "nodes/keyspace/commands/streams/stream_state.h"
 #include "utils/number.h"
 
 bool reference_policy_parse(slice_t word, enum reference_policy *policy)

@@ -1,6 +1,7 @@
 /* What the stream commands share. They read the records of the queue machine directly, and change them only with its
  * operations. In that machine a stream is a partition, an entry has an offset, a consumer group is a `struct position`,
- * and a pending entry is a `struct pend`. The functions that return false or NULL have put an error in the reply. */
+ * and a pending entry is a `struct pend`. The functions that return false, NULL or -1 have put an error in the reply,
+ * unless they say otherwise. */
 #ifndef SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_STATE_H
 
@@ -117,6 +118,7 @@ uint64_t stream_elapsed_ms(const struct command_context *c, uint64_t since_ms);
 
 /* Returns the consumers of a group, sorted by name. The caller frees the array. */
 const struct consumer **stream_sorted_consumers(const struct position *group);
+
 /* --- Replying with entries (stream_entries.c). Where the entries are not at hand, these functions leave a placeholder,
  * which the client's node replaces (stream_fetch.h). */
 
@@ -155,5 +157,27 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
 /* Appends the array of the extended form of XPENDING. `list` has the entries that `f` selects. */
 void stream_put_pending(struct command_context *c, const struct position *group, const struct pending_filter *f,
                         const struct entry_list *list);
+
+/* --- Deleting single entries (stream_delete.c) */
+
+/* Says what happens to an entry that consumer groups still refer to. */
+enum reference_policy {
+    REFERENCES_UNSET,  /* No option was given, which means KEEPREF. */
+    REFERENCES_KEEP,   /* KEEPREF deletes it, but it stays pending. */
+    REFERENCES_DELETE, /* DELREF also removes it from the pending entries of every group. */
+    REFERENCES_ACKED,  /* ACKED deletes it only if every group has read and acknowledged it. */
+};
+
+/* Sets *policy if it is unset and `word` names one. Otherwise it returns false, and leaves the reply alone. */
+bool reference_policy_parse(slice_t word, enum reference_policy *policy);
+
+/* Returns the work of deleting the listed entries in ascending order. */
+uint64_t stream_erase_work(const struct command_context *c, const struct stream *s, const struct entry_list *list);
+
+/* Deletes the listed entries, and returns how many existed. With `trims`, the highest deleted ID does not change. */
+int64_t stream_erase(struct command_context *c, const struct stream *s, const struct entry_list *list, bool trims);
+
+/* Replies with the number of entries that XTRIM or XDEL has removed, unless that is -1, and reports the change. */
+void stream_reply_removed(struct command_context *c, struct stream *s, int64_t removed, const char *event);
 
 #endif
