@@ -75,6 +75,7 @@ service_files += files(
   'engine/script_stand_ins.c',
   'engine/scripting.c',
   'engine/space_need.c',
+  'engine/stream_entry_format.c',
   'engine/stream_key.c',
   'engine/string_value.c',
   'engine/unit.c',

@@ -103,5 +103,4 @@ service_files += files(
   'queue_service.c',
   'queue_state_transfer.c',
   'queue_txn_ops.c',
-  'stream_entry_format.c',
 )

@@ -4,10 +4,10 @@
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/reply_helpers.h"
+#include "nodes/keyspace/engine/stream_entry_format.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/reply_rows.h"
-#include "nodes/queue_node/stream_entry_format.h"
 
 enum {
     PAGE_ENTRIES = 1000,

@@ -4,7 +4,7 @@
 #define SYN_NODES_KEYSPACE_COMMANDS_STREAMS_STREAM_ARGUMENTS_H
 
 #include "nodes/doors/reply_helpers.h"
-#include "nodes/queue_node/stream_entry_format.h"
+#include "nodes/keyspace/engine/stream_entry_format.h"
 
 struct call;
 struct command_context;

@@ -1,6 +1,6 @@
 /* The IDs of a stream's entries, and the form that entries have in replies. */
-#ifndef SYN_NODES_QUEUE_NODE_STREAM_ENTRY_FORMAT_H
-#define SYN_NODES_QUEUE_NODE_STREAM_ENTRY_FORMAT_H
+#ifndef SYN_NODES_KEYSPACE_ENGINE_STREAM_ENTRY_FORMAT_H
+#define SYN_NODES_KEYSPACE_ENGINE_STREAM_ENTRY_FORMAT_H
 
 #include "nodes/queue_node/log/queue_log.h"
 

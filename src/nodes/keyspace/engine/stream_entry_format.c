@@ -1,5 +1,5 @@
 /* Steps through entry IDs, and writes entries to replies as Redis does (stream_entry_format.h). */
-#include "nodes/queue_node/stream_entry_format.h"
+#include "nodes/keyspace/engine/stream_entry_format.h"
 
 #include "communication/resp_fields.h"
 #include "nodes/doors/reply_helpers.h"
