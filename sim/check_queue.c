@@ -295,7 +295,7 @@ static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply,
             }
         }
         if (c.shared && d.receipt.offset < p->count) {
-            queue_check_waited(e->s, number, group, &p->messages[d.receipt.offset], model_pend(&p->positions[group], d.receipt.offset));
+            queue_check_waited(e->s, number, group, p, d.receipt.offset);
         }
         on_delivered(e, t, &d, group, consumer, visibility);
     }
@@ -482,6 +482,7 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
     if (index != s->canon[group].count + 1 || s->failed || !queue_get_head(&r, &h)) {
         return;
     }
+    queue_note_limits(s, group);
     if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK) {
         model_due(s, group, time_ms, horizon_read(&r, e.rules >= FEATURE_BOUNDED_PAUSES, time_ms));
     }

@@ -81,6 +81,7 @@ struct model_position {
     struct model_pend *pends;  /* owned; by offset */
     uint64_t cap;
     uint64_t out, dead;
+    uint64_t at_limit_us;      /* the last simulated time at which it was at a limit, in a run without faults */
 };
 
 struct model_partition {
@@ -165,12 +166,16 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
 void topics_check_applied(void *arg, uint64_t index, slice_t op, const struct topics_out *out, uint32_t first);
 
 /* checks/check_work_queue.c */
-/* Q14: fails if the partition has a deliverable message whose priority is above that of the one being delivered. */
+/* Q14: fails if the partition has a deliverable message whose priority is above that of the one being delivered. A new
+ * message is not deliverable while its position is at a limit. */
 void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partition, uint32_t group, uint8_t delivered);
 /* Q15, after a successful JOIN or CONSUME. */
 void queue_check_member(struct sim *s, const struct sim_op *o);
-/* Q16, for a message that a claim of a shared consumer group is about to deliver. */
-void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const struct model_message *m, const struct model_pend *x);
+/* Q16, for a message that a claim of a shared consumer group is about to deliver. Its wait counts from the last time at
+ * which its position was at a limit. */
+void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, struct model_partition *p, uint64_t offset);
+/* Sets at_limit_us in the Raft group's positions that are at a limit. Call it before the model applies an entry. */
+void queue_note_limits(struct sim *s, uint32_t raft_group);
 
 /* check_queue_seen.c */
 void queue_check_published(struct sim *s, uint64_t op, uint32_t partition, uint64_t offset);

@@ -6,6 +6,9 @@
 
 enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
 
+/* A position holds this many times BOUND_DELAYED delayed messages (position_full in queue_claimable.c). */
+enum { POSITION_DELAYED_FACTOR = 3 * LIMIT_DELAYED_FACTOR };
+
 /* Returns a time that, without faults, is enough for a consumer to join and for a message to reach it. The first
  * command of a consumer group makes five requests in sequence. Under PBFT each takes up to two rounds of four messages,
  * and a message on an ordered link takes up to twice the mean delay. That exceeds a second on the slowest networks. */
@@ -30,9 +33,45 @@ static bool key_is_taken(const struct model_partition *p, struct model_position 
     return false;
 }
 
-static bool has_reached_limits(const struct sim *s)
+/* Returns true if a limit may keep the position from taking a new message of this priority. The model does not know
+ * which delayed or blocked messages the position has already set aside, so it counts them all. */
+static bool is_at_limit(const struct sim *s, const struct model_topic *t, const struct model_partition *p,
+                        struct model_position *pos, uint8_t priority)
 {
-    return s->r->reached[BOUND_PENDING] + s->r->reached[BOUND_DEAD] + s->r->reached[BOUND_DELAYED] > 0;
+    if (pos->out >= bound_of(&s->bounds, BOUND_PENDING) || pos->dead >= bound_of(&s->bounds, BOUND_DEAD)) {
+        return true;
+    }
+    uint64_t delayed = 0, blocked = 0, tick_ms = s->queue->tick_ms[p->group];
+    for (uint64_t o = 0; o < p->count; o++) {
+        const struct model_message *m = &p->messages[o];
+        struct model_pend x = *model_pend(pos, o);
+        if (x.state == MODEL_NEW || x.state == MODEL_FREE) {
+            uint64_t due_ms = x.state == MODEL_NEW ? m->due_ms : x.not_before_ms;
+            bool is_blocked = t->config.ordered && m->key != 0 && key_is_taken(p, pos, o);
+            blocked += is_blocked;
+            delayed += due_ms > (is_blocked ? 0 : tick_ms); /* A delay cannot end while its message is blocked. */
+        }
+    }
+    return delayed / POSITION_DELAYED_FACTOR >= bound_of(&s->bounds, BOUND_DELAYED) ||
+           blocked / (1u + priority) >= bound_of(&s->bounds, BOUND_PENDING);
+}
+
+void queue_note_limits(struct sim *s, uint32_t raft_group)
+{
+    const uint64_t *reached = s->r->reached;
+    if (!s->queue->polite || reached[BOUND_PENDING] + reached[BOUND_DEAD] + reached[BOUND_DELAYED] == 0) {
+        return;
+    }
+    for (struct model_topic *t = s->queue->topics; t < s->queue->topics + QSIM_TOPICS; t++) {
+        for (uint32_t k = 0; t->checked && k < t->n_parts; k++) {
+            struct model_partition *p = &t->parts[k];
+            for (struct model_position *pos = p->positions; pos < p->positions + QSIM_GROUPS; pos++) {
+                if (p->group == raft_group && pos->exists && is_at_limit(s, t, p, pos, 0)) {
+                    pos->at_limit_us = s->now_us;
+                }
+            }
+        }
+    }
 }
 
 void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partition, uint32_t group, uint8_t delivered)
@@ -40,11 +79,19 @@ void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partiti
     struct model_partition *p = &t->parts[partition];
     struct model_position *pos = &p->positions[group];
     uint64_t tick_ms = s->queue->tick_ms[p->group];
-    for (uint64_t o = 0; t->has_priorities && !t->retains && !has_reached_limits(s) && o < p->count; o++) {
+    uint8_t excused = delivered; /* New messages up to this priority may be passed over. */
+    for (uint64_t o = 0; t->has_priorities && !t->retains && o < p->count; o++) {
         const struct model_message *m = &p->messages[o];
         const struct model_pend *x = model_pend(pos, o);
-        if (m->priority > delivered && (x->state == MODEL_NEW || x->state == MODEL_FREE) && m->due_ms <= tick_ms &&
-            x->not_before_ms <= tick_ms && !(t->config.ordered && m->key != 0 && key_is_taken(p, pos, o))) {
+        bool comes_first =
+            x->state == MODEL_NEW ? m->priority > excused : x->state == MODEL_FREE && m->priority > delivered;
+        if (!comes_first || m->due_ms > tick_ms || x->not_before_ms > tick_ms ||
+            (t->config.ordered && m->key != 0 && key_is_taken(p, pos, o))) {
+            continue;
+        }
+        if (x->state == MODEL_NEW && is_at_limit(s, t, p, pos, m->priority)) {
+            excused = m->priority;
+        } else {
             sim_fail(s, "Q14: g%u gets a message of priority %u while %s:%u:%llu of priority %u is ready", group,
                      delivered, t->name, partition, (unsigned long long)o, m->priority);
             return;
@@ -83,11 +130,14 @@ static bool awaits_pieces(const struct sim *s, const struct queue_ask *a)
     return false;
 }
 
-void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, const struct model_message *m,
-                        const struct model_pend *x)
+void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, struct model_partition *p, uint64_t offset)
 {
+    struct model_position *pos = &p->positions[group];
+    const struct model_message *m = &p->messages[offset];
+    const struct model_pend *x = model_pend(pos, offset);
+    uint64_t ready_us = m->applied_us > pos->at_limit_us ? m->applied_us : pos->at_limit_us;
     bool was_ready = x->delivery == 0 && m->due_ms == 0 && (m->key == 0 || !s->queue->topics[topic].config.ordered);
-    if (!s->queue->polite || !was_ready || s->now_us < m->applied_us + handover_us(s) || has_reached_limits(s)) {
+    if (!s->queue->polite || !was_ready || s->now_us < ready_us + handover_us(s)) {
         return;
     }
     for (uint32_t i = 0; i < s->n_clients && !s->failed; i++) {

@@ -125,6 +125,7 @@ WHAT = {
     'Q15': 'a new consumer group is admitted before it has its positions',
     'Q16': 'an idle consumer of a shared group stays at an empty Raft group',
     'Q14_TRIM': 'the index forgets the newest message of a key when its oldest one is removed',
+    'Q14_FULL': 'a position at its limit makes a claim ignore the priorities of its other partitions',
     'Q17': 'a follower does not fetch a chunk of which it lacks the beginning or the middle',
     'Q17_END': 'a follower does not fetch a chunk of which it lacks the end',
     'Q18': 'the messages of a claim that has moved to another Raft group are dropped',

@@ -151,6 +151,7 @@ static void claim_lane(struct queue_sm *sm, struct claiming *cl)
     uint64_t offset;
     for (; cl->left > 0 && cl->steps > 0 && position_lane_left(pos, cl->priority, &offset) > 0; cl->steps--) {
         if (position_full(sm, pos, cl->op->no_ack, offset, cl->priority) || !claim_fits(cl, offset)) {
+            cl->priority = MUTANT("Q14_FULL") ? 0 : cl->priority;
             break;
         }
         pos->lane_next[cl->priority] = offset + 1;
