@@ -139,7 +139,7 @@ static uint64_t client_faults_lacking(uint32_t work)
 uint64_t sim_faults_off(const struct sim_options *o)
 {
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE;
-    uint64_t older = o->work >= SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE : 0; /* They need the command engine. */
+    uint64_t older = o->work >= SIM_WORK_KEYSPACE ? 1ull << FAULT_OP_UPGRADE & ~o->faults_on : 0; /* They are upgraded on request. */
     older |= o->keyspace == SIM_KEYSPACE_SINGLE ? 1ull << FAULT_OP_UPGRADE : 0; /* Older programs are always sharded. */
     uint64_t unasked = o->unwell != UNWELL_NONE ? ~o->faults_on : 0; /* The other nodes are healthy. */
     return o->faults_off | unasked | older | client_faults_lacking(o->work) | (consensus_is_bft(o->protocol) ? members : 0);

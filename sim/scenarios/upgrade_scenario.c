@@ -21,8 +21,9 @@ uint32_t upgrade_first_version(const struct sim *s)
         return s->o.upgrade_from;
     }
     uint64_t drawn = hash_u64(~s->o.seed) / 2;
-    /* A third of the seeds start at a version that has the command engine, unless their NODE_TYPEs rule it out. */
-    if (drawn / 2 % 3 == 0) {
+    /* The keyspace workloads need a version that has the command engine. A third of the other seeds start at one too,
+     * unless their NODE_TYPEs rule it out. */
+    if (keyspace_on(s) || drawn / 2 % 3 == 0) {
         return FEATURE_ENGINE + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - FEATURE_ENGINE));
     }
     return is_rolling(s) ? FEATURE_ENGINE - 1 - (uint32_t)(drawn % 2)
@@ -42,7 +43,8 @@ bool upgrade_begin(struct sim *s)
 static void send_upgrade(struct sim *s)
 {
     struct sim_client *c = &s->clients[prng_below(&s->prng, s->n_clients)];
-    if (c->conn >= 0 && c->expect_count < SIM_EXPECT_MAX / 2 && !consensus_is_bft(s->o.protocol)) {
+    bool can_send = c->conn >= 0 && !s->conns[c->conn].subscribes && c->expect_count < SIM_EXPECT_MAX / 2;
+    if (can_send && !consensus_is_bft(s->o.protocol)) {
         uint64_t op = op_new(s, c, OP_ADMIN, 0);
         s->ops[op].lock_id = FAULT_OP_UPGRADE;
         op_send(s, c, op);

@@ -126,6 +126,7 @@ WHAT = {
     'Q16': 'an idle consumer of a shared group stays at an empty Raft group',
     'Q14_TRIM': 'the index forgets the newest message of a key when its oldest one is removed',
     'Q14_FULL': 'a position at its limit makes a claim ignore the priorities of its other partitions',
+    'UPGRADE_PRICES': 'a newer program charges its own prices for collections before the cluster is upgraded',
     'Q17': 'a follower does not fetch a chunk of which it lacks the beginning or the middle',
     'Q17_END': 'a follower does not fetch a chunk of which it lacks the end',
     'Q18': 'the messages of a claim that has moved to another Raft group are dropped',

@@ -113,7 +113,8 @@ static void load(struct command_context *c, enum key_type type, bool for_writing
     enum collection_kind kind = (enum collection_kind)(type - KEY_LIST);
     col->type = type;
     col->c = c;
-    col->prices = version_limits(c->run->g->cluster_version) == &LIMITS_OF_VERSION_8 ? &PRICES_V8 : &PRICES;
+    uint32_t version = MUTANT("UPGRADE_PRICES") ? c->run->n->opt.version_max : c->run->g->cluster_version;
+    col->prices = version_limits(version) == &LIMITS_OF_VERSION_8 ? &PRICES_V8 : &PRICES;
     col->changed = col->temporary = false;
     cache_sm_open_collection(store_of(c), kind, col->key.type == type ? col->key.value : SLICE_NONE, for_writing,
                              &col->data);
