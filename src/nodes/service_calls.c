@@ -257,6 +257,10 @@ void services_txn_part_abandoned(struct node *n, struct request *r)
 
 void services_check_invariants(const struct node *n, const struct node_group *g)
 {
+    enum { LOCK_CHECK_TURNS = 16 }; /* The check walks the whole lock table, so it does not run in every turn. */
+    if ((n->turn_no + g->id) % LOCK_CHECK_TURNS == 0) {
+        lock_sm_check(lock_machine(g));
+    }
     queue_check_invariants(n, g);
     cache_check_invariants(n, g);
 }
