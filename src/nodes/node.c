@@ -16,7 +16,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/half_close.h"
+#include "nodes/doors/connections/half_close.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

@@ -1,10 +1,10 @@
 /* Lists the commands and routes that belong to no service, such as those about the cluster, the connection and the
  * server. It also iterates over the APIs of all services. */
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/cmd_waitaof.h"
+#include "nodes/doors/server/cmd_waitaof.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/latency.h"
-#include "nodes/doors/slowlog.h"
+#include "nodes/doors/stats/latency.h"
+#include "nodes/doors/stats/slowlog.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 
 static const struct command_table *const COMMANDS[] = {

@@ -5,7 +5,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/sentinel.h"
+#include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"

@@ -167,12 +167,13 @@ struct node {
      * leader. */
     uint64_t n_requests, n_parked;
     /* The estimated cost of the requests that wait for the cluster and can time out. While it is too high, clients are
-     * throttled (doors/throttle.c). */
+     * throttled (doors/connections/throttle.c). */
     uint64_t pending_work;
     /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
     struct reply_transfers transfers;
-    /* The last time at which a write was parked or resent, or 0 if that has never happened (doors/pipeline_order.c). */
+    /* The last time at which a write was parked or resent, or 0 if that has never happened
+     * (doors/connections/pipeline_order.c). */
     uint64_t rerouted_ms;
     uint64_t peers_check_ms;
     struct timer_wheel wheel;

@@ -155,7 +155,7 @@ enum txn_verdict {
     TXN_UNREGISTERED, /* The group does not know the client's session yet (txn_ops.register_missing). */
     TXN_DEFERRED      /* The budget for Lua scripts is used up, so the requesting node must resend the entry. */
 };
-/* How a service takes part in transactions (doors/exec.c). All commands that a transaction has for the
+/* How a service takes part in transactions (doors/transactions/exec.c). All commands that a transaction has for the
  * service are combined into one operation, its "part", which is passed as `all` or as e->op. The parts of all services
  * share one log entry. */
 struct txn_ops {

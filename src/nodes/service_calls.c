@@ -8,7 +8,7 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
-#include "nodes/doors/client_pause.h"
+#include "nodes/doors/connections/client_pause.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/key_events.h"
 #include "nodes/keyspace/engine/stream_key.h"

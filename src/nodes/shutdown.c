@@ -6,7 +6,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/drain.h"
+#include "nodes/doors/connections/drain.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

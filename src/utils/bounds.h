@@ -117,7 +117,7 @@ enum bound {
 };
 
 /* BOUND_TURN_WORK and BOUND_PENDING_WORK count units of work. A unit is one key, message or simple command, or
- * WORK_UNIT_BYTES of a large one (nodes/doors/throttle.c). */
+ * WORK_UNIT_BYTES of a large one (nodes/doors/connections/throttle.c). */
 enum { WORK_UNIT_BYTES = 1024 };
 
 /* One value for each bound. */

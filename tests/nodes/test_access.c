@@ -8,7 +8,7 @@
 #include "nodes/access/rights.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/observability/console_views.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "utils/glob.h"
 #include "utils/limits.h"
 #include "utils/prng.h"

@@ -1,4 +1,4 @@
-"""Embeds files in a C source file, as the array `const struct page TABLE[]` (src/nodes/doors/http_page.h).
+"""Embeds files in a C source file, as the array `const struct page TABLE[]` (src/nodes/doors/http/http_page.h).
 
 Usage: embed_pages.py OUTPUT TABLE FILE...
 """
@@ -9,7 +9,7 @@ import sys
 def embed(target: str, table: str, sources: dict[str, str]) -> None:
     """Writes the array `table` to the file `target`. `sources` maps the name of each page to its file."""
     with open(target, 'w', encoding='ascii') as out:
-        out.write('#include "nodes/doors/http_page.h"\n')
+        out.write('#include "nodes/doors/http/http_page.h"\n')
         names = []
         for number, (name, source) in enumerate(sources.items()):
             with open(source, 'rb') as stream:

@@ -54,7 +54,7 @@ LAYERS = (
     Layer('state machines', folders('lock_manager/machine', 'queue_node/(machine|log)',
                                     'cache_node/(machine|ops|coherence)', 'keyspace/machine')),
     Layer('access', folders('access')),
-    Layer('doors', folders('doors')),
+    Layer('doors', folders(r'doors(/\w+)?')),
     Layer('services', folders('lock_manager', 'queue_node', 'cache_node')),
     Layer('engine', folders('keyspace/engine')),
     Layer('eviction and survey', folders('keyspace/eviction', 'keyspace/survey')),

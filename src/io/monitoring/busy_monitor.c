@@ -4,7 +4,7 @@
 #include "io/monitoring/systemd_notify.h"
 #include "io/shell.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/doors/serving.h"
+#include "nodes/doors/http/serving.h"
 #include "utils/assert.h"
 
 #include <pthread.h>

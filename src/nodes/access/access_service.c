@@ -11,7 +11,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/admission.h"
+#include "nodes/doors/auth/admission.h"
 #include "nodes/node_state.h"
 #include "nodes/services.h"
 #include "utils/alloc.h"

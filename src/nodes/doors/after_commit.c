@@ -1,7 +1,7 @@
 /* Implements after_commit.h. */
 #include "nodes/doors/after_commit.h"
 
-#include "nodes/doors/overload.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"
 #include "utils/alloc.h"
 

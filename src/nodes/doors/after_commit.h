@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_DOORS_AFTER_COMMIT_H
 #define SYN_NODES_DOORS_AFTER_COMMIT_H
 
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/transactions/transaction.h"
 
 /* Returns true if a transaction may contain this command, which lacks CMD_TXN_OK. */
 bool after_commit_accepts(const struct call *c);

@@ -7,7 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/doors/audit.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/door.h"
 
 #include "utils/config.h"

@@ -1,11 +1,11 @@
 /* Connection commands: what drivers send before the user's first command, and what redis-cli uses; CLIENT has a file of its own.
  * Replies and error texts are Redis' own. */
 #include "nodes/access/accounts.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/sentinel.h"
-#include "nodes/doors/subscriptions.h"
-#include "nodes/doors/multi.h"
+#include "nodes/doors/sentinel/sentinel.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
+#include "nodes/doors/transactions/multi.h"
 
 #include "utils/limits.h"
 #include "utils/number.h"

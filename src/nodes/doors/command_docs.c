@@ -1,8 +1,8 @@
 /* COMMAND, COMMAND INFO, COMMAND DOCS: what redis-cli completes and explains commands from. The arguments of DOCS are made from
  * the one-line syntax in the command table, so that there is one place to change. */
 #include "nodes/access/accounts.h"
-#include "nodes/doors/command_metadata.h"
-#include "nodes/doors/command_syntax.h"
+#include "nodes/doors/metadata/command_metadata.h"
+#include "nodes/doors/metadata/command_syntax.h"
 #include "nodes/doors/door.h"
 #include "utils/glob.h"
 

@@ -222,8 +222,8 @@ struct conn {
     bool selected;           /* a database other than 0 has been selected at some time */
     bool multi;              /* the client has sent MULTI, and no EXEC or DISCARD yet */
     bool multi_refused;      /* a command was refused since MULTI, so EXEC will abort (multi.c) */
-    /* The connection's subscriptions (doors/subscriptions.c), or NULL. They are counted by kind, and those
-     * that match a channel of Redis Sentinel are counted once more. */
+    /* The connection's subscriptions (doors/subscriptions/subscriptions.c), or NULL. They are counted by kind, and
+     * those that match a channel of Redis Sentinel are counted once more. */
     struct subscriber *subscriber;
     uint32_t n_subscriptions[SUBSCRIPTION_KINDS], n_sentinel_subscriptions;
     /* The size of the data in multi_state. It counts towards CLIENT_MEMORY, but not towards output_max. */

@@ -4,15 +4,15 @@
  * end, or the connection does, LIMIT_RESP_STALL_MS after its last byte (I9); between commands a client may be silent for ever. D6 a
  * wrong password waits for its answer, the longer the more of them came from that address (I14); a right one never waits, so that
  * nobody can lock out others by guessing. */
-#include "nodes/doors/access_check.h"
-#include "nodes/doors/client_pause.h"
+#include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/cmd_waitaof.h"
+#include "nodes/doors/server/cmd_waitaof.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/doors/sentinel.h"
+#include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/half_close.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/connections/half_close.h"
+#include "nodes/doors/connections/overload.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"

@@ -6,7 +6,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/admission.h"
+#include "nodes/doors/auth/admission.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 

@@ -6,18 +6,18 @@
  * A request that changes or reads locks becomes the RESP command of the same name, with the same checks and words; its reply is
  * turned into JSON by the view that its path chose. */
 #include "nodes/access/accounts.h"
-#include "nodes/doors/access_check.h"
-#include "nodes/doors/client_pause.h"
-#include "nodes/doors/command_stats.h"
-#include "nodes/doors/audit.h"
+#include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/client_pause.h"
+#include "nodes/doors/stats/command_stats.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/http_cors.h"
-#include "nodes/doors/drain.h"
+#include "nodes/doors/http/http_cors.h"
+#include "nodes/doors/connections/drain.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/connections/overload.h"
 
 #include "communication/http_auth.h"
-#include "nodes/doors/slowlog.h"
+#include "nodes/doors/stats/slowlog.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 

@@ -5,7 +5,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/service_calls.h"
 
 #include <stdio.h>

@@ -7,9 +7,9 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/rejoin.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/serving.h"
+#include "nodes/doors/http/serving.h"
 
 #include <stdio.h>
 

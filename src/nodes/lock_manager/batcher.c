@@ -2,7 +2,7 @@
  *
  * Releases and renewals form batches of their own, because a full disk still accepts them. This may reorder a
  * connection's lock commands, which are in flight together only if they name different resources
- * (doors/pipeline_order.c). */
+ * (doors/connections/pipeline_order.c). */
 #include "nodes/lock_manager/batcher.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

@@ -1,5 +1,5 @@
 /* Collects the parts of console views from all nodes and merges them. Sending the result to the watching clients is the
- * job of doors/http_events.c.
+ * job of doors/http/http_events.c.
  *
  * A node with a watching client sends PEER_WATCH to all peers once a second, and receives their parts in PEER_VIEW
  * messages. A peer keeps sending trace events until WATCH_MS after the last request, so no unsubscribe message is

@@ -71,10 +71,10 @@ struct views {
     uint64_t *until_ms;          /* For each slot of node.peers, when the peer's subscription expires. */
 };
 
-/* The views that belong to no service, terminated by NULL (doors/cluster_views.c). */
+/* The views that belong to no service, terminated by NULL (doors/views/cluster_views.c). */
 extern const struct view *const CLUSTER_VIEWS[];
 
-/* Each node's report on itself (doors/node_view.c). */
+/* Each node's report on itself (doors/views/node_view.c). */
 extern const struct view NODES_VIEW;
 
 /* Returns view number `i`, or NULL after the last one. The services' views come first, then CLUSTER_VIEWS. */

@@ -30,7 +30,7 @@ enum {
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
 enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */, ADMIN_CONDITION = 35 /* peer_condition.h */ };
 enum { ADMIN_MASTER = 40, ADMIN_REFERRAL = 41 }; /* master_choice.h */
-enum { ADMIN_CLIENT_PAUSE = 47 /* doors/client_pause.c */ };
+enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
 enum { ADMIN_LINKS = 52 /* link_health.h */, ADMIN_REPLACED_DISK = 53 /* replaced_disk.h */ };
 
 /* Sends a request whose reply nobody awaits. Returns false, having sent nothing, if `to` is NULL, is not linked, or

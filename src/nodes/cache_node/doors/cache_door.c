@@ -2,7 +2,7 @@
  * request (base_node/requests.c). A client that is gone leaves its commands to their end: a write that began is done. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/doors/audit.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"

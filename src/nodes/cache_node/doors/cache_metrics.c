@@ -1,7 +1,7 @@
 /* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
-#include "nodes/doors/info_stats.h"
+#include "nodes/doors/stats/info_stats.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/service_calls.h"
 #include "nodes/state_machine/counts.h"

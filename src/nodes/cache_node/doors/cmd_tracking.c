@@ -1,6 +1,6 @@
 /* CLIENT TRACKING, CACHING and TRACKINGINFO with Redis' options and errors. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 
 #include "utils/limits.h"
 

@@ -1,6 +1,6 @@
 /* The cache over HTTP: values as text or base64, with version and the state of this node's line (share/openapi.json). */
-#include "nodes/doors/http_cors.h"
-#include "nodes/doors/http_fields.h"
+#include "nodes/doors/http/http_cors.h"
+#include "nodes/doors/http/http_fields.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/limits.h"

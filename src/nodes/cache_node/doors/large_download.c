@@ -8,7 +8,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/doors/command_stats.h"
+#include "nodes/doors/stats/command_stats.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 

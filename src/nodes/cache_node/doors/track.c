@@ -5,7 +5,7 @@
  * write that caused them is acknowledged to nobody before. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 
 #include "utils/hash.h"
 #include "utils/mutant.h"

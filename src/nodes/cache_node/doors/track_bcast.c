@@ -3,7 +3,7 @@
  * While there is such a connection this node listens (docs/internals/cache.md, "Listening"): what homes tell comes in through doors_cache_told. Nothing is kept about keys.
  * A connection is answered OK, and is `bcast_ready`, when all homes tell; until then it is told nothing. */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "utils/array.h"
 
 #include <stdlib.h>

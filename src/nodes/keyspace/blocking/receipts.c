@@ -2,7 +2,7 @@
  * lease has ended (docs/internals/blocking.md, "Handover"). */
 #include "nodes/keyspace/blocking/blocking.h"
 
-#include "nodes/doors/sentinel.h"
+#include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"

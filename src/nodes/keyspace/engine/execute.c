@@ -4,7 +4,7 @@
 
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/engine/reply_limits.h"
 #include "nodes/keyspace/engine/memory_admission.h"

@@ -4,7 +4,7 @@
 #ifndef SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
 #define SYN_NODES_KEYSPACE_ENGINE_MESSAGE_BACKLOG_H
 
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 
 /* Reads the next message of those that message_backlog_read() has appended. Returns false after the last one, and also
  * clears r->ok if the message is malformed. */

@@ -1,7 +1,7 @@
 /* Chooses and looks up the subscriber counts of a unit (receiver_counts.h). */
 #include "nodes/keyspace/engine/receiver_counts.h"
 
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 #include "utils/glob.h"
 
 /* Only the first of a script's keys and arguments are looked at, and only short ones are taken for channels. */

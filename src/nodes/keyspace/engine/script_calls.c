@@ -1,7 +1,7 @@
 /* Implements script_calls.h. Nothing here influences a script's result. */
 #include "nodes/keyspace/engine/script_calls.h"
 
-#include "nodes/doors/command_stats.h"
+#include "nodes/doors/stats/command_stats.h"
 
 /* The statistics use only the beginning of a name or an error. */
 enum { RECORDED_BYTES = 64 };

@@ -2,7 +2,7 @@
 #include "nodes/keyspace/engine/script_stand_ins.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/cmd_waitaof.h"
+#include "nodes/doors/server/cmd_waitaof.h"
 #include "utils/database.h"
 
 static void select_command(struct command_context *c)

@@ -3,8 +3,8 @@
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/access/freshness.h"
-#include "nodes/doors/pending_subscriptions.h"
-#include "nodes/doors/sentinel.h"
+#include "nodes/doors/subscriptions/pending_subscriptions.h"
+#include "nodes/doors/sentinel/sentinel.h"
 
 static enum subscription_kind kind_of(const struct call *c)
 {

@@ -4,7 +4,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/serving.h"
+#include "nodes/doors/http/serving.h"
 #include "nodes/keyspace/engine/unit.h"
 #include "utils/array.h"
 #include "utils/mutant.h"

@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 #define SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 
-#include "nodes/doors/subscriptions.h"
+#include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"

@@ -1,7 +1,7 @@
 /* Handles the reply to a batch: delivers the result of each unit, or returns the unit to its client's queue. */
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"

@@ -1,5 +1,6 @@
-/* Defers the read of a big value until the client's output buffer has room for the reply (nodes/doors/conn_output.c
- * decides when), and keeps a connection's commands on one key in order when one of them leaves its cached copy.
+/* Defers the read of a big value until the client's output buffer has room for the reply
+ * (nodes/doors/connections/conn_output.c decides when), and keeps a connection's commands on one key in order when one
+ * of them leaves its cached copy.
  *
  * The commands that wait for a copy run in order. One that is deferred, or redirected to the leader, sees the key at a
  * later moment. The connection's commands that wait behind it must therefore take the same path, or they could see an

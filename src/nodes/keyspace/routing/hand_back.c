@@ -3,7 +3,7 @@
  * The handler runs again, with call.handed_back, once the client's earlier commands have been answered. It must not
  * use the client's queue, because the units there wait for its reply. */
 #include "nodes/doors/parked_call.h"
-#include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 

@@ -3,8 +3,8 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/audit.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/auth/audit.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/line_command.h"

@@ -64,7 +64,7 @@ void engine_enqueue(struct node *n, const struct engine_call *e, slice_t step, u
 /* Runs a single-key read for this node itself. The reply goes to the struct cache_ask with this cookie. */
 void engine_read(struct node *n, const char *command, slice_t key, uint64_t cookie);
 
-/* How EXEC submits a transaction to the engine (doors/transaction.h). */
+/* How EXEC submits a transaction to the engine (doors/transactions/transaction.h). */
 extern const struct transaction_format ENGINE_TRANSACTIONS;
 
 #endif

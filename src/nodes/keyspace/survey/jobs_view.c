@@ -3,7 +3,7 @@
 #include "nodes/keyspace/survey/survey_views.h"
 
 #include "communication/json.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/engine/engine_state.h"
 #include "nodes/keyspace/survey/key_survey.h"
 #include "utils/array.h"

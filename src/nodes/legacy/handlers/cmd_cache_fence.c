@@ -2,7 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/audit.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 
 static void reset_done(struct node *n, struct request *r, struct reply a)

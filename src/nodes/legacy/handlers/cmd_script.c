@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/replay/script_calls.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "lua/scripts.h"
 #include "nodes/keyspace/engine/scripting.h"

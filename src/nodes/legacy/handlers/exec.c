@@ -1,7 +1,7 @@
 /* Submits the transaction of an EXEC in the format of cluster versions 5 to 7 (transactions.h). */
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/transactions/transaction.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/cache_txn.h"
 #include "nodes/legacy/replay/transactions.h"

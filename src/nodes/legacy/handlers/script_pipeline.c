@@ -6,7 +6,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/legacy/handlers/cache_txn.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "utils/alloc.h"
 

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/multi.h"
+#include "nodes/doors/transactions/multi.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/cache_txn.h"
 #include "utils/alloc.h"

@@ -3,7 +3,7 @@
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
  * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 

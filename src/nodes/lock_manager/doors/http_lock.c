@@ -1,7 +1,7 @@
 /* Locks and sessions over HTTP: JSON fields to the arguments of the RESP command, its reply to JSON (share/openapi.json).
  *
  * A lock_id here is "id@resource", so that release, renew and convert need nothing else. Ids and tokens are strings. */
-#include "nodes/doors/http_fields.h"
+#include "nodes/doors/http/http_fields.h"
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 

@@ -4,7 +4,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

@@ -2,7 +2,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/doors/access_check.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/hash.h"
 

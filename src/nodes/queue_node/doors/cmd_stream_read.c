@@ -5,8 +5,8 @@
  * keeps the question until one is. XREADGROUP with > is a claim like QUEUE.CONSUME's. cmd_stream_route.c decides which reads the engine executes
  * instead (keyspace/commands/streams/stream_read.c). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/blocked_status.h"
-#include "nodes/doors/overload.h"
+#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/handlers.h"
 #include "nodes/legacy_handlers.h"

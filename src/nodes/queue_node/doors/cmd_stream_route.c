@@ -4,7 +4,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/blocked_status.h"
+#include "nodes/doors/stats/blocked_status.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/alloc.h"

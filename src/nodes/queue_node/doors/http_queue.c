@@ -2,7 +2,7 @@
  *
  * A command that must wait for its topic's row is put off with its own copy of the arguments (queue_topics.c) and answers in its reply
  * place, whatever the door. */
-#include "nodes/doors/http_fields.h"
+#include "nodes/doors/http/http_fields.h"
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "utils/array.h"

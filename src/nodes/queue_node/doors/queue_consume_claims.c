@@ -2,7 +2,7 @@
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/blocked_status.h"
+#include "nodes/doors/stats/blocked_status.h"
 #include "nodes/queue_node/doors/queue_offers.h"
 #include "communication/resp_fields.h"
 #include "utils/array.h"

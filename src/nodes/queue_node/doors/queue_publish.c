@@ -5,7 +5,7 @@
  * topic that was deleted is made again, as for any publish. Not responsible for which partition (queue_topics.c). */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/doors/multi.h"
+#include "nodes/doors/transactions/multi.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/array.h"

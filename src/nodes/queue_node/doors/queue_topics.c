@@ -5,7 +5,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/multi.h"
+#include "nodes/doors/transactions/multi.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"

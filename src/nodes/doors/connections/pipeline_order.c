@@ -1,0 +1,255 @@
+/* Makes the commands of a RESP connection take effect in the order in which they were sent (docs/internals/wire.md).
+ *
+ * A command begins while earlier ones are unanswered only if it cannot overtake one that it depends on. Otherwise the
+ * connection is paused until all of them are answered. This file lists the cases that may proceed. */
+#include "nodes/doors/connections/pipeline_order.h"
+
+#include "nodes/doors/transactions/multi.h"
+
+#include "nodes/doors/stats/command_stats.h"
+#include "nodes/doors/door.h"
+
+/* For this long after a write had to wait for a leader or was sent again, a newer request could overtake it. */
+enum { REROUTED_MS = 1000 };
+
+/* Commands are sorted into "lanes" by the kind of data that they use. Commands of different lanes are never in flight
+ * together, except for LANE_NONE and the case in passes_blocked_commands(). */
+enum lane {
+    LANE_NONE,   /* uses no shared state, like PING */
+    LANE_ALONE,  /* may depend on anything, like INFO, ACL or SCAN */
+    LANE_ENGINE, /* commands and transactions that the command engine keeps in order (keyspace/routing/client_queue.h)
+                  */
+    /* Other key commands and stream commands. Their service itself orders the commands on each key or stream. */
+    LANE_KEYS,
+    LANE_STREAMS,
+    /* Key commands that may block (CACHE.LEASE), queue commands, and lock and session commands. This file orders them,
+     * by comparing the keys, topics or resources that they use. */
+    LANE_FILLS,
+    LANE_MESSAGES,
+    LANE_RESOURCES,
+};
+
+static enum lane lane_of(const struct call *c)
+{
+    const struct command *cmd = c->cmd;
+    if (command_uses_engine(cmd) || c->joins_engine || multi_exec_may_overlap(c)) {
+        return LANE_ENGINE;
+    }
+    switch (cmd->names[0].kind) {
+    case NAME_KEY:
+        return cmd->flags & CMD_BLOCKING ? LANE_FILLS : LANE_KEYS;
+    case NAME_STREAM:
+        return strcmp(cmd->group, "stream") == 0 ? LANE_STREAMS : LANE_MESSAGES;
+    case NAME_RESOURCE:
+        return LANE_RESOURCES;
+    default:
+        break;
+    }
+    if (strcmp(cmd->group, "session") == 0) {
+        return LANE_RESOURCES;
+    }
+    return cmd->flags & (CMD_FAST | CMD_KEEPS_CACHING) ? LANE_NONE : LANE_ALONE;
+}
+
+static bool compares_names(enum lane lane)
+{
+    return lane >= LANE_FILLS;
+}
+
+/* The names that a command uses. A command with no name or with several is treated as if it used all names. */
+struct footprint {
+    bool all;
+    uint32_t hash;
+};
+
+static struct footprint footprint_of(const struct call *c)
+{
+    struct name_range range = {0};
+    if (!command_next_names(c->cmd, c->argv, c->argc, &range) || range.n > 1) {
+        return (struct footprint){.all = true};
+    }
+    return (struct footprint){.hash = name_hash(c->n, c->argv[range.at])};
+}
+
+static bool asks_to_block(const struct call *c)
+{
+    bool blocks =
+        c->cmd->traits & TRAIT_BLOCKING_POP || (c->cmd->flags & CMD_BLOCKING && strcmp(c->cmd->name, "WAITAOF") == 0);
+    for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i + 1 < c->argc && !blocks; i++) {
+        blocks = slice_ieq(c->argv[i], "WAIT") || slice_ieq(c->argv[i], "BLOCK");
+    }
+    return blocks;
+}
+
+/* Returns true for a QUEUE.CONSUME with BLOCK and SHARED. Such a worker may ask for its next message while it
+ * acknowledges the last one, because it also waits for a message that the acknowledgement unblocks. */
+static bool awaits_shared_message(const struct call *c)
+{
+    bool blocks = false, shared = false;
+    for (uint32_t i = 2; c->cmd->flags & CMD_BLOCKING && i < c->argc; i++) {
+        if (slice_ieq(c->argv[i], "SHARED")) {
+            shared = true;
+        } else {
+            blocks |= slice_ieq(c->argv[i++], "BLOCK");
+        }
+    }
+    return blocks && shared && lane_of(c) == LANE_MESSAGES;
+}
+
+static bool depends_on(const struct call *c, struct footprint names, const struct door_slot *earlier)
+{
+    if (earlier->done || !(earlier->writes || (earlier->reads && c->cmd->flags & CMD_WRITE))) {
+        return false;
+    }
+    if (earlier->blocks && c->cmd->flags & CMD_SKIPS_BLOCKED) {
+        return false;
+    }
+    bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
+    const struct doors *d = c->n->doors;
+    if (awaits_shared_message(c) && earlier->stats != NULL &&
+        d->table[earlier->stats - d->stats]->flags & CMD_SKIPS_BLOCKED) {
+        return false;
+    }
+    bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
+    return same_names && (!repeats || earlier->may_retry);
+}
+
+static bool is_independent(const struct call *c)
+{
+    struct footprint names = footprint_of(c);
+    for (uint64_t slot = c->conn->first_slot; slot < c->slot; slot++) {
+        if (depends_on(c, names, conn_slot(c->conn, slot))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns true if this write could overtake an earlier one that is being resent. Writes of one turn travel together and
+ * keep their order. Writes of different turns keep it only while none of them has to be resent. */
+static bool may_overtake_retry(const struct call *c)
+{
+    const struct node *n = c->n;
+    bool rerouted = n->rerouted_ms != 0 && n->now_ms - n->rerouted_ms < REROUTED_MS;
+    return rerouted && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no && !pipeline_is_blocked(c->conn);
+}
+
+static bool may_overlap(const struct call *c, enum lane lane)
+{
+    const struct conn_pipeline *o = &c->conn->order;
+    if (lane != o->lane || (lane != LANE_ENGINE && may_overtake_retry(c))) {
+        return false;
+    }
+    if (lane == LANE_ENGINE && pipeline_is_blocked(c->conn)) {
+        /* A command that has begun no longer notices CLIENT PAUSE or a disconnection, so only one that may block
+         * anyway follows a read that may. */
+        return c->joins_engine && asks_to_block(c);
+    }
+    if (!compares_names(lane)) {
+        return true;
+    }
+    bool repeats = o->same_command == c->cmd && (c->cmd->flags & CMD_SELF_ORDERED || !(c->cmd->flags & CMD_WRITE));
+    return repeats || is_independent(c);
+}
+
+/* Returns true if the command is a release, renewal or acknowledgement, and all unanswered commands before it are
+ * blocked in WAIT or BLOCK. It must not wait for those, or the lock or message that it concerns could expire. */
+static bool passes_blocked_commands(const struct call *c)
+{
+    bool passes = c->cmd->flags & CMD_SKIPS_BLOCKED;
+    for (uint64_t slot = c->conn->first_slot; passes && slot < c->slot; slot++) {
+        const struct door_slot *earlier = conn_slot(c->conn, slot);
+        passes = earlier->done || earlier->blocks;
+    }
+    return passes;
+}
+
+bool pipeline_may_begin(struct call *c)
+{
+    enum lane lane = lane_of(c);
+    struct conn_pipeline *o = &c->conn->order;
+    o->recheck = false;
+    if (lane == LANE_ALONE || c->cmd->flags & CMD_ALONE) {
+        return call_alone(c);
+    }
+    if (o->end <= c->conn->first_slot || lane == LANE_NONE || may_overlap(c, lane)) {
+        return true;
+    }
+    if (passes_blocked_commands(c)) {
+        /* If this command puts a second lane in flight, record the lane as LANE_ALONE, so that later commands overlap
+         * with neither. */
+        o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE;
+        return true;
+    }
+    o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);
+    return call_alone(c);
+}
+
+/* Commands that are held back must not keep their client from being reported as blocked (blocked_status.h). */
+static void mark_held_commands(struct conn *c, bool held)
+{
+    for (uint64_t slot = c->order.held_slot + 1; slot < c->next_slot; slot++) {
+        if (slot >= c->first_slot && conn_slot(c, slot)->blocks) {
+            conn_slot(c, slot)->lacks_place = !held;
+        }
+    }
+}
+
+void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c))
+{
+    c->order.release = release;
+    c->order.held_slot = slot;
+    c->order.lane = LANE_ALONE;
+    mark_held_commands(c, true);
+}
+
+void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot)
+{
+    void (*release)(struct conn * c) = c->order.release;
+    if (release != NULL && slot == c->order.held_slot) {
+        c->order.release = NULL;
+        mark_held_commands(c, false);
+        release(c);
+    }
+    if (c->order.recheck) {
+        c->order.recheck = c->alone = false;
+        conn_resume(n, c);
+    }
+}
+
+void pipeline_begun(const struct call *c)
+{
+    struct conn *conn = c->conn;
+    struct conn_pipeline *o = &conn->order;
+    /* EXEC has left MULTI by now. Unless it runs alone, it has joined the engine's commands. */
+    enum lane lane = c->cmd->flags & CMD_NOT_QUEUED && !conn->alone ? LANE_ENGINE : lane_of(c);
+    if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
+        return;
+    }
+    if (o->end <= conn->first_slot) {
+        *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
+    }
+    struct door_slot *s = conn_slot(conn, c->slot);
+    o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
+    o->end = conn->next_slot;
+    s->blocks = asks_to_block(c);
+    o->blocking_end = s->blocks ? o->end : o->blocking_end;
+    if (compares_names(lane)) {
+        struct footprint names = footprint_of(c);
+        s->name_hash = names.hash;
+        s->writes = c->cmd->flags & CMD_WRITE;
+        s->reads = !s->writes;
+        s->writes_many = s->writes && names.all;
+        s->reads_many = s->reads && names.all;
+    }
+}
+
+bool pipeline_is_blocked(const struct conn *c)
+{
+    return c->order.blocking_end > c->first_slot;
+}
+
+bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s)
+{
+    return c->kind == DOOR_RESP ? s->blocks : (d->table[s->stats - d->stats]->flags & CMD_BLOCKING) != 0;
+}

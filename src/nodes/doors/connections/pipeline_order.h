@@ -1,0 +1,31 @@
+/* Decides which commands of a pipeline may be in flight together (pipeline_order.c). */
+#ifndef SYN_NODES_DOORS_CONNECTIONS_PIPELINE_ORDER_H
+#define SYN_NODES_DOORS_CONNECTIONS_PIPELINE_ORDER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct call;
+struct conn;
+struct door_slot;
+struct doors;
+struct node;
+
+/* Returns true if the command may begin now. Otherwise it sets c->again, and the command stays in the input until all
+ * earlier ones are answered. */
+bool pipeline_may_begin(struct call *c);
+/* Records a command whose handler has run and left its reply for later. */
+void pipeline_begun(const struct call *c);
+/* Call it when a slot has been filled. If another command is blocked in WAIT or BLOCK, this rechecks the connection's
+ * next command, which may have depended only on this reply. */
+void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot);
+/* Records that the engine holds the connection's later commands back until the one in `slot` is answered. `release` is
+ * called then, unless the connection closes first. */
+void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c));
+/* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
+bool pipeline_is_blocked(const struct conn *c);
+
+/* Returns true if the command that has begun in this slot may be waiting for other clients. */
+bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s);
+
+#endif

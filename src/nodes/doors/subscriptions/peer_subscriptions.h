@@ -1,0 +1,54 @@
+/* This node's copy of how many subscribers its peers have (docs/internals/pubsub.md, "Counting subscribers"). */
+#ifndef SYN_NODES_DOORS_SUBSCRIPTIONS_PEER_SUBSCRIPTIONS_H
+#define SYN_NODES_DOORS_SUBSCRIPTIONS_PEER_SUBSCRIPTIONS_H
+
+#include "nodes/doors/door.h"
+
+/* The number of subscribers of one channel or pattern. Peers and log entries get lists of these. */
+struct subscriber_count {
+    enum subscription_kind kind;
+    uint32_t count;
+    uint64_t id;     /* a hash of the kind and the name, which is the same on every node */
+    slice_t pattern; /* empty for a channel */
+};
+
+struct subscriber_count subscriber_count_of(enum subscription_kind kind, slice_t name, uint32_t count);
+void subscriber_count_put(struct buf *out, struct subscriber_count s);
+
+/* Reads the next item of a list. Returns false after the last one, and also clears r->ok if the item is malformed. */
+bool subscriber_count_next(struct reader *r, struct subscriber_count *s);
+
+/* Limits a count that a peer has sent, so that the sum over all nodes fits the signed 32 bits of many clients. */
+static inline uint32_t peer_count_limited(uint64_t count)
+{
+    return count < 1u << 24 ? (uint32_t)count : 1u << 24;
+}
+
+/* What one peer has reported. */
+struct peer_subscriptions {
+    link_id_t link; /* The reports hold only while this is the peer's link. It is 0 if there are none. */
+    struct map by_id;
+    struct list channels, patterns;
+    uint64_t bytes, pattern_work;
+    bool overflowed; /* Some reports were dropped, because they exceeded the bounds. */
+};
+
+/* Applies a list of counts from a peer. Returns false if it is malformed. */
+bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, struct reader *r);
+
+/* Frees the reports of the peers whose links have ended. */
+void peer_subscriptions_expire(struct node *n);
+void peer_subscriptions_clear(struct peer_subscriptions *p);
+
+/* Returns how many subscribers at the linked peers would receive a message on a channel. A peer whose reports have
+ * overflowed counts as having at least one. */
+uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel);
+
+/* Returns the share of the peer at an index of node.peers, with or without its subscribers by pattern. */
+uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
+                                     bool patterns);
+
+/* Appends the counts of all linked peers. Returns false if they are not all known, or `out` grew beyond max_bytes. */
+bool peer_subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out);
+
+#endif

@@ -1,0 +1,310 @@
+/* Implements MULTI, EXEC, DISCARD and UNWATCH, and queues the commands of a transaction. WATCH belongs to the cache
+ * service, because it concerns keys.
+ *
+ * Each command is checked when it is queued. As in Redis, one that cannot be part of a transaction is refused
+ * immediately, and EXEC then aborts. */
+#include "nodes/doors/transactions/multi.h"
+
+#include "nodes/access/absent_commands.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/after_commit.h"
+#include "nodes/doors/connections/overload.h"
+#include "nodes/doors/parked_call.h"
+#include "nodes/service_calls.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+#include "utils/limits.h"
+
+#include <stdlib.h>
+
+/* The queue begins with this capacity, so that a short transaction does not have to move it. */
+enum { FIRST_CAPACITY_BYTES = 512 };
+
+/* What a queued command or a watched key counts beyond its arguments, because EXEC needs memory for each. */
+enum { STEP_MEMORY_BYTES = 64 };
+
+/* How long the reply to a queued command may wait for this node's replica. */
+enum { CATCH_UP_MS = 20 };
+
+static struct multi_state *multi_state_of(struct conn *c)
+{
+    if (c->multi_state == NULL) {
+        c->multi_state = xmalloc(sizeof *c->multi_state);
+        *c->multi_state = (struct multi_state){.commands = {xmalloc(FIRST_CAPACITY_BYTES), 0, FIRST_CAPACITY_BYTES}};
+    }
+    return c->multi_state;
+}
+
+void multi_state_reset(struct node *n, struct conn *c)
+{
+    struct multi_state *m = c->multi_state;
+    c->multi = c->multi_refused = false;
+    if (m != NULL) {
+        n->doors->owed_bytes -= c->multi_bytes;
+        c->multi_bytes = 0;
+        buf_fini(&m->commands);
+        buf_fini(&m->watched);
+        free(m);
+        c->multi_state = NULL;
+    }
+}
+
+/* Updates the connection's memory accounting after its transaction state has grown. */
+static void update_multi_bytes(struct node *n, struct conn *c)
+{
+    size_t bytes = c->multi_state->commands.len + c->multi_state->watched.len;
+    n->doors->owed_bytes += bytes - c->multi_bytes;
+    c->multi_bytes = bytes;
+}
+
+bool multi_watch_is_full(const struct call *c)
+{
+    size_t bytes = c->conn->multi_state != NULL ? c->conn->multi_state->watched.len : 0;
+    if (!doors_limits(c->n)->runs_to_end) {
+        return bytes > LIMIT_VALUE_BYTES || c->large;
+    }
+    for (uint32_t i = 1; i < c->argc; i++) {
+        bytes += STEP_MEMORY_BYTES + c->argv[i].len;
+    }
+    return bytes > LIMIT_UNIT_BYTES || bytes > client_memory_per_request(c->n);
+}
+
+void multi_watch(struct node *n, struct conn *c, uint32_t group, slice_t key, uint64_t index, uint8_t was)
+{
+    struct buf *w = &multi_state_of(c)->watched;
+    buf_put_u32(w, group);
+    buf_put_bytes(w, key);
+    buf_put_u64(w, index);
+    buf_put_u8(w, was);
+    c->multi_state->watched_keys = 0;
+    /* EXEC will wait for another group first. That can also happen if the cluster is upgraded in the meantime. */
+    c->multi_state->runs_alone |= (was & WATCH_UNPLACED) != 0 || (n->layout.streams_apart && !n->doors->use_engine);
+    update_multi_bytes(n, c);
+}
+
+static void put_watched_hashes(const struct node *n, const struct conn *c, struct buf *hashes)
+{
+    struct reader r = reader_of(c->multi_state != NULL ? buf_slice(&c->multi_state->watched) : SLICE_NONE);
+    while (reader_left(&r) > 0) {
+        reader_u32(&r);
+        buf_put_u64(hashes, hash_bytes(n->hash_key, reader_bytes(&r)));
+        reader_u64(&r);
+        reader_u8(&r);
+    }
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t));
+}
+
+static uint64_t count_watched(const struct node *n, const struct conn *c)
+{
+    struct buf hashes = {0};
+    if (c != NULL) {
+        put_watched_hashes(n, c, &hashes);
+    } else {
+        list_each (it, &n->doors->all) {
+            put_watched_hashes(n, CONTAINER_OF(it, struct conn, all), &hashes);
+        }
+    }
+    if (hashes.len == 0) {
+        return 0;
+    }
+    uint64_t count = 1;
+    qsort(hashes.ptr, hashes.len / sizeof(uint64_t), sizeof(uint64_t), compare_hashes);
+    for (size_t at = sizeof(uint64_t); at < hashes.len; at += sizeof(uint64_t)) {
+        count += compare_hashes(hashes.ptr + at - sizeof(uint64_t), hashes.ptr + at) != 0;
+    }
+    buf_fini(&hashes);
+    return count;
+}
+
+/* A connection's count is kept, because CLIENT LIST and ACL LOG may describe it thousands of times in one turn. */
+uint64_t multi_count_watched(const struct node *n, const struct conn *c)
+{
+    struct multi_state *m = c != NULL ? c->multi_state : NULL;
+    if (m == NULL) {
+        return count_watched(n, c);
+    }
+    if (m->watched_keys == 0) {
+        m->watched_keys = count_watched(n, c);
+    }
+    return m->watched_keys;
+}
+
+/* Returns true, with an error in c->reply, if the transaction has no room for a command with `bytes` of arguments. */
+static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
+{
+    const struct version_limits *limits = doors_limits(c->n);
+    size_t queued = m->commands.len + bytes + (1 + (size_t)c->argc) * sizeof(uint32_t);
+    if (!limits->runs_to_end) {
+        if (m->n < limits->unit_commands && queued <= limits->unit_bytes) {
+            return false;
+        }
+        call_error(c, "LIMIT", "a transaction may have at most %u commands and %u MiB: split it into smaller ones",
+                   limits->unit_commands, limits->unit_bytes >> 20);
+    } else if (m->args_bytes + bytes > limits->unit_bytes) {
+        call_error(c, "LIMIT", "the arguments of a transaction may have at most %u MiB: nothing will be done",
+                   limits->unit_bytes >> 20);
+    } else if (queued + m->watched.len + (size_t)m->n * STEP_MEMORY_BYTES > client_memory_per_request(c->n)) {
+        call_error(c, "LIMIT",
+                   "the transaction needs more memory than one client may use (CLIENT_MEMORY): nothing will be done");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Returns true, with an error in c->reply, if the command cannot be added to the transaction or the cluster version
+ * does not support transactions. `bytes` is the sum of the command's arguments. */
+static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
+{
+    uint32_t cluster_version = c->n->faults->transactions_version;
+    if (c->n->cluster_version < cluster_version) {
+        call_error(c, "LOADING",
+                   "transactions need cluster version %u, but the cluster has version %u: retry if it has just "
+                   "started, or else upgrade every node and send CLUSTER.UPGRADE",
+                   cluster_version, c->n->cluster_version);
+    } else if (!(c->cmd->flags & CMD_TXN_OK) && !after_commit_accepts(c)) {
+        char name[COMMAND_NAME_MAX + 1];
+        command_lower_name(c->cmd, name);
+        const char *reason = absent_command_reason(c->argv[0]);
+        call_error(c, "ERR", NOT_IN_TRANSACTION_TEXT ": '%s'; %s", name,
+                   reason != NULL ? reason : "send it without MULTI");
+    } else {
+        return is_full(c, m, bytes) || !engine_fits_transaction(c, "ERR");
+    }
+    return true;
+}
+
+bool multi_state_add(struct call *c, struct multi_state *m)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < c->argc; i++) {
+        bytes += c->argv[i].len;
+    }
+    if (refuse(c, m, bytes)) {
+        return false;
+    }
+    buf_put_u32(&m->commands, c->argc);
+    for (uint32_t i = 0; i < c->argc; i++) {
+        buf_put_bytes(&m->commands, c->argv[i]);
+    }
+    m->n++;
+    m->args_bytes += bytes;
+    m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
+    /* XREAD and XREADGROUP cannot block in a transaction, so the engine always executes them. */
+    bool reads_streams = c->cmd->traits & TRAIT_MAY_USE_ENGINE && c->cmd->names[0].kind == NAME_STREAM;
+    m->runs_alone |= !command_uses_engine(c->cmd) && !reads_streams;
+    return true;
+}
+
+/* With STRICT_REDIS, a full memory refuses a command when it is queued. This node's replica must then be up to date, so
+ * the reply waits briefly for it, once in a transaction. In any doubt the command is queued, because EXEC checks again.
+ */
+static void reply_queued(struct call *c, struct parked_call *parked)
+{
+    static const struct parked_kind kind = {.size = sizeof(struct parked_call), .run = reply_queued};
+    struct conn *conn = c->conn;
+    bool is_behind = false;
+    bool full = c->n->opt.strict_redis && c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
+                predict_out_of_memory(c, &is_behind);
+    if (full && !is_behind) {
+        call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+        conn->multi_refused = true;
+    } else if (full && (parked != NULL ? c->n->now_ms < parked->began_ms + CATCH_UP_MS
+                                       : !conn->multi_state->has_waited && call_alone(c))) {
+        conn->multi_state->has_waited = true;
+        call_park(c, &kind, &c->n->doors->put_off);
+        doors_wake(c->n, c->n->now_ms + 1);
+    } else {
+        buf_append_slice(c->reply, SLICE_LIT("+QUEUED\r\n"));
+    }
+}
+
+bool multi_add_command(struct call *c)
+{
+    struct conn *conn = c->conn;
+    if (!conn->multi || c->cmd->flags & CMD_NOT_QUEUED) {
+        return false;
+    }
+    struct multi_state *m = multi_state_of(conn);
+    if (multi_state_add(c, m)) {
+        update_multi_bytes(c->n, conn);
+        reply_queued(c, NULL);
+    } else {
+        conn->multi_refused = true;
+    }
+    return true;
+}
+
+static void handle_multi(struct call *c)
+{
+    if (c->conn->multi) {
+        call_error(c, "ERR", "MULTI calls can not be nested");
+        return;
+    }
+    c->conn->multi = true;
+    c->conn->multi_refused = false;
+    resp_simple(c->reply, "OK");
+}
+
+static void handle_exec(struct call *c)
+{
+    struct multi_state *m = c->conn->multi_state;
+    if (!c->conn->multi) {
+        call_error(c, "ERR", "EXEC without MULTI");
+        return;
+    }
+    if (c->conn->multi_refused) {
+        call_error(c, "EXECABORT", "Transaction discarded because of previous errors.");
+    } else if (m == NULL) {
+        resp_array(c->reply, 0);
+    } else {
+        exec_begin(c, m);
+    }
+    if (!c->again) {
+        multi_state_reset(c->n, c->conn);
+    }
+}
+
+bool multi_exec_may_overlap(const struct call *c)
+{
+    const struct multi_state *m = c->conn->multi_state;
+    return c->cmd->fn == handle_exec && c->n->doors->use_engine && m != NULL && m->n > 0 && !m->runs_alone;
+}
+
+static void handle_discard(struct call *c)
+{
+    if (!c->conn->multi) {
+        call_error(c, "ERR", "DISCARD without MULTI");
+        return;
+    }
+    multi_state_reset(c->n, c->conn);
+    resp_simple(c->reply, "OK");
+}
+
+static void handle_unwatch(struct call *c)
+{
+    if (c->conn->multi_state != NULL && !c->conn->multi) {
+        multi_state_reset(c->n, c->conn);
+    }
+    resp_simple(c->reply, "OK");
+}
+
+static const struct command ROWS[] = {
+    {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
+     "Starts a transaction: the commands up to EXEC are executed atomically. With KEYSPACE=sharded, their names must "
+     "be in one Raft group.",
+     "", "0.4.0", NO_NAMES},
+    {"EXEC", 1, CMD_NOT_QUEUED, handle_exec, "transactions",
+     "Executes the commands queued since MULTI as one log entry and returns their replies. If a watched key has "
+     "changed, executes nothing and returns null.",
+     "", "0.4.0", NO_NAMES},
+    {"DISCARD", 1, CMD_FAST | CMD_NOT_QUEUED, handle_discard, "transactions",
+     "Discards the commands queued since MULTI, and unwatches all keys.", "", "0.4.0", NO_NAMES},
+    {"UNWATCH", 1, CMD_FAST | CMD_TXN_OK, handle_unwatch, "transactions", "Stops watching all keys.", "", "0.4.0",
+     NO_NAMES},
+};
+const struct command_table multi_rows = COMMAND_TABLE(ROWS);
