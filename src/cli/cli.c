@@ -7,7 +7,7 @@
 #include "cli/commands.h"
 #include "cli/terminal/help.h"
 #include "utils/assert.h"
-#include "utils/redis_conf.h"
+#include "utils/settings/redis_conf.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include "cli/terminal/option_warnings.h"
 #include "utils/database.h"
 #include "utils/limits.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stddef.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 
 #include "communication/resp.h"
 #include "utils/assert.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <inttypes.h>
 #include <locale.h>

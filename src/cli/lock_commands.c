@@ -7,7 +7,7 @@
 #include "cli/commands.h"
 #include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #include "cli/commands.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -16,8 +16,8 @@ libsynaxis_files = client_files + files(
   '../communication/resp_read.c', '../communication/resp_write.c',
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',
-  '../utils/alloc.c', '../utils/assert.c', '../utils/buf.c', '../utils/database.c', '../utils/decimal.c',
-  '../utils/decimal_short.c', '../utils/mutant.c', '../utils/number.c',
+  '../utils/alloc.c', '../utils/assert.c', '../utils/buf.c', '../utils/database.c', '../utils/text/decimal.c',
+  '../utils/text/decimal_short.c', '../utils/mutant.c', '../utils/number.c',
 )
 libsynaxis_deps = [ssl_dep, crypto_dep, m_dep, threads_dep]
 libsynaxis_objects = static_library('synaxis_objects', libsynaxis_files,

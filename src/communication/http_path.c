@@ -2,7 +2,7 @@
  * lead to different places (I27: %00, overlong UTF-8). A segment . or .. is a name like any other: nothing here leads upwards. */
 #include "communication/http_path.h"
 
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 static int hex_value(uint8_t c)
 {

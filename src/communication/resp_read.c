@@ -3,7 +3,7 @@
  * Aggregates are heads that are followed by their elements, so nesting is a count of elements still owed, per level. */
 #include "communication/resp.h"
 
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include <stdlib.h>
 

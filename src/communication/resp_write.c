@@ -1,7 +1,7 @@
 /* Writing RESP3; see resp.h. Small integers, the common case on the lock path, are formatted without printf. */
 #include "communication/resp.h"
 
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/assert.h"
 #include "utils/number.h"
 

@@ -6,7 +6,7 @@
 #include "communication/resp.h"
 #include "lua/interpreter.h"
 #include "lua/lua_internals.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/assert.h"
 
 /* Scripts check the Redis version to find out which commands exist. From cluster version 9 on, it is that of INFO. */

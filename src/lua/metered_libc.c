@@ -9,7 +9,7 @@
 
 #include "lua/script_format.h"
 #include "lua/meter.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 enum {
     WORK_BYTES = 16 /* bytes copied or compared per unit of work */,

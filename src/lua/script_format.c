@@ -2,7 +2,7 @@
 #include "lua/script_format.h"
 
 #include "utils/assert.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include <math.h>
 #include <stdint.h>

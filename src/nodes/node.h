@@ -15,7 +15,7 @@
 #define SYN_NODES_NODE_H
 
 #include "consensus/consensus.h"
-#include "utils/eviction_policy.h"
+#include "utils/settings/eviction_policy.h"
 #include "utils/buf.h"
 #include "utils/slice.h"
 
@@ -245,7 +245,7 @@ struct node_options {
     uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshots/snapshot_policy.h); equal on all nodes where replicas may lie */
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
     uint32_t queue_chunk_bytes, queue_fragment_bytes;
-    uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/key_event_classes.h) */
+    uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/settings/key_event_classes.h) */
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */
     bool clients_need_tls;            /* Clients cannot connect without TLS. */
     bool pops_aside;                  /* UNDELIVERED_POPS=aside */

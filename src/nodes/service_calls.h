@@ -6,7 +6,7 @@
 #define SYN_NODES_SERVICE_CALLS_H
 
 #include "nodes/service.h"
-#include "utils/eviction_policy.h"
+#include "utils/settings/eviction_policy.h"
 
 struct call;
 struct command;
@@ -63,7 +63,7 @@ struct memory_limits services_memory_limits(struct node *n);
 /* Returns the eviction policy of a database, as far as this node knows. */
 enum eviction_policy eviction_policy_of(struct node *n, uint32_t database);
 
-/* Returns the classes of notify-keyspace-events (utils/key_event_classes.h), as far as this node knows. */
+/* Returns the classes of notify-keyspace-events (utils/settings/key_event_classes.h), as far as this node knows. */
 uint32_t eviction_key_events(struct node *n);
 
 /* Returns the reason why this cluster cannot have keyspace notifications, or NULL if it can. */

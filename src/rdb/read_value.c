@@ -1,6 +1,6 @@
 /* Reads strings, lists, sets, sorted sets and hashes in all their encodings. */
 #include "rdb/reader_state.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include <math.h>
 

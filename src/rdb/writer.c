@@ -1,6 +1,6 @@
 /* Writes strings, lists, sets, sorted sets and hashes, and what surrounds the values of a file or payload. */
 #include "rdb/writer_state.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/mutant.h"
 
 #include <math.h>

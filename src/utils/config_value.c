@@ -3,9 +3,9 @@
 #include "utils/config_internal.h"
 
 #include "utils/assert.h"
-#include "utils/key_event_classes.h"
-#include "utils/eviction_policy.h"
-#include "utils/units.h"
+#include "utils/settings/key_event_classes.h"
+#include "utils/settings/eviction_policy.h"
+#include "utils/settings/units.h"
 
 static bool is_digit(uint8_t b) { return b >= '0' && b <= '9'; }
 static bool is_alpha(uint8_t b) { return (b >= 'a' && b <= 'z') || (b >= 'A' && b <= 'Z'); }

@@ -4,7 +4,7 @@
 #include "utils/log.h"
 
 #include "utils/limits.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 #include "utils/metrics.h"
 
 #include "utils/assert.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <stdlib.h>
 

@@ -22,12 +22,12 @@
 #include "storage/embedded/embedded_private.h"
 #include "storage/redis/server_check.h"
 #include "utils/config.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/glob.h"
-#include "utils/key_event_classes.h"
+#include "utils/settings/key_event_classes.h"
 #include "utils/number.h"
-#include "utils/text.h"
-#include "utils/units.h"
+#include "utils/text/text.h"
+#include "utils/settings/units.h"
 
 #include <fnmatch.h>
 #include <jansson.h>

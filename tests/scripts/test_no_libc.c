@@ -15,7 +15,7 @@
 #include "lua/script_format.h"
 #include "lua/metered_libc.h"
 #include "scripts/fake_host.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/prng.h"
 
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"

@@ -1,7 +1,7 @@
 /* Checks that placements are balanced after any sequence of changes, and that no balanced one moves less. */
 #include "test.h"
 
-#include "utils/balance.h"
+#include "utils/placement/balance.h"
 #include "utils/hash.h"
 #include "utils/prng.h"
 

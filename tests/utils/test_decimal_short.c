@@ -1,7 +1,7 @@
 /* Tests the format in which scores are printed. The expected texts are replies of Redis 7.4. */
 #include "test.h"
 
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/hash.h"
 
 #include <math.h>

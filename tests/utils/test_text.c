@@ -2,8 +2,8 @@
  * characters, and parsing numbers with units. */
 #include "test.h"
 
-#include "utils/text.h"
-#include "utils/units.h"
+#include "utils/text/text.h"
+#include "utils/settings/units.h"
 
 static void assert_reads(slice_t saved, const char *want)
 {

@@ -1,10 +1,10 @@
 /* Checks that placements are spread over zones as well as an exhaustive search can, and the tolerance of a spread. */
 #include "test.h"
 
-#include "utils/balance.h"
+#include "utils/placement/balance.h"
 #include "utils/hash.h"
 #include "utils/prng.h"
-#include "utils/tolerance.h"
+#include "utils/placement/tolerance.h"
 
 #include <string.h>
 

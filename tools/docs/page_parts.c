@@ -6,7 +6,7 @@
 #include "utils/assert.h"
 #include "utils/config.h"
 #include "utils/errors.h"
-#include "utils/eviction_policy.h"
+#include "utils/settings/eviction_policy.h"
 #include "utils/log.h"
 #include "utils/metrics.h"
 

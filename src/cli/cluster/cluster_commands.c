@@ -11,7 +11,7 @@
 #include "cli/cluster/verdict.h"
 #include "communication/resp_fields.h"
 #include "utils/config.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <inttypes.h>
 

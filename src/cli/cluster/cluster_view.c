@@ -8,7 +8,7 @@
 #include "communication/resp_fields.h"
 #include "utils/alloc.h"
 #include "utils/config.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stdio.h>
 #include <stdlib.h>

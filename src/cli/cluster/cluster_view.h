@@ -4,7 +4,7 @@
 #define SYN_CLI_CLUSTER_CLUSTER_VIEW_H
 
 #include "cli/cluster/node_report.h"
-#include "utils/tolerance.h"
+#include "utils/placement/tolerance.h"
 
 /* A view has room for the members, and for as many former members. A replica that is further behind than LAG_MAX
  * entries is catching up, as for /readyz. */

@@ -8,7 +8,7 @@
 #include "utils/alloc.h"
 #include "communication/resp.h"
 #include "tls/tls_context.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <ctype.h>
 #include <inttypes.h>

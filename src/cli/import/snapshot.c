@@ -8,7 +8,7 @@
 #include "rdb/reader.h"
 #include "utils/array.h"
 #include "utils/hash.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <errno.h>
 #include <inttypes.h>

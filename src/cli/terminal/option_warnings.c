@@ -1,7 +1,7 @@
 /* Implements the warnings about ignored options and about durations without a unit (option_warnings.h). */
 #include "cli/terminal/option_warnings.h"
 
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #include "cli/terminal/prompt.h"
 
 #include "cli/cli.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -1,7 +1,7 @@
 /* Parses REDIS_URL; redis_url.h describes the syntax. */
 #include "io/redis_store/redis_url.h"
 
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stdio.h>
 

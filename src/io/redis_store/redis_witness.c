@@ -8,7 +8,7 @@
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/crc32c.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <errno.h>
 #include <fcntl.h>

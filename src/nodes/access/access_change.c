@@ -5,7 +5,7 @@
 #include "nodes/access/password.h"
 #include "nodes/access/rights.h"
 #include "utils/limits.h"
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 #include <sodium.h>
 #include <stdlib.h>

@@ -180,7 +180,7 @@ static bool is_fixed(struct call *c)
     return fixed;
 }
 
-/* The number of a name that is no member's yet: of the whole name where the cluster's nodes are named after their hosts (utils/config_self.c). */
+/* The number of a name that is no member's yet: of the whole name where the cluster's nodes are named after their hosts (utils/settings/config_self.c). */
 static uint32_t number_for(const struct node *n, slice_t name, uint32_t otherwise)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {

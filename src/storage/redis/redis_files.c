@@ -7,7 +7,7 @@
 #include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/buf.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <errno.h>
 #include <inttypes.h>

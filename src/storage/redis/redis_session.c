@@ -11,7 +11,7 @@
 #include "storage/redis/server_check.h"
 #include "storage/redis/store_scripts.h"
 #include "utils/assert.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* Checks whether a Redis server is suitable for the store (server_check.h). */
 #include "storage/redis/server_check.h"
 
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 /* The store writes through Lua scripts, and Redis 5 is the first version that by default replicates a script's writes
  * instead of running the script again. */

@@ -3,7 +3,7 @@
 
 #include "cli/cli.h"
 #include "utils/alloc.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <errno.h>
 #include <fcntl.h>

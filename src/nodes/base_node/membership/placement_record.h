@@ -6,7 +6,7 @@
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_RECORD_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_RECORD_H
 
-#include "utils/balance.h"
+#include "utils/placement/balance.h"
 #include "utils/buf.h"
 
 struct node;

@@ -7,7 +7,7 @@
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_REDUNDANCY_H
 
 #include "nodes/service.h"
-#include "utils/tolerance.h"
+#include "utils/placement/tolerance.h"
 
 struct node;
 struct node_group;

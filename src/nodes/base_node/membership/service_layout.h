@@ -9,7 +9,7 @@
 
 #include "nodes/node.h"
 #include "nodes/service.h"
-#include "utils/balance.h"
+#include "utils/placement/balance.h"
 
 /* A range of consecutive group IDs. */
 struct group_span {

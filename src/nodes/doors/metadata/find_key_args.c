@@ -5,7 +5,7 @@
  * take values. */
 #include "nodes/doors/door.h"
 
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <strings.h>
 

@@ -7,12 +7,12 @@
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/service_calls.h"
 
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/glob.h"
-#include "utils/key_event_classes.h"
+#include "utils/settings/key_event_classes.h"
 #include "utils/limits.h"
 #include "utils/number.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stdio.h>
 #include <stdlib.h>

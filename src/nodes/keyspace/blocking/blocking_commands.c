@@ -8,7 +8,7 @@
 #include "nodes/keyspace/commands/lists/list_pops.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_pops.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include <math.h>
 

@@ -8,7 +8,7 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/service_calls.h"
 #include "utils/database.h"
-#include "utils/key_event_classes.h"
+#include "utils/settings/key_event_classes.h"
 
 static bool is_enabled(const struct node_group *g, enum key_event_class event_class)
 {

@@ -2,8 +2,8 @@
 #ifndef SYN_NODES_KEYSPACE_MACHINE_POLICY_TABLE_H
 #define SYN_NODES_KEYSPACE_MACHINE_POLICY_TABLE_H
 
-#include "utils/eviction_policy.h"
-#include "utils/key_event_classes.h"
+#include "utils/settings/eviction_policy.h"
+#include "utils/settings/key_event_classes.h"
 
 struct policy_table {
     uint64_t version;                 /* grows with every change; 0 if there has been none */

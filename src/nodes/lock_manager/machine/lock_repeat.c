@@ -6,7 +6,7 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp_fields.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 static bool read_id(slice_t text, uint64_t *id)
 {

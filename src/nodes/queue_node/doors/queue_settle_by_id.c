@@ -7,7 +7,7 @@
 
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stdlib.h>
 

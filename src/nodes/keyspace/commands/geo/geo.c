@@ -7,7 +7,7 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 #include "utils/alloc.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include <math.h>
 #include <stdio.h>

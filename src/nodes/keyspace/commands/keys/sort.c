@@ -8,7 +8,7 @@
 #include "nodes/keyspace/engine/string_value.h"
 #include "utils/array.h"
 #include "utils/database.h"
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/slice_order.h"
 
 #include <math.h>

@@ -1,7 +1,7 @@
 /* Converts scores from arguments and into replies (zset_scores.h). */
 #include "nodes/keyspace/commands/sorted_sets/zset_scores.h"
 
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 #include "utils/number.h"
 
 #include <math.h>

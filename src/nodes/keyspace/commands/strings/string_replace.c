@@ -6,7 +6,7 @@
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "utils/number.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 enum condition { ALWAYS, IF_ABSENT, IF_EXISTS, IF_EQUAL, IF_NOT_EQUAL };
 

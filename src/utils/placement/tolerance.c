@@ -1,5 +1,5 @@
 /* Computes the failures that a group survives (tolerance.h). */
-#include "utils/tolerance.h"
+#include "utils/placement/tolerance.h"
 
 #include "utils/assert.h"
 

@@ -1,6 +1,6 @@
 /* Converts exactly between doubles and text (decimal.h). Both directions multiply a big integer by powers of ten and
  * two, and then round once, half to even. */
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include "utils/assert.h"
 

@@ -4,7 +4,7 @@
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Implements redis_conf.h. */
-#include "utils/redis_conf.h"
+#include "utils/settings/redis_conf.h"
 
 #include "utils/config_internal.h"
 #include "utils/glob.h"

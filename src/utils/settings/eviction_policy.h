@@ -1,6 +1,6 @@
 /* The values of Redis' maxmemory-policy, and the syntax of the setting MAXMEMORY_POLICY. */
-#ifndef SYN_UTILS_EVICTION_POLICY_H
-#define SYN_UTILS_EVICTION_POLICY_H
+#ifndef SYN_UTILS_SETTINGS_EVICTION_POLICY_H
+#define SYN_UTILS_SETTINGS_EVICTION_POLICY_H
 
 #include "utils/database.h"
 

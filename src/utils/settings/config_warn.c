@@ -2,7 +2,7 @@
  * meaning, because earlier releases read them the same way. */
 #include "utils/config_internal.h"
 
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 #include <ctype.h>
 

@@ -1,5 +1,5 @@
 /* Names and parses eviction policies (eviction_policy.h). */
-#include "utils/eviction_policy.h"
+#include "utils/settings/eviction_policy.h"
 
 #include "utils/config_internal.h"
 

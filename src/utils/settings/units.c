@@ -1,5 +1,5 @@
 /* Parses durations and sizes with a unit (units.h). Callers check the range of the result. */
-#include "utils/units.h"
+#include "utils/settings/units.h"
 
 struct unit {
     const char *name;

@@ -6,8 +6,8 @@
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
-#include "utils/redis_conf.h"
-#include "utils/text.h"
+#include "utils/settings/redis_conf.h"
+#include "utils/text/text.h"
 
 #include <stdio.h>
 

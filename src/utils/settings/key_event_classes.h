@@ -1,6 +1,6 @@
 /* The letters of Redis' notify-keyspace-events, as a set of bits. */
-#ifndef SYN_UTILS_KEY_EVENT_CLASSES_H
-#define SYN_UTILS_KEY_EVENT_CLASSES_H
+#ifndef SYN_UTILS_SETTINGS_KEY_EVENT_CLASSES_H
+#define SYN_UTILS_SETTINGS_KEY_EVENT_CLASSES_H
 
 #include "utils/slice.h"
 

@@ -4,7 +4,7 @@
 
 #include "utils/assert.h"
 #include "utils/log.h"
-#include "utils/redis_conf.h"
+#include "utils/settings/redis_conf.h"
 
 static uint8_t fold(uint8_t b)
 {

@@ -1,7 +1,7 @@
 /* Spreads the replicas and leaders of groups evenly over nodes, and moves as few of them as possible
  * (docs/internals/architecture.md, "Placement and membership"). */
-#ifndef SYN_UTILS_BALANCE_H
-#define SYN_UTILS_BALANCE_H
+#ifndef SYN_UTILS_PLACEMENT_BALANCE_H
+#define SYN_UTILS_PLACEMENT_BALANCE_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* Decodes and encodes UTF-8, and converts input with a byte-order mark (text.h). Callers split the text into lines, and
  * decide what to do with invisible characters. */
-#include "utils/text.h"
+#include "utils/text/text.h"
 
 size_t utf8_at(slice_t s, size_t i, uint32_t *code)
 {

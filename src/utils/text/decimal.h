@@ -1,8 +1,8 @@
 /* Exact conversions between numbers and text. They avoid strtod and printf, whose results differ between C libraries
  * and locales, because all replicas must compute the same results. For the same reason, a result may change only with a
  * new cluster version. The results are those of glibc 2.36 in the C locale. */
-#ifndef SYN_UTILS_DECIMAL_H
-#define SYN_UTILS_DECIMAL_H
+#ifndef SYN_UTILS_TEXT_DECIMAL_H
+#define SYN_UTILS_TEXT_DECIMAL_H
 
 #include <stdbool.h>
 #include <stddef.h>

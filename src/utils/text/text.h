@@ -1,7 +1,7 @@
 /* Helpers for text that people type or save: decoding and encoding UTF-8, detecting invisible characters, and reading
  * files with a byte-order mark or in UTF-16, as Windows writes them. */
-#ifndef SYN_UTILS_TEXT_H
-#define SYN_UTILS_TEXT_H
+#ifndef SYN_UTILS_TEXT_TEXT_H
+#define SYN_UTILS_TEXT_TEXT_H
 
 #include "utils/buf.h"
 

@@ -1,6 +1,6 @@
 /* Parses unsigned numbers with a unit, as they appear in settings and on the command line. */
-#ifndef SYN_UTILS_UNITS_H
-#define SYN_UTILS_UNITS_H
+#ifndef SYN_UTILS_SETTINGS_UNITS_H
+#define SYN_UTILS_SETTINGS_UNITS_H
 
 #include "utils/slice.h"
 

@@ -1,6 +1,6 @@
 /* Prints a double with few digits, as Redis 7.4 prints scores (decimal.h). The digits come from the Grisu2 algorithm in
  * Florian Loitsch, "Printing Floating-Point Numbers Quickly and Accurately with Integers" (PLDI 2010). */
-#include "utils/decimal.h"
+#include "utils/text/decimal.h"
 
 #include "utils/number.h"
 

@@ -2,8 +2,8 @@
  *
  * A zone is given by its name. A node whose zone is the empty string might be in any zone, so it is assumed to fail
  * with the first one. */
-#ifndef SYN_UTILS_TOLERANCE_H
-#define SYN_UTILS_TOLERANCE_H
+#ifndef SYN_UTILS_PLACEMENT_TOLERANCE_H
+#define SYN_UTILS_PLACEMENT_TOLERANCE_H
 
 #include "utils/buf.h"
 

@@ -1,6 +1,6 @@
 /* Recognises Redis' configuration, so that a user who passes it to the server is told how to translate it. */
-#ifndef SYN_UTILS_REDIS_CONF_H
-#define SYN_UTILS_REDIS_CONF_H
+#ifndef SYN_UTILS_SETTINGS_REDIS_CONF_H
+#define SYN_UTILS_SETTINGS_REDIS_CONF_H
 
 #include "utils/slice.h"
 

@@ -10,7 +10,7 @@
  *
  * Zones limit the moves: a replica stays in its zone, or goes to one in which its group has fewer. Equal loads may then
  * be impossible, so the cost of a node's load is its square instead of its distance from fixed bounds. */
-#include "utils/balance.h"
+#include "utils/placement/balance.h"
 
 #include "utils/alloc.h"
 #include "utils/assert.h"

@@ -1,5 +1,5 @@
 /* Parses and prints the letters of notify-keyspace-events (key_event_classes.h). */
-#include "utils/key_event_classes.h"
+#include "utils/settings/key_event_classes.h"
 
 #include <string.h>
 
