@@ -6,8 +6,8 @@ import subprocess
 import edge_cases
 from harness import BINARY, CALM, Cluster, acquire, cluster_version, released, retry, wait_for
 from programs import NEWEST_VERSION, RELEASE, arm64, arm64_release
-from test_backup import back_up
-from test_divergence import wait_compared
+from support.backups import back_up
+from support.divergence import wait_compared
 
 SETTINGS = {**CALM, 'GROUPS': '3', 'REQUEST_TIMEOUT': '60s'}
 # This script stores a value in which the processors differ below cluster version 9.

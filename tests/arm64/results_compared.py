@@ -12,7 +12,7 @@ from random_commands import Commands
 from random_geo_counters import GeoAndCounters
 from random_hashes_zsets import HashesAndSortedSets
 from random_lists import ListCommands
-from test_random_commands import Connection, repeatable, same
+from support.comparison import Connection, repeatable, same
 
 UNIT_TESTS = ('recorded_log', 'base', 'decimal_short', 'hash_ring', 'map', 'text', 'reader', 'container', 'memory_policy', 'cache_ops', 'cache_snapshot',
               'lock_snapshot', 'queue_snapshot', 'peer_codec', 'frame_mac', 'resp_parse', 'resp_reply', 'scripts', 'scripts_arena', 'scripts_determinism',

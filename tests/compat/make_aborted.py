@@ -9,7 +9,7 @@ import os
 from make import HERE, pack
 
 import harness
-from test_command_sizes import LARGEST_PAYLOAD, PUBLISH_WITH_HEADERS
+from support.sizes import LARGEST_PAYLOAD, PUBLISH_WITH_HEADERS
 
 
 def main() -> None:

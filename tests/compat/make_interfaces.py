@@ -17,7 +17,7 @@ sys.path.insert(0, str(HERE.parent / 'process'))
 
 import harness  # noqa: E402
 from library_interfaces import describe_package  # noqa: E402
-from test_upgrade_interfaces import offered  # noqa: E402
+from support.upgrades import offered  # noqa: E402
 
 COPIED = {'src/client/synaxis.h': 'synaxis.h.txt', 'debian/libsynaxis0.symbols': 'symbols.txt'}
 

@@ -29,8 +29,8 @@ import three_nodes  # noqa: E402
 from harness import Skip, acquire, expect_error, retry, wait_for  # noqa: E402
 from project import Project  # noqa: E402
 from resp import Client, RespError, as_map  # noqa: E402
-from test_job_queues import check_program, javascript  # noqa: E402
-from test_manifests import parts, pod_environment, pod_secrets  # noqa: E402
+from support.manifests import parts, pod_environment, pod_secrets  # noqa: E402
+from support.programs import check_program, javascript  # noqa: E402
 
 PBFT = '--pbft' in sys.argv[1:]
 NAME = f'synaxis-proof-{os.getpid()}'

@@ -9,7 +9,7 @@ from manual_examples import PYTHON
 from manual_pages import examples
 from project import Project
 from resp import Client, as_map
-from test_job_queues import check_program, javascript
+from support.programs import check_program, javascript
 
 PORTS = {'n1': 17379, 'n2': 17389, 'n3': 17399}
 README = pathlib.Path(ROOT, 'README.md').read_text(encoding='utf-8')

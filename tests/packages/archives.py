@@ -24,7 +24,7 @@ import bare_root
 from harness import Skip
 from machines import Machines, NoMachine, isolated, make_base, run
 from manual import follow, know_each_other
-from test_job_queues import javascript
+from support.programs import javascript
 
 CONTENTS = ('bin/synaxis lib/systemd/system/synaxis.service lib/systemd/system/synaxis-backup.timer share/man/man1/synaxis.1 '
             'share/man/man5/synaxis.conf.5 share/bash-completion/completions/synaxis share/doc/synaxis/LICENSE '

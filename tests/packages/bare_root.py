@@ -14,7 +14,7 @@ import subprocess
 from e2e import ROOT, step
 from harness import wait_for
 from machines import run
-from test_job_queues import check_program, javascript
+from support.programs import check_program, javascript
 
 # The first name is in /etc/hosts, and only DNS knows the others. The last one needs the search domain.
 HOSTS = {'n1': 'first', 'n2': 'second.synaxis.test', 'n3': 'third'}

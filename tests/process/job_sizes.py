@@ -14,8 +14,7 @@ from harness import HEAVY, PBFT, Cluster, needs_one_program, retry, wait_for, wa
 from pausing_relay import PausingRelay
 from resp import Client
 from streams_compare import Redis
-from test_job_queues import Process, javascript, python, sidekiq_commands
-from test_programs import leader_of_database_0, need_php
+from support.programs import Process, javascript, leader_of_database_0, need_php, python, sidekiq_commands
 
 SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 SECONDS = 600

@@ -24,9 +24,8 @@ from faults import Faults
 from harness import BINARY, CALM, Node, Skip, wait_for, wait_raised
 from proxy import ProxiedCluster
 from soak_loads import ExpiringKeys, Keys, Load, Stream, Topic
-from test_job_queues import Process, javascript
-from test_programs import leader_of_database_0
-from test_sick_disks import leaders
+from support.disks import leaders
+from support.programs import Process, javascript, leader_of_database_0
 
 MB = 1000 * 1000
 SKIPPED = 77

@@ -4,7 +4,7 @@ import os
 from harness import ANY_RELEASE, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import Client, RespError
 from streams_compare import Redis
-from test_waitaof import check_redissons_probe
+from support.keyspace import check_redissons_probe
 
 ABSENT = {'pfselftest': 'debugging',
           'MIGRATE h 1 k 0 1': 'MIGRATE', 'JSON.SET k $ 1': 'modules',

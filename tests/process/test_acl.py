@@ -4,13 +4,13 @@ import os
 import re
 import subprocess
 
+from compat_data import make_snapshots
 from events import Events
 from harness import BINARY, CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import Client, RespError, as_map, text
-from compat_data import make_snapshots
-from test_backup import back_up, restore
-from test_openapi import story
+from support.api_stories import story
+from support.backups import back_up, restore
 
 RULES = ('on', '>secret', '~orders:*', '%R~price:*', '+@read', '+lock.acquire', '+queue.publish')
 # These routes need no permission: they serve probes and scrapers, or static content. /health omits its details.

@@ -11,7 +11,7 @@ import re
 from command_table import all_calls
 from harness import CALM, Cluster, needs_one_program, wait_raised
 from resp import Client, RespError, as_map, encode
-from test_openapi import story
+from support.api_stories import story
 
 # Anybody may send these.
 NO_LOGIN = {'auth', 'hello', 'quit', 'reset'}

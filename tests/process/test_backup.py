@@ -4,87 +4,12 @@ import os
 import subprocess
 import threading
 
+from compat_data import data_sets, has_backup, open_stored, speaker, stored_backup
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, read_terminal, retry, wait_for
-from resp import RespError
-from compat_data import data_sets, differences, has_backup, open_stored, speaker, stored_backup, upgraded
+from support.backups import Work, back_up, check_restored, consume_all, fill, restore, tool
+from support.deployment import nodes_in_redis
+from support.layouts import check as check_services, fill as fill_services, typed, types_of
 from test_disk import small_tmpfs
-import test_node_types
-from test_redis_state import nodes_in_redis
-
-
-def tool(*words, code=0, env=None, wrapper=()):
-    """Runs the CLI and checks its exit code. Returns its stdout followed by its stderr."""
-    done = subprocess.run([*wrapper, BINARY, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
-    assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stdout[-300:]}{done.stderr[-500:]}'
-    return done.stdout + done.stderr
-
-
-def back_up(cluster, path, code=0):
-    addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
-    return tool('backup', path, '--nodes', addresses, *cluster.nodes[0].tls_options(), code=code)
-
-
-def restore(path, cluster, code=0):
-    """Restores a backup into the data directory of the cluster's first node, using that node's settings."""
-    node = cluster.nodes[0]
-    return tool('restore', path, code=code, env=node.env)
-
-
-class Work(threading.Thread):
-    """A client that locks, publishes and writes until it is stopped. It records every token, offset and session ID."""
-
-    def __init__(self, node, name):
-        super().__init__(daemon=True)
-        self.client, self.name, self.going = node.client(timeout=30), name, True
-        self.tokens, self.offsets, self.sessions, self.failed = [], [], [], None
-
-    def step(self, i):
-        lock = acquire(self.client, f'{self.name}{i % 7}', 'OWNER', f'{self.name}-{i}', 'TTL', 600000)
-        self.tokens.append(int(lock['token']))
-        retry(self.client.cmd, 'LOCK.RELEASE', f'{self.name}{i % 7}', lock['lock_id'])
-        message = retry(self.client.cmd, 'QUEUE.PUBLISH', 'work', f'{self.name} {i}', 'KEY', f'k{i % 50}')
-        self.offsets.append(int(message.split(':')[2]))
-        retry(self.client.cmd, 'SET', f'{self.name}:{i % 100}', i)
-        if i % 10 == 0:
-            self.sessions.append(int(retry(self.client.cmd, 'SESSION.CREATE', 'TTL', 600000)))
-
-    def run(self):
-        try:
-            for i in range(10 ** 9):
-                if not self.going:
-                    return
-                self.step(i)
-        except (AssertionError, RespError, OSError) as error:
-            self.failed = error
-
-    def stop(self):
-        self.going = False
-        self.join()
-        assert self.failed is None, self.failed
-
-
-def fill(say):
-    for i in range(200):
-        say('SET', f'key{i}', f'value{i}')
-    say('QUEUE.CREATE', 'jobs', 'PARTITIONS', 3)
-    ids = [say('QUEUE.PUBLISH', 'jobs', f'job{i}', 'KEY', f'k{i}') for i in range(60)]
-    taken = say('QUEUE.CONSUME', 'jobs', 'GROUP', 'billing', 'CONSUMER', 'c', 'COUNT', 25)
-    for message in taken[:20]:
-        say('QUEUE.ACK', 'jobs', 'GROUP', 'billing', message['receipt'])
-    say('XADD', 'stream', '5-1', 'field', 'value')
-    return ids, {message['payload'] for message in taken[:20]}, taken
-
-
-def consume_all(say, topic, group):
-    """Consumes and acknowledges messages until none is left, and returns them."""
-    found = []
-    while True:
-        came = say('QUEUE.CONSUME', topic, 'GROUP', group, 'CONSUMER', 'c2', 'COUNT', 100, 'BLOCK', 300) or []
-        if not came:
-            return found
-        found += came
-        for message in came:
-            say('QUEUE.ACK', topic, 'GROUP', group, message['receipt'])
 
 
 def test_a_backup_under_load_restores_to_a_cluster_of_another_size():
@@ -145,24 +70,6 @@ def test_a_backup_under_load_restores_to_a_cluster_of_another_size():
         new.nodes[0].kill()  # The other nodes must have received all data too.
         new.wait_ready(new.nodes[1:])
         assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]
-
-
-# The reply fields that a restore may change (docs/backup.md).
-CHANGED = ('end', 'next', 'generation', 'rebalances', 'members', 'waiters', 'queue_length')
-
-
-def but_for(expected, names):
-    """Returns the expected reply with the named fields removed at every level."""
-    if isinstance(expected, dict):
-        return {name: but_for(value, names) for name, value in expected.items() if name not in names}
-    return [but_for(value, names) for value in expected] if isinstance(expected, list) else expected
-
-
-def check_restored(path, cluster, stage):
-    cluster.start()
-    kept = [(command, but_for(expected, CHANGED)) for command, expected in upgraded(stage)['ask'] if 'MEMBERS' not in command]
-    wrong = differences(cluster, {'ask': kept, 'do': []})
-    assert not wrong, f'{path}: {len(wrong)} answers differ\n' + '\n'.join(wrong[:20])
 
 
 def test_what_an_earlier_release_stored_goes_through_a_backup():
@@ -336,16 +243,16 @@ def test_backup_shows_progress_on_a_terminal():
 def test_groups_that_are_divided_by_node_type():
     types = {'lock1': 'lock_manager', 'queue2': 'queue_node', 'cache3': 'cache_node'}
     needs_raft('test_backup_pbft covers PBFT')
-    with test_node_types.typed(types) as old, test_node_types.typed(types, start=False) as new, Cluster(1, start=False) as single:
-        token = test_node_types.fill(old.nodes[0])
+    with typed(types) as old, typed(types, start=False) as new, Cluster(1, start=False) as single:
+        token = fill_services(old.nodes[0])
         path = os.path.join(old.base, 'backup')
         back_up(old, path)
         for cluster in (new, single):
             restore(path, cluster)
             cluster.start()
-            test_node_types.check(cluster.nodes[-1], token)
-        wait_for('each node to serve its own', lambda: test_node_types.types_of(new.nodes[0]) == types, 60)
-        test_node_types.check(new.nodes[1], token)
+            check_services(cluster.nodes[-1], token)
+        wait_for('each node to serve its own', lambda: types_of(new.nodes[0]) == types, 60)
+        check_services(new.nodes[1], token)
 
 
 class Churn(threading.Thread):

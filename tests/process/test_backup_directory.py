@@ -8,7 +8,7 @@ import shutil
 import time
 
 from harness import IN_REDIS, PBFT, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
-from test_backup import back_up, restore, tool
+from support.backups import back_up, restore, tool
 
 LAST_BACKUP = 'synaxis_backup_last_success_timestamp_seconds'
 

@@ -2,7 +2,6 @@
 import contextlib
 import hashlib
 import os
-import shutil
 import socket
 import socketserver
 import struct
@@ -13,8 +12,8 @@ import time
 from compat_data import data_sets, open_stored, speaker, stored_backup
 from harness import ANY_RELEASE, BINARY, Cluster, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import encode
-from test_backup import Work, check_restored, consume_all, fill, tool
-from test_inspect import inspect
+from support.backups import Work, check_restored, consume_all, fill, inspect, tool
+from support.pbft import destroy, restore
 
 
 @contextlib.contextmanager
@@ -31,19 +30,6 @@ def back_up(ports, path, *options, code=0):
 
 def ports_of(nodes):
     return [node.resp for node in nodes]
-
-
-def destroy(nodes):
-    for node in nodes:
-        node.kill()
-    for node in nodes:
-        shutil.rmtree(node.data, ignore_errors=True)
-
-
-def restore(path, nodes, cluster_time=None):
-    cluster_time = cluster_time or int(time.time())
-    for node in nodes:
-        assert 'restore the other nodes' in tool('restore', path, '--cluster-time', str(cluster_time), env=node.env)
 
 
 def fill_large(say):

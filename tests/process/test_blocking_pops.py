@@ -1,38 +1,20 @@
 """Blocking pops: their replies, the order of waiters, what wakes them, and what happens to an element when a client or a node fails."""
-import contextlib
 import os
-import re
 import signal
 import socket
 import threading
 
 import harness
-from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, Cluster, expect_error, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from resp import RespError, encode
-from test_backup import back_up, restore
+from support.backups import back_up, restore
+from support.blocking import info, started, wait_blocked
 
 PUSHES_IN_A_SCRIPT = "return redis.call('RPUSH', ARGV[1], 'x')"
 # A frozen node keeps its links for three election timeouts.
 PATIENT = {**CALM, 'ELECTION_TIMEOUT_MIN': '400'}
 LARGE = 'x' * 1000 * 1000
-
-
-@contextlib.contextmanager
-def started(count=3, env=None, kind=Cluster, **options):
-    needs_one_program('blocking pops need cluster version 8')
-    with kind(count, env, **options) as cluster:
-        wait_raised(cluster)
-        yield cluster
-
-
-def info(node, section, field):
-    with node.client() as client:
-        return int(re.search(field + r':(\d+)', client.cmd('INFO', section))[1])
-
-
-def wait_blocked(node, count):
-    wait_for(f'{count} blocked clients at {node.name}', lambda: info(node, 'clients', 'blocked_clients') == count)
 
 
 def wait_confirmed(node):

@@ -3,23 +3,10 @@ import json
 import re
 import shutil
 import signal
-import subprocess
 
-from harness import ANY_RELEASE, BINARY, CALM, PBFT, RETRY_WORDS, SLOW, Cluster, needs_one_program, needs_raft, released, retry, wait_for
-from test_growth import grow
-
-
-def status(cluster, *words):
-    """Runs `synaxis status` on all nodes, with the first node's host names. Returns (exit code, output)."""
-    nodes = ','.join(f'{node.host}:{node.resp}' for node in cluster.all)
-    done = subprocess.run([*cluster.all[0].wrapper, BINARY, 'status', '--nodes', nodes, *words], capture_output=True, text=True, timeout=60 * SLOW, check=False)
-    return done.returncode, done.stdout + done.stderr
-
-
-def can_stop(cluster, name):
-    code, line = status(cluster, '--can-stop', name)
-    assert len(line.splitlines()) == 1 and line.startswith({0: 'yes: ', 1: 'no: '}[code]), (code, line)
-    return code == 0, line
+from harness import ANY_RELEASE, CALM, PBFT, RETRY_WORDS, Cluster, needs_one_program, needs_raft, released, retry, wait_for
+from support.growth import grow
+from support.status import can_stop, status
 
 
 def test_a_node_may_stop_while_the_others_are_enough():

@@ -12,8 +12,8 @@ from harness import (BINARY, CALM, HEAVY, IN_REDIS, MEMORY_SLACK, PBFT, SMALL_QU
                      wait_raised)
 from proxy import ProxiedCluster
 from resp import encode
-from test_backup import tool
-from test_backup_pbft import destroy, restore
+from support.backups import tool
+from support.pbft import destroy, restore
 from test_disk import small_tmpfs
 
 MIB, PER_MIB = 1 << 20, 16

@@ -8,7 +8,7 @@ import tempfile
 
 from control_plane import tool
 from harness import BINARY, ROOT
-from test_manifests import read
+from support.manifests import read
 
 CHART = f'{ROOT}/deploy/helm/synaxis'
 

@@ -12,8 +12,7 @@ from faults import Faults
 from harness import CALM, SLOW, Cluster, acquire, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import consume
 from resp import ProtocolError, encode
-from test_job_queues import Process, javascript
-from test_programs import leader_of_database_0
+from support.programs import Process, javascript, leader_of_database_0
 
 EARLIER_RELEASE = 'it does not drain its connections'
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60s'}

@@ -7,7 +7,7 @@ import threading
 
 from harness import CALM, Cluster, wait_for, wait_raised
 from resp import RespError, encode
-from test_large_values import MB, error_of, get, owed, put, read_bulk, value_of
+from support.large_values import MB, error_of, get, owed, put, read_bulk, value_of
 
 
 def held(node):

@@ -1,17 +1,12 @@
 """CLIENT UNBLOCK on every blocking command: the client continues, and no lock or message is lost or orphaned."""
-import re
 import select
 
 from harness import SLOW, Cluster, acquire, expect_error, wait_for
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis
+from support.blocking import waits
 
 ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
-
-
-def waits(client, who):
-    """Returns whether CLIENT LIST shows the client with ID `who` as blocked."""
-    return re.search(r' flags=\S*b', client.cmd('CLIENT', 'LIST', 'ID', who))
 
 
 def unblocked(client, other, *words, how=()):

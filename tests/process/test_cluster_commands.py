@@ -3,9 +3,9 @@ import json
 import subprocess
 
 from harness import ANY_RELEASE, CALM, SLOW, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
-from test_growth import groups_of, newcomers
-from test_node_types import typed, types_of
-from test_status import command, fill, run
+from support.growth import groups_of, newcomers
+from support.layouts import typed, types_of
+from support.status import command, fill, run
 
 
 class Waiting:

@@ -5,7 +5,7 @@ from all_clients import Clients
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, released, retry, wait_for
 from queue_help import publish, take
 from resp import as_map
-from test_growth import grow, groups_of
+from support.growth import groups_of, grow
 
 MESSAGES, KEYS = 200, 300
 

@@ -4,7 +4,7 @@ import shutil
 
 from compat_data import make_snapshots, restart, speaker
 from harness import CALM, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
-from test_backup import back_up, restore
+from support.backups import back_up, restore
 
 HOUR = 3600
 # The number of elements, and the bytes of padding in each.

@@ -6,33 +6,9 @@ from compat_data import FOLDER, make_snapshots, restart, speaker, tags_of
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from pubsub_help import receive, subscribe, transaction
 from resp import as_map, encode
-from test_node_types import not_upgraded
-from test_rescue import rescue
-
-NAME_BYTES, MIB = 16 << 10, 1 << 20
-CALL = 'return redis.call(unpack(ARGV))'
-# Publishes to KEYS[1] a payload of ARGV[1] bytes with the ID ARGV[2] and 33 MB of headers. KEYS[2] receives the reply.
-PUBLISH_WITH_HEADERS = """
-local words, value = {'QUEUE.PUBLISH', KEYS[1], string.rep('p', ARGV[1]), 'ID', ARGV[2]}, string.rep('v', 1000000)
-for _ = 1, 33 do
-    for _, word in ipairs({'HEADER', 'h', value}) do table.insert(words, word) end
-end
-local reply = redis.pcall(unpack(words))
-redis.call('SET', KEYS[2], reply.err or reply)
-return reply
-"""
-LARGEST_PAYLOAD = 554_063  # with which release 68e3423 could store that message
-
-
-def upgraded_cluster(count=3, **settings):
-    needs_one_program('an earlier release has other limits')
-    cluster = Cluster(count, {**CALM, **settings})
-    wait_raised(cluster)
-    return cluster
-
-
-def long_name(start):
-    return str(start).ljust(NAME_BYTES, '.')
+from support.backups import rescue
+from support.layouts import not_upgraded
+from support.sizes import CALL, MIB, NAME_BYTES, PUBLISH_WITH_HEADERS, long_name, upgraded_cluster
 
 
 def test_clients_have_long_names():

@@ -1,29 +1,7 @@
 """The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
-from harness import Skip, wait_for, wait_raised
-from compat_data import agree, converse, data_sets, make_snapshots, open_stored, restart, shared_names, snapshot_each_node, speaker, tags_of, upgraded
-
-
-def upgrades_itself(cluster):
-    """Returns whether the cluster raises its version without CLUSTER.UPGRADE, as it does under PBFT."""
-    return 'PEER_KEYS' in cluster.nodes[0].env
-
-
-def raise_version(cluster, stage, next_stage=None):
-    """Raises the cluster version and replays `stage`. Then checks `next_stage` after snapshots in the new format and a restart.
-
-    A stage that changes nothing needs no `next_stage`.
-    """
-    say = speaker(cluster.nodes[0])
-    if not upgrades_itself(cluster):
-        wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
-    wait_raised(cluster)
-    agree(cluster, upgraded(stage), 'after CLUSTER.UPGRADE')
-    if 'NODE_TYPE' in cluster.nodes[0].env:
-        snapshot_each_node(say, cluster.nodes)
-    else:
-        make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
-    restart(cluster)
-    agree(cluster, upgraded(next_stage or stage), 'after CLUSTER.UPGRADE, snapshots and a restart')
+from compat_data import agree, converse, data_sets, open_stored, shared_names, speaker, upgraded
+from harness import Skip
+from support.upgrades import raise_version, upgrades_itself
 
 
 def delete_shared_strings(cluster, stage):

@@ -4,10 +4,8 @@ import os
 from compat_data import converse, data_sets, open_stored, services_of, speaker
 from compat_engine import LAYOUTS, QUEUE, check_engine_is_used
 from harness import Cluster, released
-from test_backup import back_up, check_restored, restore
-from test_compat_data import raise_version
-from test_rescue import rescue
-from test_upgrade import start_as
+from support.backups import back_up, check_restored, rescue, restore
+from support.upgrades import raise_version, start_as
 
 STREAM = '{keys}stream'
 

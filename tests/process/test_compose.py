@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 from harness import BINARY, ROOT, SLOW
-from test_manifests import COMPOSE, compose_config, installed, node, read, settings
+from support.manifests import COMPOSE, compose_config, installed, node, read, settings
 
 PATH = os.path.join(ROOT, 'compose.yaml')
 NODES = ('n1', 'n2', 'n3')

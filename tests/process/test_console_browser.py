@@ -8,7 +8,7 @@ import struct
 
 from harness import HEAVY, Cluster, needs_one_program, needs_raft, wait_for, wait_raised
 from openapi import Checked
-from test_console import browse
+from support.console import browse
 
 SHORT_TIMEOUT = {'REQUEST_TIMEOUT': '3000'}  # A read without a majority waits this long.
 

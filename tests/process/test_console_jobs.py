@@ -7,8 +7,7 @@ import re
 from events import Events
 from harness import HEAVY, RETRY_WORDS, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode
-from test_job_queues import Process, celery_worker, javascript, python, sidekiq_commands
-from test_programs import leader_of_database_0
+from support.programs import Process, celery_worker, javascript, leader_of_database_0, python, sidekiq_commands
 
 COUNTS = ('waiting', 'active', 'delayed', 'retrying', 'failed', 'paused')
 

@@ -12,9 +12,9 @@ from harness import (BESIDE_LEGACY, BINARY, CALM, PBFT, ROOT, SLOW, Cluster, Ski
 from openapi import Checked
 from resp import as_map, encode
 from streams_compare import Redis, steps_of
+from support.transactions import together
 from test_cache_coherence import BACK
 from test_drivers import node_modules, run
-from test_transactions import together
 
 
 def in_database(node, number, proto=3):

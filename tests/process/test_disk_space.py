@@ -4,7 +4,8 @@ import time
 
 from harness import SLOW, Cluster, retry, wait_for
 from queue_help import ack, consume
-from resp import RespError, encode
+from resp import RespError
+from support.disks import send_all
 from test_disk import small_tmpfs
 
 SOON = 2 * SLOW
@@ -13,18 +14,6 @@ SOON = 2 * SLOW
 def used(place):
     disk = os.statvfs(place)
     return (disk.f_blocks - disk.f_bfree) * disk.f_frsize
-
-
-def send_all(client, commands):
-    """Sends the commands as one pipeline, and returns the replies with errors as values."""
-    client.send(b''.join(encode(*c) for c in commands))
-    replies = []
-    for _ in commands:
-        try:
-            replies.append(client.cmd_reply(60 * SLOW))
-        except RespError as error:
-            replies.append(error)
-    return replies
 
 
 def one_node(place, **env):

@@ -8,10 +8,10 @@ import os
 import subprocess
 import time
 
+from compat_data import make_snapshots, speaker
 from faults import Faults
 from harness import CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
-from compat_data import make_snapshots, speaker
-from test_backup import back_up, restore
+from support.backups import back_up, restore
 
 HOUR_MS = 3600 * 1000
 ONE_GROUP = {**CALM, 'GROUPS': '1'}

@@ -5,10 +5,10 @@ import struct
 from harness import expect_error, wait_for, wait_raised
 from import_support import assert_same, contents, pipeline, run_import
 from resp import as_map
-from test_hashes_zsets import cluster_with_engine
-from test_import import HOUR, MIB, add_everything, servers
-from test_large_values import PATIENT
-from test_layouts import started
+from support.imports import HOUR, MIB, add_everything, servers
+from support.keyspace import cluster_with_engine
+from support.large_values import PATIENT
+from support.layouts import started
 
 FUTURE_MS = 4102444800000
 

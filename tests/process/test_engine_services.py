@@ -3,7 +3,7 @@ import contextlib
 
 from harness import CALM, PBFT, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import as_map, encode
-from test_transactions import together
+from support.transactions import together
 
 CALL = 'return redis.call(unpack(ARGV))'
 LOCK_STATE = "redis.setresp(3) return redis.call('LOCK.INFO', KEYS[1]).map.state"

@@ -3,8 +3,8 @@ from compat_data import make_snapshots, speaker
 from harness import (CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for,
                      wait_raised)
 from resp import RespError, as_map, encode
+from support.memory import DATABASES, connect, group_of, info, used
 from test_cache_coherence import home, settled
-from test_shared_memory import DATABASES, connect, group_of, used
 
 LIMIT = 2 << 20
 VALUE = 'x' * 4000
@@ -15,10 +15,6 @@ POLICIES = [f'{keys}-{rule}' for keys in ('allkeys', 'volatile') for rule in ('l
 def new_cluster(count, policy='noeviction', start=True, **env):
     needs_one_program('it does not evict')
     return Cluster(count, env={**CALM, 'CACHE_MEMORY': str(LIMIT), 'MAXMEMORY_POLICY': policy, **env}, start=start)
-
-
-def info(client, field):
-    return dict(line.split(':', 1) for line in client.cmd('INFO').splitlines() if ':' in line)[field]
 
 
 def await_policy(cluster, database, policy):

@@ -8,9 +8,8 @@ from pathlib import Path
 
 from harness import BINARY, ROOT, SLOW, Cluster, needs_one_program, retry, wait_for, wait_raised
 from resp import as_map, text
+from support.programs import Process, celery_worker, leader_of_database_0, python
 from test_drivers import run
-from test_job_queues import Process, celery_worker, python
-from test_programs import leader_of_database_0
 
 EXAMPLES = os.path.join(ROOT, 'examples')
 PAYMENTS = '{shop}payments'

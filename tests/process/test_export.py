@@ -8,9 +8,9 @@ from harness import BINARY, SLOW, acquire, wait_for
 from import_support import Tap, assert_same, contents, pipeline
 from resp import Client, as_map
 from streams_compare import Redis
-from test_import import HOUR, MIB, add_everything, servers
-from test_job_queues import Process, javascript
-from test_large_values import PATIENT
+from support.imports import HOUR, MIB, add_everything, servers
+from support.large_values import PATIENT
+from support.programs import Process, javascript
 
 
 def export(port, target, *options, code=0):

@@ -1,21 +1,10 @@
 """Real file systems fill up: one of them harms nobody, and with all of them full, holders renew and BullMQ cleans up."""
 import contextlib
 import os
-import shutil
 
 from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
-from test_disk import small_tmpfs
-from test_disk_space import send_all
-from test_job_queues import Process, javascript
-from test_programs import leader_of_database_0
-from test_sick_disks import status, wait_until_it_leads_nothing
-
-MIB = 1 << 20
-
-
-def give_small_disks(stack, cluster):
-    for node in cluster.all:
-        node.env['DATA_DIR'] = node.data = os.path.join(stack.enter_context(small_tmpfs('200m')), 'data')
+from support.disks import MIB, ballast_of, fill, give_small_disks, leave_free, send_all, status, wait_for_redundancy, wait_until_it_leads_nothing
+from support.programs import Process, javascript, leader_of_database_0
 
 
 @contextlib.contextmanager
@@ -27,29 +16,6 @@ def cluster_on_small_disks():
         wait_raised(cluster)
         cluster.settle_leaders()
         yield cluster
-
-
-def ballast_of(node):
-    return os.path.join(os.path.dirname(node.data), 'ballast')
-
-
-def leave_free(node, size):
-    """Takes all but `size` bytes of the node's disk, as another program would."""
-    with open(ballast_of(node), 'ab') as ballast, contextlib.suppress(OSError):
-        os.posix_fallocate(ballast.fileno(), ballast.tell(), shutil.disk_usage(node.data).free - size)
-
-
-def fill(nodes, leaving=3 * MIB):
-    def all_are_full():
-        for node in nodes:
-            leave_free(node, leaving)
-        return all(node.metric('synaxis_wal_space_low') == 1 for node in nodes)
-    wait_for('the full disks to be noticed', all_are_full)
-
-
-def wait_for_redundancy(cluster):
-    wait_for('all nodes to count again', lambda: all(
-        node.ready() and node.metric('synaxis_consensus_groups_lacking_redundancy') == 0 for node in cluster.all), 60)
 
 
 def test_one_full_disk_is_announced_and_harms_nobody():

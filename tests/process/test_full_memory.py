@@ -2,7 +2,7 @@
 from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client
 from streams_compare import Redis
-from test_large_strings import MIB, pipeline, transaction
+from support.large_values import MIB, pipeline, transaction
 
 SMALL = {**CALM, 'CACHE_MEMORY': '8mb'}
 ALLOW_OOM = '#!lua flags=allow-oom\n'

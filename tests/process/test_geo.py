@@ -3,8 +3,8 @@ import math
 import random
 
 from harness import expect_error
-from test_hashes_zsets import cluster_with_engine
-from test_large_values import PATIENT
+from support.keyspace import cluster_with_engine
+from support.large_values import PATIENT
 
 LATITUDE_MAX = 85.05112878
 

@@ -6,23 +6,13 @@ import contextlib
 import time
 
 from compat_data import speaker
-from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
+from harness import CALM, SLOW, expect_error, needs_raft, wait_for
 from resp import RespError
+from support.keyspace import cluster_with_engine
+from support.large_values import PATIENT
 from test_cache_coherence import BACK
-from test_large_values import PATIENT
 
 HOUR = 3600
-
-
-def cluster_with_engine(count, **options):
-    needs_one_program('it has no collections')
-    cluster = Cluster(count, **{'env': CALM, **options})
-    try:
-        wait_raised(cluster)
-    except BaseException as error:
-        cluster.__exit__(type(error))
-        raise
-    return cluster
 
 
 def test_replies_that_are_newer_than_redis_7_0():

@@ -4,9 +4,9 @@ import random
 from compat_data import speaker
 from harness import expect_error
 from streams_compare import Redis
-from test_hashes_zsets import cluster_with_engine
-from test_large_values import PATIENT
-from test_random_commands import Server
+from support.comparison import Server
+from support.keyspace import cluster_with_engine
+from support.large_values import PATIENT
 
 REGISTERS = 16384
 SPARSE, DENSE = (b'HYLL' + bytes([kind, *[0] * 10, 0x80]) for kind in (1, 0))

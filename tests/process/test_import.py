@@ -1,7 +1,5 @@
 """Tests `synaxis import` against a real Redis and against a second Synaxis cluster."""
-import contextlib
 import os
-import random
 import re
 import subprocess
 
@@ -9,63 +7,8 @@ from harness import MEMORY_SLACK, SLOW, Cluster, Skip, free_port, needs_one_prog
 from import_support import Tap, assert_same, command_line, contents, import_json, pipeline, run_import
 from resp import Client
 from streams_compare import Redis
-from test_layouts import WITH_CACHE, started
-
-HOUR = 3600
-MIB = 1 << 20
-BINARY_TEXT = b'\xff\x00\r\n$1\r\n'
-
-
-@contextlib.contextmanager
-def servers(*redis_options, nodes=1, **cluster_options):
-    """Yields a Redis, a cluster, and a client of each."""
-    needs_one_program('an import needs cluster version 8')
-    with Redis(*redis_options) as redis, Cluster(nodes, **cluster_options) as cluster:
-        wait_raised(cluster)
-        with Client(redis.port) as old, cluster.nodes[0].client() as new:
-            yield redis, cluster, old, new
-
-
-def add_strings(client):
-    pipeline(client, [
-        *(('SET', f'k{i}', i) for i in range(600)),
-        ('SET', BINARY_TEXT, BINARY_TEXT, 'EX', 5 * HOUR), ('SET', '', ''), ('SET', 'n' * 1024, 'longest name'),
-        ('SET', 'one MiB', 'x' * MIB), ('SET', '{tag}large', random.Random(1).randbytes(2 * MIB + 5), 'EX', 7 * HOUR),
-        ('SELECT', 15), ('SET', 'k0', 'in another database'), ('SELECT', 0)])
-
-
-def add_streams(client):
-    pipeline(client, [
-        *(('XADD', 'log', f'{i}-1', 'n', i, BINARY_TEXT, BINARY_TEXT, 'n', 'again') for i in range(1, 1300)),
-        ('XGROUP', 'CREATE', 'log', 'busy', 0), ('XGROUP', 'CREATE', 'log', 'late', 0),
-        ('XGROUP', 'CREATE', 'log', BINARY_TEXT, '9999-9'), ('XGROUP', 'CREATECONSUMER', 'log', 'busy', 'unemployed'),
-        ('XREADGROUP', 'GROUP', 'busy', 'ann', 'COUNT', 700, 'STREAMS', 'log', '>'),
-        ('XREADGROUP', 'GROUP', 'busy', 'bob', 'COUNT', 500, 'STREAMS', 'log', '>'),
-        ('XREADGROUP', 'GROUP', 'late', 'ann', 'COUNT', 4, 'STREAMS', 'log', '>'), ('XACK', 'log', 'busy', '20-1'),
-        ('XCLAIM', 'log', 'busy', 'bob', 0, '30-1', 'IDLE', HOUR * 1000, 'RETRYCOUNT', 7),
-        # These remove entries that are pending.
-        ('XTRIM', 'log', 'MINID', '3-1'), ('XDEL', 'log', '50-1', '1299-1'), ('EXPIRE', 'log', 3 * HOUR),
-        ('XGROUP', 'CREATE', 'never used', 'g', '$', 'MKSTREAM'),
-        ('XADD', 'trimmed', '5-5', 'a', 1), ('XGROUP', 'CREATE', 'trimmed', 'g', 0),
-        ('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'trimmed', '>'), ('XTRIM', 'trimmed', 'MAXLEN', 0),
-        ('XADD', 'last ID', f'{2**64 - 1}-{2**64 - 1}', 'a', 1)])
-
-
-def add_collections(client):
-    many = [f'element {i}' for i in range(2500)]
-    pipeline(client, [
-        ('RPUSH', 'list', 'a', '', 'a', BINARY_TEXT), ('SADD', 'set', '', BINARY_TEXT), ('SADD', 'numbers', 3, 1, 2),
-        ('HSET', 'hash', '', '', BINARY_TEXT, BINARY_TEXT), ('EXPIRE', 'hash', 2 * HOUR),
-        ('ZADD', 'zset', '-inf', 'a', 'inf', 'b', 0.1, BINARY_TEXT, '1e-300', 'c', 2**53 + 2, 'd', '-0', 'e'),
-        ('RPUSH', 'long list', *many), ('EXPIRE', 'long list', 4 * HOUR), ('SADD', 'long set', *many),
-        ('HSET', 'long hash', *many), ('ZADD', 'long zset', *(word for i, m in enumerate(many) for word in (i / 7, m))),
-        ('RPUSH', 'wide list', 'w' * 5 * MIB), ('SELECT', 3), ('RPUSH', 'list', *many), ('SELECT', 0)])
-
-
-def add_everything(client):
-    add_strings(client)
-    add_streams(client)
-    add_collections(client)
+from support.imports import HOUR, MIB, add_everything, add_streams, servers
+from support.layouts import WITH_CACHE, started
 
 
 def test_a_redis_is_copied_into_a_sharded_cluster():

@@ -5,7 +5,7 @@ import time
 
 from harness import ROOT
 from import_support import assert_same, contents, import_json, pipeline, run_import
-from test_import import HOUR, add_everything, servers
+from support.imports import HOUR, add_everything, servers
 
 
 def save(redis, client):

@@ -13,8 +13,8 @@ from harness import SLOW, Skip, free_port, tls_settings, wait_for
 from import_support import Tap, assert_same, command_line, contents, pipeline, run_import
 from resp import Client, encode
 from streams_compare import Redis
-from test_import import HOUR, MIB, add_collections, add_everything, add_streams, servers
-from test_job_queues import Process, javascript
+from support.imports import HOUR, MIB, add_collections, add_everything, add_streams, servers
+from support.programs import Process, javascript
 
 AT_ONCE = ('--repl-diskless-sync-delay', '0')
 FROM_DISK = ('--repl-diskless-sync', 'no')

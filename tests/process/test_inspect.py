@@ -1,19 +1,11 @@
 """`synaxis inspect` reads the data directory of a stopped node, intact or damaged, without changing it."""
 import hashlib
-import json
 import os
 import shutil
-import subprocess
 
-from harness import BINARY, PBFT, Cluster, acquire, needs_raft, retry
 from compat_data import data_sets, make_snapshots, open_stored, speaker, tags_of
-
-
-def inspect(path, code=0):
-    """Runs `synaxis inspect --json` and checks its exit code. Returns the parsed report, or stderr if there is none."""
-    done = subprocess.run([BINARY, 'inspect', path, '--json'], capture_output=True, text=True, check=False)
-    assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stderr[-500:]}{done.stdout[-500:]}'
-    return json.loads(done.stdout) if done.stdout else done.stderr
+from harness import PBFT, Cluster, acquire, needs_raft, retry
+from support.backups import files_of, flip, inspect
 
 
 def sums(path):
@@ -94,22 +86,10 @@ def test_what_earlier_releases_left():
                 assert sum(group['keys'] for group in told['keys']) > 0
 
 
-def flip(path, at):
-    with open(path, 'r+b') as stream:
-        stream.seek(at)
-        byte = stream.read(1)[0]
-        stream.seek(at)
-        stream.write(bytes([byte ^ 1]))
-
-
 def written(path):
     """Returns the length of a log segment without its trailing zeros, which were never written."""
     with open(path, 'rb') as stream:
         return len(stream.read().rstrip(b'\0'))
-
-
-def files_of(node, kind):
-    return sorted(os.path.join(node.data, name) for name in os.listdir(node.data) if name.startswith(kind))
 
 
 def test_damage_is_named_and_the_rest_is_shown():

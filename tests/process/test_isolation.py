@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from harness import SLOW, acquire, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, as_map, encode, text
-from test_client_unblock import waits
-from test_transactions import together
+from support.blocking import waits
+from support.transactions import together
 
 PATIENCE = 30 * SLOW
 WAIT_MS = int(PATIENCE * 1000)

@@ -8,9 +8,8 @@ import subprocess
 from compat_data import data_sets, open_stored, speaker
 from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import as_map
-from test_backup import back_up, restore, tool
-from test_growth import grow, newcomers
-from test_rescue import rescue
+from support.backups import back_up, rescue, restore, tool
+from support.growth import grow, newcomers
 
 EXIT_USAGE, EXIT_DATA = 2, 65
 NAMES = [f'name{i}' for i in range(20)] + [f'{{tag{i}}}name' for i in range(20)]

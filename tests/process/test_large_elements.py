@@ -5,7 +5,7 @@ import shutil
 from compat_data import make_snapshots, restart, speaker
 from harness import CALM, HEAVY, Cluster, blocked, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode
-from test_backup import back_up, restore
+from support.backups import back_up, restore
 
 MIB = 1 << 20
 LONG = 'abcdefg' * (5 * MIB // 7)  # This exceeds a frame, a piece of a snapshot and a part of a checkpoint.

@@ -4,11 +4,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import CALM, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
-from resp import Client, RespError, encode
+from resp import Client
 from streams_compare import Redis
+from support.large_values import MIB, pipeline, transaction
 from test_cache_coherence import BACK
 
-MIB = 1 << 20
 PART = MIB // 4
 RUN_ALL = """
 local replies, at = {}, 1
@@ -23,21 +23,6 @@ return replies
 def prepare(cluster):
     needs_one_program('older nodes change only strings of up to 1 MiB')
     wait_raised(cluster)
-
-
-def comparable(reply):
-    if isinstance(reply, list):
-        return [comparable(item) for item in reply]
-    return reply.text if isinstance(reply, RespError) else reply
-
-
-def pipeline(client, commands):
-    client.send(b''.join(encode(*command) for command in commands))
-    return [comparable(client.read()) for _ in commands]
-
-
-def transaction(client, commands):
-    return pipeline(client, [('MULTI',), *commands, ('EXEC',)])[-1]
 
 
 def script(client, commands):

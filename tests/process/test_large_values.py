@@ -9,72 +9,13 @@ import tempfile
 import threading
 import time
 
-from harness import CALM, HEAVY, PBFT, SLOW, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, HEAVY, SLOW, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
-from test_backup import back_up, restore
+from support.backups import back_up, restore
+from support.large_values import MB, PATIENT, error_of, get, owed, put, read_bulk, value_of
 from test_cache_coherence import clients_of, settled
 
-MB = 1 << 20
 LONG = bool(os.environ.get('SYN_FULL'))
-# On a busy disk, large writes can exceed the default request timeout, and under PBFT the default CLOCK_SLACK.
-PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60000', **({'CLOCK_SLACK': '30000'} if PBFT else {})}
-
-
-def value_of(size, seed=1):
-    """Returns `size` deterministic bytes in which no two megabytes are equal."""
-    line = b''.join(b'%08x' % (i * 2654435761 + seed & 0xffffffff) for i in range(12345))
-    return (line * (size // len(line) + 1))[:size]
-
-
-def read_bulk(client):
-    """Reads one bulk string into a preallocated buffer, to avoid repeated copying."""
-    while b'\r\n' not in client.buffer:
-        client.buffer += client.sock.recv(65536)
-    if client.buffer[:1] == b'>':
-        client.pushes.append(client.read_push())
-        return read_bulk(client)
-    head, _, rest = client.buffer.partition(b'\r\n')
-    assert head[:1] == b'$', head[:200]
-    size = int(head[1:])
-    if size < 0:
-        client.buffer = rest
-        return None
-    whole = bytearray(size + 2)
-    have = min(len(rest), len(whole))
-    whole[:have] = rest[:have]
-    client.buffer = rest[have:]
-    view = memoryview(whole)
-    while have < len(whole):
-        got = client.sock.recv_into(view[have:])
-        assert got > 0, f'closed after {have} of {size} bytes'
-        have += got
-    assert whole[-2:] == b'\r\n'
-    return bytes(whole[:-2])
-
-
-def get(client, *command):
-    client.sock.settimeout(60 * SLOW)
-    client.send(encode(*command))
-    return read_bulk(client)
-
-
-def owed(client):
-    """Returns the number of clients on this node that have unread replies."""
-    return sum(' omem=0 ' not in line for line in client.cmd('CLIENT', 'LIST').splitlines())
-
-
-def put(client, *command):
-    client.sock.settimeout(60 * SLOW)
-    client.send(encode(*command))
-    return client.cmd_reply(150 * SLOW)
-
-
-def error_of(call, *args):
-    try:
-        answer = call(*args)
-    except RespError as error:
-        return error.text
-    raise AssertionError(f'no error, but {answer!r}')
 
 
 def elections(cluster):

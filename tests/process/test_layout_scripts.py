@@ -5,7 +5,7 @@ import signal
 from harness import expect_error, retry
 from resp import Client
 from streams_compare import Redis
-from test_layouts import CALL, pipelined, started
+from support.layouts import CALL, pipelined, started
 
 # Runs each argument as a command, and returns all replies.
 RUN = """local replies = {}

@@ -1,45 +1,17 @@
 """NODE_TYPE places data: every layout runs the command engine, and STREAMS_WITH says which nodes have the streams."""
-import contextlib
 import os
 import random
 import tempfile
 
-from harness import Cluster, blocked, cluster_version, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import Cluster, blocked, cluster_version, expect_error, needs_raft, released, retry, wait_for, wait_raised
 from redis_state import RedisState
-from resp import Client, RespError, as_map, encode, text
+from resp import Client, as_map, encode
 from streams_compare import Redis
-from test_backup import back_up, restore
-from test_growth import newcomers
-from test_job_queues import celery_worker, check_program, javascript, python
-from test_rescue import rescue
-from test_upgrade import start_as
-
-THREE = ('lock_manager', 'queue_node', 'cache_node')
-WITH_CACHE = {'STREAMS_WITH': 'cache'}
-CALL = 'return redis.call(unpack(ARGV))'
-
-
-def cluster_of(types, env=None, **options):
-    needs_one_program('these layouts have the engine from cluster version 9 on')
-    if len(types) == 1:
-        return Cluster(1, env={'NODE_TYPE': types[0], **(env or {})}, **options)
-    needs_raft('all nodes serve the same')
-    return Cluster(len(types), env=env, per_node={f'n{i}': {'NODE_TYPE': word} for i, word in enumerate(types, 1)}, **options)
-
-
-@contextlib.contextmanager
-def started(types=THREE, env=None):
-    with cluster_of(types, env) as cluster:
-        wait_raised(cluster)
-        with cluster.nodes[0].client() as client:
-            yield cluster, client
-
-
-def transaction(client, *commands):
-    client.cmd('MULTI')
-    for command in commands:
-        client.cmd(*command.split())
-    return client.cmd('EXEC')
+from support.backups import back_up, rescue, restore
+from support.growth import newcomers
+from support.layouts import CALL, THREE, WITH_CACHE, cluster_of, pipelined, started, transaction
+from support.programs import celery_worker, check_program, javascript, python
+from support.upgrades import start_as
 
 
 def scan(client, *options):
@@ -182,17 +154,6 @@ COMMANDS = ['XADD S ID f v'] * 5 + ['SET K v'] * 3 + """XLEN S, XRANGE S - +, XR
     TOUCH A, TYPE A, EXPIRE A 9000, EXPIRE A 9000 NX, EXPIRE A 9000 XX, EXPIRE A 0, PERSIST A, TTL A, EXPIRETIME A, OBJECT REFCOUNT A,
     RENAME S S, RENAME K K, RENAMENX S S, RENAMENX K K, XGROUP CREATE S g 0 MKSTREAM, XREADGROUP GROUP g c STREAMS S >""".split(',')
 LISTINGS = ['DBSIZE', 'KEYS *']
-
-
-def pipelined(client, commands):
-    """Returns the replies, with an error's first word in its place, and without the values that depend on the server."""
-    client.send(b''.join(encode(*command) for command in commands))
-    replies = []
-    for name, *_ in commands:
-        reply = client.read()
-        reply = reply.word if isinstance(reply, RespError) else text(reply)
-        replies.append(sorted(reply) if name == 'KEYS' else min(reply, 1) if name in ('TTL', 'EXPIRETIME') else reply)
-    return replies
 
 
 def compare(ours, theirs, templates, names, depth, count=1000):

@@ -14,8 +14,8 @@ from compat_engine import CACHE, LAYOUTS, LOCKS, QUEUE
 from harness import ANY_RELEASE, BINARY, CALM, ROOT, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from openapi import load
 from resp import RespError, as_map, encode
-from test_backup import back_up
-from test_openapi import operations, tell_keys, tell_locks, tell_queues
+from support.api_stories import operations, tell_keys, tell_locks, tell_queues
+from support.backups import back_up
 
 BUILD = pathlib.Path(BINARY).parent
 TRACED = BUILD / 'tests/legacy/synaxis-legacy-traced'

@@ -5,8 +5,8 @@ import contextlib
 
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released, wait_raised
 from resp import RespError, as_map, text
+from support.layouts import not_upgraded
 from test_cache_coherence import BACK
-from test_node_types import not_upgraded
 
 CALL = 'return redis.call(unpack(ARGV))'
 

@@ -1,10 +1,9 @@
 """Lock ownership: shared owner names, locks with a secret key, and clients that disconnect or are cut off."""
-import contextlib
-import signal
 import subprocess
 
 from harness import BINARY, SLOW, Cluster, acquire, expect_error, needs_one_program, wait_for
 from resp import as_map, encode
+from support.locks import hang_up, no_majority
 
 
 def test_once_refuses_an_owner_that_has_the_lock():
@@ -57,26 +56,6 @@ def test_a_lock_with_a_key_is_its_holders_alone():
 
 def free(client, name):
     return as_map(client.cmd('LOCK.INFO', name))['state'] == 'FREE'
-
-
-@contextlib.contextmanager
-def no_majority(cluster, awake):
-    """Freezes all nodes except `awake`, so that nothing can commit."""
-    others = [node for node in cluster.nodes if node is not awake]
-    for node in others:
-        node.signal(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for node in others:
-            node.signal(signal.SIGCONT)
-
-
-def hang_up(node, client):
-    clients = f'synaxis_connections{{node_id="{node.name}",door="resp"}}'
-    before = node.metric(clients)
-    client.close()
-    wait_for('the node to see it', lambda: node.metric(clients) < before)
 
 
 def test_a_grant_to_a_disconnected_client_is_released():

@@ -6,8 +6,8 @@ import time
 
 from harness import SLOW, Cluster, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import encode
-from test_probe_port import ask
-from test_systemd import Listener
+from support.deployment import Listener
+from support.status import ask
 
 ENDLESS = 'while true do end'
 ELECTION_MS = int(1000 * SLOW)

@@ -4,9 +4,9 @@ import shutil
 from harness import CALM, PBFT, Cluster, acquire, needs_one_program, needs_raft, retry, wait_for
 from history import Load
 from resp import as_map
-from test_can_stop import can_stop
+from support.deployment import Hosts, host_cluster
+from support.status import can_stop
 from test_members import goes_on, joining, members_of
-from test_settings import Hosts, host_cluster
 
 
 def replicas(node):

@@ -1,58 +1,16 @@
 """Checks deploy/kubernetes and docker/compose*.yml against their schemas, and for mistakes that schemas miss."""
-import fcntl
-import functools
-import glob
 import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 
-from harness import BINARY, ROOT, SLOW, Skip
+from harness import BINARY, ROOT, SLOW
+from support.manifests import COMPOSE, HERE, compose_config, installed, kubernetes, node, parts, pod_environment, pod_secrets, read, settings
 
-HERE = os.path.join(ROOT, 'tests', 'process', 'manifests')
-COMPOSE = [os.path.join(ROOT, 'docker', name) for name in ('compose.yml', 'compose.pbft.yml', 'compose.secrets.yml', 'compose.pbft-secrets.yml')]
 TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1', 'NetworkPolicy': 'networking/v1',
          'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1'}
-
-
-def node(*words):
-    done = subprocess.run(['node', *words], cwd=HERE, capture_output=True, text=True, timeout=60 * SLOW, check=False)
-    return done.returncode, done.stdout + done.stderr
-
-
-def installed():
-    if not shutil.which('npm'):
-        raise Skip('npm is not installed')
-    with open(os.path.join(HERE, 'package-lock.json'), encoding='utf-8') as guard:
-        fcntl.flock(guard, fcntl.LOCK_EX)
-        if not os.path.exists(os.path.join(HERE, 'node_modules', 'yaml')):
-            words = ['npm', 'ci', '--no-audit', '--no-fund', '--ignore-scripts', '--fetch-retries=1']
-            done = subprocess.run(words, cwd=HERE, capture_output=True, text=True, check=False)
-            if done.returncode:
-                raise Skip('npm cannot fetch the types: ' + (done.stderr.strip().splitlines() or ['no reason given'])[-1])
-
-
-def read(*files):
-    installed()
-    code, output = node('manifests.mjs', 'read', *files)
-    assert code == 0, output
-    return json.loads(output)
-
-
-@functools.lru_cache(None)
-def kubernetes():
-    """Returns the documents of deploy/kubernetes, keyed by (kind, name)."""
-    return {(one['kind'], one['metadata']['name']): one for one in read(*sorted(glob.glob(os.path.join(ROOT, 'deploy', 'kubernetes', '*.yaml'))))}
-
-
-def parts():
-    """Returns the StatefulSet's spec, its pod template, and the template's only container."""
-    nodes = kubernetes()['StatefulSet', 'synaxis']['spec']
-    [container] = nodes['template']['spec']['containers']
-    return nodes, nodes['template'], container
 
 
 def test_manifests_have_kubernetes_types():
@@ -104,36 +62,6 @@ def test_pods_are_what_kubernetes_lets_run():
     assert {probe['port'] for probe in probes.values()} <= ports
 
 
-def pod_secrets():
-    """Returns the paths of the files that a pod gets from its Secret, with contents for them."""
-    mount = next(mount['mountPath'] for mount in parts()[2]['volumeMounts'] if mount['name'] == 'secrets')
-    return {f'{mount}/{key}': f'the {key} of a secret' for key in ('requirepass', 'peer-secret')}
-
-
-def pod_environment(number):
-    """Returns the environment of a pod: the variables of the image and the manifest.
-
-    It includes the variables that Kubernetes would add for each Service if the manifest did not disable them.
-    """
-    env = {'SYNAXIS_NODE_HOST': '0.0.0.0', 'KUBERNETES_SERVICE_HOST': '10.96.0.1', 'KUBERNETES_PORT': 'tcp://10.96.0.1:443'}
-    for (kind, name), document in kubernetes().items():
-        if kind == 'Service' and document['spec'].get('clusterIP') != 'None':
-            prefix = name.upper().replace('-', '_')
-            first = document['spec']['ports'][0]['port']
-            env.update({f'{prefix}_SERVICE_HOST': '10.96.0.10', f'{prefix}_SERVICE_PORT': str(first), f'{prefix}_PORT': f'tcp://10.96.0.10:{first}'})
-            for port in document['spec']['ports']:
-                place = f"{prefix}_PORT_{port['port']}_TCP"
-                env.update({f"{prefix}_SERVICE_PORT_{port['name'].upper()}": str(port['port']), place: f"tcp://10.96.0.10:{port['port']}",
-                            f'{place}_PROTO': 'tcp', f'{place}_PORT': str(port['port']), f'{place}_ADDR': '10.96.0.10'})
-    for one in parts()[2]['env']:
-        # The first pod runs on a machine without a zone.
-        fields = {'metadata.name': f'synaxis-{number}', 'metadata.namespace': 'shop',
-                  "metadata.labels['topology.kubernetes.io/zone']": f'eu-west-{number}a' if number else ''}
-        value = one['value'] if 'value' in one else fields[one['valueFrom']['fieldRef']['fieldPath']]
-        env[one['name']] = re.sub(r'\$\((\w+)\)', lambda found: env[found[1]], value)
-    return env
-
-
 def test_the_server_accepts_the_environment_of_a_pod():
     nodes, _, container = parts()
     members = next(one['value'] for one in container['env'] if one['name'] == 'SYNAXIS_CLUSTER_NODES').split(',')
@@ -148,12 +76,6 @@ def test_the_server_accepts_the_environment_of_a_pod():
             env = {**{name: files.get(value, value) for name, value in pod_environment(number).items()}, 'SYNAXIS_DATA_DIR': f'{folder}/data'}
             done = subprocess.run([BINARY, 'server', '--check-config'], env=env, cwd=folder, capture_output=True, text=True, timeout=30 * SLOW, check=False)
             assert done.returncode == 0, done.stderr
-
-
-def settings():
-    """Returns the names of the server's settings, with the SYNAXIS_ prefix."""
-    shown = subprocess.run([BINARY, 'server', '--print-config'], env={}, capture_output=True, text=True, timeout=30 * SLOW, check=True).stdout
-    return {f'SYNAXIS_{name}' for name in re.findall(r'^(\w+)=', shown, re.M)}
 
 
 def test_compose_files_keep_to_the_schema():
@@ -191,15 +113,6 @@ def test_each_variable_of_compose_is_ours():
         with open(path, encoding='utf-8') as stream:
             used = set(re.findall(r'\$\{(\w+)', stream.read())) - {'CONSENSUS_TYPE'}  # That one is only checked.
         assert used and all(name.startswith('SYNAXIS_') for name in used), used
-
-
-def compose_config(*names, **variables):
-    """Runs `docker-compose config` in docker/ with these files and variables, and returns the completed process."""
-    if not shutil.which('docker-compose'):
-        raise Skip('docker-compose is not installed')
-    files = [word for name in names for word in ('-f', name)]
-    return subprocess.run(['docker-compose', '--env-file', '.env.example', *files, 'config'], cwd=os.path.join(ROOT, 'docker'),
-                          env={'PATH': os.environ['PATH'], **variables}, capture_output=True, text=True, timeout=60 * SLOW, check=False)
 
 
 def pbft_nodes(*more_files, **variables):

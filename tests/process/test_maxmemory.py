@@ -5,9 +5,8 @@ import shutil
 from compat_data import make_snapshots, speaker
 from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError
-from test_backup import back_up, restore
-from test_eviction import info
-from test_shared_memory import connect, used
+from support.backups import back_up, restore
+from support.memory import connect, info, used
 
 SETTING = 2 << 20
 

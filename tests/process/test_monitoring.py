@@ -8,7 +8,6 @@ import fcntl
 import filecmp
 import glob
 import json
-import math
 import os
 import re
 import shutil
@@ -16,16 +15,12 @@ import subprocess
 import sys
 import threading
 import time
-import urllib.parse
-import urllib.request
 
-from harness import ROOT, SLOW, Cluster, Skip, acquire, expect_error, free_port, needs_one_program, retry, wait_for
+from harness import ROOT, Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for
 from queue_help import ack, consume, publish
 from resp import RespError, as_map, encode
+from support.monitoring import DASHBOARDS, MONITORING, RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
 
-MONITORING = os.path.join(ROOT, 'docker', 'monitoring')
-RULES = os.path.join(MONITORING, 'rules', 'synaxis.yml')
-DASHBOARDS = os.path.join(MONITORING, 'grafana', 'dashboards')
 GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
 SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)*)")?\} (\d+)$', re.M)
 # These panels may show only zeros during a short, healthy run.
@@ -34,39 +29,9 @@ QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes n
          'Nodes not reporting', 'Unreachable peers')
 
 
-def tool(name):
-    for path in (shutil.which(name), os.path.join(ROOT, '.run', 'tools', name)):
-        if path and os.access(path, os.X_OK):
-            return path
-    raise Skip(f'{name} is not installed (tools/setup.sh test)')
-
-
-def run(*words, **more):
-    done = subprocess.run(words, capture_output=True, text=True, timeout=120 * SLOW, check=False, **more)
-    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-1000:]
-    return done.stdout
-
-
-def text_of(path):
-    with open(path, encoding='utf-8') as stream:
-        return stream.read()
-
-
-def dashboards():
-    return {os.path.basename(path)[:-5]: json.loads(text_of(path)) for path in sorted(glob.glob(os.path.join(DASHBOARDS, '*.json')))}
-
-
 def queries():
     """Returns (dashboard, panel title, query) for every query of every dashboard."""
     return [(name, panel['title'], target['expr']) for name, board in dashboards().items() for panel in board['panels'] for target in panel.get('targets', ())]
-
-
-def as_grafana(query, job='.*'):
-    """Substitutes the dashboard variables as Grafana does when "All" is selected for every variable but `job`."""
-    for name, value in {'$cluster': '.*', '$namespace': '.*', '$job': job, '$instance': '.*', '$__rate_interval': '20s'}.items():
-        query = query.replace(name, value)
-    assert '$' not in query, query
-    return query
 
 
 def shipped_config(clusters):
@@ -78,42 +43,6 @@ def shipped_config(clusters):
         assert found == 1, name
     # Drop DNS discovery, because the test's nodes have no DNS names.
     return re.sub(r'    dns_sd_configs:.*\n(?:      .*\n)+', '', config)
-
-
-class Prometheus:
-    """A real Prometheus on loopback."""
-
-    def __init__(self, base, config):
-        self.port = free_port()
-        self.path = os.path.join(base, 'prometheus.yml')
-        with open(self.path, 'w', encoding='utf-8') as stream:
-            stream.write(config)
-        self.log = os.path.join(base, 'prometheus.log')
-        self.begun = time.time()
-        with open(self.log, 'wb') as log:
-            self.proc = subprocess.Popen([tool('prometheus'), f'--config.file={self.path}', f'--storage.tsdb.path={base}/prometheus',
-                                          f'--web.listen-address=127.0.0.1:{self.port}'], stdout=log, stderr=log)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.proc.kill()
-        self.proc.wait()
-
-    def ask(self, path, **words):
-        url = f'http://127.0.0.1:{self.port}/api/v1/{path}'
-        with urllib.request.urlopen(url, urllib.parse.urlencode(words).encode() if words else None, timeout=20 * SLOW) as answer:
-            return json.load(answer)['data']
-
-    def values(self, query):
-        """Returns all values that a graph of the query would show since Prometheus started."""
-        end = time.time() + 1  # The latest sample is newer than the last whole step.
-        found = self.ask('query_range', query=query, start=self.begun, end=end, step=1)['result']
-        return [value for series in found for _, text in series['values'] if not math.isnan(value := float(text))]
-
-    def now(self, query):
-        return {tuple(sorted(series['metric'].items())): float(series['value'][1]) for series in self.ask('query', query=query)['result']}
 
 
 def use_locks(nodes):

@@ -18,8 +18,8 @@ from harness import ROOT, Cluster, needs_one_program, needs_raft, retry, wait_fo
 from proxy import ProxiedCluster
 from queue_help import publish
 from resp import encode
-from test_divergence import SETTINGS, diverge
-from test_monitoring import RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
+from support.divergence import SETTINGS, diverge
+from support.monitoring import RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
 
 JOB, OTHER_JOB = 'orders', 'bystander'
 UNKNOWN = ('Unknown', 'text')

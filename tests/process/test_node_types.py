@@ -1,42 +1,13 @@
 """NODE_TYPE: a cluster with three nodes of each type, clusters with a single type, and changing a node's type."""
-import contextlib
-
-from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for
 from resp import as_map
+from support.growth import newcomers
+from support.layouts import check, fill, not_upgraded, typed, types_of
 from test_cli import synaxis
-from test_growth import newcomers
 
 WORDS = {'lock': 'lock_manager', 'queue': 'queue_node', 'cache': 'cache_node'}
 # The names are lock1 to cache9, so that each node has a distinct number.
 NINE = [f'{kind}{3 * at + i}' for at, kind in enumerate(WORDS) for i in (1, 2, 3)]
-
-
-def typed(types, **options):
-    """Returns a cluster in which each node has the NODE_TYPE that `types` gives for its name."""
-    needs_one_program('it does not divide groups among services')
-    return Cluster(len(types), names=list(types), per_node={name: {'NODE_TYPE': word} for name, word in types.items()}, **options)
-
-
-@contextlib.contextmanager
-def not_upgraded(release, types, **options):
-    """Yields a cluster that runs this program at the cluster version of an earlier release."""
-    with typed(types, start=False, **options) as cluster:
-        for node in cluster.all:
-            node.start(release)
-        cluster.wait_ready()
-        # This program would take a cluster without an ID for a new one, and raise its version.
-        for node in [] if PBFT else cluster.all:
-            with node.client() as client:
-                wait_for("the peers' versions", lambda client=client: client.cmd('CLUSTER.UPGRADE'))
-                if 'cluster_id:' not in client.cmd('INFO', 'server'):  # a027c02 shows no ID, but a removal waits for it.
-                    assert 'no such member' in expect_error('ERR', retry, client.cmd, 'CLUSTER.REMOVE', 'n9')
-                wait_for('the cluster ID', lambda client=client: 'cluster_id:\r' not in client.cmd('INFO', 'server'))
-        wait_raised(cluster)
-        # A PBFT cluster upgrades itself unless one node keeps the release.
-        for node in cluster.all[:-1] if PBFT else cluster.all:
-            node.terminate()
-        cluster.start()
-        yield cluster
 
 
 def nine():
@@ -55,33 +26,6 @@ def groups(node):
 
 def replicas(row):
     return {as_map(one)['id'] for one in row['replicas']}
-
-
-def types_of(node):
-    with node.client() as client:
-        return {as_map(row)['id']: as_map(row)['node_type'] for row in client.cmd('CLUSTER.NODES')}
-
-
-def fill(node):
-    """Stores a lock, keys and messages through one node. Returns the lock's fencing token."""
-    with node.client() as client:
-        token = acquire(client, 'payroll', 'OWNER', 'alice', 'TTL', 600000)['token']
-        for i in range(20):
-            retry(client.cmd, 'SET', f'key{i}', f'value{i}')
-            retry(client.cmd, 'QUEUE.PUBLISH', 'mail', f'letter {i}')
-    return token
-
-
-def check(node, token):
-    """Checks that everything stored by fill() is visible through this node."""
-    with node.client() as client:
-        text = expect_error('LOCKED', retry, client.cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
-        assert f'token {token}' in text, text
-        assert [retry(client.cmd, 'GET', f'key{i}') for i in range(20)] == [f'value{i}' for i in range(20)]
-        assert retry(client.cmd, 'DBSIZE') == 20
-        assert len(retry(client.cmd, 'KEYS', '*')) == 20
-        info = as_map(retry(client.cmd, 'QUEUE.INFO', 'mail'))
-        assert info['messages'] == 20, info
 
 
 def leader_of(cluster, service):

@@ -4,7 +4,7 @@ import shutil
 import signal
 
 from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_for
-from test_status import wait_verdict
+from support.status import wait_verdict
 
 KEYS, TOLD = 150, 'DATA_DIR is an old copy'
 

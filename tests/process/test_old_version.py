@@ -9,7 +9,7 @@ import time
 
 from harness import ANY_RELEASE, BINARY, Cluster, cluster_version, expect_error, needs_one_program, released, retry, wait_raised
 from random_commands import NAMES, Commands
-from test_random_commands import LENGTH, SEED, Server, chunks, final_state, repeatable, report, same
+from support.comparison import LENGTH, SEED, Server, chunks, final_state, repeatable, report, same
 
 OLD_VERSION = 6
 RUN_ONE = 'return redis.pcall(unpack(ARGV))'

@@ -3,7 +3,7 @@ import itertools
 
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
 from resp import RespError, as_map, encode, text
-from test_transactions import together
+from support.transactions import together
 
 
 class NewCluster(Cluster):

@@ -10,8 +10,7 @@ import time
 from faults import Faults
 from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
-
-LIAR = os.path.join(os.path.dirname(BINARY), 'tests', 'liar', 'synaxis-liar')
+from support.pbft import LIAR
 
 
 def state(node):

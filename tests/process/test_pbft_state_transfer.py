@@ -6,9 +6,9 @@ import shutil
 import time
 
 from harness import SLOW, Cluster, acquire, retry, wait_for
+from support.disks import send_all
+from support.pbft import keyed
 from test_disk import small_tmpfs
-from test_peer_keys import keyed
-from test_disk_space import send_all
 
 
 def fill(client, first, count):

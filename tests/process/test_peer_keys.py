@@ -7,12 +7,9 @@ import tempfile
 
 from harness import BINARY, CALM, SLOW, Cluster, acquire, needs_one_program, released, retry, wait_for, wait_raised
 from history import Load
-from tampering_proxy import TamperingProxy
 from proxy import ProxiedCluster
-
-
-def keygen(*words, cwd):
-    return subprocess.run([BINARY, 'keygen', *words], capture_output=True, text=True, timeout=20 * SLOW, check=False, cwd=cwd, umask=0)
+from support.pbft import copy, keyed, keygen
+from tampering_proxy import TamperingProxy
 
 
 def contents(folder):
@@ -44,23 +41,6 @@ def test_keygen_rotates_one_key_and_the_old_one_stays_good():
             assert len(lines) == 2 and lines[1] == before['n2.pub'].splitlines()[0] != lines[0]
             before = after
         assert keygen('n3', '--rotate', '--out', 'k', cwd=base).returncode == 1
-
-
-def keyed(cluster):
-    """Generates keys for an unstarted cluster, and gives each node its own PEER_KEYS directory."""
-    needs_one_program('it has no PEER_KEYS')
-    names = [node.name for node in cluster.nodes]
-    assert keygen(*names, cwd=cluster.base).returncode == 0
-    for node in cluster.nodes:
-        node.env['PEER_KEYS'] = os.path.join(cluster.base, node.name + '-keys')
-        os.mkdir(node.env['PEER_KEYS'])
-        copy(cluster, node, f'{node.name}.key', *(f'{name}.pub' for name in names))
-    return cluster
-
-
-def copy(cluster, node, *files, source='keys'):
-    for file in files:
-        shutil.copy(os.path.join(cluster.base, source, file), node.env['PEER_KEYS'])
 
 
 def refusals(cluster):

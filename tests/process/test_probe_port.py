@@ -5,15 +5,7 @@ import subprocess
 
 from harness import BINARY, SLOW, Cluster, free_port, wait_for
 from pki import Pki
-
-
-def ask(port, request):
-    """Returns the status and the body of the answer, after checking that its headers reveal nothing."""
-    with socket.create_connection(('127.0.0.1', port), timeout=10 * SLOW) as sock:
-        sock.sendall(f'{request} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
-        head, body = sock.makefile('rb').read().decode().split('\r\n\r\n', 1)
-    assert 'synaxis' not in head.lower(), head
-    return int(head.split()[1]), body
+from support.status import ask
 
 
 def healthcheck(env):

@@ -7,9 +7,9 @@ import re
 import subprocess
 import tempfile
 
-from harness import PBFT, ROOT, SLOW, Cluster, Skip, wait_for, wait_raised
+from harness import ROOT, SLOW, Cluster, Skip, wait_for, wait_raised
 from manual_examples import GO, PYTHON
-from resp import as_map
+from support.programs import leader_of_database_0, need_php
 from test_drivers import need, node_modules, run
 
 HERE = os.path.join(ROOT, 'tests', 'programs')
@@ -52,14 +52,6 @@ class Program:
         return self.child.wait(20 * SLOW) == 0 and all(line == self.finds or line.startswith('again: ') for line in self.said())
 
 
-def leader_of_database_0(cluster):
-    if PBFT:
-        return cluster.leader()
-    with cluster.nodes[0].client() as client:
-        name = wait_for('a leader', lambda: as_map(client.cmd('CACHE.STATE', 'any'))['home'])
-    return next(node for node in cluster.nodes if node.name == name)
-
-
 def goes_on(words, finds, with_its_node=True):
     """Checks that the program keeps printing `finds`: before the leader dies, while it is down, and after it returns.
 
@@ -94,12 +86,6 @@ def of_debian(program, module, package, finds, **options):
     if run(PYTHON, '-c', f'import {module}').returncode:
         raise Skip(f'{package} is not installed')
     goes_on([PYTHON, program], finds, **options)
-
-
-def need_php(component, package):
-    need('php')
-    if not os.path.isdir(os.path.join('/usr/share/php', component)):
-        raise Skip(f'{package} is not installed')
 
 
 def test_redlock_4():

@@ -4,7 +4,7 @@ import random
 
 from harness import HEAVY, SLOW, expect_error, needs_raft
 from pubsub_help import receive, subscribe, transaction
-from test_command_sizes import CALL, MIB, long_name, upgraded_cluster
+from support.sizes import CALL, MIB, long_name, upgraded_cluster
 
 TIMEOUT = 120 * SLOW
 

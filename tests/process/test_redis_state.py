@@ -7,14 +7,7 @@ import tempfile
 
 from harness import Cluster, acquire, retry, wait_for
 from redis_state import RedisState
-
-
-@contextlib.contextmanager
-def nodes_in_redis(count=3, *settings, **options):
-    with tempfile.TemporaryDirectory(prefix='synaxis-redis-') as base, RedisState(base, *settings) as redis:
-        names = [f'n{i + 1}' for i in range(count)]
-        with Cluster(count, per_node={name: redis.of_node(name) for name in names}, **options) as cluster:
-            yield cluster, redis
+from support.deployment import nodes_in_redis
 
 
 def test_a_cluster_without_disks_restarts_and_has_all():

@@ -1,7 +1,7 @@
 """The limits of transactions while a node of an earlier release takes part. They stay as that release has them."""
 from harness import BESIDE_LEGACY, Cluster, Skip, acquire, expect_error, retry, wait_raised
 from resp import RespError, as_map
-from test_transactions import together
+from support.transactions import together
 
 
 def needs_earlier_release():

@@ -3,16 +3,11 @@ import json
 import os
 import shutil
 
-from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from compat_data import data_sets, open_stored, speaker, tags_of
+from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
-from test_backup import consume_all, fill, tool
-from test_inspect import files_of, flip
-import test_node_types
-
-
-def rescue(old, cluster, *options, code=0):
-    return tool('rescue', old, *options, code=code, env=cluster.nodes[0].env)
+from support.backups import consume_all, files_of, fill, flip, rescue, tool
+from support.layouts import fill as fill_services, typed
 
 
 def wait_caught_up(cluster, survivor, cut_off_from=None):
@@ -164,8 +159,8 @@ def test_a_session_ends_with_locks_that_the_survivors_group_0_never_heard_of():
 def test_a_survivor_that_served_the_queue_alone():
     types = {'lock1': 'lock_manager', 'queue2': 'queue_node', 'cache3': 'cache_node'}
     needs_raft('one node alone proves nothing')
-    with test_node_types.typed(types) as old, Cluster(1, start=False) as new:
-        test_node_types.fill(old.nodes[0])
+    with typed(types) as old, Cluster(1, start=False) as new:
+        fill_services(old.nodes[0])
         for node in old.nodes:
             node.terminate()
         shown = json.loads(tool('inspect', old.nodes[1].data, '--json'))

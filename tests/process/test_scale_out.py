@@ -4,7 +4,7 @@ from collections import Counter
 
 from harness import BINARY, Cluster, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
-from test_growth import grow
+from support.growth import grow
 
 GROUPS = 18
 LIMIT = 8 << 20

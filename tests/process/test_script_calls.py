@@ -4,8 +4,8 @@ import re
 from harness import PBFT, Cluster, expect_error, needs_raft, retry, wait_raised
 from lock_scripts import redlock_scripts
 from resp import RespError, text
+from support.transactions import sha_of, transaction
 from test_cache_coherence import BACK
-from test_script_table import sha_of, transaction
 
 CALL = 'return redis.call(unpack(ARGV))'
 

@@ -1,29 +1,16 @@
 """Tests the replicated table of scripts: who knows a script, for how long, and what the log holds."""
-import hashlib
 import os
 
-from harness import BINARY, CALM, SLOW, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
-from resp import RespError, encode, text
-from test_backup import back_up, restore
+from harness import BINARY, CALM, Cluster, expect_error, needs_raft, released, retry, wait_for, wait_raised
+from resp import RespError
+from support.backups import back_up, restore
+from support.transactions import pipeline, sha_of, transaction
 
 SET = "return redis.call('SET', KEYS[1], ARGV[1])"
 
 
-def sha_of(script):
-    return hashlib.sha1(script.encode()).hexdigest()
-
-
 def padded(script, size):
     return f'{script} --'.ljust(size, 'x')
-
-
-def pipeline(client, commands):
-    client.send(b''.join(encode(*words) for words in commands))
-    return [text(client.read(30 * SLOW)) for _ in commands]
-
-
-def transaction(client, *commands):
-    return pipeline(client, [('MULTI',), *commands, ('EXEC',)])[-1]
 
 
 def run_everywhere(cluster, sha):

@@ -8,6 +8,7 @@ from harness import CALM, SLOW, Cluster, Skip, expect_error, wait_for
 from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
 from streams_compare import Redis
+from support.sentinel import subscriber
 
 # Long election timeouts avoid elections on a busy machine, so the drivers stay on the master until it fails.
 STEADY = {'ELECTION_TIMEOUT_MIN': '500', 'ELECTION_TIMEOUT_MAX': '800'}
@@ -39,13 +40,6 @@ def test_drivers_leave_a_frozen_node():
 
 def test_drivers_leave_a_node_that_is_cut_off():
     drivers_go_on('partition')
-
-
-def subscriber(node, command, name, proto=3):
-    client = node.client(proto=proto)
-    client.send(f'{command} {name}\r\n'.encode())
-    assert (client.read_push(10 * SLOW) if proto == 3 else text(client.read(10 * SLOW))) == [command.lower(), name, 1]
-    return client
 
 
 def test_a_node_names_a_master_during_an_election():

@@ -9,8 +9,8 @@ from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, Cluster, expect_error
 from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
 from sentinel_drivers import ASK, agreed_master, named_port, sentinels, wait_linked
-from test_programs import leader_of_database_0
-from test_sentinel import subscriber
+from support.programs import leader_of_database_0
+from support.sentinel import subscriber
 
 OLDER = 'older releases name themselves'
 

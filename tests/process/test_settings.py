@@ -7,6 +7,7 @@ import tempfile
 from harness import ANY_RELEASE, BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from redis_state import RedisState
 from resp import as_map
+from support.deployment import Hosts, host_cluster
 
 GOOD = 'the settings are good'
 
@@ -139,37 +140,6 @@ def test_the_start_logs_values_with_units():
     with Cluster(1, env={'REQUEST_TIMEOUT': '5.0', 'CACHE_SIZE': '1000', 'REQUIREPASS': 'hunter2'}) as cluster:
         log = cluster.nodes[0].log()
         assert 'REQUEST_TIMEOUT=5000 ms' in log and 'CACHE_SIZE=1000 entries' in log and 'REQUIREPASS=***' in log and 'hunter2' not in log, log
-
-
-class Hosts:
-    """Simulates separate machines: each node gets its own host name, and they share an /etc/hosts file."""
-
-    def __init__(self):
-        needs_namespaces('each node needs a host name of its own')
-        self.file, self.addresses = tempfile.NamedTemporaryFile('w'), {}
-
-    def place(self, nodes, names):
-        self.addresses = {name: '127.0.0.1' for name in names}
-        self.write()
-        for node, name in zip(nodes, names):
-            script = f'mount --bind {self.file.name} /etc/hosts && hostname {name} && exec "$0" "$@"'
-            node.wrapper = ['unshare', '-m', '-u', 'sh', '-c', script]
-
-    def move(self, name, address):
-        """Points a host name at a new address, for all later lookups."""
-        self.addresses[name] = address
-        self.write()
-
-    def write(self):
-        self.file.seek(0)
-        self.file.truncate()
-        self.file.write('127.0.0.1 localhost\n' + ''.join(f'{address} {name}\n' for name, address in self.addresses.items()))
-        self.file.flush()
-
-
-def host_cluster(names, **options):
-    """Returns an unstarted cluster whose CLUSTER_NODES lists only host names and ports, without node IDs."""
-    return Cluster(len(names), start=False, names=names, listed=lambda name, port: f'{name}:{port}', **options)
 
 
 def names_of(node):

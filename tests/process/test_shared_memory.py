@@ -3,15 +3,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import (CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for,
                      wait_raised)
-from resp import RespError, as_map, encode
+from resp import RespError, encode
+from support.memory import DATABASES, connect, group_of, used
 from test_cache_coherence import settled
 
 MIB = 1 << 20
 LIMIT = 12 * MIB
 VALUE = 'x' * 20000
 SETTINGS = {**CALM, 'CACHE_MEMORY': str(LIMIT)}
-# Databases 1 to 6 are spread over several groups.
-DATABASES = range(1, 7)
 
 
 def prepare(cluster):
@@ -19,12 +18,6 @@ def prepare(cluster):
     wait_raised(cluster)
     for client in settled(cluster):
         client.close()
-
-
-def connect(node, database):
-    client = node.client(timeout=30)
-    assert client.cmd('SELECT', database) == 'OK'
-    return client
 
 
 def fill(node, database, depth):
@@ -47,15 +40,6 @@ def accepts(client, value):
     except RespError as error:
         assert error.text.startswith('OOM'), error.text
         return False
-
-
-def used(node):
-    with node.client() as client:
-        return as_map(client.cmd('CACHE.STATS'))['memory_bytes']
-
-
-def group_of(client):
-    return as_map(client.cmd('CACHE.STATE', 'probe'))['group']
 
 
 def test_one_database_can_use_all_memory_and_give_it_back():

@@ -3,17 +3,15 @@ import contextlib
 import http.client
 import os
 import signal
-import subprocess
 
 from faults import Faults
-from harness import (BINARY, CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry,
-                     wait_for, wait_raised)
+from harness import CALM, MEMORY_SLACK, SLOW, SMALL_QUARANTINE, Cluster, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume
 from redis_state import RedisState
-from resp import RespError, as_map
+from resp import RespError
+from support.disks import send_all, status, wait_until_it_leads_nothing
+from support.programs import leader_of_database_0
 from test_disk import small_tmpfs
-from test_disk_space import send_all
-from test_programs import leader_of_database_0
 
 MIB = 1 << 20
 EARLIER_RELEASE = 'it does not react to a sick disk'
@@ -30,23 +28,6 @@ def faulty_cluster(count=3, env=PATIENT):
         wait_raised(cluster)
         cluster.settle_leaders()
         yield cluster, faults
-
-
-def leaders(node):
-    """Returns the term and the leader of each group."""
-    with node.client() as client:
-        return [(as_map(row)['term'], as_map(row)['leader']) for row in client.cmd('CLUSTER.GROUPS')]
-
-
-def wait_until_it_leads_nothing(cluster, sick):
-    other = next(node for node in cluster.all if node is not sick)
-    wait_for('the handovers', lambda: all(name not in (None, '', sick.name) for _, name in leaders(other)))
-    return other
-
-
-def status(node):
-    done = subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{node.resp}'], capture_output=True, text=True, check=False)
-    return done.stdout
 
 
 def check_recovery(cluster, sick):

@@ -2,59 +2,20 @@
 import json
 import re
 import signal
-import subprocess
 import threading
 
-from harness import BINARY, CALM, PBFT, SLOW, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, PBFT, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
-from test_growth import newcomers
+from support.growth import newcomers
+from support.status import check, fill, run, wait_verdict
 
 NODES = 4 if PBFT else 3
-PLUGIN_WORDS = ('OK', 'WARNING', 'CRITICAL', 'UNKNOWN')
-
-
-def command(nodes, *words):
-    """Returns the arguments that run the command-line client against these nodes."""
-    return [BINARY, *words, '--nodes', ','.join(f'{node.host}:{node.resp}' for node in nodes)]
-
-
-def run(nodes, *words):
-    return subprocess.run(command(nodes, *words), capture_output=True, text=True, timeout=120 * SLOW, check=False)
-
-
-def check(nodes, *words):
-    """Runs `status --check`, and verifies the format of its output. Returns (state, line)."""
-    done = run(nodes, 'status', '--check', *words)
-    state = PLUGIN_WORDS[done.returncode]
-    assert re.fullmatch(rf'SYNAXIS {state} - [^|\n]+(\|( \w+=(U|\d+(;;;0;\d+)?))+)?\n', done.stdout), done
-    return state, done.stdout
-
-
-def wait_verdict(nodes, pattern, code=0):
-    """Waits until the first line of `status` matches. Returns the whole output."""
-    last = []
-
-    def matches():
-        last[:] = [run(nodes, 'status')]
-        return re.match(pattern, last[0].stdout) and last[0].returncode == code
-    try:
-        wait_for(pattern, matches)
-    except AssertionError as error:
-        raise AssertionError(f'{error}: {last}') from None
-    return last[0].stdout
 
 
 def can_stop(nodes, node):
     done = run(nodes, 'status', '--can-stop', node.name)
     assert done.stdout.startswith({0: 'yes: ', 1: 'no: '}[done.returncode]), done
     return done.stdout
-
-
-def fill(node):
-    """Stores enough in all groups that moving them takes a while."""
-    with node.client(timeout=60) as client:
-        for i in range(60):
-            retry(client.cmd, 'SET', f'{{k{i % 12}}}{i}', b'x' * 200000)
 
 
 def test_nodes_die_one_after_another():

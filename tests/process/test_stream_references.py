@@ -9,7 +9,7 @@ from compat_data import make_snapshots, speaker
 from harness import CALM, SLOW, expect_error, needs_raft, wait_for, wait_raised
 from pubsub_help import messages_until, subscribe, transaction
 from resp import RespError, as_map, encode
-from test_blocking_pops import info, started, wait_blocked
+from support.blocking import info, started, wait_blocked
 
 FIVE_ENTRIES = 'DEL s; XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XADD s 4 f v; XADD s 5 f v'
 # Group g has entries 1 to 4 pending, and group h entries 1 and 3.

@@ -3,14 +3,12 @@ import os
 import random
 import shutil
 
-import test_backup_pbft
 from compat_data import make_snapshots, restart, speaker
 from harness import SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, encode
-from test_backup import back_up, restore
-from test_inspect import files_of, flip
-from test_rescue import rescue
-from test_stream_storage import pipeline
+from support.backups import back_up, files_of, flip, rescue, restore
+from support.pbft import destroy, restore as restore_pbft
+from support.streams import pipeline
 
 MIB = 1 << 20
 CALL = 'return redis.pcall(unpack(ARGV))'
@@ -104,9 +102,9 @@ def test_entries_on_disk_are_replayed_transferred_and_backed_up():
         assert speaker(lost)('EVAL', STORE_DIGEST, 2, 'copy', 'transferred') == digest
         path = os.path.join(cluster.base, 'backup')
         back_up(cluster, path)
-        test_backup_pbft.destroy(cluster.all)
+        destroy(cluster.all)
         if 'PEER_KEYS' in lost.env:
-            test_backup_pbft.restore(path, cluster.all)
+            restore_pbft(path, cluster.all)
         else:
             restore(path, cluster)
         cluster.start()

@@ -5,17 +5,9 @@ import threading
 
 from compat_data import make_snapshots, restart, speaker
 from harness import ANY_RELEASE, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
-from resp import RespError, encode
-from test_backup import back_up, restore
-
-
-def pipeline(client, commands):
-    """Sends the commands in portions, and returns their replies."""
-    replies = []
-    for at in range(0, len(commands), 200):
-        client.send(b''.join(encode(*command) for command in commands[at:at + 200]))
-        replies += [client.read(60) for _ in commands[at:at + 200]]
-    return replies
+from resp import RespError
+from support.backups import back_up, restore
+from support.streams import pipeline
 
 
 def test_small_and_large_streams_survive_a_restart():

@@ -7,9 +7,9 @@ from harness import BESIDE_LEGACY, PBFT, ROOT, SLOW, Cluster, Skip, blocked, exp
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, consumer_creations, documented, steps_of
 from streams_script import SCENARIOS
-from test_client_unblock import waits
+from support.blocking import waits
 from test_drivers import node_modules, run
-from test_node_types import not_upgraded
+from support.layouts import not_upgraded
 
 
 def without(*fields):

@@ -3,7 +3,7 @@ import signal
 
 from harness import SLOW, expect_error, wait_for
 from resp import encode
-from test_layouts import pipelined, started, transaction
+from support.layouts import pipelined, started, transaction
 
 POLICIES = [{'CACHE_WRITE_POLICY': policy} for policy in ('through', 'back')]
 

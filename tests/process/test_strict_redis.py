@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness import BINARY, RETRY_WORDS, ROOT, SLOW, Cluster, expect_error, retry, wait_for, wait_raised
 from resp import encode
-from test_programs import leader_of_database_0, need_php
+from support.programs import leader_of_database_0, need_php
 
 STRICT = {'STRICT_REDIS': 'yes', 'REQUEST_TIMEOUT': '1000'}
 

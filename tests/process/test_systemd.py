@@ -1,6 +1,5 @@
 """Tests the systemd unit, the sd_notify(3) messages that it relies on, and the privileges that a node drops."""
 import configparser
-import contextlib
 import os
 import re
 import resource
@@ -8,39 +7,11 @@ import shutil
 import signal
 import socket
 import subprocess
-import time
 
 from harness import ROOT, SLOW, Cluster, Skip, acquire, needs_one_program
+from support.deployment import Listener
 
 UNIT = os.path.join(ROOT, 'deploy', 'systemd', 'synaxis.service')
-
-
-class Listener:
-    """Plays systemd's part: it receives a node's notifications on NOTIFY_SOCKET."""
-
-    def __init__(self, name):
-        self.env = {'NOTIFY_SOCKET': name, 'WATCHDOG_USEC': str(int(1000000 * SLOW))}
-        self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self.sock.bind(name.replace('@', '\0', 1))
-
-    def hear(self, timeout):
-        """Returns the lines of the next datagram, or [] after the timeout."""
-        self.sock.settimeout(timeout)
-        with contextlib.suppress(socket.timeout):
-            return self.sock.recv(4096).decode().split('\n')
-        return []
-
-    def wait(self, word, timeout=20.0):
-        """Receives until a line starts with `word`, and returns all lines received."""
-        lines, deadline = [], time.monotonic() + timeout * SLOW
-        while not any(line.startswith(word) for line in lines):
-            assert time.monotonic() < deadline, f'{word} has not come: {lines}'
-            lines += self.hear(1)
-        return lines
-
-    def drain(self):
-        while self.hear(0.01):
-            pass
 
 
 def test_a_node_notifies_systemd_of_its_state():

@@ -1,7 +1,7 @@
 """Tests server and connection commands inside MULTI, and transactions on a full memory."""
 from harness import Cluster, expect_error, needs_one_program, wait_for, wait_raised
 from resp import RespError, as_map
-from test_transactions import together
+from support.transactions import together
 
 
 def test_server_commands_run_in_order_after_the_commit():

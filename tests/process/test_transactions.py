@@ -6,17 +6,10 @@ import time
 
 from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, cluster_version, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import ProtocolError, RespError, as_map, encode, text
-from test_lock_owners import hang_up, no_majority
+from support.locks import hang_up, no_majority
+from support.transactions import together
 
 POLICIES = ('through',) if PBFT else ('through', 'back')
-
-
-def together(client, *commands):
-    """Sends MULTI, the commands and EXEC in one write, as a driver's pipeline does. Returns the reply to EXEC."""
-    client.send(b''.join(encode(*words) for words in [('MULTI',), *commands, ('EXEC',)]))
-    answers = [client.cmd_reply(10 * SLOW) for _ in range(len(commands) + 1)]
-    assert answers == ['OK'] + ['QUEUED'] * len(commands), answers
-    return text(client.read(10 * SLOW))
 
 
 def test_all_commands_are_answered_in_their_order():

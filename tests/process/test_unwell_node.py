@@ -18,10 +18,8 @@ from faults import Faults
 from harness import needs_one_program, needs_raft, wait_for, wait_raised
 from proxy import ProxiedCluster
 from python_client_help import LONG, PATIENCE, addresses, in_background, synaxis, working
-from test_full_disks import fill, give_small_disks, wait_for_redundancy
-from test_job_queues import Process, javascript
-from test_programs import leader_of_database_0
-from test_sick_disks import status
+from support.disks import fill, give_small_disks, status, wait_for_redundancy
+from support.programs import Process, javascript, leader_of_database_0
 
 PACE = 0.03  # the seconds between two steps of an application
 STEPS = 130  # At this pace they outlast the 3 s after which a leadership could return to the unwell node.

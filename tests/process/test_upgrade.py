@@ -7,30 +7,8 @@ guarantees.
 import shutil
 
 from all_clients import Clients
-from harness import BINARY, RETRY_WORDS, Cluster, released, retry, wait_for, wait_raised
-
-
-def wait_applied(cluster):
-    """Waits until each node has applied as many entries as the first one has now."""
-    applied = cluster.nodes[0].metric('synaxis_consensus_applied_index')
-    wait_for('all nodes to catch up', lambda: all(node.metric('synaxis_consensus_applied_index') >= applied for node in cluster.nodes), 60)
-
-
-def fill_logs(cluster):
-    """Writes until each node has taken a snapshot of every group, so that the next binary starts from snapshots."""
-    def made():
-        return {node.name: node.metric('synaxis_snapshots_total') for node in cluster.nodes}
-    before = made()
-    with cluster.nodes[0].client(timeout=30) as client:
-        groups = len(retry(client.cmd, 'CLUSTER.GROUPS'))
-        turn = 0
-        while any(count < before[name] + groups for name, count in made().items()):
-            for tag in range(4 * groups):
-                retry(client.cmd, 'SET', f'{{fill{tag}}}', b'%d' % turn * 400000, words=(*RETRY_WORDS, 'UNCERTAIN'))
-                wait_applied(cluster)  # A node that falls behind receives snapshots instead of taking them.
-            retry(client.cmd, 'CACHE.FLUSH')
-            turn += 1
-            assert turn < 40, f'no snapshots: {before}, then {made()}'
+from harness import BINARY, Cluster, released, wait_for, wait_raised
+from support.upgrades import fill_logs, start_as, stop
 
 
 def change(cluster, clients, binary, what, end):
@@ -45,19 +23,8 @@ def change(cluster, clients, binary, what, end):
             fill_logs(cluster)
 
 
-def stop(node):
-    code = node.terminate()
-    assert code == 0, f'{node.name} ended with {code}'
-
-
 def kill(node):
     node.kill()
-
-
-def start_as(cluster, binary):
-    for node in cluster.nodes:
-        node.start(binary)
-    cluster.wait_ready()
 
 
 def there_and_back(env, end, release=''):

@@ -1,7 +1,7 @@
 """CLUSTER.UPGRADE: when it is refused, and what happens to a node that runs an older release afterwards."""
 from harness import BINARY, CALM, Cluster, acquire, cluster_version, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
-from test_status import wait_verdict
+from support.status import wait_verdict
 
 TOO_OLD = 65
 

@@ -2,11 +2,11 @@
 import json
 import lzma
 import pathlib
-import re
 import subprocess
 
 from compat_data import FOLDER
-from harness import BINARY, CALM, SLOW, Cluster, released, retry
+from harness import BINARY, CALM, SLOW, Cluster, released
+from support.upgrades import offered
 
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
 
@@ -57,46 +57,6 @@ def let_requests_take_more(http):
             schema.pop('required', None)
             if schema.get('additionalProperties') is False:
                 del schema['additionalProperties']
-
-
-def run(binary, *words):
-    return subprocess.run([binary, *words], capture_output=True, text=True, check=False).stdout
-
-
-def command_line(binary):
-    """Returns the flags of each CLI command, and the exit codes, as the help text lists them."""
-    shown = run(binary, 'help')
-    names = re.findall(r'^  ((?:[a-z]+ ?){1,2}) {2,}[A-Z]', shown, re.M)
-    assert len(names) > 20, shown
-    flags = {name.strip(): sorted(set(re.findall(r'--[a-z][a-z-]*', run(binary, *name.split(), '--help')))) for name in names}
-    return {'flags': flags, 'exit codes': re.findall(r'\b\d+ [a-z]', shown.split('Exit codes:')[1])}
-
-
-def settings(binary):
-    """Returns the default value of each setting."""
-    return dict(re.findall(r'^([A-Z_]+)=(.*?) +# default', run(binary, 'server', '--print-config'), re.M))
-
-
-def words_of(documented):
-    """Returns the keywords that each command accepts. Their grouping is ignored, because it may change."""
-    return {name: sorted(set(re.findall(r'\b[A-Z]{2,}\b', str(told.get('arguments', [])))))
-            for name, told in documented.items()}
-
-
-def offered(binary):
-    """Returns a binary's public interface: commands, INFO fields, HTTP routes, metrics, settings and CLI flags."""
-    with Cluster(1, start=False) as cluster:
-        cluster.nodes[0].start(binary)
-        cluster.wait_ready()
-        node = cluster.nodes[0]
-        with node.client(proto=3) as client:
-            rows = retry(client.cmd, 'COMMAND')
-            documented = words_of(client.cmd('COMMAND', 'DOCS'))
-            info = re.findall(r'^(\w+):', client.cmd('INFO'), re.M)
-        return {'arguments': {row[0]: row[1] for row in rows}, 'keys': {row[0]: row[3:6] for row in rows}, 'words': documented,
-                'INFO': info, 'http': node.request('GET', '/openapi.json')[1],
-                'metrics': re.findall(r'^# TYPE (.*)', node.request('GET', '/metrics')[1], re.M),
-                'settings': settings(binary), 'command line': command_line(binary)}
 
 
 def takes_as_many(old, new):

@@ -2,18 +2,12 @@
 from all_clients import Clients
 from compat_contents import FAR
 from compat_data import agree, answer, restart, services_of, speaker, steady
-from compat_engine import CACHE, LAYOUTS, LOCKS, QUEUE, check_engine_is_used
+from compat_engine import CACHE, LAYOUTS, QUEUE, check_engine_is_used
 from compat_streams import add_stream, in_database, stream_questions
 from harness import ANY_RELEASE, BINARY, Cluster, needs_one_program, released, wait_for, wait_raised
-from test_upgrade import start_as, stop
+from support.upgrades import OVERLAPPING, node_types, start_as, stop
 
-# Each service has three replicas, and groups of its own, on only four nodes.
-OVERLAPPING = [[LOCKS, QUEUE], [LOCKS, CACHE], [QUEUE, CACHE], [LOCKS, QUEUE, CACHE]]
 PLACES = [(0, '{a}'), (0, '{b}'), (0, '{c}'), (1, '')]
-
-
-def node_types(layout):
-    return {f'n{number}': {'NODE_TYPE': ','.join(services)} for number, services in enumerate(layout, 1)}
 
 
 def has_streams_apart(layout):

@@ -2,7 +2,7 @@
 from all_clients import Clients
 from harness import ANY_RELEASE, BINARY, CALM, Cluster, cluster_version, needs_one_program, released, wait_for, wait_raised
 from resp import RespError, encode
-from test_upgrade import fill_logs, start_as, stop
+from support.upgrades import fill_logs, start_as, stop
 
 PART, LARGE = 'x' * 700000, 'x' * 1100000
 FILL_LIST = ['EVAL', "for i = 1, 5 do redis.call('RPUSH', KEYS[1], string.rep('x', 700000)) end", 1, 'k']

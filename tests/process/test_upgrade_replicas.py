@@ -6,10 +6,10 @@ import json
 
 import compat_contents
 import compat_version_9
+from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
-from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
-from test_upgrade import start_as, stop
+from support.upgrades import start_as, stop
 
 
 def lead_all(node):

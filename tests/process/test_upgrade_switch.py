@@ -10,8 +10,8 @@ from compat_engine import LOCKS, QUEUE
 from harness import ANY_RELEASE, BINARY, CALM, PBFT, SLOW, cluster_version, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, encode, text
-from test_large_values import MB, get, value_of
-from test_upgrade_layouts import OVERLAPPING, node_types
+from support.large_values import MB, get, value_of
+from support.upgrades import OVERLAPPING, node_types
 
 INCREMENT = "return redis.call('INCR', KEYS[1])"
 VERSIONS = {'a027c02': 6, '68e3423': 8}

@@ -10,9 +10,9 @@ import subprocess
 from harness import BINARY, ROOT, SLOW, Cluster, expect_error, needs_one_program, read_terminal, retry, wait_for, wait_raised
 from manual_examples import PYTHON
 from resp import Client, as_map
+from support.programs import celery_worker, check_program, javascript, python
 from test_cli import environment
 from test_drivers import node_modules, run
-from test_job_queues import celery_worker, check_program, javascript, python
 
 # For each row of "Roles" in docs/users.md: a command that the user may run, and one that it may not.
 COMMANDS = {

@@ -7,7 +7,7 @@ import subprocess
 
 from harness import BINARY, CALM, SLOW, Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import as_map
-from test_pbft import LIAR
+from support.pbft import LIAR
 
 NO_QUORUM, NOT_ACQUIRED, LOCK_LOST, NO_KEY = 3, 4, 5, 6
 

@@ -1,6 +1,7 @@
 """WAITAOF counts the nodes that really have a write on disk."""
 from harness import CALM, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, encode
+from support.keyspace import check_redissons_probe
 
 
 def test_waitaof_waits_for_a_node_that_is_down():
@@ -44,12 +45,6 @@ def test_a_waiting_client_is_blocked_and_not_slow():
         assert 'WAITAOF' not in str(admin.cmd('SLOWLOG', 'GET', -1))
         client.send(encode('WAITAOF', 1, 99, 0) * 10)
         wait_for('a blocked client', lambda: 'blocked_clients:1\r' in admin.cmd('INFO', 'clients'))
-
-
-def check_redissons_probe(node):
-    """Redisson does without WAITAOF only if the error begins like this."""
-    with node.client() as client:
-        assert expect_error('ERR', retry, client.cmd, 'WAITAOF', 0, 0, 0).startswith("ERR unknown command 'WAITAOF'")
 
 
 def test_waitaof_is_unknown_with_write_back():

@@ -8,9 +8,9 @@ from events import Events
 from harness import Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from history import Load
 from resp import as_map
-from test_growth import newcomers
+from support.growth import newcomers
+from support.status import check, run, wait_verdict
 from test_members import goes_on
-from test_status import check, run, wait_verdict
 
 
 def zones_of(*zones):

@@ -341,13 +341,13 @@ def is_process_progress(line: str) -> bool:
 
 def process_sources(modules: set[str]) -> str:
     """Returns the text of these modules of tests/process and of all that they import from there."""
-    texts: dict[str, str] = {}
+    texts: dict[pathlib.Path, str] = {}
     pending = list(modules)
     while pending:
-        path = pathlib.Path(ROOT, 'tests', 'process', pending.pop() + '.py')
-        if path.stem not in texts and path.exists():
-            texts[path.stem] = path.read_text(encoding='utf-8')
-            pending += re.findall(r'^\s*(?:from|import) (\w+)', texts[path.stem], re.M)
+        path = pathlib.Path(ROOT, 'tests', 'process', pending.pop().replace('.', '/') + '.py')
+        if path not in texts and path.exists():
+            texts[path] = path.read_text(encoding='utf-8')
+            pending += re.findall(r'^\s*(?:from|import) ([\w.]+)', texts[path], re.M)
     return '\n'.join(texts.values())
 
 

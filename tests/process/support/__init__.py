@@ -1,0 +1,1 @@
+"""Helpers that several modules of process tests share, by subject."""

@@ -1,0 +1,81 @@
+"""Runs Prometheus, and reads the alerts and dashboards."""
+import glob
+import json
+import math
+import os
+import shutil
+import subprocess
+import time
+import urllib.request
+
+from harness import ROOT, SLOW, Skip, free_port
+
+MONITORING = os.path.join(ROOT, 'docker', 'monitoring')
+RULES = os.path.join(MONITORING, 'rules', 'synaxis.yml')
+DASHBOARDS = os.path.join(MONITORING, 'grafana', 'dashboards')
+
+
+def tool(name):
+    for path in (shutil.which(name), os.path.join(ROOT, '.run', 'tools', name)):
+        if path and os.access(path, os.X_OK):
+            return path
+    raise Skip(f'{name} is not installed (tools/setup.sh test)')
+
+
+def run(*words, **more):
+    done = subprocess.run(words, capture_output=True, text=True, timeout=120 * SLOW, check=False, **more)
+    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-1000:]
+    return done.stdout
+
+
+def text_of(path):
+    with open(path, encoding='utf-8') as stream:
+        return stream.read()
+
+
+def dashboards():
+    return {os.path.basename(path)[:-5]: json.loads(text_of(path)) for path in sorted(glob.glob(os.path.join(DASHBOARDS, '*.json')))}
+
+
+def as_grafana(query, job='.*'):
+    """Substitutes the dashboard variables as Grafana does when "All" is selected for every variable but `job`."""
+    for name, value in {'$cluster': '.*', '$namespace': '.*', '$job': job, '$instance': '.*', '$__rate_interval': '20s'}.items():
+        query = query.replace(name, value)
+    assert '$' not in query, query
+    return query
+
+
+class Prometheus:
+    """A real Prometheus on loopback."""
+
+    def __init__(self, base, config):
+        self.port = free_port()
+        self.path = os.path.join(base, 'prometheus.yml')
+        with open(self.path, 'w', encoding='utf-8') as stream:
+            stream.write(config)
+        self.log = os.path.join(base, 'prometheus.log')
+        self.begun = time.time()
+        with open(self.log, 'wb') as log:
+            self.proc = subprocess.Popen([tool('prometheus'), f'--config.file={self.path}', f'--storage.tsdb.path={base}/prometheus',
+                                          f'--web.listen-address=127.0.0.1:{self.port}'], stdout=log, stderr=log)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.proc.kill()
+        self.proc.wait()
+
+    def ask(self, path, **words):
+        url = f'http://127.0.0.1:{self.port}/api/v1/{path}'
+        with urllib.request.urlopen(url, urllib.parse.urlencode(words).encode() if words else None, timeout=20 * SLOW) as answer:
+            return json.load(answer)['data']
+
+    def values(self, query):
+        """Returns all values that a graph of the query would show since Prometheus started."""
+        end = time.time() + 1  # The latest sample is newer than the last whole step.
+        found = self.ask('query_range', query=query, start=self.begun, end=end, step=1)['result']
+        return [value for series in found for _, text in series['values'] if not math.isnan(value := float(text))]
+
+    def now(self, query):
+        return {tuple(sorted(series['metric'].items())): float(series['value'][1]) for series in self.ask('query', query=query)['result']}
