@@ -280,12 +280,13 @@ static void a_script_that_deletes_and_then_adds_much_is_refused(void **state)
         "for i=1,400 do for j=1,1000000 do end redis.call('RPUSH','big',('x'):rep(20000)) end",
         "redis.call('SETRANGE','big',40000000,'x')",
         "local n = #redis.call('LPOP','list',2) redis.call('RPUSH','big',('x'):rep(1000000))",
+        "for i=1,40 do redis.call('DEL','scratch') redis.call('RPUSH','big',('x'):rep(100000)) end",
         "redis.call('COPY','list','big')",
         "redis.call('SUNIONSTORE','big','a','b')",
         "redis.call('LOCK.CHECK','l',1) redis.call('XADD','big','*','f',('x'):rep(600000))",
     };
     struct four *f = *state;
-    ask_all(f, "SET k v\r\nRPUSH list a b");
+    ask_all(f, "SET k v\r\nRPUSH list a b\r\nSETRANGE scratch 100000 x");
     set_all(f, RESERVE_LEFT);
     for (size_t i = 0; i < sizeof ADDITIONS / sizeof *ADDITIONS; i++) {
         assert_begins(ask(f, "EVAL \"redis.call('DEL','k') %s\" 0", ADDITIONS[i]), "-FULL the disks of ");
@@ -432,7 +433,6 @@ static void an_operator_can_free_space_after_applications_have_used_up_the_ratio
     assert_int_not_equal(ask(f, "QUEUE.DELETE topic")[0], '-');
     assert_begins(ask(f, "FLUSHDB"), "+OK");
     assert_begins(ask(f, "DBSIZE"), ":0");
-    assert_begins(ask(f, "FLUSHDB"), "-FULL ");
 }
 
 #define TEST_UNDER(protocol, test)                                                                                     \

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "nodes/keyspace/machine/engine_machine.h"
+#include "utils/hash.h"
 
 #include <string.h>
 
@@ -95,14 +96,17 @@ static uint64_t value_bytes(const struct command_context *c)
     return bytes;
 }
 
-/* Returns the size of the keys that the command deletes, if it is DEL or UNLINK. */
+/* Returns the size of the keys that the command deletes, if it is DEL or UNLINK. Skipped deletions leave their keys
+ * in place, so a key that was counted recently is not counted again. */
 static uint64_t deleted_bytes(struct command_context *c)
 {
     uint64_t bytes = 0;
     struct key key;
     uint32_t end = is_among(c->cmd, DELETIONS) ? c->argc : 0;
     for (uint32_t i = 1; i < end && key_open_read(c, c->argv[i], KEY_ANY, &key); i++) {
-        bytes += key.type != KEY_ABSENT ? key.name.len + key_value_bytes(c, &key) : 0;
+        uint64_t hash = hash_bytes(0, key.name), *counted = &c->run->dry_run->deleted[hash % DRY_RUN_DELETED_KEYS];
+        bytes += key.type != KEY_ABSENT && *counted != hash ? key.name.len + key_value_bytes(c, &key) : 0;
+        *counted = hash;
     }
     return bytes;
 }
@@ -240,16 +244,11 @@ static enum space_need service_op_need(const struct step *s)
     return s->query ? SPACE_LITTLE : service->space_needed(slice_of(head, sizeof head));
 }
 
-/* Returns true if the step flushes a database that has keys, or deletes keys that are much larger than its entry. */
+/* Returns true if the step flushes a database, or deletes keys that are much larger than its entry. */
 static bool is_bulk_deletion(struct execution *x, const struct command *cmd, const struct step *s)
 {
     if (!is_among(cmd, DELETIONS)) {
-        struct cache_sm_stats all;
-        cache_sm_stats(cache_machine(x->g), &all);
-        uint64_t keys = cmd->traits & TRAIT_ALL_DATABASES    ? all.keys
-                        : cmd->traits & TRAIT_WHOLE_DATABASE ? cache_sm_database(cache_machine(x->g), s->db).keys
-                                                             : 0;
-        return cmd->traits & TRAIT_FREES && keys > 0;
+        return cmd->traits & TRAIT_FREES && cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
     }
     struct step_arguments args;
     struct buf reply = {0};
@@ -296,9 +295,11 @@ static bool records_popped_job(const struct unit *unit)
 static enum space_need unit_need(struct execution *x)
 {
     if (records_popped_job(x->current.unit)) {
-        bool has_grown = x->g != NULL && x->g->space.rationed_from != 0 &&
-                         space_estimate_state(x->g) > x->g->space.rationed_estimate + TOTAL_GROWTH_BYTES;
-        return has_grown ? SPACE_CONSUMES : SPACE_FREES;
+        bool has_grown =
+            x->g != NULL && x->g->space.rationed_from != 0 &&
+            space_estimate_state(x->g) > x->g->space.rationed_estimate + x->n->ration.grown_bytes + TOTAL_GROWTH_BYTES;
+        return has_grown || x->current.unit->steps.len > limit_for(SPACE_FREES, SCRIPT_GROWTH_BYTES) ? SPACE_CONSUMES
+                                                                                                     : SPACE_FREES;
     }
     enum space_need need = SPACE_BULK_DELETION;
     struct reader steps = reader_of(x->current.unit->steps);

@@ -7,6 +7,8 @@
 
 struct stored_script;
 
+enum { DRY_RUN_DELETED_KEYS = 256 };
+
 /* The state of a unit's dry run, in which scripts skip the commands that need a log entry. */
 struct dry_run {
     slice_t texts;        /* the scripts that the unit carries, each with a length prefix */
@@ -14,6 +16,8 @@ struct dry_run {
     int64_t growth_bytes; /* the estimated effect of the writes that the unit's scripts have skipped */
     bool has_written;     /* The current script has skipped a write. */
     enum space_need need; /* of the current script */
+    /* The hashes of recently deleted keys. */
+    uint64_t deleted[DRY_RUN_DELETED_KEYS];
 };
 
 /* Returns false if batch_admit_to_full_disk() would refuse the unit whatever the group's state. */
