@@ -51,8 +51,8 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
                       (n->ration.log_bytes + (need == SPACE_FREES ? 0 : bytes) >= LOG_BYTES_MAX[need] || n->log_ends ||
                        blocks_quorum(n, g, CONDITION_LOG_ENDS));
     if (n->space_full || is_used_up) {
-        bool hands_over = !consensus_is_bft(n->opt.protocol) && !blocks_quorum(n, g, CONDITION_DISK_FULL) &&
-                          peer_condition_fit_successor(n, g) != 0;
+        /* If the others have a quorum with room, one of them takes over, even if none is ready to just now. */
+        bool hands_over = !consensus_is_bft(n->opt.protocol) && !blocks_quorum(n, g, CONDITION_DISK_FULL);
         return hands_over ? FORWARD_NOT_READY : FORWARD_FULL;
     }
     n->ration.log_bytes += bytes + ENTRY_OVERHEAD_BYTES;
