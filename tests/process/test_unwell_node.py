@@ -157,7 +157,9 @@ def link_that_only_receives(cluster, sick):
 def crash_loop(_, sick):
     def crash():
         sick.kill()
+        links = sick.log().count('"linked"')
         sick.start()
+        wait_for('the node to reach both peers', lambda: sick.log().count('"linked"') >= links + 2)
     crash()
     return repeating(crash, pause=1.5)
 
