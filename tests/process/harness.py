@@ -342,7 +342,11 @@ class Node:
     def metric(self, name):
         """The sum over all labels of what /metrics says of a name, or of names that begin with it."""
         lines = self.request('GET', '/metrics')[1].splitlines()
-        return sum(float(line.rsplit(' ', 1)[1]) for line in lines if line.startswith(name))
+        values = [float(line.rsplit(' ', 1)[1]) for line in lines if line.startswith(name)]
+        # A family of counters has no series until something is counted, but it is always declared.
+        if not values and not any(line.startswith('# TYPE ' + name.removesuffix('{')) for line in lines):
+            raise ValueError(f'{self.name} has no metric {name}')
+        return sum(values)
 
     def request(self, method, path, body=None, headers=None, timeout=10.0):
         """One HTTP request; (status, parsed JSON or text)."""

@@ -29,7 +29,7 @@ def check_values(node):
 
 
 def refused_frames(cluster):
-    return sum(node.metric('synaxis_refused_total{reason="frame') for node in cluster.nodes if node.alive())
+    return sum(node.request('GET', '/metrics')[1].count('synaxis_refused_total{reason="peer') for node in cluster.nodes if node.alive())
 
 
 def test_large_values_and_messages_arrive_whole():
