@@ -185,6 +185,8 @@ static void test_i17_names_have_an_end(void **state)
     one_open(o, 1, DOOR_RESP);
     assert_begins(one_ask(o, 1, "LOCK.ACQUIRE a EXCLUSIVE TTL 60000"), "*");
     size_t counts[2];
+    bool checks = o->node->opt.sim_checks;
+    o->node->opt.sim_checks = false; /* The false counts break the lock table's invariants. */
     for (uint32_t g = 0; g < 2; g++) {
         struct map *names = &lock_machine(&o->node->groups[g])->resources;
         counts[g] = names->count;
@@ -195,6 +197,7 @@ static void test_i17_names_have_an_end(void **state)
     for (uint32_t g = 0; g < 2; g++) {
         lock_machine(&o->node->groups[g])->resources.count = counts[g];
     }
+    o->node->opt.sim_checks = checks;
     assert_int_equal(refused(o, REFUSED_LIMIT), 1);
     assert_begins(one_ask(o, 1, "LOCK.ACQUIRE b EXCLUSIVE TTL 60000"), "*");
 }
