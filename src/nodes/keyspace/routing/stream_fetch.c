@@ -100,7 +100,7 @@ static void take_pending(struct stream_fetch *f, struct reader *page, uint32_t r
 {
     struct queue_query *q = &f->query;
     for (uint32_t i = 0; i < rows && q->count > 0; i++) {
-        struct pending_info p;
+        struct pending_info p = {0};
         pending_row_get(page, &p);
         q->first.ms = p.offset + 1;
         if (!page->ok || stream_id_less(q->last, p.id)) {

@@ -122,7 +122,7 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
-    struct partition_row p;
+    struct partition_row p = {0};
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         multi_row_begin(m, p.number);
         resp_map(&m->out, 10);
@@ -140,7 +140,7 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
         resp_array(&m->out, groups);
         m->sum += p.info.end - p.info.start - p.info.deleted;
         m->stale += p.info.bytes;
-        struct group_info g;
+        struct group_info g = {0};
         for (uint32_t k = 0; k < groups && position_row_get(&r, &g); k++) {
             put_group_in_info(&m->out, &g);
         }
@@ -189,9 +189,9 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
-    struct partition_row p;
+    struct partition_row p = {0};
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
-        struct group_info g;
+        struct group_info g = {0};
         bool found = false;
         for (uint32_t k = reader_u32(&r); k > 0 && position_row_get(&r, &g); k--) {
             found = true;
@@ -234,7 +234,7 @@ static void handle_queue_lag(struct call *c)
 /* Returns a reader of the modes that follow the n rows of a QQ_GROUPS reply. It yields 0 if the reply has none. */
 static struct reader group_modes(struct reader rows, uint32_t n)
 {
-    struct topic_group_info g;
+    struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n; i++) {
         group_row_get(&rows, &g);
     }
@@ -264,7 +264,7 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
     }
     uint32_t n = reader_u32(&r);
     struct reader modes = group_modes(r, n);
-    struct topic_group_info g;
+    struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
         resp_map(&m->out, 4 + shows_mode(m));
         resp_field_bulk(&m->out, "group", g.name);
@@ -283,7 +283,7 @@ static void put_members(struct multi *m, struct buf *b, slice_t reply)
         return;
     }
     uint32_t n = reader_u32(&r);
-    struct topic_member_info row;
+    struct topic_member_info row = {0};
     for (uint32_t i = 0; i < n && member_row_get(&r, &row); i++) {
         uint32_t parts = reader_u32(&r);
         resp_map(b, 5);
@@ -332,7 +332,7 @@ static void take_generation(struct multi *m, slice_t reply)
     struct reader r = reader_of(reply);
     uint32_t n = reader_u8(&r) == TOPIC_DONE ? reader_u32(&r) : 0;
     struct reader modes = group_modes(r, n);
-    struct topic_group_info g;
+    struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
         uint8_t shared = reader_u8(&modes);
         if (slice_eq(g.name, buf_slice(&m->name))) {
@@ -470,7 +470,7 @@ static void take_dlq(struct multi *m, uint32_t partition, slice_t reply)
     reader_u8(&r);
     uint32_t n = reader_u32(&r);
     for (uint32_t i = 0; i < n && m->rows < m->want; i++) {
-        struct dead_info dead;
+        struct dead_info dead = {0};
         struct queue_message msg;
         if (!dead_row_get(&r, &dead) || !reply_get_message(&r, &msg)) {
             break;

@@ -330,7 +330,7 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
     syn_assert(count == b->n);
     for (uint32_t i = 0; i < count; i++) {
         const struct publish_target *t = &b->targets[i];
-        struct publish_row row;
+        struct publish_row row = {0};
         publish_row_get(&r, &row);
         enum publish_status st = row.status;
         if (st == PUBLISH_NO_TOPIC && try_again(n, t, &items)) {
@@ -359,7 +359,7 @@ static bool any_to_walk(slice_t reply)
     struct reader r = reader_of(reply);
     reader_u8(&r);
     uint32_t count = reader_u32(&r);
-    struct publish_row row;
+    struct publish_row row = {0};
     for (uint32_t i = 0; i < count && publish_row_get(&r, &row); i++) {
         if (row.status == PUBLISH_NO_TOPIC || row.status == PUBLISH_FENCED) {
             return true;

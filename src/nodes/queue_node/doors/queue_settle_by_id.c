@@ -60,8 +60,8 @@ static void query_pending(struct multi *m, slice_t group)
 static void on_groups_reply(struct multi *m, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    struct partition_row partition;
-    struct group_info group;
+    struct partition_row partition = {0};
+    struct group_info group = {0};
     reader_u8(&r);
     for (uint32_t parts = reader_u32(&r); parts > 0 && partition_row_get(&r, &partition); parts--) {
         for (uint32_t groups = reader_u32(&r); groups > 0 && position_row_get(&r, &group); groups--) {
@@ -116,7 +116,7 @@ static void on_reply(struct multi *m, uint32_t step, slice_t reply)
     }
     struct reader r = reader_of(reply), names = reader_of(slice_of(m->name.ptr + step, m->name.len - step));
     slice_t group = reader_bytes(&names);
-    struct pending_info p;
+    struct pending_info p = {0};
     if (reader_u8(&r) != QUEUE_DONE || reader_u32(&r) == 0 || !pending_row_get(&r, &p)) {
         return;
     }

@@ -208,7 +208,7 @@ static bool add_entry(struct command_context *c, const struct stream *s, struct 
 {
     struct buf body = {0}, op = {0};
     struct reader result;
-    struct publish_row row;
+    struct publish_row row = {0};
     buf_put_u32(&body, c->argc - first);
     for (uint32_t i = first; i < c->argc; i++) {
         buf_put_bytes(&body, c->argv[i]);
