@@ -46,7 +46,7 @@ class Layers(unittest.TestCase):
             self.assertEqual(layer_findings([downward], [exception]), [(layers.THIS_FILE, 1)])
 
     def test_a_new_folder_needs_a_layer(self):
-        for source in ('geo/geo.c', 'geo/geo_service.c', 'keyspace/geo/geo.c', 'keyspace/geo.c', 'doors/grpc/grpc.c'):
+        for source in ('geo/geo.c', 'geo/geo_service.c', 'keyspace/geo/geo.c', 'keyspace/geo.c', 'access/ldap/ldap.c'):
             self.assertEqual(layer_findings([(source, ROUTING)]), [(layers.NODES + source, 1)])
 
     def test_legacy_may_include_every_layer(self):
