@@ -27,7 +27,7 @@ def test_publish_under_a_lock_that_is_lost_is_refused():
 
 
 def test_a_script_cannot_publish_with_a_stale_token():
-    needs_one_program('its scripts ignore the fence')
+    needs_one_program('its scripts ignore the fence', since=10)
     script = "return redis.call('QUEUE.PUBLISH', KEYS[1], ARGV[1], 'FENCE', KEYS[2], ARGV[2])"
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
