@@ -37,7 +37,7 @@ struct http_field {
     uint64_t default_number;         /* Unless it is 0, this replaces an absent number. */
     const char *seconds;             /* For http_duration: the name of an alternative field, in seconds. */
     const struct http_field *fields; /* Further fields of the same JSON object, which this row's type reads. */
-    int error_rank;                  /* Of several invalid fields, the first with the lowest rank is reported. */
+    int error_rank;                  /* The error names the first invalid field that has the lowest rank. */
 };
 
 /* The name of a last row that makes its table ignore unknown fields instead of refusing them. */

@@ -24,7 +24,7 @@ struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want)
  * the pipeline. Returns false if neither was done, and the handler must read the streams itself. */
 bool stream_read_route(struct call *c, bool grouped);
 
-/* XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
+/* Begins an XREADGROUP of several streams. Its arguments must be valid, except for the names of streams and groups. */
 void multi_read_begin(struct call *c, const struct read_options *o);
 uint32_t multi_read_share(const struct call *c); /* the part of stream_read_budget for this stream */
 bool multi_read_is_late(const struct call *c); /* it is of one of several, which were answered without it: nothing may be taken any more */

@@ -88,8 +88,8 @@ struct multi_read {
         running;            /* the subcommands of this round: those that have begun, and those that have not replied */
     bool starting;          /* true inside read_more() */
     uint64_t bytes, budget; /* the size of `replies`, and the size at which no further stream is read */
-    /* Of the streams that failed, the error and the index of the one that comes first in the command. The error is the
-     * reply if no stream has entries. */
+    /* These are the error and the index of the command's first stream that has failed. The error is the reply if no
+     * stream has entries. */
     struct buf error;
     uint32_t error_stream;
     uint64_t *slots;     /* owned; the slot reserved for each subcommand's reply, or 0 once it has replied */
