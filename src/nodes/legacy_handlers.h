@@ -83,6 +83,8 @@ struct legacy_handlers {
     void (*ask_for_name)(struct node *n, struct topic_ref *t, bool makes);
     /* Replies to XREADGROUP with the consumer's pending entries after an ID. */
     void (*read_history)(struct call *c, struct topic_ref *t, const struct read_options *o, struct stream_id after);
+    /* Finds the cursors of an XREAD with valid arguments and calls xread_begin(), or defers or answers the call. */
+    void (*find_cursors)(struct call *c, const struct read_options *o);
     /* On the leader, answers QQ_KEY, QQ_KEYS, QQ_KEY_COUNT and QQ_EXPIRY. */
     void (*keys_query)(const struct node *n, struct node_group *g, const struct queue_query *q, uint64_t now,
                        struct buf *reply);

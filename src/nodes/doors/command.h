@@ -269,6 +269,8 @@ struct call {
     /* The engine's context if a script has called the command (EXEC_BY_HANDLER), and NULL otherwise. Every replica then
      * runs the handler, so `n` and `conn` are NULL, and the handler must reply at once. */
     struct command_context *script;
+    /* The engine's result if it has handed the command back (keyspace/routing/hand_back.c), and NULL otherwise. */
+    const struct buf *handed_back;
     /* Set by a handler whose request uses no key or other name, so that any group can run it. In a transaction, it goes
      * to the same group as the other commands. */
     bool any_group;
@@ -283,8 +285,6 @@ struct call {
     bool more_input;
     /* True if the handler of a TRAIT_MAY_USE_ENGINE command has chosen the engine (call_take_turn). */
     bool joins_engine;
-    /* True if the engine has handed the command back, and its handler runs again (keyspace/routing/hand_back.c). */
-    bool handed_back;
     /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
     bool again;
     /* Set by the handler of a CMD_AUDITED command if this call changes nothing and need not be logged. It must be set

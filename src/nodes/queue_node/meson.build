@@ -92,6 +92,7 @@ service_files += files(
   'doors/queue_topics.c',
   'doors/queue_view.c',
   'doors/queue_watches.c',
+  'doors/xread.c',
   'group_log.c',
   'group_queue.c',
   'message_replies.c',

@@ -104,7 +104,8 @@ enum {
     FEATURE_SCRIPT_SEEDS = 10, /* A unit carries the seed of its scripts' random numbers (SCRIPT_INFO_SEED). */
     /* Adds ADMIN_LINKS and ADMIN_REPLACED_DISK. Two nodes use them as soon as both support this version. */
     FEATURE_FAULT_REPORTS = 10,
-    FEATURE_SCRIPT_FENCES = 10, /* A script's QUEUE.PUBLISH checks its FENCE option. */
+    FEATURE_SCRIPT_FENCES = 10,  /* A script's QUEUE.PUBLISH checks its FENCE option. */
+    FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

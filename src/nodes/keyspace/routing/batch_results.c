@@ -247,7 +247,7 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
 {
     struct client_queue *q = u->queue;
     struct unit unit = u->bytes[0] & UNIT_LINE ? unit_of(u) : (struct unit){.flags = u->bytes[0]};
-    bool executed = result->status < UNIT_DEFERRED;
+    bool executed = result->status < UNIT_DEFERRED || (result->status == UNIT_HANDED_BACK && u->route.done != NULL);
     if (result->status == UNIT_NEEDS_ENTRIES && !(unit.flags & (UNIT_LINE | UNIT_TRANSACTION))) {
         struct incomplete_unit of = {u, u->route.group, index, unit.flags & UNIT_RESP3 ? 3 : 2, u->route.reads_only};
         list_push_back(&q->fetching, &u->link);
@@ -276,7 +276,11 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         finish_unit(u);
     } else {
         u->handed_back = result->status == UNIT_HANDED_BACK;
-        if (result->status == UNIT_NEEDS_LOG) {
+        if (u->handed_back) {
+            q->handed_back_unit = u->number;
+            buf_clear(&q->handed_back_result);
+            buf_append_slice(&q->handed_back_result, result->body);
+        } else if (result->status == UNIT_NEEDS_LOG) {
             u->route.needs_log = u->route.reads_only;
             u->route.skips_log = false;
         }

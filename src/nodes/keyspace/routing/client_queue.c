@@ -29,6 +29,7 @@ static void free_if_abandoned(struct client_queue *q)
     if (q->conn == 0 && !q->is_shared && !is_busy(q)) {
         list_remove(&q->link);
         buf_fini(&q->keys_read);
+        buf_fini(&q->handed_back_result);
         free(q);
     }
 }
@@ -513,6 +514,7 @@ void client_queues_close(struct node *n)
         free_units(&q->returned);
         free_units(&q->fetching);
         buf_fini(&q->keys_read);
+        buf_fini(&q->handed_back_result);
         free(q);
     }
     for (uint32_t group = 0; group < n->opt.groups; group++) {

@@ -28,7 +28,7 @@ struct unit_route {
     bool frees;         /* see BATCH_FREES */
     bool alone;         /* a full disk has refused its batch, but may accept it in one of its own */
     bool service_ops;   /* see BATCH_SERVICE_OPS */
-    bool may_hand_back; /* its result may be UNIT_HANDED_BACK */
+    bool may_hand_back; /* its result may be UNIT_HANDED_BACK, which `done` receives like any other */
     bool may_block;     /* its handler would then wait for other clients */
     bool goes_first;    /* it continues a command that has just had a result, and so precedes the unsent units */
     uint32_t followers; /* the number of UNIT_CONTINUES after it, for which its batch must have room */

@@ -37,6 +37,9 @@ struct client_queue {
     uint8_t single_sends; /* how many of the next units are sent by themselves, after a script was redirected */
     bool stalled;         /* nothing is sent until the client has read its replies, or the handler has replied */
     struct buf keys_read; /* the index and keys of each answered unit of an unfinished MGET, for CLIENT TRACKING */
+    /* The result and the number of the unit that was handed back last. */
+    struct buf handed_back_result;
+    uint64_t handed_back_unit;
     struct deferred_reply resume;
     struct node *n;
 };

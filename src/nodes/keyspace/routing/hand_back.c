@@ -10,7 +10,7 @@
 static void run_handler(struct call *c, struct parked_call *p)
 {
     (void)p;
-    c->handed_back = true;
+    c->handed_back = &cache_conn(c->conn)->queue->handed_back_result;
     c->cmd->fn(c);
 }
 
@@ -61,6 +61,9 @@ bool hand_back_begin(struct client_queue *q)
         return false;
     }
     struct conn *conn = conn_find(q->n, q->conn);
+    if (q->handed_back_unit != first_unit(&q->waiting)->number) {
+        buf_clear(&q->handed_back_result);
+    }
     struct parked_call *p = park_command(q->n, conn, first_unit(&q->waiting));
     drop_unit(first_unit(&q->waiting));
     q->in_flight++;

@@ -55,6 +55,7 @@ static const struct legacy_handlers HOOKS = {
     .free_writes = legacy_writes_close,
     .ask_for_name = legacy_ask_for_name,
     .read_history = legacy_read_history,
+    .find_cursors = legacy_find_cursors,
     .keys_query = legacy_keys_query,
     .resolve_ids = legacy_resolve_ids,
     .long_replies_have_room = long_replies_have_room,

@@ -21,6 +21,7 @@ legacy_handlers_files = files(
   'streams/cmd_stream_claim.c',
   'streams/cmd_stream_group.c',
   'streams/cmd_stream_info.c',
+  'streams/stream_cursors.c',
   'streams/stream_ids.c',
   'streams/stream_replies.c',
   'streams_clear.c',

@@ -3,6 +3,7 @@
 #define SYN_NODES_DOORS_CMD_STREAM_H
 
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 /* Commands of one kind may be on their way together, since none sees what another does; but for STREAM_ONE. */
 enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_READS };
@@ -21,8 +22,12 @@ bool stream_in_turn(struct call *c, enum stream_kind kind);
 struct topic_ref *call_stream(struct call *c, slice_t key, enum topic_want want);
 
 /* cmd_stream_route.c: passes XREAD, or XREADGROUP if `grouped` is true, to the engine, or makes it wait for its turn in
- * the pipeline. Returns false if neither was done, and the handler must read the streams itself. */
+ * the pipeline. Returns false if neither was done, and the handler must continue. */
 bool stream_read_route(struct call *c, bool grouped);
+
+/* xread.c: completes an XREAD whose arguments are valid. `cursors` is the result with which the engine has handed it
+ * back, or is empty if the engine has yet to execute it. */
+void xread_begin(struct call *c, const struct read_options *o, slice_t cursors);
 
 /* Begins an XREADGROUP of several streams. Its arguments must be valid, except for the names of streams and groups. */
 void multi_read_begin(struct call *c, const struct read_options *o);

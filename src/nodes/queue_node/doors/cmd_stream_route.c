@@ -28,11 +28,11 @@ static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
         only_new += is_new;
     }
     buf_clear(c->reply);
-    /* By itself, a read that claims or waits is cheaper in its handler, where only the leader reads the entries. */
-    bool pipelined = c->more_input || c->conn->first_slot < c->slot;
     if (!suits || !grouped) {
-        return suits && (!o->block || (pipelined && only_new == 0));
+        return suits;
     }
+    /* By itself, a claim is cheaper in its handler, where only the leader reads the entries. */
+    bool pipelined = c->more_input || c->conn->first_slot < c->slot;
     return only_new == 0 ? pipelined || o->n_keys == 1 : pipelined && only_new == o->n_keys;
 }
 
@@ -43,7 +43,7 @@ bool stream_read_route(struct call *c, bool grouped)
         return true;
     }
     struct read_options o = {0};
-    bool uses_engine = c->deferred == NULL && !c->handed_back && c->n->doors->use_engine &&
+    bool uses_engine = c->deferred == NULL && c->handed_back == NULL && c->n->doors->use_engine &&
                        c->n->cluster_version >= FEATURE_STREAM_PIPELINES && suits_engine(c, grouped, &o);
     if (!call_take_turn(c, uses_engine)) {
         return true;
@@ -332,15 +332,10 @@ void multi_read_timers(struct node *n)
 
 bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
-    struct multi_read *x = NULL;
-    list_each (it, &queue_doors(n)->multi_reads) {
-        struct multi_read *candidate = CONTAINER_OF(it, struct multi_read, link);
-        x = candidate->g.conn == c->id && candidate->g.slot == slot && candidate->waits && !candidate->stopping
-                ? candidate
-                : x;
-    }
-    if (x == NULL || how == UNBLOCK_PROBE) {
-        return x != NULL;
+    struct multi_read *x = gather_find(n, &MULTI_READ, c->id, slot);
+    bool is_blocked = x != NULL && x->waits && !x->stopping;
+    if (!is_blocked || how == UNBLOCK_PROBE) {
+        return is_blocked;
     }
     x->unblocked = how == UNBLOCK_ERROR;
     gather_expect(&x->g, 1);

@@ -273,7 +273,7 @@ bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum u
 bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot);
 bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_route.c */
 void multi_read_timers(struct node *n);
-bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */
+bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* xread.c */
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
@@ -349,7 +349,6 @@ struct multi {
 void multi_hold(struct multi *m, struct topic_ref *t); /* a topic beside the one it began with */
 void multi_row_begin(struct multi *m, uint64_t key);
 void multi_row_end(struct multi *m);
-void multi_sort_rows(struct multi *m); /* by their keys */
 void multi_put_rows(struct multi *m, struct buf *reply);     /* an array of them */
 void multi_fail(struct multi *m, slice_t error); /* the first error is the reply */
 void multi_fail_code(struct multi *m, uint8_t code, slice_t topic); /* with the error of topic_code_error */
@@ -360,7 +359,6 @@ struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part,
 struct request *multi_op(struct multi *m, uint32_t group, enum queue_op_kind kind, uint32_t part);
 struct request *multi_topic_op(struct multi *m, enum topic_op_kind kind);      /* to group 0 */
 struct request *multi_query(struct multi *m, uint32_t group, uint32_t part, const struct queue_query *q);
-struct multi *multi_of(const struct node *n, const struct conn *c, uint64_t slot); /* who fills that reply place; NULL: none of these calls */
 void multi_begin(struct multi *m);                           /* all are submitted; it may end at once */
 /* A numbered operation on its way to a group: SERVICE_QUEUE or SERVICE_TOPICS and its head. The caller appends the rest and submits. */
 struct request *queue_request(struct node *n, uint32_t group, enum queue_op_kind kind, request_done_fn done);

@@ -93,16 +93,11 @@ static int by_key(const void *a, const void *b)
     return x->key < y->key ? -1 : x->key > y->key;
 }
 
-void multi_sort_rows(struct multi *m)
+void multi_put_rows(struct multi *m, struct buf *reply)
 {
     if (m->n_order > 1) {
         qsort(m->order, m->n_order, sizeof *m->order, by_key);
     }
-}
-
-void multi_put_rows(struct multi *m, struct buf *reply)
-{
-    multi_sort_rows(m);
     resp_array(reply, m->n_order);
     for (uint32_t i = 0; i < m->n_order; i++) {
         buf_append(reply, m->out.ptr + m->order[i].off, m->order[i].len);
@@ -172,17 +167,6 @@ struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part,
         topic_hold(t);
     }
     return m;
-}
-
-struct multi *multi_of(const struct node *n, const struct conn *c, uint64_t slot)
-{
-    list_each(it, &n->doors->gathers) {
-        struct gather *g = CONTAINER_OF(it, struct gather, link);
-        if (g->kind == &MULTI && g->conn == c->id && g->slot == slot && !g->over) {
-            return (struct multi *)g;
-        }
-    }
-    return NULL;
 }
 
 struct request *multi_op(struct multi *m, uint32_t group, enum queue_op_kind kind, uint32_t part)

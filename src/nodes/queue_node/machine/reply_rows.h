@@ -25,6 +25,17 @@
         return r->ok;                                                                                                  \
     }
 
+/* Most replies begin with a code. If that is QUEUE_DONE or TOPIC_DONE, the number of their rows follows. */
+struct reply_head {
+    uint8_t code;
+    uint32_t count; /* 0 after any other code */
+};
+static inline struct reply_head reply_head_get(struct reader *r)
+{
+    uint8_t code = reader_u8(r);
+    return (struct reply_head){code, code == QUEUE_DONE ? reader_u32(r) : 0};
+}
+
 /* The lists are laid out by hand, because the formatter would indent them like nested calls. */
 /* clang-format off */
 #define ID_FIELDS(F, id) F(u64, (id).ms) F(u64, (id).seq)
@@ -85,6 +96,16 @@ ROW_CODEC(group_row_put, group_row_get, topic_group_info, GROUP_ROW)
 /* In QQ_MEMBERS, this row precedes the list of the member's partitions. Here `heard_ms` is an age. */
 #define MEMBER_ROW(F, m) F(bytes, m->consumer) F(u64, m->node) F(u64, m->ttl_ms) F(u64, m->heard_ms)
 ROW_CODEC(member_row_put, member_row_get, topic_member_info, MEMBER_ROW)
+
+/* Where an XREAD that the engine has handed back continues in one of its streams. */
+struct stream_cursor {
+    uint64_t topic; /* 0 if the stream does not exist */
+    uint32_t group;
+    struct stream_id after;
+    bool has_entries; /* false if it is known that no entry follows `after` */
+};
+#define CURSOR_ROW(F, c) F(u64, c->topic) F(u32, c->group) ID_FIELDS(F, c->after) F(u8, c->has_entries)
+ROW_CODEC(stream_cursor_put, stream_cursor_get, stream_cursor, CURSOR_ROW)
 /* clang-format on */
 
 #endif

@@ -5,6 +5,7 @@
 #include "nodes/keyspace/commands/streams/stream_state.h"
 
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 static void xlen_command(struct command_context *c)
 {
@@ -315,10 +316,38 @@ static bool must_go_on(struct command_context *c, const struct read_options *o)
     return goes_on;
 }
 
-static void hand_back(struct command_context *c)
+static struct stream_cursor cursor_of(const struct command_context *c, const struct source *from)
 {
+    const struct stream *s = &from->s;
+    struct stream_cursor at = {.topic = s->topic, .group = c->run->g->id};
+    if (s->topic != 0) {
+        const struct partition *p = stream_partition(s);
+        at.after = from->only_new ? p->last_id : from->after;
+        at.has_entries = stream_next_entry(p, part_offset_after(p, at.after)) != p->end;
+    } else {
+        /* An unused stream of an older cluster version counts as missing, but it will receive the first entry. */
+        at.topic = queue_sm_topic_without_key(s->sm, s->key.name, &(struct topic_config){0});
+        at.after = from->only_new ? at.after : from->after;
+    }
+    return at;
+}
+
+/* Leaves the command to its handler. The result of an XREAD is a bulk string with a cursor for each stream. */
+static void hand_back(struct command_context *c, const struct read_options *o)
+{
+    bool has_cursors = o->group.len == 0 && c->run->version >= FEATURE_STREAM_CURSORS, ok = true;
+    struct buf cursors = {0};
+    struct source from;
     c->reply->len = c->reply_start;
-    c->run->current.handed_back = true;
+    for (uint32_t i = 0; has_cursors && i < o->n_keys && (ok = open_source(c, o, i, &from)); i++) {
+        struct stream_cursor at = cursor_of(c, &from);
+        stream_cursor_put(&cursors, &at);
+    }
+    if (ok && has_cursors) {
+        resp_bulk(c->reply, buf_slice(&cursors));
+    }
+    c->run->current.handed_back = ok;
+    buf_fini(&cursors);
 }
 
 static void read_streams(struct command_context *c, bool grouped)
@@ -336,7 +365,7 @@ static void read_streams(struct command_context *c, bool grouped)
         ok = open_source(c, &o, i, &from);
         /* The consumer groups of a queue topic are created on demand, and their consumers join the topic directory. */
         if (has_handler && ((grouped && from.is_queue) || (ok && reply_is_long(&from, &o, &bytes)))) {
-            hand_back(c);
+            hand_back(c, &o);
             return;
         }
         ok = ok && (!grouped || is_empty_poll(c, &from, &o) || !command_lacks_entry(c));
@@ -348,7 +377,7 @@ static void read_streams(struct command_context *c, bool grouped)
     if (ok && found > 0) {
         insert_aggregate_head(c->reply, c->reply_start, c->proto == 3, found);
     } else if (ok && has_handler && must_go_on(c, &o)) {
-        hand_back(c);
+        hand_back(c, &o);
     } else if (ok) {
         put_null_array(c->reply, c->proto);
     }

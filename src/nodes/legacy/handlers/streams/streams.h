@@ -35,6 +35,9 @@ void ask_pending(struct multi *m, uint32_t step, slice_t group, slice_t consumer
 /* Replies to XREADGROUP with the consumer's pending entries after an ID. */
 void legacy_read_history(struct call *c, struct topic_ref *t, const struct read_options *o, struct stream_id after);
 
+/* Implements legacy_handlers.find_cursors. */
+void legacy_find_cursors(struct call *c, const struct read_options *o);
+
 /* These reply with NOGROUP. `where` follows the names. The last one takes the group's name from m->name. */
 void call_no_group(struct call *c, slice_t key, slice_t group);
 void fail_no_group(struct multi *m, slice_t group, const char *where);

@@ -1,0 +1,371 @@
+/* Completes an XREAD that one run of its command function cannot answer (docs/internals/engine.md, "Streams").
+ *
+ * The command function decides what each name and ID means. It either returns entries, or hands back a cursor for each
+ * stream. This file fetches the entries after those cursors in pages, or waits for them at the leaders. If the streams
+ * are too many for one run, or in several groups, it runs the command function once for each of them. */
+#include "nodes/queue_node/doors/cmd_stream.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/keyspace/engine/engine.h"
+#include "nodes/keyspace/routing/client_queue.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+/* The kinds of request for a stream. A request's number has the kind above KIND_SHIFT, and the stream's index below. */
+enum stream_request {
+    EXECUTE, /* runs the command function */
+    FETCH,   /* returns a page of entries */
+    WAIT,    /* waits for a page of entries */
+    WATCH,   /* waits for entries without returning them, because too many streams could reply at once */
+};
+enum { KIND_SHIFT = 30, ID_TEXT_BYTES = 44 };
+
+struct xread_stream {
+    struct xread *of;
+    bool has_cursor;
+    struct stream_cursor cursor;
+    struct buf entries;       /* as they appear in the reply */
+    uint32_t found;           /* the number of `entries` */
+    struct stream_id last_id; /* the ID of the last one that was fetched */
+};
+
+struct xread {
+    struct gather g;
+    struct deferred_call *call; /* an owned copy of the command */
+    struct read_options o;
+    struct xread_stream *streams; /* owned */
+    uint32_t db;
+    int proto;
+    uint32_t started;       /* the streams that the first round has dealt with */
+    uint32_t found;         /* the streams that have entries */
+    bool woken;             /* a WATCH of this round has led to a WAIT */
+    bool full;              /* the reply has no room for further entries */
+    uint64_t until_ms;      /* when BLOCK times out; 0 without BLOCK */
+    uint64_t bytes, budget; /* the size of all entries, and its limit */
+};
+
+static slice_t key_of(const struct xread *x, uint32_t i)
+{
+    return x->call->call.argv[x->o.keys_at + i];
+}
+
+static slice_t *id_of(const struct xread *x, uint32_t i)
+{
+    return &x->call->call.argv[x->o.keys_at + x->o.n_keys + i];
+}
+
+static bool reads_last(const struct xread *x, uint32_t i)
+{
+    return slice_eq(*id_of(x, i), SLICE_LIT("+"));
+}
+
+/* --- Requests */
+
+static void on_executed(struct node *n, void *arg, struct reply result)
+{
+    struct xread_stream *s = arg;
+    gather_answer(n, &s->of->g, (uint32_t)(s - s->of->streams), result.bytes);
+}
+
+/* Runs XREAD for stream `i` alone. The unit bypasses the client's queue, whose units may be waiting for this reply. */
+static void execute(struct node *n, struct xread *x, uint32_t i)
+{
+    slice_t argv[] = {SLICE_LIT("XREAD"), SLICE_LIT("COUNT"),   SLICE_NONE,   SLICE_LIT("BLOCK"),
+                      SLICE_LIT("0"),     SLICE_LIT("STREAMS"), key_of(x, i), *id_of(x, i)};
+    char count[16];
+    struct buf step = {0};
+    argv[2] = slice_of(count, (size_t)snprintf(count, sizeof count, "%u", x->o.count));
+    step_put_command(&step, x->db, 0, argv, sizeof argv / sizeof *argv);
+    gather_expect(&x->g, 1);
+    client_queue_add(n, 0, &(struct unit){.flags = UNIT_RESP3, .steps = buf_slice(&step)},
+                     &(struct unit_route){.group = queue_group_of(n, key_of(x, i)),
+                                          .reads_only = true,
+                                          .may_hand_back = true,
+                                          .done = on_executed,
+                                          .arg = &x->streams[i]});
+    buf_fini(&step);
+}
+
+/* Requests the next entries of stream `i`. If it does not exist, the leader waits for a stream of its name. */
+static void request_page(struct node *n, struct xread *x, uint32_t i, enum stream_request kind)
+{
+    const struct xread_stream *s = &x->streams[i];
+    uint32_t count = reads_last(x, i) ? 1 : x->o.count - s->found;
+    struct queue_query q = {.kind = QQ_RANGE,
+                            .topic = s->cursor.topic,
+                            .name = s->cursor.topic == 0 ? key_of(x, i) : SLICE_NONE,
+                            .by_id = true,
+                            .first = s->found > 0 ? s->last_id : s->cursor.after,
+                            .count = kind == WATCH ? 0 : count,
+                            .reverse = reads_last(x, i)};
+    q.last = stream_id_next(&q.first) ? STREAM_ID_MAX : q.first;
+    if (kind != FETCH && s->found == 0) {
+        uint64_t left = x->until_ms > n->now_ms ? x->until_ms - n->now_ms : 1, most = n->opt.request_timeout_ms / 2;
+        q.wait_ms = (uint32_t)(left < most ? left : most);
+    }
+    struct request *r = gather_ask(n, &x->g, s->cursor.group, i | (uint32_t)kind << KIND_SHIFT);
+    buf_put_u8(&r->payload, SERVICE_QUEUE);
+    queue_query_encode(&r->payload, &q);
+    r->wait_ms = 2 * (uint64_t)q.wait_ms; /* If the request is resent after an outage, the next leader waits again. */
+    request_submit(n, r);
+}
+
+/* Reads the entries that stream `i` already has. */
+static void start_stream(struct node *n, struct xread *x, uint32_t i)
+{
+    if (!x->streams[i].has_cursor) {
+        execute(n, x, i);
+    } else if (x->streams[i].cursor.has_entries) {
+        request_page(n, x, i, FETCH);
+    }
+}
+
+/* Continues the first round, in which no request waits. */
+static void start_streams(struct node *n, struct xread *x)
+{
+    while (x->started < x->o.n_keys && x->g.awaited <= STREAMS_IN_FLIGHT && !x->full && x->g.error.len == 0 &&
+           gather_is_wanted(n, &x->g)) {
+        start_stream(n, x, x->started++);
+    }
+}
+
+/* Runs the command again, because one of its streams has been created, deleted or renamed. Each "$" keeps the meaning
+ * that it had. Only the first restart is immediate, so that a name that keeps changing cannot occupy the node. */
+static void restart(struct node *n, struct xread *x)
+{
+    const struct parked_call *old = &x->call->call;
+    bool is_repeat = x->call->row_is_new;
+    struct call c = {.n = n,
+                     .conn = conn_find(n, old->conn),
+                     .cmd = old->cmd,
+                     .slot = old->slot,
+                     .began_ms = old->began_ms,
+                     .argc = old->argc,
+                     .argv = old->argv,
+                     .deferred = x->call};
+    if (c.conn == NULL || (is_repeat && n->now_ms >= x->until_ms)) {
+        return;
+    }
+    char(*ids)[ID_TEXT_BYTES] = xcalloc(x->o.n_keys, sizeof *ids);
+    for (uint32_t i = 0; i < x->o.n_keys; i++) {
+        const struct stream_cursor *at = &x->streams[i].cursor;
+        if (x->streams[i].has_cursor && slice_eq(*id_of(x, i), SLICE_LIT("$"))) {
+            int len = snprintf(ids[i], sizeof *ids, "%llu-%llu", (unsigned long long)at->after.ms,
+                               (unsigned long long)at->after.seq);
+            *id_of(x, i) = slice_of(ids[i], (size_t)len);
+        }
+        if (at->topic != 0 && n->cluster_version < FEATURE_STREAM_CURSORS) {
+            topic_invalidate(call_topic_named(&c, key_of(x, i)), at->topic);
+        }
+    }
+    struct deferred_call *again = deferred_call_new(&c);
+    free(ids);
+    again->row_is_new = true;
+    gather_hold(n, &x->g, x->g.conn, 0);
+    gather_leave(&x->g);
+    (is_repeat ? deferred_call_retry_later : deferred_call_restart)(n, again);
+}
+
+/* --- The reply */
+
+static void put_reply(struct xread *x, struct buf *reply)
+{
+    if (x->found == 0) {
+        put_null_array(reply, x->proto);
+        return;
+    }
+    put_streams_head(reply, x->proto, x->found);
+    for (uint32_t i = 0; i < x->o.n_keys; i++) {
+        struct xread_stream *s = &x->streams[i];
+        if (s->found > 0) {
+            put_streams_key(reply, x->proto, key_of(x, i));
+            resp_array(reply, s->found);
+            buf_append_slice(reply, buf_slice(&s->entries));
+            buf_fini(&s->entries);
+        }
+    }
+}
+
+/* Replies without waiting for the outstanding requests. */
+static void reply_now(struct node *n, struct xread *x)
+{
+    struct buf reply = {0};
+    put_reply(x, &reply);
+    gather_reply(n, &x->g, buf_slice(&reply));
+    buf_fini(&reply);
+}
+
+/* Returns true if the reply takes about `bytes` of entries for stream `i`. As in Redis 7.0, a reader that has blocked
+ * receives a stream once even if it has named it twice. */
+static bool accepts_entries(struct xread *x, uint32_t i, size_t bytes)
+{
+    for (uint32_t k = 0; x->call->topic_gone && k < x->o.n_keys && k < STREAMS_IN_FLIGHT; k++) {
+        if (k != i && x->streams[k].found > 0 && slice_eq(key_of(x, k), key_of(x, i))) {
+            return false;
+        }
+    }
+    bool fits = x->found == 0 || x->bytes + bytes <= x->budget;
+    x->full |= !fits;
+    return fits;
+}
+
+/* Counts the entries that have just been appended to s->entries. */
+static void count_entries(struct node *n, struct xread_stream *s, uint32_t count, size_t bytes)
+{
+    struct xread *x = s->of;
+    x->found += s->found == 0;
+    s->found += count;
+    x->bytes += bytes;
+    x->full |= x->bytes >= FILL_BYTES_MAX && !gather_hold(n, &x->g, x->g.conn, stream_read_memory(&x->o) + x->bytes);
+}
+
+/* --- Results */
+
+/* Gives `count` streams the cursors in a bulk string. A stream whose cursor is missing or invalid gets none. */
+static void take_cursors(const struct node *n, struct xread_stream *streams, uint32_t count, slice_t cursors)
+{
+    struct reader outer = reader_of(cursors);
+    struct resp_value v;
+    struct reader r = reader_of(resp_next(&outer, &v) && v.type == RT_BULK ? v.str : SLICE_NONE);
+    for (struct xread_stream *s = streams; s < streams + count; s++) {
+        s->has_cursor = stream_cursor_get(&r, &s->cursor) && s->cursor.group < n->opt.groups;
+    }
+}
+
+static void take_result(struct node *n, struct xread *x, uint32_t i, slice_t result)
+{
+    struct xread_stream *s = &x->streams[i];
+    struct reader r = reader_of(result);
+    struct resp_value head, key, entries;
+    bool is_valid = resp_reply_size(result) == result.len && resp_next(&r, &head);
+    if (x->call->topic_gone && slice_eq(result, SLICE_LIT("-" IS_STRING "\r\n"))) {
+        /* A reader that has blocked keeps waiting while its key has another type. */
+        s->cursor.group = queue_group_of(n, key_of(x, i));
+    } else if (is_valid && head.type == RT_ERROR) {
+        gather_fail(&x->g, result);
+    } else if (is_valid && head.type == RT_MAP && resp_next(&r, &key) && resp_next(&r, &entries) && entries.count > 0) {
+        if (accepts_entries(x, i, reader_left(&r))) {
+            buf_append(&s->entries, r.p, reader_left(&r));
+            count_entries(n, s, (uint32_t)entries.count, reader_left(&r));
+        }
+    } else {
+        /* There is no cursor if the entries were deleted while they were fetched, or the group is being upgraded. */
+        take_cursors(n, s, 1, result);
+        if (s->has_cursor || busy_waited_ms(n, x->call->since_ms) < n->opt.request_timeout_ms) {
+            start_stream(n, x, i);
+        } else {
+            gather_fail(&x->g, SLICE_LIT("-BUSY the stream could not be read in time: retry\r\n"));
+        }
+    }
+}
+
+static void take_page(struct node *n, struct xread *x, uint32_t i, enum stream_request kind, slice_t page)
+{
+    struct xread_stream *s = &x->streams[i];
+    struct reader r = reader_of(page);
+    struct reply_head head = reply_head_get(&r);
+    if (head.code == QUEUE_NO_TOPIC) {
+        x->call->topic_gone |= kind != FETCH;
+        restart(n, x);
+        return;
+    }
+    if (kind == WATCH) {
+        if (head.count > 0 && !x->woken) {
+            x->woken = true;
+            request_page(n, x, i, WAIT);
+        }
+        return;
+    }
+    if (head.count > 0 && accepts_entries(x, i, page.len)) {
+        size_t before = s->entries.len;
+        struct queue_message m;
+        for (uint32_t left = head.count; left > 0 && reply_get_message(&r, &m); left--) {
+            put_stream_entry(&s->entries, &m);
+            s->last_id = m.id;
+        }
+        count_entries(n, s, head.count, s->entries.len - before);
+        if (page.len >= FILL_BYTES_MAX && s->found < x->o.count && !reads_last(x, i) && !x->full &&
+            doors_limits(n)->runs_to_end) {
+            request_page(n, x, i, kind);
+            return;
+        }
+    }
+    if (kind == WAIT && s->found > 0) {
+        reply_now(n, x);
+    }
+}
+
+static void on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
+{
+    struct xread *x = (struct xread *)g;
+    uint32_t i = number % (1U << KIND_SHIFT);
+    if (number >> KIND_SHIFT == EXECUTE) {
+        take_result(n, x, i, result);
+    } else {
+        take_page(n, x, i, number >> KIND_SHIFT, result);
+    }
+    start_streams(n, x);
+}
+
+/* Replies, or begins a round in which the requests wait. */
+static void end_round(struct node *n, struct gather *g, struct buf *reply)
+{
+    struct xread *x = (struct xread *)g;
+    if (x->found > 0 || n->now_ms >= x->until_ms) {
+        put_reply(x, reply);
+        return;
+    }
+    blocked_status_confirm(n, g->conn, g->slot); /* All IDs are fixed, so the reader cannot miss a later entry. */
+    x->woken = false;
+    for (uint32_t i = 0; i < x->o.n_keys && !g->over; i++) {
+        request_page(n, x, i, x->o.n_keys > STREAMS_IN_FLIGHT ? WATCH : WAIT);
+    }
+}
+
+static void xread_fini(struct gather *g)
+{
+    struct xread *x = (struct xread *)g;
+    for (uint32_t i = 0; i < x->o.n_keys; i++) {
+        buf_fini(&x->streams[i].entries);
+    }
+    free(x->streams);
+    deferred_call_free(x->call);
+}
+
+static const struct gather_kind XREAD = {
+    .size = sizeof(struct xread), .take = on_result, .end = end_round, .fini = xread_fini, .counted = true};
+
+void xread_begin(struct call *c, const struct read_options *o, slice_t cursors)
+{
+    struct xread *x = gather_new(c->n, &XREAD, c);
+    x->call = deferred_call_new(c);
+    x->o = *o;
+    x->db = c->conn->db;
+    x->proto = c->conn->proto;
+    x->budget = stream_read_budget(c->n);
+    x->until_ms = !o->block ? 0 : o->block_ms > 0 ? x->g.began_ms + o->block_ms : UINT64_MAX;
+    x->streams = xcalloc(o->n_keys, sizeof *x->streams);
+    for (uint32_t i = 0; i < o->n_keys; i++) {
+        x->streams[i].of = x;
+    }
+    take_cursors(c->n, x->streams, o->n_keys, cursors);
+    gather_hold(c->n, &x->g, x->g.conn, stream_read_memory(o));
+    start_streams(c->n, x);
+    gather_go(c->n, &x->g);
+}
+
+bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+{
+    struct xread *x = gather_find(n, &XREAD, c->id, slot);
+    if (x == NULL || !x->o.block) {
+        return false;
+    }
+    if (how == UNBLOCK_ERROR) {
+        gather_reply(n, &x->g, UNBLOCKED_REPLY);
+    } else if (how == UNBLOCK_TIMEOUT) {
+        reply_now(n, x);
+    }
+    return true;
+}
