@@ -17,6 +17,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -302,9 +303,10 @@ static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
     if (offer.level == p->level && offer.messages / 2 < p->claim.count) {
         return false;
     }
-    uint8_t bytes[11] = {QUEUE_DONE, [5] = offer.level, [10] = queue_sm_topic(sm, p->claim.topic, NULL, NULL, NULL)};
-    le32_put(bytes + 6, offer.messages);
-    answer(n, g, p, slice_of(bytes, sizeof bytes));
+    struct buf reply = {0};
+    offer_row_put(&reply, &(struct offer_row){{QUEUE_DONE, 0}, offer, queue_sm_topic(sm, p->claim.topic, NULL, NULL, NULL)});
+    answer(n, g, p, buf_slice(&reply));
+    buf_fini(&reply);
     return true;
 }
 

@@ -81,8 +81,7 @@ enum {
     CLAIM_LATE = 4,
     CLAIM_RENEWS = 8,  /* Its node has ended its wait only to replace it with a new claim. The leader ignores this. */
     /* A watch that ends when the queue_offer has another level than the one in the upper bits of these flags, or twice as
-     * many messages as its count. The empty reply is followed by u8 level, u32 messages, and u8 1 if the topic exists.
-     * From FEATURE_SHARED_GROUPS on. */
+     * many messages as its count. Its reply is a struct offer_row. From FEATURE_SHARED_GROUPS on. */
     CLAIM_OFFERS = 16,
     CLAIM_LEVEL_SHIFT = 5,
 };

@@ -14,12 +14,12 @@
 #define FORMAT_u32 "w"
 #define FORMAT_u64 "q"
 #define FORMAT_bytes "s"
+#define FORMAT_repeats "p"
 
 #define DELIVERY FORMAT(DELIVERY_ROW)
 #define MESSAGE FORMAT(MESSAGE_ROW)
-/* A topic's entry in the topic directory: its configuration, followed by the consensus group of each partition. */
-#define ROW "qqspwqqqwwb(g)"
-#define ASSIGNMENT "q[wq]"
+#define ROW FORMAT(TOPIC_ROW) FORMAT(CONFIG_ROW) "(g)"
+#define ASSIGNMENT "q[" FORMAT(ASSIGNMENT_ROW) "]"
 
 static struct reply_format operation_format(slice_t request)
 {

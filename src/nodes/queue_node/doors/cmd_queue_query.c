@@ -120,8 +120,7 @@ static void put_group_in_info(struct buf *b, const struct group_info *g)
 static void take_info(struct multi *m, uint32_t part, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t n = reader_u32(&r);
+    uint32_t n = reply_head_get(&r).count;
     struct partition_row p = {0};
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         multi_row_begin(m, p.number);
@@ -187,8 +186,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
 {
     (void)part;
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t n = reader_u32(&r);
+    uint32_t n = reply_head_get(&r).count;
     struct partition_row p = {0};
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         struct group_info g = {0};
@@ -279,10 +277,7 @@ static void take_groups(struct multi *m, uint32_t part, slice_t reply)
 static void put_members(struct multi *m, struct buf *b, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    if (reader_u8(&r) != TOPIC_DONE) {
-        return;
-    }
-    uint32_t n = reader_u32(&r);
+    uint32_t n = reply_head_get(&r).count;
     struct topic_member_info row = {0};
     for (uint32_t i = 0; i < n && member_row_get(&r, &row); i++) {
         uint32_t parts = reader_u32(&r);
@@ -330,7 +325,7 @@ enum { PART_MEMBERS = UINT32_MAX, PART_GROUPS = UINT32_MAX - 1 };
 static void take_generation(struct multi *m, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    uint32_t n = reader_u8(&r) == TOPIC_DONE ? reader_u32(&r) : 0;
+    uint32_t n = reply_head_get(&r).count;
     struct reader modes = group_modes(r, n);
     struct topic_group_info g = {0};
     for (uint32_t i = 0; i < n && group_row_get(&r, &g); i++) {
@@ -401,8 +396,7 @@ const struct command queue_group_info = {.name = "QUEUE.GROUPS", .flags = CMD_RE
 static void take_peek(struct multi *m, uint32_t partition, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t n = reader_u32(&r);
+    uint32_t n = reply_head_get(&r).count;
     struct queue_message msg;
     for (uint32_t i = 0; i < n && reply_get_message(&r, &msg); i++) {
         put_message(&m->out, m->topic, NULL, partition, &msg);
@@ -467,8 +461,7 @@ static void put_dead(struct buf *b, const struct topic_ref *t, uint32_t partitio
 static void take_dlq(struct multi *m, uint32_t partition, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t n = reader_u32(&r);
+    uint32_t n = reply_head_get(&r).count;
     for (uint32_t i = 0; i < n && m->rows < m->want; i++) {
         struct dead_info dead = {0};
         struct queue_message msg;

@@ -5,6 +5,7 @@
  * responsible for who gets what (topics.h) nor for taking messages (queue_consume.c). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -136,8 +137,11 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     count = has_all ? m->topic->config.partitions : count;
     struct local_member_part *parts = xmalloc((count + 1) * sizeof *parts);
     for (uint32_t i = 0; i < count; i++) {
-        parts[i].partition = has_all ? i : reader_u32(r);
-        parts[i].since = has_all ? generation : reader_u64(r);
+        struct assignment_row row = {i, generation};
+        if (!has_all) {
+            assignment_row_get(r, &row);
+        }
+        parts[i] = (struct local_member_part){.partition = row.partition, .since = row.since};
         bool known = m != NULL && parts[i].partition < m->topic->config.partitions && m->topic->id == m->topic_id;
         parts[i].group = known ? m->topic->groups[parts[i].partition] : 0;
     }

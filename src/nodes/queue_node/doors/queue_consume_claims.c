@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/stats/blocked_status.h"
 #include "nodes/queue_node/doors/queue_offers.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "communication/resp_fields.h"
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -50,9 +51,8 @@ void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t c
 {
     struct reader r = reader_of(reply);
     struct buf items = {0};
-    reader_u8(&r);
     uint32_t count = 0;
-    for (uint32_t left = reader_u32(&r); left > 0; left--, count++) {
+    for (uint32_t left = reply_head_get(&r).count; left > 0; left--, count++) {
         if (count == LIMIT_CLAIM_MESSAGES) { /* Each operation must fit into a log entry. */
             queue_give_back(n, group, topic, consumer_group, count, buf_slice(&items));
             buf_clear(&items);
@@ -75,8 +75,7 @@ void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t c
 static void put_claimed(struct node *n, struct consume *x, const struct claimed *c, struct buf *b)
 {
     struct reader r = reader_of(c->reply);
-    reader_u8(&r);
-    uint32_t count = reader_u32(&r);
+    uint32_t count = reply_head_get(&r).count;
     for (uint32_t i = 0; i < count; i++) {
         struct delivery d;
         struct queue_message m;
@@ -99,7 +98,8 @@ void consume_reply_messages(struct node *n, struct consume *x, const struct clai
     struct buf b = {0};
     uint32_t count = 0;
     for (uint32_t i = 0; i < n_of; i++) {
-        count += le32_get(of[i].reply.ptr + 1);
+        struct reader r = reader_of(of[i].reply);
+        count += reply_head_get(&r).count;
     }
     if (x->o.view == VIEW_STREAM) {
         const struct conn *c = conn_find(n, x->conn);

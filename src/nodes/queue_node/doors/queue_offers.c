@@ -5,6 +5,7 @@
 #include "nodes/queue_node/doors/queue_offers.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -180,23 +181,21 @@ static void watch_done(struct node *n, struct request *r, struct reply a)
 {
     struct offer *offer = (struct offer *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes);
-    bool is_report = a.kind == REPLY_RESULT && reader_u8(&in) == QUEUE_DONE && reader_u32(&in) == 0;
-    struct queue_offer known = {.level = reader_u8(&in)};
-    known.messages = reader_u32(&in);
-    bool has_topic = reader_u8(&in) != 0;
-    offer->is_reachable = is_report && reader_done(&in) && known.level <= LIMIT_PRIORITY + 1;
-    offer->known = offer->is_reachable ? known : (struct queue_offer){0};
+    struct offer_row row = {0};
+    offer->is_reachable = a.kind == REPLY_RESULT && offer_row_get(&in, &row) && reader_done(&in) &&
+                          row.head.code == QUEUE_DONE && row.head.count == 0 && row.offer.level <= LIMIT_PRIORITY + 1;
+    offer->known = offer->is_reachable ? row.offer : (struct queue_offer){0};
     offer->watch = 0;
     offer->is_probed = false;
     offer->watch_ms = n->now_ms + (offer->is_reachable ? 0 : RETRY_MS);
     offer->asked_ms = offer->n_claims > 0 && offer->known.level > 0 ? n->now_ms : 0;
-    if (offer->is_reachable && offer->has_topic && !has_topic) {
+    if (offer->is_reachable && offer->has_topic && !row.has_topic) {
         mark_topic_deleted(&offer->offers->idle);
         for (uint32_t i = 0; i < offer->offers->n_groups; i++) {
             mark_topic_deleted(&offer->offers->groups[i].claims);
         }
     }
-    offer->has_topic = offer->is_reachable ? has_topic : offer->has_topic;
+    offer->has_topic = offer->is_reachable ? row.has_topic : offer->has_topic;
     offers_changed(n, offer->offers);
 }
 

@@ -10,6 +10,7 @@
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -110,7 +111,7 @@ static struct request *check_request(struct node *n, struct consume *x, struct p
 {
     struct buf ids = {0};
     struct reader r = reader_of(buf_slice(&h->reply));
-    reader_u8(&r), reader_u32(&r);
+    reply_head_get(&r);
     for (uint32_t i = 0; i < h->count; i++) {
         struct delivery d;
         struct queue_message m;

@@ -290,7 +290,7 @@ void publish_in_script(struct call *c, struct publish_item *it, const slice_t *k
     if (x->version < FEATURE_SCRIPT_FENCES || it->guard.len == 0 || !queue_is_fenced(queue_machine(x->g)->sm, it, &row.offset)) {
         execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
         struct reader r = reader_of(buf_slice(&result));
-        reader_u8(&r), reader_u32(&r);
+        reply_head_get(&r);
         answered = publish_row_get(&r, &row);
     }
     if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
@@ -324,8 +324,7 @@ static bool try_again(struct node *n, const struct publish_target *t, struct rea
 static void batch_answers(struct node *n, struct publish_batch *b, struct reader items, slice_t reply)
 {
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t count = reader_u32(&r);
+    uint32_t count = reply_head_get(&r).count;
     struct buf out = {0};
     syn_assert(count == b->n);
     for (uint32_t i = 0; i < count; i++) {
@@ -357,8 +356,7 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
 static bool any_to_walk(slice_t reply)
 {
     struct reader r = reader_of(reply);
-    reader_u8(&r);
-    uint32_t count = reader_u32(&r);
+    uint32_t count = reply_head_get(&r).count;
     struct publish_row row = {0};
     for (uint32_t i = 0; i < count && publish_row_get(&r, &row); i++) {
         if (row.status == PUBLISH_NO_TOPIC || row.status == PUBLISH_FENCED) {

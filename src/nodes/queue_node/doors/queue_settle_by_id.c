@@ -62,8 +62,7 @@ static void on_groups_reply(struct multi *m, slice_t reply)
     struct reader r = reader_of(reply);
     struct partition_row partition = {0};
     struct group_info group = {0};
-    reader_u8(&r);
-    for (uint32_t parts = reader_u32(&r); parts > 0 && partition_row_get(&r, &partition); parts--) {
+    for (uint32_t parts = reply_head_get(&r).count; parts > 0 && partition_row_get(&r, &partition); parts--) {
         for (uint32_t groups = reader_u32(&r); groups > 0 && position_row_get(&r, &group); groups--) {
             if (partition.number == m->args[0] && group.pending > 0) {
                 query_pending(m, group.name);

@@ -2,7 +2,8 @@
  *
  * Each layout is declared once, as a list that calls F(type, member) for every field in its order on the wire. The
  * row's encoder, its decoder and the format that validates a peer's reply (queue_reply_format.c) all expand that list.
- * A type is u8, u32, u64 or bytes. Decoded slices point into the reply. */
+ * A type is u8, u32, u64, bytes, or repeats: a u32 that counts the items after the row. Decoded slices point into the
+ * reply. */
 #ifndef SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
 #define SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
 
@@ -12,6 +13,8 @@
 /* These are the values of F. ROW_PUT appends to a buffer named `out`, and ROW_GET reads from a reader named `r`. */
 #define ROW_PUT(type, member) buf_put_##type(out, member);
 #define ROW_GET(type, member) member = (__typeof__(member))reader_##type(r);
+#define buf_put_repeats buf_put_u32
+#define reader_repeats reader_u32
 
 /* Defines the encoder and the decoder of a row. The decoder returns false if the reply ends too early. */
 #define ROW_CODEC(put, get, tag, FIELDS)                                                                               \
@@ -88,6 +91,31 @@ ROW_CODEC(pending_row_put, pending_row_get, pending_info, PENDING_ROW)
 
 /* A consumer at a partition, in QQ_CONSUMERS. */
 #define CONSUMER_ROW(F, c) F(bytes, c->name) F(u64, c->pending) F(u64, c->idle_ms) F(u64, c->inactive_ms)
+
+/* A topic in the directory is a TOPIC_ROW, a CONFIG_ROW, and the u32 consensus group of each partition. Log entries and
+ * snapshots store these rows too. topics_codec.c has their encoders and decoders. */
+#define TOPIC_ROW(F, t) F(u64, t->id) F(u64, t->version) F(bytes, t->name)
+#define CONFIG_ROW(F, c) \
+    F(repeats, c->partitions) F(u32, c->max_deliver) F(u64, c->visibility_ms) F(u64, c->retention_bytes) \
+    F(u64, c->max_age_ms) F(u32, c->backoff_ms) F(u32, c->backoff_ms_max) F(u8, flags)
+
+/* A member's assignment is its u64 generation and a list of these rows. */
+struct assignment_row {
+    uint32_t partition;
+    uint64_t since; /* the generation in which the member received the partition */
+};
+#define ASSIGNMENT_ROW(F, a) F(u32, a->partition) F(u64, a->since)
+ROW_CODEC(assignment_row_put, assignment_row_get, assignment_row, ASSIGNMENT_ROW)
+
+/* The reply to a watch with CLAIM_OFFERS. It begins like that of a claim that has found nothing. */
+struct offer_row {
+    struct reply_head head;
+    struct queue_offer offer;
+    bool has_topic;
+};
+#define OFFER_ROW(F, o) \
+    F(u8, o->head.code) F(u32, o->head.count) F(u8, o->offer.level) F(u32, o->offer.messages) F(u8, o->has_topic)
+ROW_CODEC(offer_row_put, offer_row_get, offer_row, OFFER_ROW)
 
 /* A consumer group in the topic directory, in QQ_GROUPS. */
 #define GROUP_ROW(F, g) F(bytes, g->name) F(u64, g->generation) F(u32, g->members) F(u64, g->rebalances)

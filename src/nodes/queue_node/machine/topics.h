@@ -58,7 +58,7 @@ void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE,
 /* Replies, binary: u8 topic_code, then
  *   CREATE, ALTER      a topic row as topic_put_row writes it, u8 1 when it was made or changed by this operation
  *   DELETE, CONFIRM    nothing
- *   JOIN, RENEW        u32 n, then per member: u8 topic_code; when OK: u64 generation, u32 n partitions, u32 partition and u64 since each.
+ *   JOIN, RENEW        u32 n, then per member: u8 topic_code; when OK: its assignment (reply_rows.h).
  *                      One generation for all that joined; malformed: LIMIT alone, and nobody has joined
  *                      A member of a shared consumer group has every partition since the generation, and none is listed.
  *                      If the operation had terms: then u64 the entry's index, and a u8 subscription_state per member

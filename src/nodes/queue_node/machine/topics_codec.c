@@ -1,5 +1,6 @@
 /* How operations on topics are laid out, and topic rows in replies and snapshots. */
 #include "nodes/queue_node/machine/topics.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "utils/limits.h"
 
@@ -22,26 +23,15 @@ bool topic_get_head(struct reader *r, struct topic_head *h)
 
 void topic_put_config(struct buf *out, const struct topic_config *c)
 {
-    buf_put_u32(out, c->partitions);
-    buf_put_u32(out, c->max_deliver);
-    buf_put_u64(out, c->visibility_ms);
-    buf_put_u64(out, c->retention_bytes);
-    buf_put_u64(out, c->max_age_ms);
-    buf_put_u32(out, c->backoff_ms);
-    buf_put_u32(out, c->backoff_ms_max);
-    buf_put_u8(out, (uint8_t)(c->ordered | c->stream << 1));
+    uint8_t flags = (uint8_t)(c->ordered | c->stream << 1);
+    CONFIG_ROW(ROW_PUT, c);
 }
 
 bool topic_get_config(struct reader *r, struct topic_config *c)
 {
-    *c = (struct topic_config){.partitions = reader_u32(r)};
-    c->max_deliver = reader_u32(r);
-    c->visibility_ms = reader_u64(r);
-    c->retention_bytes = reader_u64(r);
-    c->max_age_ms = reader_u64(r);
-    c->backoff_ms = reader_u32(r);
-    c->backoff_ms_max = reader_u32(r);
-    uint8_t flags = reader_u8(r);
+    uint8_t flags;
+    *c = (struct topic_config){0};
+    CONFIG_ROW(ROW_GET, c);
     c->ordered = flags & 1;
     c->stream = flags >> 1 & 1;
     bool sane = c->partitions >= 1 && c->partitions <= LIMIT_PARTITIONS && flags < 4 && c->visibility_ms <= LIMIT_TTL_MS &&
@@ -107,9 +97,7 @@ void topic_put_member(struct buf *out, const struct topic_member *m)
 
 void topic_put_row(struct buf *out, const struct topic_row *row)
 {
-    buf_put_u64(out, row->id);
-    buf_put_u64(out, row->version);
-    buf_put_bytes(out, row->name);
+    TOPIC_ROW(ROW_PUT, row);
     topic_put_config(out, &row->config);
     for (uint32_t p = 0; p < row->config.partitions; p++) {
         buf_put_u32(out, row->groups[p]);
@@ -118,9 +106,7 @@ void topic_put_row(struct buf *out, const struct topic_row *row)
 
 bool topic_get_row(struct reader *r, struct topic_row *row, uint32_t *groups)
 {
-    row->id = reader_u64(r);
-    row->version = reader_u64(r);
-    row->name = reader_bytes(r);
+    TOPIC_ROW(ROW_GET, row);
     if (!topic_get_config(r, &row->config) || row->name.len == 0 || row->name.len > (row->config.stream ? LIMIT_STORED_KEY_BYTES : LIMIT_KEY_BYTES)) {
         return false;
     }

@@ -3,6 +3,7 @@
  * Invariants: Q5 a partition has at most one member in a generation; Q10 assignments are total and balanced (topic_assign); a generation grows
  * with every change of an assignment and never otherwise, so that an old one can be told; a JOIN of a known member only moves its deadline. */
 #include "nodes/queue_node/machine/topics_internal.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -242,8 +243,7 @@ static void put_assignment(struct buf *reply, const struct consumer_group *g, co
     buf_put_u32(reply, 0);
     for (uint32_t p = 0; p < g->topic->config.partitions; p++) {
         if (g->owner[p] == m) {
-            buf_put_u32(reply, p);
-            buf_put_u64(reply, g->since[p]);
+            assignment_row_put(reply, &(struct assignment_row){p, g->since[p]});
             n++;
         }
     }
