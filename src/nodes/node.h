@@ -289,9 +289,6 @@ bool cluster_meta_has_users(slice_t known);
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
 /* Returns the keyspace layout of the node's cluster as a NAME=value line, or nothing if it belongs to no cluster yet. */
 slice_t node_keyspace_setting(const struct node *n);
-/* Between node_new and the first step: the pieces of each recovered group's newest snapshot, in order, then end. False: bad. */
-bool node_restore_piece(struct node *n, uint32_t group, slice_t piece);
-bool node_restore_end(struct node *n, uint32_t group);
 void node_free(struct node *n);
 
 /* Runs a JOB_BACKLOG_READ to its end, for a transaction or script that needs stream entries which are only on disk.

@@ -132,16 +132,6 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     return n;
 }
 
-bool node_restore_piece(struct node *n, uint32_t group, slice_t piece)
-{
-    return snapshot_restore_piece(n, &n->groups[group], piece);
-}
-
-bool node_restore_end(struct node *n, uint32_t group)
-{
-    return snapshot_restore_end(n, &n->groups[group]);
-}
-
 void node_free(struct node *n)
 {
     /* The timing wheel is freed first, so that it never refers to a timer inside an object that has been freed. */

@@ -459,14 +459,6 @@ static void render_process(const struct metrics_process *p, struct buf *out)
     }
 }
 
-void metrics_put(struct buf *out, const char *name, const char *type, const char *help, const char *node, uint64_t value)
-{
-    buf_printf(out, "# HELP synaxis_%s %s\n# TYPE synaxis_%s %s\nsynaxis_%s", name, help, name, type, name);
-    put_labels(out, node, LABELS_NONE, 0);
-    buf_append_str(out, "} ");
-    put_u64(out, value);
-}
-
 void metrics_render(const struct metrics *m, const char *node, struct buf *out)
 {
     put_head(out, "synaxis_build_info", "gauge", "1; the version of the program is a label.");

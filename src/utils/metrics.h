@@ -170,8 +170,6 @@ void metrics_group_drop(struct metrics *m, uint32_t group); /* no longer replica
 
 /* Appends all of it in the text format, every synaxis_ sample with node_id="node". */
 void metrics_render(const struct metrics *m, const char *node, struct buf *out);
-/* One metric of a service that has no row in metrics_table.h; synaxis_ is put before its name. type: counter or gauge. */
-void metrics_put(struct buf *out, const char *name, const char *type, const char *help, const char *node, uint64_t value);
 
 /* The table, for the documentation and its check. */
 struct metric_info {

@@ -304,7 +304,7 @@ static void op(struct world *w, uint8_t node, uint8_t key, bool write)
     uint8_t cookie = op_new(w, node, key, write);
     uint8_t bytes[] = {!write ? 'R' : w->o.counts ? 'A' : 'W', w->ops[cookie].value, key};
     cacher_clock(w->cachers[node], w->now_ms, w->now_ms);
-    cacher_op(w->cachers[node], 0, key_name(key), slice_of(bytes, sizeof bytes), write ? CACHE_WRITES : CACHE_READS, cookie);
+    cacher_op_at(w->cachers[node], cacher_place(w->cachers[node], 0, key_name(key)), key_name(key), slice_of(bytes, sizeof bytes), write ? CACHE_WRITES : CACHE_READS, cookie);
 }
 
 void world_read(struct world *w, uint8_t node, uint8_t key)

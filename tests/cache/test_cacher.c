@@ -106,7 +106,7 @@ static void run_on(slice_t key, const char *a, const char *b)
     buf_clear(&replied);
     buf_put_u8(&replied, 0);
     assert_true(cache_op_encode(argv, b != NULL ? 3 : 2, &op, &access, &error));
-    cacher_op(cacher, 0, key, buf_slice(&op), access, 1);
+    cacher_op_at(cacher, cacher_place(cacher, 0, key), key, buf_slice(&op), access, 1);
 }
 
 static void run(const char *a, const char *b)
@@ -553,7 +553,7 @@ static void test_many_waiting_reads_are_cancelled(void **state)
     enum cache_access access;
     assert_true(cache_op_encode(argv, 2, &op, &access, &error));
     for (uint64_t cookie = 1; cookie <= READS; cookie++) {
-        cacher_op(cacher, 0, KEY, buf_slice(&op), access, cookie);
+        cacher_op_at(cacher, cacher_place(cacher, 0, KEY), KEY, buf_slice(&op), access, cookie);
     }
     for (uint64_t cookie = READS; cookie > 1; cookie--) {
         assert_true(cacher_cancel(cacher, cookie));

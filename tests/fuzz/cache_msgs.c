@@ -108,7 +108,7 @@ static void command(struct reader *r, uint64_t cookie)
     struct buf op = {0}, error = {0};
     enum cache_access access;
     if (cache_op_encode(argv, 2, &op, &access, &error)) {
-        cacher_op(cacher, 0, argv[1], buf_slice(&op), access, cookie);
+        cacher_op_at(cacher, cacher_place(cacher, 0, argv[1]), argv[1], buf_slice(&op), access, cookie);
     }
     buf_fini(&op);
     buf_fini(&error);

@@ -4,6 +4,7 @@
 #include "communication/resp.h"
 #include "consensus/pbft/pbft_crypto.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/snapshots.h"
 #include "nodes/node_state.h"
 
 #include <sodium.h>
@@ -65,9 +66,10 @@ bool fuzz_node_load(struct node *n, slice_t snapshot)
 {
     bool ok = true;
     for (struct reader r = reader_of(snapshot); ok && reader_left(&r) > 0;) {
-        ok = node_restore_piece(n, 0, reader_take(&r, reader_left(&r) < PIECE_BYTES ? reader_left(&r) : PIECE_BYTES));
+        ok = snapshot_restore_piece(n, &n->groups[0],
+                                    reader_take(&r, reader_left(&r) < PIECE_BYTES ? reader_left(&r) : PIECE_BYTES));
     }
-    return ok && node_restore_end(n, 0);
+    return ok && snapshot_restore_end(n, &n->groups[0]);
 }
 
 void fuzz_node_check(struct one_node *o)

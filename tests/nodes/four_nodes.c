@@ -354,7 +354,7 @@ static void make(struct four *f, int n)
     x->keys.n = FOUR;
     for (int i = 0; i < FOUR; i++) {
         uint8_t seed[PBFT_KEY_BYTES] = {(uint8_t)(i + 1)}, secret[PBFT_SECRET_BYTES];
-        pbft_sodium_pair(seed, x->keys.peers[i], i == n ? x->keys.secret : secret);
+        crypto_sign_seed_keypair(x->keys.peers[i], i == n ? x->keys.secret : secret, seed);
     }
     x->crypto = pbft_sodium(&x->keys);
     x->options = (struct node_options){.protocol = &PBFT,

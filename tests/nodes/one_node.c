@@ -6,6 +6,7 @@
 #include "consensus/protocol.h"
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/snapshots.h"
 #include "nodes/node_state.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/snapshot_file.h"
@@ -340,9 +341,9 @@ bool one_restart(struct one_node *o)
     bool ok = true;
     for (size_t at = 0; ok && at < o->snapshot.len; at += 1 << 20) {
         size_t left = o->snapshot.len - at;
-        ok = node_restore_piece(o->node, 0, slice_of(o->snapshot.ptr + at, left < 1 << 20 ? left : 1 << 20));
+        ok = snapshot_restore_piece(o->node, &o->node->groups[0], slice_of(o->snapshot.ptr + at, left < 1 << 20 ? left : 1 << 20));
     }
-    ok = ok && node_restore_end(o->node, 0);
+    ok = ok && snapshot_restore_end(o->node, &o->node->groups[0]);
     if (ok) {
         one_run(o, 1000);
     }

@@ -105,8 +105,9 @@ static void http_toy(struct http_call *h)
 }
 static void metrics(struct node *n, struct buf *out)
 {
-    metrics_put(out, "toy_mark", "gauge", "The highest mark.", node_name_of(n, n->opt.self),
-                n->groups[0].hosted ? mark(n->groups[0].machine[SERVICE_TOY]) : 0);
+    unsigned long long value = n->groups[0].hosted ? mark(n->groups[0].machine[SERVICE_TOY]) : 0;
+    buf_append_str(out, "# HELP synaxis_toy_mark The highest mark.\n# TYPE synaxis_toy_mark gauge\n");
+    buf_printf(out, "synaxis_toy_mark{node_id=\"%s\"} %llu\n", node_name_of(n, n->opt.self), value);
 }
 
 static const struct command ROWS[] = {

@@ -35,8 +35,5 @@ struct pbft_keys {
 };
 /* Returns the production table, which uses Ed25519 and SHA-256. `keys` is not copied and must outlive the table. */
 struct pbft_crypto pbft_sodium(struct pbft_keys *keys);
-/* Derives an Ed25519 key pair from a seed of 32 random bytes. */
-void pbft_sodium_pair(const uint8_t seed[PBFT_KEY_BYTES], uint8_t public_key[PBFT_KEY_BYTES],
-                      uint8_t secret[PBFT_SECRET_BYTES]);
 
 #endif

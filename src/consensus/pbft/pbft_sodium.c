@@ -41,9 +41,3 @@ struct pbft_crypto pbft_sodium(struct pbft_keys *keys)
 {
     return (struct pbft_crypto){.ctx = keys, .hash = sodium_hash, .sign = sodium_sign, .verify = sodium_verify};
 }
-
-void pbft_sodium_pair(const uint8_t seed[PBFT_KEY_BYTES], uint8_t public_key[PBFT_KEY_BYTES],
-                      uint8_t secret[PBFT_SECRET_BYTES])
-{
-    crypto_sign_seed_keypair(public_key, secret, seed);
-}

@@ -79,7 +79,7 @@ struct service_api {
     /* Appends lines to the "keyspace" section of INFO. */
     void (*keyspace)(struct node *n, struct buf *out);
     /* Called before the metrics are rendered, to update gauges that are computed on demand. Metrics without a row in
-     * metrics_table.h are appended to `out` with metrics_put(). */
+     * metrics_table.h are appended to `out` in the text format. */
     void (*metrics)(struct node *n, struct buf *out);
     /* Adds fields to the JSON body of an HTTP error. Each field must be started with json_key(). */
     void (*error_fields)(struct buf *json, enum error_word word, slice_t text);

@@ -4,6 +4,8 @@
 
 #include "pbft_net.h"
 
+#include <sodium.h>
+
 enum { GARBAGE = 20000 };
 
 struct samples {
@@ -307,7 +309,7 @@ static void test_sodium(void **state)
     (void)state;
     for (uint8_t i = 0; i < 4; i++) {
         uint8_t seed[PBFT_KEY_BYTES] = {i}, secret[PBFT_SECRET_BYTES];
-        pbft_sodium_pair(seed, keys[0].peers[i], secret);
+        crypto_sign_seed_keypair(keys[0].peers[i], secret, seed);
         memcpy(keys[1].peers[i], keys[0].peers[i], PBFT_KEY_BYTES);
         if (i < 2) {
             memcpy(keys[i].secret, secret, sizeof secret);

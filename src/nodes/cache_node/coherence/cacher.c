@@ -455,11 +455,6 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
     }
 }
 
-void cacher_op(struct cacher *c, uint32_t group, slice_t key, slice_t op, enum cache_access access, uint64_t cookie)
-{
-    cacher_op_at(c, cacher_place(c, group, key), key, op, access, cookie);
-}
-
 void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie)
 {
     struct cacher_group *g = &c->groups[at.group];

@@ -83,7 +83,6 @@ bool cacher_has_copy(const struct cacher *c, struct cache_place at, slice_t key)
 /* Keys with these hashes will be asked for soon: what that needs of memory is asked for now and together, so that it need not be waited for. Changes nothing. */
 void cacher_expect(const struct cacher *c, const uint32_t *hashes, uint32_t n);
 /* Runs an op on a key: the reply comes through io.reply with this cookie, perhaps during the call. */
-void cacher_op(struct cacher *c, uint32_t group, slice_t key, slice_t op, enum cache_access access, uint64_t cookie);
 void cacher_op_at(struct cacher *c, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie);
 /* The client of a waiting op is gone: it is not answered, and a write that did not leave yet is not done. */
 bool cacher_cancel(struct cacher *c, uint64_t cookie); /* false: it does not wait here */
