@@ -2,6 +2,7 @@
  * when one of them blocks (docs/internals/engine.md, "Streams"). */
 #include "four_nodes.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -59,6 +60,18 @@ static void use_write_back(int n, struct node_options *options)
 static int start_write_back(void **state)
 {
     start(state, four_start_raft_with(use_write_back));
+    return 0;
+}
+
+static void stay_below_cursors(int n, struct node_options *options)
+{
+    (void)n;
+    options->version_max = FEATURE_STREAM_CURSORS - 1;
+}
+
+static int start_without_cursors(void **state)
+{
+    start(state, four_start_raft_with(stay_below_cursors));
     return 0;
 }
 
@@ -279,6 +292,74 @@ static void test_a_queue_topic_is_read_in_order(void **state)
     assert_non_null(strstr(replies, "hello\r\n*4\r\n:1\r\n"));
 }
 
+/* Sends an XREAD with BLOCK of one stream and of `missing` streams that do not exist. */
+static const char *await_among_missing(struct scene *s, const char *key, const char *id, int missing)
+{
+    struct buf command = {0};
+    buf_printf(&command, "XREAD BLOCK 0 STREAMS %s", key);
+    for (int i = 0; i < missing; i++) {
+        buf_printf(&command, " missing%d", i);
+    }
+    buf_printf(&command, " %s", id);
+    for (int i = 0; i < missing; i++) {
+        buf_append_str(&command, " $");
+    }
+    buf_put_u8(&command, 0);
+    const char *replies = pipeline(s, (const char *)command.ptr);
+    buf_fini(&command);
+    return replies;
+}
+
+/* The engine executes up to 64 streams together, and more of them one by one. */
+static const int MISSING_STREAMS[] = {0, 63, 64};
+
+static void test_xread_has_one_reply_however_it_is_sent(void **state)
+{
+    static const char *const READS[][2] = {{"s", "0"}, {"s", "1-1"}, {"s", "+"}, {"text", "$"}, {"wide", "$"}};
+    struct scene *s = *state;
+    char command[80], expected[256];
+    pipeline(s, "XADD s 1-1 f v\r\nXADD s 2-1 f v\r\nSET text 1\r\nQUEUE.CREATE wide PARTITIONS 2");
+    for (size_t i = 0; i < sizeof READS / sizeof *READS; i++) {
+        snprintf(command, sizeof command, "XREAD STREAMS %s %s", READS[i][0], READS[i][1]);
+        snprintf(expected, sizeof expected, "%s", pipeline(s, command));
+        assert_non_null(strstr(expected, READS[i][1][0] == '$' ? "-WRONGTYPE" : ENTRY("2-1")));
+        snprintf(command, sizeof command, "XREAD BLOCK 0 STREAMS %s %s", READS[i][0], READS[i][1]);
+        assert_int_equal(count(repeat(s, command), expected), PIPELINE);
+        for (size_t k = 0; k < sizeof MISSING_STREAMS / sizeof *MISSING_STREAMS; k++) {
+            assert_string_equal(await_among_missing(s, READS[i][0], READS[i][1], MISSING_STREAMS[k]), expected);
+        }
+    }
+}
+
+static void test_a_blocked_xread_keeps_its_id_while_its_key_changes(void **state)
+{
+    enum { LOOKUPS_MS = 1000 }; /* Older cluster versions look up one name after another. */
+    struct scene *s = *state;
+    for (size_t k = 0; k < sizeof MISSING_STREAMS / sizeof *MISSING_STREAMS; k++) {
+        pipeline(s, "DEL s\r\nXADD s 2-1 f v\r\nXADD next 1-1 f v\r\nXADD next 3-1 f v");
+        assert_string_equal(await_among_missing(s, "s", "$", MISSING_STREAMS[k]), "");
+        four_run(s->f, LOOKUPS_MS);
+        assert_true(is_reported_as_blocked(s));
+        write_at_leader(s, "SET s text");
+        assert_string_equal(take(s), "");
+        write_at_leader(s, "RENAME next s");
+        four_run(s->f, LOOKUPS_MS);
+        assert_string_equal(take(s), DELIVERY("3-1"));
+    }
+}
+
+static void test_a_woken_xread_needs_no_further_request(void **state)
+{
+    struct scene *s = *state;
+    const struct node *n = four_node(s->f, s->node);
+    assert_string_equal(pipeline(s, "XREAD BLOCK 0 STREAMS s $"), "");
+    assert_int_equal(s->requests, 2); /* One executes the command, and the other waits. */
+    uint64_t requests = n->next_seq;
+    write_at_leader(s, "XADD s 1-1 f v");
+    assert_string_equal(take(s), DELIVERY("1-1"));
+    assert_int_equal(n->next_seq, requests);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -295,6 +376,13 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_reads_behind_a_blocked_one_end_with_their_client, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_a_release_passes_a_read_that_blocks_behind_a_write, start_raft, stop),
         cmocka_unit_test_setup_teardown(test_a_queue_topic_is_read_in_order, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_xread_has_one_reply_however_it_is_sent, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_xread_has_one_reply_however_it_is_sent, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_pbft, stop),
+        cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_without_cursors,
+                                        stop),
+        cmocka_unit_test_setup_teardown(test_a_woken_xread_needs_no_further_request, start_raft, stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
