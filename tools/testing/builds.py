@@ -62,5 +62,7 @@ def is_milestone(line: str) -> bool:
 
 
 RELEASE = Build('build', ('--buildtype=release',))
-ASAN = Build('build-asan', ('--buildtype=debugoptimized', '-Db_sanitize=address,undefined', '-Db_lundef=false'))
+# CI makes this build, so it has little optimisation and only the debug information for stack traces. Any finding ends the program.
+ASAN = Build('build-asan', ('-Doptimization=1', '-Ddebug=false', '-Dc_args=-g1 -fno-sanitize-recover=all', '-Db_sanitize=address,undefined',
+                            '-Db_lundef=false'))
 TSAN = Build('build-tsan', ('--buildtype=debugoptimized', '-Db_sanitize=thread', '-Db_lundef=false'))

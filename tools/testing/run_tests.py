@@ -7,15 +7,16 @@
   ./test --browser       the web console in Chromium: under 2 minutes
   ./test --extended      slower tests, more seeds and drivers, and upgrades from earlier releases: under 15 minutes
   ./test --full          all of these, the remaining process tests and seeds, containers and the package: about an hour
+  ./test --sanitized     unit tests and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 20 minutes
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all
-  ./test --asan          unit tests, seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
+  ./test --asan          unit tests, more seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
   ./test --tsan          process tests under ThreadSanitizer
   ./test --mutants       plants each known fault and shows which test catches it
 
   --filter REGEX         runs only the steps and tests whose name matches; it searches --full unless another tier is given
   --list                 prints the names instead of running the tests
 
-Tiers can be combined: CI runs ./test, and then ./test --lint --browser --extended.
+Tiers can be combined: CI runs ./test, and then ./test --lint --browser --extended --sanitized.
 The times are for two cores. tools/testing/tiers.py lists the steps of each tier.
 """
 import argparse

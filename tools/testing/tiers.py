@@ -124,7 +124,9 @@ FULL: list[Step] = [
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
 
-ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
+ASAN_UNIT = Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN)
+ASAN_IN_PROCESS: list[Step] = [ASAN_UNIT, *simulator('asan', ASAN)]
+ASAN_IN_CI: list[Step] = [ASAN_UNIT, *seeds('quick', ASAN)]
 ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)]
 TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
 
@@ -135,6 +137,7 @@ TIERS: dict[str, list[Step]] = {
     'lint': LINT,
     'browser': BROWSER,
     'extended': EXTENDED,
+    'sanitized': in_mode('--sanitized', ASAN_IN_CI),
     'full': FULL,
     'asan': in_mode('--asan', ASAN_IN_PROCESS + ASAN_PROCESSES),
     'tsan': in_mode('--tsan', TSAN_PROCESSES),
