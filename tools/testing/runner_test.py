@@ -60,6 +60,8 @@ class Selection(unittest.TestCase):
     def test_ci_runs_each_unit_test_and_seed_once(self):
         commands = [line.split()[1:] for line in pathlib.Path(ROOT, '.ci/run').read_text('utf-8').splitlines() if line.startswith('./test')]
         run = [pair for arguments in commands for pair in selected(*arguments)]
+        self.assertLessEqual({'unit', 'simulator-mixed'}, {step.name for step, _ in run if step.build == tiers.ASAN})
+        run = [(step, targets) for step, targets in run if step.build != tiers.ASAN]
         self.assertEqual([targets for step, targets in run if step.name == 'unit'], [['tests/utils/test_map'], ['tests/utils/test_map_walk']])
         seeds = [seed for step, _ in run if step.name == 'simulator-mixed' for seed in range(step.first, step.first + step.count)]
         self.assertEqual(seeds, list(range(1, 101)))
