@@ -360,6 +360,33 @@ static void test_a_woken_xread_needs_no_further_request(void **state)
     assert_int_equal(n->next_seq, requests);
 }
 
+static void test_a_reader_of_a_hidden_topic_does_not_poll(void **state)
+{
+    struct scene *s = *state;
+    const struct node *n = four_node(s->f, s->node);
+    write_at_leader(s, "QUEUE.CREATE q PARTITIONS 1");
+    assert_string_equal(pipeline(s, "XREAD BLOCK 0 STREAMS q other $ $"), "");
+    write_at_leader(s, "SET q text");
+    write_at_leader(s, "XGROUP CREATE other g $ MKSTREAM"); /* This restarts the reader. */
+    uint64_t requests = n->next_seq;
+    four_run(s->f, 1000);
+    assert_in_range(n->next_seq - requests, 0, 10);
+    write_at_leader(s, "DEL q");
+    write_at_leader(s, "QUEUE.PUBLISH q hello");
+    assert_non_null(strstr(take(s), "hello"));
+}
+
+static void test_block_counts_from_the_arrival_of_xread(void **state)
+{
+    struct scene *s = *state;
+    four_cut(s->f, s->node, true);
+    assert_string_equal(pipeline(s, "XREAD BLOCK 2000 STREAMS s $"), "");
+    four_run(s->f, 1000);
+    four_cut(s->f, s->node, false);
+    four_run(s->f, 1000);
+    assert_string_equal(take(s), NOTHING);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -383,6 +410,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_blocked_xread_keeps_its_id_while_its_key_changes, start_without_cursors,
                                         stop),
         cmocka_unit_test_setup_teardown(test_a_woken_xread_needs_no_further_request, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_a_reader_of_a_hidden_topic_does_not_poll, start_raft, stop),
+        cmocka_unit_test_setup_teardown(test_block_counts_from_the_arrival_of_xread, start_raft, stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

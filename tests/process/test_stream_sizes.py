@@ -192,6 +192,17 @@ def test_one_command_reads_many_streams():
             assert reader.cmd_reply() == [[key, [['2-0', ['f', 'new']]]]]
 
 
+def test_a_read_of_many_large_entries_fits_the_client_memory():
+    with started(1, env={'CLIENT_MEMORY': str(8 * MIB)}) as cluster, connect(cluster) as client:
+        keys, value = [f's{i}' for i in range(30)], 'x' * 400_000
+        for key in keys:
+            client.cmd('XADD', key, '1-0', 'f', value)
+        for start in ('0', '+'):
+            streams = client.cmd('XREAD', 'BLOCK', 0, 'STREAMS', *keys, *[start] * len(keys))
+            assert 1 < len(streams) <= 4 * MIB // len(value), len(streams)
+            assert all(entries == [['1-0', ['f', value]]] for _, entries in streams)
+
+
 def test_groups_consumers_and_pending_entries_have_no_fixed_limit():
     with started(1) as cluster, connect(cluster) as client:
         count = 100_500

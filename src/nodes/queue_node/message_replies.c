@@ -7,6 +7,7 @@
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
@@ -14,6 +15,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/service_calls.h"
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
@@ -346,6 +348,9 @@ static bool step_seek(struct node_group *g, struct message_reply *f, const struc
 static bool step_name(struct node_group *g, struct message_reply *f)
 {
     bool there = queue_topic_named(queue_machine(g)->sm, f->query.name) != NULL;
+    if (there && queue_machine(g)->n->cluster_version >= FEATURE_STREAM_CURSORS) { /* A key of another type hides the topic from XREAD. */
+        there = !cache_has_string(g, f->query.name) && !stream_name_is_collection(g, f->query.name);
+    }
     if (there) {
         buf_clear(&f->out);
         buf_put_u8(&f->out, QUEUE_NO_TOPIC);

@@ -30,6 +30,7 @@ static struct parked_call *park_command(struct node *n, struct conn *conn, const
                      .conn = conn,
                      .cmd = engine_find_command(n, args.argv[0]),
                      .slot = ask->slot,
+                     .began_ms = u->queue->progress_ms, /* BLOCK counts from the command's turn. */
                      .argc = s.argc,
                      .argv = args.argv};
     struct parked_call *p = parked_call_new(&c, &KIND);

@@ -28,11 +28,15 @@ static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
         only_new += is_new;
     }
     buf_clear(c->reply);
-    if (!suits || !grouped) {
+    if (!suits || (!grouped && c->n->cluster_version >= FEATURE_STREAM_CURSORS)) {
         return suits;
     }
-    /* By itself, a claim is cheaper in its handler, where only the leader reads the entries. */
+    /* By itself, a claim is cheaper in its handler, where only the leader reads the entries. So is a wait for which the
+     * engine returns no cursors. */
     bool pipelined = c->more_input || c->conn->first_slot < c->slot;
+    if (!grouped) {
+        return !o->block || (pipelined && only_new == 0);
+    }
     return only_new == 0 ? pipelined || o->n_keys == 1 : pipelined && only_new == o->n_keys;
 }
 

@@ -2,7 +2,9 @@
  *
  * The command function decides what each name and ID means. It either returns entries, or hands back a cursor for each
  * stream. This file fetches the entries after those cursors in pages, or waits for them at the leaders. If the streams
- * are too many for one run, or in several groups, it runs the command function once for each of them. */
+ * are too many for one run, or in several groups, it runs the command function once for each of them.
+ *
+ * Requests are sent in rounds. The first collects the entries that exist, and the later ones wait. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -33,7 +35,8 @@ struct xread_stream {
 
 struct xread {
     struct gather g;
-    struct deferred_call *call; /* an owned copy of the command */
+    /* An owned copy of the command. It has `row_is_new` after a restart, and `topic_gone` if it had blocked by then. */
+    struct deferred_call *call;
     struct read_options o;
     struct xread_stream *streams; /* owned */
     uint32_t db;
@@ -69,7 +72,8 @@ static void on_executed(struct node *n, void *arg, struct reply result)
     gather_answer(n, &s->of->g, (uint32_t)(s - s->of->streams), result.bytes);
 }
 
-/* Runs XREAD for stream `i` alone. The unit bypasses the client's queue, whose units may be waiting for this reply. */
+/* Runs XREAD for stream `i` alone, with BLOCK so that it returns a cursor if it has no entries. The unit bypasses the
+ * client's queue, whose units may be waiting for this reply. */
 static void execute(struct node *n, struct xread *x, uint32_t i)
 {
     slice_t argv[] = {SLICE_LIT("XREAD"), SLICE_LIT("COUNT"),   SLICE_NONE,   SLICE_LIT("BLOCK"),

@@ -77,6 +77,17 @@ static bool open_source(struct command_context *c, const struct read_options *o,
     return (o->group.len == 0 || from->group != NULL) && stream_read_id(c, o, i, &from->after, &from->only_new);
 }
 
+/* Opens a stream again, without counting another hit or miss. */
+static bool reopen_source(struct command_context *c, const struct read_options *o, uint32_t i, struct source *from)
+{
+    uint64_t *counters = c->run->n->counters.total;
+    uint64_t hits = counters[COUNTER_KEY_HITS], misses = counters[COUNTER_KEY_MISSES];
+    bool ok = open_source(c, o, i, from);
+    counters[COUNTER_KEY_HITS] = hits;
+    counters[COUNTER_KEY_MISSES] = misses;
+    return ok;
+}
+
 static struct queue_claim claim_of(const struct source *from, const struct read_options *o)
 {
     static const uint8_t PARTITION_0[sizeof(uint32_t) + sizeof(uint64_t)] = {0};
@@ -284,8 +295,15 @@ static bool handler_can_read(const struct command_context *c, const struct read_
     return can;
 }
 
+/* Returns true if the command would be handed back with a cursor for each stream. */
+static bool returns_cursors(const struct command_context *c, const struct read_options *o)
+{
+    return !c->nested && o->group.len == 0 && c->run->version >= FEATURE_STREAM_CURSORS;
+}
+
 /* Adds the size of the stream's part of the reply to *bytes. Returns true if the sum exceeds HAND_BACK_BYTES. */
-static bool reply_is_long(const struct source *from, const struct read_options *o, uint64_t *bytes)
+static bool reply_is_long(const struct command_context *c, const struct source *from, const struct read_options *o,
+                          uint64_t *bytes)
 {
     if (from->s.topic == 0) {
         return false;
@@ -299,6 +317,8 @@ static bool reply_is_long(const struct source *from, const struct read_options *
                       : stream_size_from(p, position_next_unread(from->group), o->count, limit);
     } else if (!from->only_last) {
         *bytes += stream_size_from(p, part_offset_after(p, from->after), o->count, limit);
+    } else if (returns_cursors(c, o) && stream_length(&from->s) > 0) {
+        *bytes += stream_size_from(p, stream_entries_end(p, p->end) - 1, 1, limit);
     }
     return *bytes > HAND_BACK_BYTES;
 }
@@ -335,11 +355,11 @@ static struct stream_cursor cursor_of(const struct command_context *c, const str
 /* Leaves the command to its handler. The result of an XREAD is a bulk string with a cursor for each stream. */
 static void hand_back(struct command_context *c, const struct read_options *o)
 {
-    bool has_cursors = o->group.len == 0 && c->run->version >= FEATURE_STREAM_CURSORS, ok = true;
+    bool has_cursors = returns_cursors(c, o), ok = true;
     struct buf cursors = {0};
     struct source from;
     c->reply->len = c->reply_start;
-    for (uint32_t i = 0; has_cursors && i < o->n_keys && (ok = open_source(c, o, i, &from)); i++) {
+    for (uint32_t i = 0; has_cursors && i < o->n_keys && (ok = reopen_source(c, o, i, &from)); i++) {
         struct stream_cursor at = cursor_of(c, &from);
         stream_cursor_put(&cursors, &at);
     }
@@ -364,7 +384,7 @@ static void read_streams(struct command_context *c, bool grouped)
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
         ok = open_source(c, &o, i, &from);
         /* The consumer groups of a queue topic are created on demand, and their consumers join the topic directory. */
-        if (has_handler && ((grouped && from.is_queue) || (ok && reply_is_long(&from, &o, &bytes)))) {
+        if (has_handler && ((grouped && from.is_queue) || (ok && reply_is_long(c, &from, &o, &bytes)))) {
             hand_back(c, &o);
             return;
         }
@@ -372,7 +392,12 @@ static void read_streams(struct command_context *c, bool grouped)
         ok = ok && stream_may_return_entries(c, &from.s) && (!grouped || prepare_group_read(c, &from, &o, &needs));
     }
     for (uint32_t i = 0; ok && i < o.n_keys; i++) {
-        ok = open_source(c, &o, i, &from) && read_source(c, &from, &o, &found);
+        /* reply_is_long() underestimates each stream, which adds up over many of them. */
+        if (returns_cursors(c, &o) && c->reply->len - c->reply_start + c->run->current.range_bytes > HAND_BACK_BYTES) {
+            hand_back(c, &o);
+            return;
+        }
+        ok = reopen_source(c, &o, i, &from) && read_source(c, &from, &o, &found);
     }
     if (ok && found > 0) {
         insert_aggregate_head(c->reply, c->reply_start, c->proto == 3, found);
