@@ -22,6 +22,7 @@ nav:
       - docs/tour.md
       - docs/concepts.md
       - docs/clients.md
+      - docs/gateway.md
       - docs/python-client.md
       - docs/c-client.md
       - docs/promises.md
