@@ -14,8 +14,8 @@ int main(int argc, char **argv)
 {
     static_build_init();
     cli_reorder(argc, argv);
-    if (argc > 1 && strcmp(argv[1], "server") == 0) {
-        return server_main(argc - 2, argv + 2);
+    if (argc > 1 && (strcmp(argv[1], "server") == 0 || strcmp(argv[1], "gateway") == 0)) {
+        return server_main(argc - 2, argv + 2, strcmp(argv[1], "gateway") == 0);
     }
     if (argc > 1 && strcmp(argv[1], "sim") == 0) {
         return sim_main(argc - 1, argv + 1);

@@ -234,7 +234,7 @@ void cli_reorder(int argc, char **argv)
     int found = 0;
     for (int i = 2; i < argc; i++) {
         bool may_be_value = is_option(argv[i - 1]) && strchr(argv[i - 1], '=') == NULL;
-        if ((strcmp(argv[i], "server") == 0 || strcmp(argv[i], "sim") == 0) && (found == 0 || !may_be_value)) {
+        if ((strcmp(argv[i], "server") == 0 || strcmp(argv[i], "gateway") == 0 || strcmp(argv[i], "sim") == 0) && (found == 0 || !may_be_value)) {
             found = i;
         }
     }

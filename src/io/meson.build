@@ -61,6 +61,7 @@ io_files = files(
   'shell_disk.c',
   'shell_peers.c',
   'standby.c',
+  'startup/gateway_start.c',
   'startup/server_options.c',
   'startup/start_probe.c',
   'startup/static_build.c',

@@ -17,6 +17,7 @@
 #include "io/memory/script_memory.h"
 #include "io/shell.h"
 #include "io/redis_store/redis_stall_monitor.h"
+#include "io/startup/server_state.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/recovery/node_restore.h"
@@ -101,26 +102,6 @@ static bool is_misplaced(const struct config *c, struct buf *error)
     store_backend_check(c, error);
     return error->len > before;
 }
-
-struct server {
-    uint64_t clients_max;
-    bool confined;
-    char listen_host[64]; /* the address that NODE_HOST means */
-    bool has_users;       /* The data directory says that the cluster has users. */
-    struct config config;
-    struct node_keys keys;
-    struct certs certs;
-    struct node_acl_file acl_file;
-    struct logger logger;
-    struct store_backend at;      /* where the node's state is */
-    struct redis_stall_monitor store_watch;
-    struct store *store;
-    struct store_recovery recovered;
-    struct node_options options;
-    struct shell *shell;
-    struct notify notify; /* who started the process */
-    struct buf learned; /* how the cluster was created that this node joins; empty: nobody has told */
-};
 
 static int store_exit(enum store_status st)
 {
@@ -241,9 +222,9 @@ static int listen_unix(struct server *sv)
     return rc == 0 ? 0 : EXIT_UNAVAILABLE;
 }
 
-static int server_listen(struct server *sv)
+int server_listen(struct server *sv)
 {
-    int rc = listen_one(sv, (uint16_t)config_number(&sv->config, SETTING_PEER_PORT), 0, "PEER_PORT");
+    int rc = sv->config.is_gateway ? 0 : listen_one(sv, (uint16_t)config_number(&sv->config, SETTING_PEER_PORT), 0, "PEER_PORT");
     rc = rc ? rc : listen_one(sv, sv->options.resp_port, DOOR_RESP, "RESP_PORT");
     rc = rc ? rc : listen_one(sv, sv->options.http_port, DOOR_HTTP, "NODE_PORT");
     uint16_t metrics = (uint16_t)config_number(&sv->config, SETTING_METRICS_PORT);
@@ -254,13 +235,13 @@ static int server_listen(struct server *sv)
     if (rc == 0 && probes != 0) {
         rc = listen_one(sv, probes, LISTEN_PROBES, "PROBE_PORT");
     }
-    if (rc == 0 && sv->options.addresses.sentinel_port != 0) {
+    if (rc == 0 && sv->options.addresses.sentinel_port != 0 && !sv->config.is_gateway) {
         rc = listen_one(sv, sv->options.addresses.sentinel_port, LISTEN_SENTINEL, "SENTINEL_PORT");
     }
     return rc ? rc : listen_unix(sv);
 }
 
-static void server_logger(struct server *sv)
+void server_logger(struct server *sv)
 {
     static const char *const levels[] = {"debug", "info", "warn", "error"};
     enum log_level level = LOG_INFO;
@@ -345,7 +326,6 @@ static void announce(struct server *sv)
         shell_log(sv->shell, LOG_WARN, ABOUT(SETTINGS), "the cluster was created with CACHE_WRITE_POLICY in capital letters, which older programs took for through: "
                                        "it goes on so; a new cluster takes it as it is meant");
     }
-    log_settings(sv);
 }
 
 /* For the life of the process, so once: a node may start twice in it. */
@@ -369,7 +349,43 @@ static int check_keyspace(struct server *sv)
     return code;
 }
 
-static int server_run(struct server *sv)
+void server_begin_serving(struct server *sv)
+{
+    log_settings(sv);
+    if (!allocator_start_purging()) {
+        shell_log(sv->shell, LOG_INFO, ABOUT(START), "jemalloc's background thread is not available, so freed memory may stay resident");
+    }
+    give_up(sv);
+    shell_notify_ready(sv->shell);
+}
+
+static int member_run_loop(struct server *sv, struct address_check **addresses)
+{
+    int code = server_restore(sv);
+    code = code ? code : check_keyspace(sv);
+    code = code ? code : server_open_users(sv);
+    shell_catch_stop_signals(sv->shell);
+    code = code ? code : server_listen(sv);
+    store_backend_set_phase(&sv->at, code == 0 ? BACKEND_RUNNING : BACKEND_STOPPING);
+    if (code == 0 && !disk_start(sv->shell, sv->store)) {
+        fprintf(stderr, "synaxis: no threads for the log could be started\n");
+        code = EXIT_UNAVAILABLE;
+    }
+    notify_extend_timeout_stop(&sv->notify);
+    if (code == 0) {
+        announce(sv);
+        server_begin_serving(sv);
+        redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
+        *addresses = address_check_start(sv->shell, sv->listen_host);
+        code = shell_run(sv->shell);
+        store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
+        shell_finish_writes(sv->shell);
+        shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_RESTART ? "starting again" : "stopped");
+    }
+    return code;
+}
+
+int server_run(struct server *sv)
 {
     sv->shell = calloc(1, sizeof *sv->shell);
     syn_assert(sv->shell != NULL);
@@ -392,35 +408,11 @@ static int server_run(struct server *sv)
     sv->options.fresh = sv->recovered.fresh;
     sv->options.entropy = randombytes_buf;
     script_engine_fingerprints(&sv->options.script_fingerprint, &sv->options.portable_fingerprint);
-    sv->options.acl_file = config_text(&sv->config, SETTING_ACL_FILE)[0] != '\0' ? &sv->acl_file : NULL;
+    sv->options.acl_file = config_text(&sv->config, SETTING_ACL_FILE)[0] != '\0' && !sv->config.is_gateway ? &sv->acl_file : NULL;
     sv->options.clients_max = sv->clients_max;
     sv->shell->node = node_new(&sv->options, &sv->recovered, shell_now_ms(sv->shell), shell_wall_ms());
-    int code = server_restore(sv);
-    code = code ? code : check_keyspace(sv);
-    code = code ? code : server_open_users(sv);
-    shell_catch_stop_signals(sv->shell);
     struct address_check *addresses = NULL;
-    code = code ? code : server_listen(sv);
-    store_backend_set_phase(&sv->at, code == 0 ? BACKEND_RUNNING : BACKEND_STOPPING);
-    if (code == 0 && !disk_start(sv->shell, sv->store)) {
-        fprintf(stderr, "synaxis: no threads for the log could be started\n");
-        code = EXIT_UNAVAILABLE;
-    }
-    notify_extend_timeout_stop(&sv->notify);
-    if (code == 0) {
-        announce(sv);
-        if (!allocator_start_purging()) {
-            shell_log(sv->shell, LOG_INFO, ABOUT(START), "jemalloc's background thread is not available, so freed memory may stay resident");
-        }
-        give_up(sv);
-        shell_notify_ready(sv->shell);
-        redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
-        addresses = address_check_start(sv->shell, sv->listen_host);
-        code = shell_run(sv->shell);
-        store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
-        shell_finish_writes(sv->shell);
-        shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_RESTART ? "starting again" : "stopped");
-    }
+    int code = sv->config.is_gateway ? gateway_run_loop(sv) : member_run_loop(sv, &addresses);
     buf_swap(&sv->learned, &sv->shell->learned);
     buf_fini(&sv->shell->learned);
     shell_fini(sv->shell);
@@ -496,6 +488,9 @@ static int server_start(struct server *sv)
     }
     if (strcmp(config_text(&sv->config, SETTING_SECCOMP), "on") == 0) {
         sandbox_no_new_privileges();
+    }
+    if (sv->config.is_gateway) {
+        return gateway_start(sv);
     }
     int code = server_open_files(sv);
     if (code != 0) {
@@ -601,12 +596,15 @@ static int check_script_memory(void)
 /* All that --check-config says, and the start before it changes anything. 0, or the exit code. */
 static int server_check(struct server *sv, bool loaded, struct buf *faults)
 {
-    if (is_misplaced(&sv->config, faults) || !loaded) {
+    if ((!sv->config.is_gateway && is_misplaced(&sv->config, faults)) || !loaded) {
         return say(faults, EXIT_USAGE);
     }
     int code = check_host(sv);
     code = code ? code : check_default_user(sv);
     code = code ? code : check_script_memory();
+    if (sv->config.is_gateway) {
+        return code == 0 && !certs_load(&sv->config, &sv->certs, faults) ? say(faults, EXIT_USAGE) : code;
+    }
     code = code || !store_backend_is_directory(&sv->config) ? code : check_directory(sv);
     code = code == 0 && (!node_keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
     if (code == 0 && sv->config.action == CONFIG_CHECK) {
@@ -632,13 +630,14 @@ bool server_settings(int argc, char *const *argv, struct config *c, struct buf *
     return config_load(c, &in, error) && !is_misplaced(c, error);
 }
 
-int server_main(int argc, char **argv)
+int server_main(int argc, char **argv, bool is_gateway)
 {
     struct server *sv = calloc(1, sizeof *sv);
     syn_assert(sv != NULL);
     struct buf text = {0};
     char machine[256];
     struct config_input in = inputs(argc, argv, machine);
+    in.is_gateway = is_gateway;
     int code = 0, sodium = sodium_init(); /* without it the library takes its slowest functions */
     syn_assert(sodium >= 0);
     bool loaded = config_load(&sv->config, &in, &text);

@@ -7,7 +7,7 @@
 
 /* argv: the flags after `server`. Exit codes: 0 stopped as asked, 2 a bad setting, 69 a port or directory that cannot be had,
  * 74 the disk failed, 65 its files are damaged or another node's. */
-int server_main(int argc, char **argv);
+int server_main(int argc, char **argv, bool is_gateway);
 
 /* For those who open a data directory without running its node (io/offline/offline_node.h). */
 struct config;

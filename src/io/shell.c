@@ -311,6 +311,9 @@ static void shell_flush(struct shell *s)
 static void shell_nap(struct shell *s)
 {
     uint64_t seq = node_held_for(s->node);
+    if (s->log == NULL) {
+        return; /* A gateway has no log. */
+    }
     if (seq == 0 || s->stopping) {
         log_thread_go(s->log);
     } else if (!shell_plan_flush(s) && log_thread_settle(s->log, seq, NAP_US)) {
@@ -433,7 +436,9 @@ int shell_run(struct shell *s)
 
 void shell_finish_writes(struct shell *s)
 {
-    log_thread_stop(s->log, NULL);
+    if (s->log != NULL) {
+        log_thread_stop(s->log, NULL);
+    }
     monitor_stop(s);
 }
 

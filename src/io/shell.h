@@ -69,6 +69,7 @@ struct peer_link {
     struct buf out;
     size_t out_sent;           /* the bytes at the start of `out` that the socket has taken */
     bool takes_busy_frames;
+    bool from_gateway;
     struct frame_mac busy_mac;
     uv_connect_t connect;
     struct dial *dial;         /* whose attempt it is; NULL: up, or given up */

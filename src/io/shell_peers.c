@@ -2,6 +2,7 @@
 #include "io/security/certs.h"
 #include "io/security/node_keys.h"
 #include "io/shell.h"
+#include "io/network/gateway_output.h"
 
 #include "utils/assert.h"
 #include "utils/hash.h"
@@ -168,6 +169,7 @@ static void link_frames(struct peer_link *l)
         if (link_find(s, id) == NULL) {
             return;
         }
+        l->from_gateway = l->authenticated ? l->from_gateway : node_link_is_gateway(s->node, id);
         l->authenticated = l->authenticated || ev.ok;
         if (!l->takes_busy_frames && node_busy_link(s->node, id, &l->busy_mac)) {
             uv_mutex_lock(&s->monitor.mutex);
@@ -321,7 +323,7 @@ void peers_send(struct shell *s, struct effect *e)
         return;
     }
     uv_mutex_lock(&s->monitor.mutex);
-    bool full = l->out.len - l->out_sent > LINK_QUEUE_BYTES_MAX;
+    bool full = l->out.len - l->out_sent > LINK_QUEUE_BYTES_MAX || gateway_output_is_full(l);
     link_queue(l, &e->data);
     bool ok = !full && link_flush(l);
     uv_mutex_unlock(&s->monitor.mutex);

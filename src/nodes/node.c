@@ -77,6 +77,9 @@ void node_log(struct node *n, enum log_level level, struct log_about about, cons
 static void node_begin(struct node *n)
 {
     n->begun = true;
+    if (n->opt.is_gateway) {
+        gateway_begin(n);
+    }
     if (n->version_too_old) {
         cluster_version_halt(n, "this directory was written by a newer program: start that one");
         for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -170,10 +173,14 @@ static void node_timers(struct node *n)
     route_timers(n);
     doors_timers(n);
     services_call(run_timers, n);
-    if (n->now_ms >= n->housekeeping_ms) {
+    if (n->now_ms >= n->housekeeping_ms && n->opt.is_gateway) {
+        n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
+        gateway_duty(n);
+    } else if (n->now_ms >= n->housekeeping_ms) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         schedule_mark_all(n); /* The duties below may change any group. */
         peers_duty(n);
+        gateways_duty(n);
         wall_clock_update(n);
         link_health_duty(n, HOUSEKEEPING_MS);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -275,7 +282,9 @@ static void node_turn_end(struct node *n)
     }
     n->turn_no++;
     old_copy_turn(n);
-    bootstrap_duty(n);
+    if (!n->opt.is_gateway) {
+        bootstrap_duty(n);
+    }
     doors_turn(n);
     services_turn(n);
     for (uint32_t i = 0; i < n->n_dirty; i++) {
@@ -407,7 +416,7 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_BACKLOG_LOADED: queue_on_disk(n, g, ev); break;
     case EV_DROPPED: retire_on_dropped(g); break;
     case EV_CLUSTER_META_WRITTEN: cluster_meta_on_written(n, ev->index, ev->ok); break;
-    case EV_SHUTDOWN: node_shutdown(n); break;
+    case EV_SHUTDOWN: (n->opt.is_gateway ? gateway_leave : node_shutdown)(n); break;
     case EV_WORKED: ev->worked(n, ev->what); break;
     default: SYN_UNREACHABLE();
     }

@@ -199,12 +199,25 @@ enum keyspace_setting { KEYSPACE_SHARDED, KEYSPACE_SINGLE, KEYSPACE_UNSET };
 /* The kinds of processor (base_node/membership/processors.h). Peers exchange these values, and KNOWN stores one. */
 enum processor { PROCESSOR_UNKNOWN, PROCESSOR_X86_64, PROCESSOR_ARM64, PROCESSOR_OTHER };
 
+/* The options that concern gateways (base_node/gateways/). */
+struct gateway_options {
+    char secret[256];     /* GATEWAY_SECRET, or empty */
+    char secret_old[256]; /* Only a member uses this and the next field. */
+    uint32_t links_max;   /* how many gateways its descriptors suffice for; 0 selects LIMIT_GATEWAYS */
+    char name[64];        /* Only a gateway uses this and the following fields. */
+    uint64_t grace_period_ms;
+    slice_t description;  /* what a seed has sent, or empty; it outlives the node */
+    struct node_member first_seed;
+};
+
 struct node_options {
     const struct protocol *protocol;  /* how replicas agree; NULL: RAFT */
     const struct pbft_crypto *crypto; /* for a protocol that needs it: this node's key and all public ones; outlives the node */
     const struct peer_keys *keys;     /* PEER_KEYS, for links; NULL: none. Outlives the node; its driver may change it between steps */
     uint32_t clock_slack_ms;          /* likewise: how far apart the clocks of correct nodes may be */
     node_id_t self;
+    bool is_gateway;                  /* The node is no member, and has neither a disk nor replicas. */
+    struct gateway_options gateway;
     uint64_t seed;
     uint32_t n_members;               /* CLUSTER_NODES, self included */
     struct node_member members[NODE_MEMBERS_MAX];
@@ -248,6 +261,7 @@ struct node_options {
     uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/settings/key_event_classes.h) */
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */
     bool clients_need_tls;            /* Clients cannot connect without TLS. */
+    bool clients_need_certificate;    /* Nor can they connect without a certificate. */
     bool pops_aside;                  /* UNDELIVERED_POPS=aside */
     uint64_t cache_entries, cache_bytes; /* CACHE_SIZE: one of them, the other 0 */
     uint64_t cache_lease_ms, cache_flush_ms;
@@ -289,6 +303,13 @@ bool cluster_meta_has_users(slice_t known);
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
 /* Returns the keyspace layout of the node's cluster as a NAME=value line, or nothing if it belongs to no cluster yet. */
 slice_t node_keyspace_setting(const struct node *n);
+/* Makes the options those of a gateway with this random UUID, whose `members` are seeds. Such a node stops with NODE_EXIT_RESTART and the
+ * cluster's description. If that is empty, the driver must draw another UUID. */
+void gateway_set_identity(struct node_options *o, uint64_t uuid);
+/* Changes those options into the ones of the gateway that serves the cluster. Returns false if the description is malformed. */
+bool gateway_adopt_description(struct node_options *o, slice_t description);
+/* Returns true if a gateway has opened this link. */
+bool node_link_is_gateway(struct node *n, link_id_t link);
 void node_free(struct node *n);
 
 /* Runs a JOB_BACKLOG_READ to its end, for a transaction or script that needs stream entries which are only on disk.

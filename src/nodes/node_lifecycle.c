@@ -8,6 +8,7 @@
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "nodes/base_node/members.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -61,6 +62,15 @@ static void alloc_service_priv(struct node *n)
     }
 }
 
+/* Sets the node's name, and the state that depends on whether it is a member or a gateway. */
+static void init_role(struct node *n)
+{
+    const struct node_member *self = node_member_of(n, n->opt.self);
+    memcpy(n->name, self != NULL ? self->name : n->opt.gateway.name, sizeof n->name);
+    n->as_gateway = n->opt.is_gateway ? xcalloc(1, sizeof *n->as_gateway) : NULL;
+    gateways_init(&n->gateways);
+}
+
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms,
                       uint64_t wall_ms)
 {
@@ -72,11 +82,7 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     if (o->sentinel_master[0] == '\0') {
         memcpy(n->opt.sentinel_master, SENTINEL_MASTER, sizeof SENTINEL_MASTER);
     }
-    for (uint32_t i = 0; i < o->n_members; i++) {
-        if (o->members[i].id == o->self) {
-            memcpy(n->name, o->members[i].name, sizeof n->name);
-        }
-    }
+    init_role(n);
     n->opt.version_max = o->version_max != 0 ? o->version_max : CLUSTER_VERSION_NEWEST;
     n->faults = fault_model_of(o->protocol);
     n->cluster_version = n->faults->first_version;
@@ -117,11 +123,11 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     doors_version_changed(n);
     placement_compute_by_ring(n); /* node_recover_group needs this placement. */
     n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;
-    n->origin = node_origin(n->opt.node_uuid, o->incarnation);
+    n->origin = o->is_gateway ? gateway_origin(o->node_uuid) : node_origin(n->opt.node_uuid, o->incarnation);
     for (uint32_t i = 0; i < o->groups; i++) {
         n->fresh = n->fresh && !rejoin_remembers(&recovered->groups[i]);
     }
-    bootstrap_start(n, !n->fresh);
+    bootstrap_start(n, !n->fresh || o->is_gateway);
     keyspace_layout_init(n, stored_settings);
     for (uint32_t i = 0; i < o->groups && !n->fresh; i++) {
         node_recover_group(n, &n->groups[i], &recovered->groups[i]);
@@ -152,6 +158,8 @@ void node_free(struct node *n)
         free(n->priv[(*s)->id]);
     }
     links_fini(n);
+    gateways_fini(&n->gateways);
+    free(n->as_gateway);
     buf_fini(&n->master_choice.referred);
     views_fini(n);
     metrics_fini(&n->metrics);

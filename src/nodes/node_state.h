@@ -19,6 +19,8 @@
 #include "nodes/base_node/membership/replication_factor.h"
 #include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/fault_model.h"
+#include "nodes/base_node/gateways/gateway_role.h"
+#include "nodes/base_node/gateways/gateway_table.h"
 #include "nodes/base_node/groups.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/links.h"
@@ -156,7 +158,9 @@ struct node {
      * They let `synaxis status` tell a removed node from a mistyped name. */
     char removed_members[16][64];
     uint32_t n_removed_members;
-    struct map links; /* connections to peers, by link ID */
+    struct map links;                /* connections to peers, by link ID */
+    struct gateway_table gateways;   /* the gateways that this member serves */
+    struct gateway_role *as_gateway; /* owned; NULL unless this node is a gateway itself */
 
     /* The sequence number of this node's next request. */
     uint64_t next_seq;
@@ -201,6 +205,7 @@ struct node {
      * one. */
     uint32_t gossip_at;
     uint32_t announce_at; /* The slot in `peers` that members_announce_next served last. */
+    uint64_t broadcasts;  /* counts the messages that go to several peers, but only once to each */
     struct buf scratch;
 
     struct trace trace;

@@ -26,6 +26,7 @@
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy/legacy.h"
+#include "nodes/doors/subscriptions/peer_subscriptions.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
@@ -99,6 +100,21 @@ uint64_t services_call_wall_ms(const struct call *c)
 }
 
 /* --- Peers */
+
+void services_gateway_unlinked(struct node *n, struct gateway *w)
+{
+    queue_peer_restarted(n, w->peer.member.id);
+    waiters_forget_peer(n, w->peer.member.id);
+    access_forget_peer(n, w->peer.member.id);
+    gateway_subscriptions_free(n, w);
+}
+
+void services_gateway_cron(struct node *n)
+{
+    claims_renew(n);
+    access_cron(n);
+    pubsub_cron(n);
+}
 
 void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {

@@ -224,4 +224,36 @@ uint64_t services_directory_streams(const struct node_group *g, uint32_t databas
 /* Returns how EXEC encodes a transaction in this cluster. */
 const struct transaction_format *services_transaction_format(const struct node *n);
 
+/* --- Gateways (base_node/gateways/) */
+
+struct gateway;
+
+/* On a member, handles a message from a linked gateway (gateway_admission.c). */
+void services_on_gateway_message(struct node *n, struct gateway *w, const struct peer_msg *m);
+/* On a member, drops what the services keep for a gateway whose link has ended. */
+void services_gateway_unlinked(struct node *n, struct gateway *w);
+/* On a member, handles a gateway's ADMIN_CLIENT_PAUSE. Returns false unless it is a confirmation. */
+bool client_pause_on_gateway(struct node *n, struct gateway *w, struct reader *r);
+/* On a gateway, does the periodic work that needs no replica. */
+void services_gateway_cron(struct node *n);
+
+/* Returns true if this node has confirmed the cluster's users at least once. */
+bool access_is_confirmed(const struct node *n);
+/* Returns true if any user was ever created or changed, as far as this node knows. */
+bool access_has_users(const struct node *n);
+/* Returns true if ACL_FILE keeps clients from becoming the user default without a password. */
+bool access_settings_lock_default(const struct node *n);
+
+/* These append the settings that CONFIG SET replicates, and adopt newer ones. The second fails if they are malformed.
+ */
+void eviction_put_policies(const struct node *n, struct buf *out);
+bool eviction_learn_policies(struct node *n, slice_t encoded);
+
+/* Returns the number of client connections. */
+uint32_t doors_count_clients(const struct node *n);
+/* Returns true if any connection may belong to an application, as those of probes and of Prometheus do not. */
+bool doors_have_applications(const struct node *n);
+/* Closes the connections that have given no password, because one is required now. */
+void doors_end_implicit_logins(struct node *n);
+
 #endif

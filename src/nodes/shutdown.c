@@ -30,7 +30,7 @@ void node_shutdown(struct node *n)
     n->stopping = true;
     n->shutdown = (struct shutdown){.began_ms = n->now_ms, .next_step_ms = n->now_ms, .owes_replies = true};
     n->deadline_ms = n->now_ms;
-    node_log(n, LOG_INFO, ABOUT(STOP), "shutting down: handing over leaderships");
+    node_log(n, LOG_INFO, ABOUT(STOP), "shutting down%s", n->opt.is_gateway ? "" : ": handing over leaderships");
 }
 
 /* Returns true while the handover is in progress. A group is handed over only once, because leaderships would otherwise

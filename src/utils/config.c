@@ -297,6 +297,7 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
     for (int i = 0; i < SETTING_COUNT; i++) {
         set_default(c, (enum setting)i);
     }
+    c->is_gateway = in->is_gateway;
     /* Keys get at most half of the memory: a snapshot in progress, cached copies, clients, queues and scripts need the rest. */
     fit_to_memory(&l, SETTING_CACHE_MEMORY, 2, 1);
     fit_to_memory(&l, SETTING_SCRIPT_MEMORY, 4, 16);
@@ -419,7 +420,8 @@ void config_append_flag(const char *name, struct buf *out)
 void config_help(struct buf *out)
 {
     buf_append_str(out,
-                   "Usage: synaxis server [--config FILE] [--name value]...\n\n"
+                   "Usage: synaxis server [--config FILE] [--name value]...\n"
+                   "       synaxis gateway [--config FILE] [--name value]...\n\n"
                    "Each setting is a flag, an environment variable (NAME or SYNAXIS_NAME) or a line NAME=value of FILE;\n"
                    "flags win over the environment, that over the file. Secrets are not taken as flags: use NAME_FILE.\n\n"
                    "  --config FILE     read settings from FILE (also SYNAXIS_CONFIG)\n"

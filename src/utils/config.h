@@ -83,6 +83,8 @@ struct config {
     uint32_t n_members;
     uint32_t self;             /* place of this node in members */
     enum reading reading;
+    bool is_gateway;           /* The members are then only seeds, and `gateway` stands for this node. */
+    struct config_member gateway;
     struct buf warnings;       /* lines; nothing that stops the start */
     struct buf ignored;        /* variables SYNAXIS_... that are no settings, separated by commas */
 };
@@ -98,6 +100,7 @@ struct config_input {
     bool (*has_path)(void *arg, const char *path);
     const char *host_name;     /* of this machine; may be NULL */
     uint64_t memory_bytes;     /* that this process may use; 0: not known */
+    bool is_gateway;           /* The settings are for `synaxis gateway`. */
 };
 
 /* Initialises and fills c. False: `error` gets a line for each fault of all sources, without a newline at the end. It names the setting, its value and what
@@ -110,7 +113,7 @@ uint64_t config_number(const struct config *c, enum setting s);
 bool config_is_set(const struct config *c, enum setting s);   /* False if the setting was left at its default. */
 bool config_is_bytes(const struct config *c, enum setting s); /* CAPACITY: its number is of bytes, not of entries */
 const char *config_text(const struct config *c, enum setting s);
-static inline const struct config_member *config_self(const struct config *c) { return &c->members[c->self]; }
+static inline const struct config_member *config_self(const struct config *c) { return c->is_gateway ? &c->gateway : &c->members[c->self]; }
 
 /* Settings that are fixed when a cluster is created, as lines NAME=value (config_fixed.c). */
 void config_fixed_lines(const struct config *c, struct buf *out);

@@ -43,6 +43,9 @@ static bool check_heartbeats(struct config *c, struct buf *error)
 static bool check_size(struct config *c, struct buf *error)
 {
     uint64_t rf = number(c, SETTING_REPLICATION_FACTOR), min_quorum = number(c, SETTING_MIN_QUORUM);
+    if (c->is_gateway) {
+        return true;
+    }
     if (number(c, SETTING_CONSENSUS_TYPE) == 1) {
         return config_check_pbft(c, error);
     }
@@ -124,8 +127,8 @@ bool config_may_listen(const struct config *c, const char *host, struct buf *err
 {
     uint64_t plain = number(c, SETTING_TLS_PLAIN); /* none, clients, peers, all */
     bool tls = !empty(c, SETTING_TLS_CERT);
-    bool clients = clients_need_secret(c) || !empty(c, SETTING_ACL_FILE);
-    bool peers = !empty(c, SETTING_PEER_SECRET) || !empty(c, SETTING_PEER_KEYS) || (tls && !(plain & 2) && !empty(c, SETTING_TLS_CA));
+    bool clients = clients_need_secret(c) || (!empty(c, SETTING_ACL_FILE) && !c->is_gateway);
+    bool peers = c->is_gateway || !empty(c, SETTING_PEER_SECRET) || !empty(c, SETTING_PEER_KEYS) || (tls && !(plain & 2) && !empty(c, SETTING_TLS_CA));
     if (is_loopback(host) || (clients && peers)) {
         return true;
     }
@@ -155,9 +158,17 @@ static bool check_exposure(struct config *c, struct buf *error)
 /* An earlier secret beside none would open what has no lock. */
 static bool check_old_secrets(struct config *c, struct buf *error)
 {
-    static const enum setting pairs[][2] = {{SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD}, {SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD}};
+    static const enum setting pairs[][2] = {{SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD}, {SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD},
+                                            {SETTING_GATEWAY_SECRET, SETTING_GATEWAY_SECRET_OLD}};
     size_t before = error->len;
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 4; i++) {
+        enum setting of_peers = pairs[1][i / 2], of_gateways = pairs[2][i % 2];
+        if (!empty(c, of_peers) && strcmp(config_text(c, of_peers), config_text(c, of_gateways)) == 0) {
+            buf_printf(error, "%s equals %s, so a gateway could pass for a member: choose another one", setting_table[of_gateways].name, setting_table[of_peers].name);
+            return false;
+        }
+    }
+    for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++) {
         const char *now = setting_table[pairs[i][0]].name, *old = setting_table[pairs[i][1]].name;
         if (empty(c, pairs[i][0]) && !empty(c, pairs[i][1])) {
             buf_printf(error, "%s%s is set without %s, which it goes before: unset it", error->len > before ? "\n" : "", old, now);
@@ -250,7 +261,7 @@ static const struct check {
     {check_ports, {SETTING_CLUSTER_NODES, SETTING_NODE_ID, SETTING_RESP_PORT, SETTING_PEER_PORT, SETTING_NODE_PORT, SETTING_METRICS_PORT, SETTING_PROBE_PORT, SETTING_SENTINEL_PORT, -1}},
     {check_exposure, {SETTING_NODE_HOST, SETTING_REQUIREPASS, SETTING_PEER_SECRET, SETTING_PEER_KEYS, SETTING_ACL_FILE, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
     {check_tls, {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA, SETTING_TLS_AUTH_CLIENTS, SETTING_TLS_PLAIN, -1}},
-    {check_old_secrets, {SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD, SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD, -1}},
+    {check_old_secrets, {SETTING_REQUIREPASS, SETTING_REQUIREPASS_OLD, SETTING_PEER_SECRET, SETTING_PEER_SECRET_OLD, SETTING_GATEWAY_SECRET, SETTING_GATEWAY_SECRET_OLD, -1}},
     {check_key_events, {SETTING_NOTIFY_KEYSPACE_EVENTS, SETTING_CACHE_WRITE_POLICY, -1}},
     {check_announced, {SETTING_ANNOUNCE_HOST, SETTING_ANNOUNCE_SENTINEL_PORT, SETTING_SENTINEL_PORT, -1}},
     {check_unix_socket, {SETTING_UNIX_SOCKET, SETTING_UNIX_SOCKET_MODE, SETTING_REQUIREPASS, SETTING_TLS_AUTH_CLIENTS, -1}},

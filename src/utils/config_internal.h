@@ -73,4 +73,7 @@ void config_cross_check(struct config *c, struct buf *error);
 /* config_pbft.c: what CONSENSUS_TYPE=pbft asks of the others, and resolves. */
 bool config_check_pbft(struct config *c, struct buf *error);
 
+/* Names a gateway and applies its defaults, in place of config_find_self(). Returns false, with an error, if it has no seeds. */
+bool config_set_up_gateway(struct loading *l);
+
 #endif

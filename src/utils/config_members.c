@@ -167,12 +167,15 @@ bool config_read_members(struct loading *l)
     c->self = 0;
     if (list.len == 0) {
         set_alone(c);
-        return true;
+        return !c->is_gateway || config_set_up_gateway(l);
     }
     if (!read_list(c, list, l->error)) {
         c->values[SETTING_CLUSTER_NODES].bad = true;
         correct_list(c, list, l->error);
         return false;
+    }
+    if (c->is_gateway) {
+        return config_set_up_gateway(l);
     }
     if (!c->values[SETTING_NODE_ID].bad && !config_find_self(l)) {
         c->values[SETTING_NODE_ID].bad = true;

@@ -197,6 +197,13 @@
     X(PEER_SECRET, SECRET, "", 16, 255, "", "A secret that all nodes share and use to authenticate each other.")       \
     X(PEER_SECRET_OLD, SECRET, "", 16, 255, "",                                                                        \
       "The previous PEER_SECRET, for use during a rotation. Peers may use either secret while it is set.")             \
+    X(GATEWAY_SECRET, SECRET, "", 16, 255, "",                                                                         \
+      "A secret that members and gateways share. It grants all data and the password hashes. A cluster that "          \
+      "requires any authentication admits no gateway without it.")                                                     \
+    X(GATEWAY_SECRET_OLD, SECRET, "", 16, 255, "",                                                                     \
+      "The previous GATEWAY_SECRET, for use on the members during a rotation. Gateways may use either.")               \
+    X(GATEWAY_GRACE_PERIOD, MS, "25000", 0, 86400000, "",                                                              \
+      "How long a gateway keeps serving after SIGTERM, unless its clients disconnect earlier.")                        \
     X(PEER_KEYS, PATH, "", 0, 1023, "",                                                                                \
       "The directory of the keys with which nodes authenticate each other, as created by synaxis keygen. It holds "    \
       "NAME.pub for every node, and this node's own NAME.key.")

@@ -12,6 +12,7 @@ enum {
     LIMIT_PREAUTH_BYTES = 64 * 1024,               /* whole command and everything unread behind it; unread answers; a body by HTTP; a frame of a peer */
     LIMIT_PREAUTH_MS = 5000,                       /* time to authenticate; an idle stranger frees its place */
     LIMIT_PREAUTH_LINKS = 128,                     /* opened by others to the peers' port: all members of the largest cluster, twice */
+    LIMIT_GATEWAYS = 1024,                         /* that one member serves */
     LIMIT_PEER_HELLO_MS = 3000,                    /* time for a peer to authenticate */
     LIMIT_FREE_LOGIN_FAILURES = 10,                /* wrong passwords from an address before replies are delayed */
     LIMIT_LOGIN_DELAY_MS = 4000,                   /* the longest such delay */

@@ -190,6 +190,7 @@
     X(TLS_CHAIN_EXPIRY, GAUGE, "synaxis_tls_chain_expiry_timestamp_seconds", PART,                                     \
       "Unix time at which the leaf certificate, the first intermediate and the first CA in use expire. Absent "        \
       "without TLS.")                                                                                                  \
+    X(GATEWAY_LINKS, GAUGE, "synaxis_gateway_links", NONE, "Gateways that are linked to this member.")                    \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
     X(PEER_UP, GAUGE, "synaxis_peer_up", PEER, "1 if this node has a working connection to that member, else 0.")         \
     X(PEER_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_peer_round_trip_seconds", PEER,                                  \

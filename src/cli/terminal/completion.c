@@ -13,6 +13,7 @@
 static const struct {
     const char *name, *summary;
 } OTHERS[] = {{"server", "Runs a node; settings come from the environment or flags."},
+              {"gateway", "Runs a gateway beside an application; it takes the settings of a node."},
               {"sim", "Runs the simulator: one seed, one history."}};
 enum { OTHER_COUNT = sizeof OTHERS / sizeof *OTHERS };
 
@@ -86,7 +87,7 @@ static void put_server_flag(FILE *f, const struct setting_info *s)
  * may come before the command. */
 static void put_first_words(FILE *f, const char *separator)
 {
-    fprintf(f, "server%ssim", separator);
+    fprintf(f, "server%sgateway%ssim", separator, separator);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         if (is_first_of_family(i)) {
             fprintf(f, "%s%.*s", separator, (int)first_word(CLI_COMMANDS[i].path), CLI_COMMANDS[i].path);
@@ -114,7 +115,8 @@ static void print_bash(FILE *f)
           "    if [ \"$COMP_CWORD\" = $at ]; then\n        [[ $word != -* ]] || list=\"",
           f);
     put_bash_options(f, &(struct cli_command){.path = "", .options = ""});
-    fputs("\"\n    else\n        list=\n        case \"$command\" in\n        \"server \"*) list=\"", f);
+    fputs("\"\n    else\n        list=\n        case \"$command\" in\n        \"server \"* | \"gateway \"*) list=\"",
+          f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
         fprintf(f, "%s ", ACTIONS[i].name);
     }
@@ -154,7 +156,7 @@ static void zsh_entry(FILE *f, const char *name, size_t len, const char *help)
 
 static void print_zsh_options(FILE *f)
 {
-    fputs("    server\\ *)\n        list=(\n", f);
+    fputs("    server\\ * | gateway\\ *)\n        list=(\n", f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
         zsh_entry(f, ACTIONS[i].name, strlen(ACTIONS[i].name), ACTIONS[i].help);
     }
@@ -291,11 +293,11 @@ static void print_fish(FILE *f)
           f);
     print_fish_words(f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
-        fprintf(f, "complete -c synaxis -n '__synaxis_is server' -l %s -d '%s'\n", ACTIONS[i].name + 2,
-                ACTIONS[i].help);
+        fprintf(f, "complete -c synaxis -n '__synaxis_is server; or __synaxis_is gateway' -l %s -d '%s'\n",
+                ACTIONS[i].name + 2, ACTIONS[i].help);
     }
     for (int s = 0; s < SETTING_COUNT; s++) {
-        fputs("complete -c synaxis -n '__synaxis_is server' -r -a '' -l ", f);
+        fputs("complete -c synaxis -n '__synaxis_is server; or __synaxis_is gateway' -r -a '' -l ", f);
         struct buf flag = {0};
         config_append_flag(setting_table[s].name, &flag);
         fprintf(f, "%.*s%s -d '", (int)flag.len - 2, (const char *)flag.ptr + 2,

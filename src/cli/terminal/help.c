@@ -51,6 +51,7 @@ void help_print_overview(FILE *f)
         put_word(&p, "", name);
     }
     p = (struct paragraph){.f = f, .indent = 2, .column = fprintf(f, "\n\n  server") - 2};
+    put_word(&p, "", "gateway");
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         if (strchr(CLI_COMMANDS[i].path, ' ') == NULL) {
             put_word(&p, "", CLI_COMMANDS[i].path);
@@ -64,6 +65,7 @@ static void print_all_commands(FILE *f)
 {
     fprintf(f, "%s%sCommands:\n", TITLE, EXAMPLES);
     fprintf(f, "  %-18s %s\n", "server", "Runs a node; settings come from the environment or flags (server --help).");
+    fprintf(f, "  %-18s %s\n", "gateway", "Runs a gateway beside an application; it takes the settings of a node.");
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         fprintf(f, "  %-18s %s\n", CLI_COMMANDS[i].path, CLI_COMMANDS[i].summary);
     }

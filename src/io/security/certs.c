@@ -70,8 +70,8 @@ static bool check_valid_for_peers(const struct config *c, const struct tls_conte
     }
     tls_context_own_names(peers, &names);
     bool trusted = tls_context_verify_own_cert(peers, &why),
-         named = cert_names_match_node(buf_slice(&names), slice_str(self->name),
-                                       shared ? SLICE_NONE : slice_str(self->host));
+         named = c->is_gateway || cert_names_match_node(buf_slice(&names), slice_str(self->name),
+                                                        shared ? SLICE_NONE : slice_str(self->host));
     if (!trusted) {
         buf_printf(error,
                    "TLS_CERT=%s would not be trusted by the other nodes: %.*s; TLS_CA must hold a valid certificate of "
@@ -152,7 +152,7 @@ static bool read_files(const struct config *c, struct loaded *l, struct buf *war
     l->peers = l->clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
     bool ok = l->peers != NULL && check_dates(f.cert, l, warnings, error) &&
               check_handshake(f.cert, l->clients, error) &&
-              (c->n_members == 1 || check_valid_for_peers(c, l->peers, error));
+              ((c->n_members == 1 && !c->is_gateway) || check_valid_for_peers(c, l->peers, error));
     if (!ok) {
         tls_context_release(l->clients);
         tls_context_release(l->peers);

@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -76,6 +77,29 @@ static void set_redis_options(const struct config *c, struct node_options *o)
     snprintf(o->sentinel_master, sizeof o->sentinel_master, "%s", config_text(c, SETTING_SENTINEL_MASTER));
     snprintf(o->unix_socket, sizeof o->unix_socket, "%s", config_text(c, SETTING_UNIX_SOCKET));
     o->strict_redis = strcmp(config_text(c, SETTING_STRICT_REDIS), "yes") == 0;
+}
+
+/* Gateways get the descriptors that clients, files and members do not need, and a few of the reserve in any case. */
+static uint32_t gateway_links_max(const struct config *c)
+{
+    enum { FROM_RESERVE = LIMIT_RESERVED_DESCRIPTORS / 8 };
+    struct rlimit files;
+    uint64_t taken = config_number(c, SETTING_MAXCLIENTS) + LIMIT_RESERVED_DESCRIPTORS;
+    uint64_t spare = getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur > taken ? files.rlim_cur - taken : 0;
+    return spare < LIMIT_GATEWAYS - FROM_RESERVE ? (uint32_t)spare + FROM_RESERVE : LIMIT_GATEWAYS;
+}
+
+static void set_credentials(const struct config *c, struct node_options *o)
+{
+    snprintf(o->requirepass, sizeof o->requirepass, "%s", config_text(c, SETTING_REQUIREPASS));
+    snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
+    snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));
+    snprintf(o->peer_secret_old, sizeof o->peer_secret_old, "%s", config_text(c, SETTING_PEER_SECRET_OLD));
+    o->certificate_suffices = config_number(c, SETTING_TLS_PLAIN) & 2;
+    struct gateway_options *g = &o->gateway;
+    snprintf(g->secret, sizeof g->secret, "%s", config_text(c, SETTING_GATEWAY_SECRET));
+    snprintf(g->secret_old, sizeof g->secret_old, "%s", config_text(c, SETTING_GATEWAY_SECRET_OLD));
+    o->clients_need_certificate = o->clients_need_tls && config_number(c, SETTING_TLS_AUTH_CLIENTS) == 2;
 }
 
 static enum processor own_processor(void)
@@ -156,9 +180,8 @@ void server_node_options(const struct config *c, struct node_options *o)
     snprintf(o->creation_settings, sizeof o->creation_settings, "%.*s", (int)created.len, (const char *)created.ptr);
     buf_fini(&created);
     snprintf(o->client_host, sizeof o->client_host, "%s", self->host);
-    snprintf(o->requirepass, sizeof o->requirepass, "%s", config_text(c, SETTING_REQUIREPASS));
-    snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
-    snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));
-    snprintf(o->peer_secret_old, sizeof o->peer_secret_old, "%s", config_text(c, SETTING_PEER_SECRET_OLD));
-    o->certificate_suffices = config_number(c, SETTING_TLS_PLAIN) & 2;
+    set_credentials(c, o);
+    memcpy(o->gateway.name, c->gateway.name, sizeof o->gateway.name);
+    o->gateway.grace_period_ms = config_number(c, SETTING_GATEWAY_GRACE_PERIOD);
+    o->gateway.links_max = gateway_links_max(c);
 }

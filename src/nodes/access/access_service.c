@@ -14,6 +14,7 @@
 #include "nodes/doors/auth/admission.h"
 #include "nodes/node_state.h"
 #include "nodes/services.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -140,7 +141,7 @@ static void park_poll(struct access_node *state, node_id_t from, uint64_t req)
     while (at < state->n_waiting && state->waiting[at].from != from) {
         at++;
     }
-    if (at < NODE_PEERS_MAX) {
+    if (at < NODE_PEERS_MAX + LIMIT_GATEWAYS) {
         state->n_waiting += at == state->n_waiting;
         state->waiting[at].from = from;
         state->waiting[at].req = req;
@@ -260,6 +261,21 @@ static void seed_from_file(struct node *n)
 }
 
 /* --- Calls from the node */
+
+bool access_is_confirmed(const struct node *n)
+{
+    return access_node(n)->freshness.confirmed;
+}
+
+bool access_has_users(const struct node *n)
+{
+    return n->acl_version > 0 || access_table_of(n)->version > 0;
+}
+
+bool access_settings_lock_default(const struct node *n)
+{
+    return !access_node(n)->loaded || access_node(n)->default_locked;
+}
 
 void access_cron(struct node *n)
 {

@@ -55,7 +55,7 @@ struct access_node {
     struct {
         node_id_t from;
         uint64_t req;
-    } waiting[NODE_PEERS_MAX]; /* on the leader: the sender and ID of each waiting ACCESS_NEXT query */
+    } waiting[NODE_PEERS_MAX + LIMIT_GATEWAYS]; /* on the leader: the sender and ID of each waiting ACCESS_NEXT query */
     uint32_t n_waiting;
     bool seeding;           /* true while ACL_FILE is being loaded into a new cluster */
     uint64_t seed_retry_ms; /* the earliest time of the next attempt to load it */

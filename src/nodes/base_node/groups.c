@@ -349,13 +349,8 @@ static void group_notice(struct node *n, struct node_group *g)
 /* Who asked, if that is another node that can be answered from here (G3). */
 static struct node_peer *asker(struct node *n, const struct node_group *g, struct request_id req)
 {
-    uint64_t origin = req.origin & ~(uint64_t)1;
-    for (uint32_t i = 0; i < n->n_peers && g->may.reply; i++) {
-        if (n->peers[i].origin == origin && peer_linked(&n->peers[i])) {
-            return &n->peers[i];
-        }
-    }
-    return NULL;
+    struct node_peer *p = g->may.reply ? requester_by_origin(n, req.origin & ~(uint64_t)1) : NULL;
+    return p != NULL && peer_linked(p) ? p : NULL;
 }
 
 static bool is_ours(const struct node *n, struct request_id req)

@@ -18,6 +18,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "nodes/base_node/gateways/gateway_hello.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -26,7 +27,7 @@
 
 #include <stdio.h>
 
-enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250, SILENT_ELECTIONS = 3 };
+enum { DIAL_FIRST_MS = 20, DIAL_MS_MAX = 250 };
 /* A link that has not been read for STALE_MS is closed. Keepalives must be more frequent, so that an idle link stays open. */
 enum { STALE_MS = LIMIT_IDEM_MS / 2, KEEPALIVE_MS_MAX = STALE_MS / 3 };
 
@@ -37,7 +38,7 @@ static bool link_eq(const struct map_node *m, const void *key)
     return CONTAINER_OF(m, struct link, by_id)->id == *(const link_id_t *)key;
 }
 
-static struct link *link_find(struct node *n, link_id_t id)
+struct link *link_find(struct node *n, link_id_t id)
 {
     struct map_node *m = map_find(&n->links, hash_u64(id), &id, link_eq);
     return m != NULL ? CONTAINER_OF(m, struct link, by_id) : NULL;
@@ -50,7 +51,7 @@ bool peer_linked(const struct node_peer *p)
 
 static bool we_dial(const struct node *n, const struct node_peer *p)
 {
-    return n->opt.self < p->member.id && !n->divergence.found;
+    return (n->opt.is_gateway ? p->member.id != 0 : n->opt.self < p->member.id) && !n->divergence.found;
 }
 
 void links_add_peer(struct node *n, const struct node_member *m)
@@ -88,9 +89,11 @@ static void link_log_close(struct node *n, const struct link *l, const char *why
     }
 }
 
-static void link_close(struct node *n, struct link *l, const char *why)
+void link_close(struct node *n, struct link *l, const char *why)
 {
-    link_log_close(n, l, why);
+    if (why != NULL) {
+        link_log_close(n, l, why);
+    }
     effects_add(n->fx, EF_LINK_CLOSE)->link = l->id;
     links_down(n, l->id);
 }
@@ -110,7 +113,7 @@ void links_drop_all(struct node *n, const char *why)
     }
 }
 
-static void link_refuse_as(struct node *n, struct link *l, enum refused_reason count, const char *why)
+void link_refuse_as(struct node *n, struct link *l, enum refused_reason count, const char *why)
 {
     metrics_refused(&n->metrics, count);
     link_close(n, l, why);
@@ -130,7 +133,7 @@ static void links_make_room(struct node *n)
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         if (l->accepted && !l->hello_seen) {
             mute++;
-            oldest = oldest == NULL || l->id < oldest->id ? l : oldest;
+            oldest = oldest == NULL || (l->of_gateway != oldest->of_gateway ? l->of_gateway : l->id < oldest->id) ? l : oldest; /* Gateways yield first. */
         }
     }
     if (mute >= LIMIT_PREAUTH_LINKS) {
@@ -149,7 +152,8 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     l->peer = peer;
     l->accepted = peer == 0;
     l->opened_ms = n->now_ms;
-    l->nonce = hello_nonce(n);
+    l->of_gateway = n->opt.is_gateway;
+    l->nonce = hello_nonce(n, l);
     l->cert_names = names != NULL ? strdup(names) : NULL;
     syn_assert(names == NULL || l->cert_names != NULL);
     map_insert(&n->links, &l->by_id, hash_u64(id));
@@ -160,7 +164,7 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     }
 }
 
-static void peer_replace_link(struct node *n, struct node_peer *p, struct link *l)
+void peer_replace_link(struct node *n, struct node_peer *p, struct link *l)
 {
     if (p->link != 0 && p->link != l->id) {
         struct link *old = link_find(n, p->link);
@@ -170,7 +174,8 @@ static void peer_replace_link(struct node *n, struct node_peer *p, struct link *
     }
     p->link = l->id;
     p->macs = &l->out;
-    p->hello_seen = true;
+    p->hello_seen = l->hello_seen = true;
+    p->heard_ms = n->now_ms;
     p->dial_failures = 0;
     p->dial_at_ms = UINT64_MAX;
 }
@@ -204,12 +209,10 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     p->http_port = (uint16_t)h->http_port;
     snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
     l->peer = h->node;
-    l->hello_seen = true;
     p->dialling = false;
     peer_replace_link(n, p, l);
     link_health_on_link_up(n, p, restarted);
     p->disks.suspected_ms = 0;
-    p->heard_ms = n->now_ms;
     p->gone_told = false;
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
     cluster_version_send(n, p);
@@ -266,7 +269,7 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         link_refuse_as(n, l, REFUSED_PEER_CERTIFICATE, text);
         return;
     }
-    bool prove = hello_needs_auth(n) && !l->in.on && !hello_certificate_suffices(n, l, h);
+    bool prove = hello_needs_auth(n, l) && !l->in.on && !hello_certificate_suffices(n, l, h);
     bool first = !l->hello_sent_back;
     enum refused_reason count;
     if (l->accepted && first) {
@@ -307,8 +310,12 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
 }
 
 /* What asks and answers once must not be done or believed twice, whatever the link does with a frame. */
-static bool is_copy(struct node *n, struct link *l, uint64_t number)
+static bool is_copy(struct node *n, struct link *l, const struct peer_msg *m)
 {
+    if (m->kind != PEER_FORWARD && m->kind != PEER_FORWARD_REPLY) {
+        return false;
+    }
+    uint64_t number = m->kind == PEER_FORWARD ? m->u.forward.number : m->u.forward_reply.number;
     if (number <= l->number_seen && !MUTANT("N2")) {
         metrics_refused(&n->metrics, REFUSED_REPLAY);
         return true;
@@ -331,6 +338,13 @@ static bool is_negotiation(const struct peer_msg *m)
 
 static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
 {
+    l->of_gateway |= l->peer == 0 && m->kind == PEER_HELLO && id_is_gateway(m->u.hello.node);
+    if (l->of_gateway) {
+        if (!is_copy(n, l, m)) {
+            gateway_link_receive(n, l, m);
+        }
+        return;
+    }
     if (m->kind == PEER_HELLO) {
         link_on_hello(n, l, &m->u.hello);
         return;
@@ -360,15 +374,10 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     if (l->ignored || (p->keyspace.single != n->keyspace_layout.single && !is_negotiation(m))) {
         return;
     }
-    if ((m->kind == PEER_FORWARD && is_copy(n, l, m->u.forward.number)) || (m->kind == PEER_FORWARD_REPLY && is_copy(n, l, m->u.forward_reply.number))) {
+    if (is_copy(n, l, m)) {
         return;
     }
     n->faults->receive(n, p, m);
-}
-
-static uint64_t silence_limit_ms(const struct node *n)
-{
-    return costly_grace_ms(n) + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max;
 }
 
 /* A node that was paused reads its links before it judges their silence. After a long pause, such as a suspension, it must not: a resent request may
@@ -382,7 +391,7 @@ static bool is_stale(const struct node *n, const struct link *l, const struct no
 void links_partial_frame(struct node *n, link_id_t id)
 {
     struct link *l = link_find(n, id);
-    struct node_peer *p = l != NULL ? node_peer_of(n, l->peer) : NULL;
+    struct node_peer *p = l != NULL ? requester_by_id(n, l->peer) : NULL;
     if (p != NULL && p->link == id && l->hello_seen && !is_stale(n, l, p)) {
         link_health_on_data(n, p);
     }
@@ -392,7 +401,7 @@ static bool on_busy_frame(struct node *n, struct link *l, slice_t body)
 {
     struct node_peer *p = node_peer_of(n, l->peer);
     struct busy_frame f;
-    if (!busy_frame_get(body, &l->busy_in, &f)) {
+    if (id_is_gateway(l->peer) || !busy_frame_get(body, &l->busy_in, &f)) {
         link_refuse_as(n, l, l->in.on ? REFUSED_PEER_MAC : REFUSED_PEER, "a BUSY frame is malformed or failed authentication (bad MAC)");
         return false;
     }
@@ -425,7 +434,7 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
     }
     metrics_add(&n->metrics, METRIC_PEER_FRAMES_IN_TOTAL, 1);
     metrics_add(&n->metrics, METRIC_PEER_BYTES_IN_TOTAL, body.len);
-    struct node_peer *p = node_peer_of(n, l->peer);
+    struct node_peer *p = requester_by_id(n, l->peer);
     if (is_stale(n, l, p)) {
         link_close(n, l, "its messages may be too old, because this node has not read it for a minute or more");
         return false;
@@ -455,15 +464,12 @@ void links_down(struct node *n, link_id_t id)
     }
     struct node_peer *p = node_peer_of(n, l->peer);
     map_remove(&n->links, &l->by_id);
+    gateways_link_down(n, l);
     if (p != NULL && p->link == id) {
         link_health_on_link_down(n, p);
-        p->link = 0;
-        p->macs = NULL;
-        p->hello_seen = false;
+        links_detach(p);
         old_copy_on_link_down(n, p);
         p->bootstrap = (struct peer_bootstrap){0};
-        p->frame_open = false;
-        buf_clear(&p->out);
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_LOST, p->member.id), "lost the link with %s", node_name_of(n, p->member.id));
         route_peer_lost(n, p->member.id);
         services_peer_disconnected(n, p->member.id);
@@ -520,7 +526,7 @@ static void link_timers(struct node *n, struct node_peer *p)
         e->peer = p->member.id;
         buf_printf(&e->data, "%s:%u", p->member.host, p->member.peer_port);
     }
-    if (peer_linked(p) && n->read_ms > p->heard_ms + silence_limit_ms(n)) {
+    if (peer_linked(p) && links_is_silent(n, p)) {
         link_close(n, link_find(n, p->link), "silent for too long");
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {
@@ -536,7 +542,7 @@ static void links_drop_mute(struct node *n)
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         m = map_next(&n->links, m);
         if ((!l->hello_seen || l->ignored) && n->now_ms - l->opened_ms > LIMIT_PEER_HELLO_MS) {
-            link_refuse(n, l, l->ignored ? "it goes on with an old copy of its directory" : l->keyspace_differs ? KEYSPACE_DIFFERS : "no HELLO in time");
+            link_refuse(n, l, l->ignored && !l->of_gateway ? "it goes on with an old copy of its directory" : l->keyspace_differs ? KEYSPACE_DIFFERS : "no HELLO in time");
             m = map_first(&n->links); /* the map has changed */
         }
     }
@@ -554,7 +560,7 @@ void links_timers(struct node *n)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         link_timers(n, p);
-        if (keepalive && peer_linked(p)) {
+        if (keepalive && peer_linked(p) && !n->opt.is_gateway) {
             members_keepalive(n, p); /* quiesced groups say nothing; the link must still be heard */
             link_health_send(n, p);
         }

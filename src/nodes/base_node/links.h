@@ -16,6 +16,7 @@
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/map.h"
+#include "utils/metrics.h"
 
 /* When a disconnected node has been silent for this long, its process is presumed dead, and the waiting requests of its
  * clients are cancelled. */
@@ -79,9 +80,10 @@ struct node_peer {
     struct buf out; /* The frames built for the peer in this turn. */
     struct frame_builder frame;
     bool frame_open;
-    bool only_requests;    /* `out` has only forwarded reads and writes, which promise the peer nothing. */
-    uint32_t frames;       /* The number of frames in `out`, including the open one. */
-    uint64_t numbers_sent; /* The sequence number of the last FORWARD or FORWARD_REPLY message sent. */
+    bool only_requests;      /* `out` has only forwarded reads and writes, which promise the peer nothing. */
+    uint32_t frames;         /* The number of frames in `out`, including the open one. */
+    uint64_t numbers_sent;   /* The sequence number of the last FORWARD or FORWARD_REPLY message sent. */
+    uint64_t last_broadcast; /* The number of the last of node.broadcasts that the peer was sent. */
 };
 
 /* One connection to another node, from the moment it opens. */
@@ -91,6 +93,8 @@ struct link {
     node_id_t peer; /* On an incoming link, 0 until HELLO arrives. */
     /* The link is incoming: the peer opened it. */
     bool accepted;
+    /* One of its ends is a gateway (gateways/gateway_hello.h). */
+    bool of_gateway;
     /* This node has answered the peer's HELLO with its own. */
     bool hello_sent_back;
     /* The peer has yet to authenticate itself with its second HELLO. */
@@ -130,6 +134,22 @@ void links_add_peer(struct node *n, const struct node_member *m);
 
 /* Closes the peer's link, if it has one, and logs `why`. */
 void links_drop(struct node *n, struct node_peer *p, const char *why);
+
+/* Returns the link with this ID, or NULL. */
+struct link *link_find(struct node *n, link_id_t id);
+
+/* Closes and frees a link, and logs `why` unless it is NULL. link_refuse_as() also counts the refusal. */
+void link_close(struct node *n, struct link *l, const char *why);
+void link_refuse_as(struct node *n, struct link *l, enum refused_reason count, const char *why);
+
+/* Makes a link, whose HELLO has been accepted, the current one of the peer. Its previous link is closed. */
+void peer_replace_link(struct node *n, struct node_peer *p, struct link *l);
+
+/* Records that the peer's link has ended, and discards its unsent output. */
+void links_detach(struct node_peer *p);
+
+/* Returns true if the linked peer has missed so many keepalives that its link should be closed. */
+bool links_is_silent(const struct node *n, const struct node_peer *p);
 
 /* Closes all links, including those that have not completed HELLO, and logs `why`. */
 void links_drop_all(struct node *n, const char *why);

@@ -418,6 +418,11 @@ void members_tell_of(struct node *n, const struct node_group *g)
             tell_leader(n, &n->peers[i], g);
         }
     }
+    gateways_each(w, n) {
+        if (peer_linked(&w->peer)) {
+            tell_leader(n, &w->peer, g);
+        }
+    }
 }
 
 void members_on_placement(struct node *n, const struct peer_placement *p)

@@ -82,7 +82,7 @@ static void read_free(struct pending_read *rd)
 
 void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a)
 {
-    struct node_peer *p = node_peer_of(n, from);
+    struct node_peer *p = requester_by_id(n, from);
     if (from == 0) {
         request_answer(n, req, a);
     } else if (p != NULL && peer_linked(p)) {
@@ -92,7 +92,7 @@ void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a)
 
 void reads_redirect(struct node *n, uint64_t req, node_id_t from)
 {
-    struct node_peer *p = node_peer_of(n, from);
+    struct node_peer *p = requester_by_id(n, from);
     if (p != NULL && peer_linked(p)) {
         struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
         m.u.forward_reply.req = req;
@@ -103,7 +103,7 @@ void reads_redirect(struct node *n, uint64_t req, node_id_t from)
 
 void reads_report_waiting(struct node *n, uint64_t req, node_id_t from)
 {
-    struct node_peer *p = node_peer_of(n, from);
+    struct node_peer *p = requester_by_id(n, from);
     if (from == 0) {
         request_is_waiting(n, req);
     } else if (p != NULL && peer_linked(p) && p->version_max >= FEATURE_REDIS_7_4) {

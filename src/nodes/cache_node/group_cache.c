@@ -159,7 +159,7 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
     slice_t op = slice_of(payload.ptr + 1, payload.len - 1);
     slice_t key;
     home_clock(q->home, n->now_ms);
-    if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_PART) { /* no key changes */
+    if (op.len > 0 && (op.ptr[0] == CACHE_ENTRY_PART || op.ptr[0] == CACHE_ENTRY_UNFILL)) { /* no key changes */
         return FORWARD_OK;
     }
     if (right_key(op, &key)) {
@@ -281,6 +281,9 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
         reader_u64(&r), reader_u64(&r), reader_u64(&r);
         home_applied(q->home, reader_bytes(&r), index);
         home_close(q->home, index);
+        if (res->req.origin != 0) { /* A gateway has sent CACHE.INVALIDATE. */
+            settled_reply(n, cache_group_of(q), index, res->req, reply_result(SLICE_LIT("+OK\r\n")));
+        }
         break;
     case CACHE_ENTRY_HOLD: notify_held(q, reader_u32(&r)); break;
     case CACHE_ENTRY_UNHOLD: home_unheld(q->home, reader_u32(&r)); break;

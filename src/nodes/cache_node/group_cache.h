@@ -61,6 +61,7 @@ struct cache_counts {
 struct node_cache {
     struct cacher *cacher;
     bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
+    bool lacks_copies;         /* This node caches no keys: under PBFT, and as a gateway. */
     uint64_t reads, writes;     /* that did */
     uint64_t replica_hits;      /* The keys that MGET and EXISTS have read from the replica of this node as the leader. */
     uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */

@@ -244,6 +244,7 @@ void cacher_open(struct node *n)
     struct cacher_io io = {n, on_send, on_reply, on_write, on_gone, on_lost, on_told, on_moved, on_takes, line_command_run, n->legacy != NULL ? n->legacy->line_ops : NULL};
     cache_out_init(&cache_here(n)->out);
     cache_here(n)->is_bft = consensus_is_bft(o->protocol);
+    cache_here(n)->lacks_copies = cache_here(n)->is_bft || o->is_gateway;
     cache_here(n)->cacher = cacher_new(&co, &io);
     cacher_clock(cache_here(n)->cacher, n->now_ms, n->wall_ms);
 }

@@ -3,6 +3,7 @@
 
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/doors/gateway_doors.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -82,7 +83,9 @@ static bool begin_next(const struct call *exec, struct progress *p)
                    "the transaction's replies need more memory than one client may use (CLIENT_MEMORY): this command "
                    "was not executed");
     } else {
-        c.cmd->fn(&c); /* These commands have no names that need a database prefix. */
+        if (!c.n->opt.is_gateway || !gateway_refuses_command(&c)) {
+            c.cmd->fn(&c); /* These commands have no names that need a database prefix. */
+        }
     }
     if (!c.later && !c.again) {
         conn_reply(c.n, c.conn, c.slot, buf_slice(c.reply));

@@ -542,7 +542,7 @@ void doors_free(struct node *n)
     commands_fini(d);
     acl_log_free(d);
     free(d->sentinel);
-    subscriptions_free(d->subscriptions);
+    subscriptions_free(n);
     logins_free(d);
     free(d->pause);
     slowlog_free(d->slowlog);

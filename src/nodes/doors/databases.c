@@ -7,6 +7,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/admission.h"
+#include "nodes/doors/gateway_doors.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 
@@ -51,6 +52,9 @@ const slice_t *database_prefix_names(const struct command *cmd, const slice_t *a
 
 void call_run(struct call *c)
 {
+    if (c->n->opt.is_gateway && gateway_refuses_command(c)) {
+        return;
+    }
     if (c->conn->db == 0) {
         c->cmd->fn(c);
         return;

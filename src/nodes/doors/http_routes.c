@@ -1,6 +1,7 @@
 /* Finds what answers a path: its row stands behind its handler, and comes here with its counter (share/openapi.json describes them all). */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/gateway_doors.h"
 
 #include <stdio.h>
 
@@ -85,6 +86,8 @@ void http_route(struct http_call *h)
     const struct service *unserved = r != NULL ? api_missing_service(h->n, of) : NULL;
     if (unserved != NULL) {
         refuse_unserved(h, unserved);
+    } else if (r != NULL && h->n->opt.is_gateway && gateway_refuses_route(r->path)) {
+        http_refuse(h, 404, "ERR", NULL, "%s is " NOT_AT_A_GATEWAY, r->path);
     } else if (r != NULL && api_awaits_upgrade(h->n, of)) {
         http_refuse(h, 503, "LOADING", NULL, AWAITS_UPGRADE_TEXT);
     } else if (r != NULL && r->name != NULL && (!http_query(h->req, r->name, &h->rest) || h->rest.len == 0)) {

@@ -21,6 +21,10 @@ static const char *const ID_KEYS[] = {"token", NULL};
 static bool group_unready(struct node *n, const struct node_group *g, char *why, size_t size)
 {
     struct consensus_status st;
+    if (n->opt.is_gateway) {
+        snprintf(why, size, "group %u: this gateway does not reach its leader", g->id);
+        return group_reachable_leader(n, g) == 0;
+    }
     if (group_is_awaited(n, g)) {
         snprintf(why, size, "group %u: this node has no replica of it yet; its leader makes one", g->id);
         return true;
@@ -84,7 +88,7 @@ static const char *outside(const struct node *n)
     if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
         return NEWCOMER;
     }
-    return node_is_member(n, n->opt.self) ? NULL : NO_MEMBER;
+    return n->opt.is_gateway || node_is_member(n, n->opt.self) ? NULL : NO_MEMBER;
 }
 
 /* Appends one JSON string per reason; returns how many. A full disk counts as a reason only if `needs_room`. */

@@ -188,6 +188,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     const struct record *remembered = NULL;
     m->now_ms = e->time_ms;
     if (!m->no_dedup) {
+        m->dedup.spares_quiet_origins = g->cluster_version >= FEATURE_GATEWAYS;
         dedup_advance(&m->dedup, b.req, b.low, e->time_ms);
         remembered = dedup_find(&m->dedup, b.req);
         x.requester_is_full = remembers_too_much(&m->dedup, b.req.origin) &&

@@ -105,6 +105,7 @@ service_files += files(
   'routing/hand_back.c',
   'routing/http_read.c',
   'routing/line_command.c',
+  'routing/poll_history.c',
   'routing/predictions.c',
   'routing/route_command.c',
   'routing/route_many_keys.c',

@@ -138,7 +138,8 @@ static bool may_be_there(const struct node *n, const struct node_group *g, uint6
             heard = peer_linked(p) ? n->now_ms : p->heard_ms > heard ? p->heard_ms : heard;
         }
     }
-    return origin == n->origin || n->now_ms - heard <= ORIGIN_GONE_MS;
+    const struct gateway *w = gateway_find(n, gateway_id(origin)); /* The table forgets it after the same time. */
+    return origin == n->origin || (w != NULL && w->peer.origin == origin) || n->now_ms - heard <= ORIGIN_GONE_MS;
 }
 
 struct looking { struct node *n; struct node_group *g; };

@@ -331,7 +331,7 @@ static bool parked_is_deserted(struct node *n, const struct parked *p)
     if (!p->claim.shared || !p->wait || p->from == 0) {
         return false;
     }
-    const struct node_peer *peer = node_peer_of(n, p->from);
+    const struct node_peer *peer = requester_by_id(n, p->from);
     return peer == NULL || !peer_linked(peer) || n->now_ms > peer->heard_ms + n->opt.election_ms_max;
 }
 

@@ -211,7 +211,7 @@ static void deliver_results(struct node *n, struct node_group *g)
 struct tell {
     struct node *n;
     struct peer_msg msg;
-    bool told[NODE_PEERS_MAX];
+    uint64_t number;
 };
 
 static void tell_member(void *arg, const struct topic_member_info *m)
@@ -220,12 +220,12 @@ static void tell_member(void *arg, const struct topic_member_info *m)
     if (m->node == t->n->opt.self) {
         return; /* its own replica has told it */
     }
-    struct node_peer *p = node_peer_of(t->n, (node_id_t)m->node);
+    struct node_peer *p = requester_by_id(t->n, (node_id_t)m->node);
     if (p == NULL || !peer_linked(p)) {
         return;
     }
-    if (!t->told[p - t->n->peers]) {
-        t->told[p - t->n->peers] = true;
+    if (p->last_broadcast != t->number) {
+        p->last_broadcast = t->number;
         links_send(t->n, p, &t->msg);
     }
 }
@@ -242,7 +242,7 @@ static void deliver_topics(struct node *n, struct node_group *g)
         slice_t name = slice_of(out->names.ptr + c->group_off, c->group_len);
         doors_group_changed(n, c->topic, name, c->generation);
         if (group_leads(g) && g->may.reply) {
-            struct tell t = {.n = n, .msg = {.kind = PEER_QUEUE_CHANGED}};
+            struct tell t = {.n = n, .msg = {.kind = PEER_QUEUE_CHANGED}, .number = ++n->broadcasts};
             t.msg.u.queue_changed.topic = c->topic;
             t.msg.u.queue_changed.group = name;
             t.msg.u.queue_changed.generation = c->generation;

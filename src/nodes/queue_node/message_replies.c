@@ -429,20 +429,18 @@ static bool wanted(struct node *n, struct node_group *g, struct request_id req, 
         return false;
     }
     const struct consensus_config *c = consensus_config_now(g->consensus);
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (n->peers[i].origin == origin) {
-            *to = n->peers[i].member.id;
-            int at = config_find(c, n->peers[i].member.id);
-            bool replica = at >= 0 && c->members[at].voter;
-            if (replica && deliveries > TRAVEL_DELIVERIES_MAX) {
-                consensus_tell(g->consensus, n->peers[i].member.id);
-                group_touch(n, g);
-                return false;
-            }
-            return true;
-        }
+    const struct node_peer *p = requester_by_origin(n, origin);
+    if (p == NULL) {
+        return false;
     }
-    return false;
+    *to = p->member.id;
+    int at = config_find(c, *to);
+    if (at >= 0 && c->members[at].voter && deliveries > TRAVEL_DELIVERIES_MAX) {
+        consensus_tell(g->consensus, *to);
+        group_touch(n, g);
+        return false;
+    }
+    return true;
 }
 
 void reply_with_deliveries(struct node *n, struct node_group *g, const struct queue_result *r, slice_t reply)

@@ -233,3 +233,27 @@ bool config_find_self(struct loading *l)
     config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), l->error);
     return false;
 }
+
+bool config_set_up_gateway(struct loading *l)
+{
+    struct config *c = l->c;
+    const char *machine = l->in->host_name != NULL ? l->in->host_name : "";
+    slice_t name =
+        config_host_name(slice_str(config_is_set(c, SETTING_NODE_ID) ? config_text(c, SETTING_NODE_ID) : machine));
+    name = name.len > 0 ? name : SLICE_LIT("gateway");
+    memcpy(c->gateway.name, name.ptr, name.len);
+    c->values[SETTING_PEER_PORT].number = 0;
+    c->values[SETTING_GROUPS].number = 1; /* This lasts until a seed has described the cluster. */
+    if (!config_is_set(c, SETTING_STRICT_REDIS)) {
+        struct setting_value *strict = &c->values[SETTING_STRICT_REDIS];
+        setting_parse(&setting_table[SETTING_STRICT_REDIS], SLICE_LIT("yes"), strict);
+        buf_clear(&strict->text);
+        buf_append(&strict->text, "yes", sizeof "yes");
+        strict->text.len--;
+    }
+    if (!config_is_set(c, SETTING_CLUSTER_NODES)) {
+        buf_append_str(l->error, "a gateway needs CLUSTER_NODES: list the peer addresses of some members, as in "
+                                 "CLUSTER_NODES=n1:7380,n2:7380,n3:7380");
+    }
+    return config_is_set(c, SETTING_CLUSTER_NODES);
+}

@@ -251,16 +251,16 @@ uint64_t node_busy_limit_ms(const struct node *n)
     return limit_ms > LIMIT_MS_MIN ? limit_ms : LIMIT_MS_MIN;
 }
 
-bool node_busy_link(const struct node *n, uint64_t link, struct frame_mac *mac)
+bool node_busy_link(struct node *n, uint64_t link, struct frame_mac *mac)
 {
-    for (uint32_t i = 0; i < n->n_peers && n->opt.version_max >= FEATURE_LONG_COMMANDS; i++) {
-        const struct node_peer *p = &n->peers[i];
-        if (p->link == link && peer_linked(p) && p->version_max >= FEATURE_LONG_COMMANDS) {
-            *mac = busy_frame_mac(p->macs);
-            return true;
-        }
+    const struct link *l =
+        n->opt.version_max >= FEATURE_LONG_COMMANDS && !n->opt.is_gateway ? link_find(n, link) : NULL;
+    const struct node_peer *p = l != NULL ? requester_by_id(n, l->peer) : NULL;
+    bool takes_frames = p != NULL && p->link == link && peer_linked(p) && p->version_max >= FEATURE_LONG_COMMANDS;
+    if (takes_frames) {
+        *mac = busy_frame_mac(p->macs);
     }
-    return false;
+    return takes_frames;
 }
 
 struct busy_frame node_busy_frame(const struct node *n, uint64_t elapsed_ms)
@@ -285,6 +285,9 @@ void node_was_busy(struct node *n, struct busy_period period)
         struct node_peer *p = &n->peers[i];
         p->heard_ms = peer_linked(p) ? min_u64(p->heard_ms + ms, now_ms) : p->heard_ms;
         p->conditions_until_ms += p->conditions_until_ms > from_ms ? ms : 0; /* Its next notice is still unread. */
+    }
+    gateways_each (w, n) {
+        w->peer.heard_ms = peer_linked(&w->peer) ? min_u64(w->peer.heard_ms + ms, now_ms) : w->peer.heard_ms;
     }
     pause_consensus(n, ms, length_ms, now_ms);
     if (period.until_ms + CREDIT_FACTOR * length_ms > b->credit_until_ms) {

@@ -124,7 +124,7 @@ uint64_t node_busy_interval_ms(const struct node *n);
 uint64_t node_busy_limit_ms(const struct node *n);
 
 /* Returns true, with the initial MAC state in *mac, once BUSY frames may be sent on a link. */
-bool node_busy_link(const struct node *n, uint64_t link, struct frame_mac *mac);
+bool node_busy_link(struct node *n, uint64_t link, struct frame_mac *mac);
 
 /* Returns the frame to send for a node that has been busy for `elapsed_ms`. Any thread may call it during a step. */
 struct busy_frame node_busy_frame(const struct node *n, uint64_t elapsed_ms);

@@ -88,8 +88,10 @@ void wall_clock_set(struct node *n, uint64_t reading_ms)
 {
     int64_t own = (int64_t)(reading_ms - n->now_ms);
     int64_t ahead_ms = own - n->wall.agreed.high_ms, behind_ms = n->wall.agreed.low_ms - own;
-    int64_t error_ms = ahead_ms > WRONG_MS ? ahead_ms : behind_ms > WRONG_MS ? -behind_ms : 0;
-    n->wall.correction_ms = n->wall.clocks > 2 ? error_ms : 0;
+    /* A gateway's clock has no vote, and counts only within the members' interval. */
+    int64_t slack_ms = n->opt.is_gateway ? 0 : WRONG_MS;
+    int64_t error_ms = ahead_ms > slack_ms ? ahead_ms : behind_ms > slack_ms ? -behind_ms : 0;
+    n->wall.correction_ms = n->wall.clocks > (n->opt.is_gateway ? 0 : 2) ? error_ms : 0;
     n->wall_ms = reading_ms - (uint64_t)n->wall.correction_ms;
 }
 
@@ -100,14 +102,16 @@ int64_t wall_clock_error_ms(const struct node *n)
         consensus_status(n->groups[0].consensus, &status);
         return status.clock_off_ms;
     }
-    return n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS ? n->wall.correction_ms : 0;
+    return !n->opt.is_gateway && n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS
+               ? n->wall.correction_ms
+               : 0;
 }
 
 void wall_clock_update(struct node *n)
 {
     int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
-    uint32_t count = 1;
-    bool poll = n->now_ms >= n->wall.poll_ms || (n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
+    uint32_t count = !n->opt.is_gateway;
+    bool poll = n->now_ms >= n->wall.poll_ms || (count > 0 && n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
     n->wall.poll_ms = poll ? n->now_ms + POLL_MS : n->wall.poll_ms;
     low[0] = high[0] = (int64_t)(own_reading_ms(n) - n->now_ms);
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -119,6 +123,9 @@ void wall_clock_update(struct node *n)
             low[count] = p->wall.offsets.low_ms;
             high[count++] = p->wall.offsets.high_ms;
         }
+    }
+    if (count == 0) {
+        return;
     }
     qsort(low, count, sizeof low[0], compare_offsets);
     qsort(high, count, sizeof high[0], compare_offsets);

@@ -281,7 +281,7 @@ enum processor cluster_meta_processor(slice_t meta)
 
 uint64_t cluster_meta_mark_dirty(struct node *n)
 {
-    return ++n->meta.seq;
+    return n->opt.is_gateway ? 0 : ++n->meta.seq; /* A gateway stores nothing. */
 }
 
 bool cluster_meta_is_durable(const struct node *n, uint64_t seq)

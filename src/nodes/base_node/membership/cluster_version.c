@@ -311,6 +311,13 @@ bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *r
         refuse_older(reply, name, version);
         return true;
     }
+    struct buf older = {0};
+    if (gateways_name_older(n, version, &older)) {
+        resp_error(reply, "ERR", "these gateways do not yet support cluster version %u, so upgrade them first: %.*s",
+                   version, (int)older.len, (const char *)older.ptr);
+        buf_fini(&older);
+        return true;
+    }
     if (g->ready) {
         propose(n, g, version);
     }

@@ -106,6 +106,8 @@ enum {
     FEATURE_FAULT_REPORTS = 10,
     FEATURE_SCRIPT_FENCES = 10,  /* A script's QUEUE.PUBLISH checks its FENCE option. */
     FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
+    /* Members admit gateways, and the engine keeps the replies for a quiet node longer than those for busy ones. */
+    FEATURE_GATEWAYS = 10,
     CLUSTER_VERSION_NEWEST = 10,
 };
 

@@ -23,7 +23,10 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,    [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
         [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
     };
-    if (to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[op.ptr[1]]) {
+    uint8_t code = op.ptr[1];
+    bool may_send =
+        !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST || code == ADMIN_CLIENT_PAUSE;
+    if (!may_send || to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[code]) {
         return false;
     }
     struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .group = group, .payload = op}};

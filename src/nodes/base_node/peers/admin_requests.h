@@ -32,9 +32,11 @@ enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */, ADMIN_CONDITION = 35 /* pee
 enum { ADMIN_MASTER = 40, ADMIN_REFERRAL = 41 }; /* master_choice.h */
 enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
 enum { ADMIN_LINKS = 52 /* link_health.h */, ADMIN_REPLACED_DISK = 53 /* replaced_disk.h */ };
+enum { ADMIN_DESCRIPTION = 60 /* cluster_description.h */, ADMIN_GATEWAY_REFUSED = 61 /* gateway_hello.h */ };
+enum { ADMIN_GATEWAY_REPORT = 62 }; /* a gateway's keepalive, with the u32 number of its clients */
 
 /* Sends a request whose reply nobody awaits. Returns false, having sent nothing, if `to` is NULL, is not linked, or
- * runs a release that must not receive the request. */
+ * runs a release that must not receive the request, or if this node is a gateway and the request is one of members. */
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op);
 
 /* Returns true if any node may execute this request, and false if only the group's leader may. */

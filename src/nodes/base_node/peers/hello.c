@@ -19,14 +19,34 @@
 static const char NO_KEYS[] = "it has no PEER_KEYS: give every node its key";
 static const char NO_SECRET[] = "it has no PEER_SECRET: set the same one on every node";
 
-bool hello_needs_auth(const struct node *n)
+/* A gateway's link has its own secret and no keys, so neither credential authenticates the other kind of node. */
+static slice_t secret_of(const struct node *n, const struct link *l, bool old)
 {
-    return n->opt.keys != NULL || n->opt.peer_secret[0] != '\0';
+    const struct node_options *o = &n->opt;
+    return slice_str(!l->of_gateway  ? (old ? o->peer_secret_old : o->peer_secret)
+                     : !old          ? o->gateway.secret
+                     : o->is_gateway ? ""
+                                     : o->gateway.secret_old);
+}
+
+static bool uses_keys(const struct node *n, const struct link *l)
+{
+    return n->opt.keys != NULL && !l->of_gateway;
+}
+
+bool hello_needs_auth(const struct node *n, const struct link *l)
+{
+    return uses_keys(n, l) || secret_of(n, l, false).len > 0;
 }
 
 static bool supports_mac(uint64_t nonce)
 {
     return nonce % 2 == 0;
+}
+
+bool hello_offers_mac(const struct peer_hello *h)
+{
+    return supports_mac(h->nonce);
 }
 
 /* An odd nonce signals that the peer has neither a secret nor keys. */
@@ -36,11 +56,11 @@ bool hello_certificate_suffices(const struct node *n, const struct link *l, cons
            !consensus_is_bft(n->opt.protocol);
 }
 
-uint64_t hello_nonce(struct node *n)
+uint64_t hello_nonce(struct node *n, const struct link *l)
 {
     uint64_t nonce = prng_u64(&n->prng) | 1;
-    nonce = hello_needs_auth(n) ? (nonce | 2) - 1 : nonce;
-    return n->opt.peer_secret[0] != '\0' ? peer_nonce_hint(slice_str(n->opt.peer_secret), nonce) : nonce;
+    nonce = hello_needs_auth(n, l) ? (nonce | 2) - 1 : nonce;
+    return secret_of(n, l, false).len > 0 ? peer_nonce_hint(secret_of(n, l, false), nonce) : nonce;
 }
 
 /* Chooses between PEER_SECRET and PEER_SECRET_OLD while the secret is being rotated. A node that has both uses the one
@@ -49,7 +69,7 @@ uint64_t hello_nonce(struct node *n)
  * other secret. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
-    slice_t current = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
+    slice_t current = secret_of(n, l, false), old = secret_of(n, l, true);
     if (old.len == 0) {
         return;
     }
@@ -73,11 +93,11 @@ static slice_t make_auth(const struct node *n, const struct link *l, const struc
                          uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
 {
     size_t len = 0;
-    if (n->opt.peer_secret[0] != '\0') {
-        peer_mac(slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret), h, peer_nonce, out);
+    if (secret_of(n, l, false).len > 0) {
+        peer_mac(secret_of(n, l, l->uses_old_secret), h, peer_nonce, out);
         len = PEER_MAC_BYTES;
     }
-    if (n->opt.keys != NULL && supports_mac(peer_nonce)) {
+    if (uses_keys(n, l) && supports_mac(peer_nonce)) {
         uint8_t exchange[PEER_EXCHANGE_BYTES];
         exchange_secret(n, l, exchange);
         peer_sign(n->opt.keys, h, peer_nonce, exchange, out + len);
@@ -94,7 +114,7 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
     h->cluster_key = n->opt.cluster_key;
     h->cluster_id = n->cluster_id;
     h->node = n->opt.self;
-    h->to = l->peer;
+    h->to = gateway_is_discovering(n) ? 0 : l->peer;
     h->uuid = n->opt.node_uuid;
     h->incarnation = n->opt.incarnation;
     h->fresh = n->fresh;
@@ -227,7 +247,7 @@ static const char *authenticate_by_key(struct node *n, struct link *l, const str
 
 static const char *authenticate_by_secret(struct node *n, struct link *l, const struct peer_hello *h)
 {
-    slice_t secret = slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret);
+    slice_t secret = secret_of(n, l, l->uses_old_secret);
     if (peer_hello_mac(h).len == 0) {
         return NO_SECRET;
     }
@@ -255,7 +275,7 @@ const char *hello_missing_proof(const struct node *n)
 
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason)
 {
-    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices(n))) {
+    if (uses_keys(n, l) && (peer_hello_signed(h).len > 0 || !secret_suffices(n))) {
         *reason = REFUSED_PEER_KEY;
         return authenticate_by_key(n, l, h);
     }

@@ -9,7 +9,7 @@ struct node;
 struct link;
 
 /* Returns this node's nonce for a new link. The peer's authenticator must cover it. */
-uint64_t hello_nonce(struct node *n);
+uint64_t hello_nonce(struct node *n, const struct link *l);
 
 /* Sends HELLO on the link. If `theirs`, the peer's HELLO, is given, the message carries an authenticator over the
  * peer's nonce. Pass NULL if the peer has not sent its HELLO yet. */
@@ -29,7 +29,10 @@ bool hello_matches_certificate(struct node *n, const struct link *l, const struc
 bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h);
 
 /* Returns true if peers must authenticate, because this node has keys or a secret. */
-bool hello_needs_auth(const struct node *n);
+bool hello_needs_auth(const struct node *n, const struct link *l);
+
+/* Returns true if the sender of this HELLO has keys or a secret. */
+bool hello_offers_mac(const struct peer_hello *h);
 
 /* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link if the
  * peer supports them. On failure, returns a message and stores the refusal counter to increment in *reason. */

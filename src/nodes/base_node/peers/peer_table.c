@@ -44,7 +44,14 @@ const char *node_name_of(const struct node *n, node_id_t id)
             return n->peers[i].member.name; /* The peer is a former member. */
         }
     }
-    return id == n->opt.self ? n->name : "?";
+    const struct gateway *w = gateway_find(n, id);
+    return id == n->opt.self ? n->name : w != NULL ? w->peer.member.name : id_is_gateway(id) ? "a gateway" : "?";
+}
+
+bool links_is_silent(const struct node *n, const struct node_peer *p)
+{
+    enum { SILENT_ELECTIONS = 3 };
+    return n->read_ms > p->heard_ms + costly_grace_ms(n) + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max;
 }
 
 static bool is_needed(const struct node *n, const struct node_peer *p)
@@ -100,10 +107,12 @@ void peers_duty(struct node *n)
         return;
     }
     n->peers_check_ms = n->now_ms + CHECK_INTERVAL_MS;
-    replication_factor_duty(n);
-    node_types_duty(n);
-    zones_duty(n);
-    old_copy_persist_blocks(n);
+    if (!n->opt.is_gateway) {
+        replication_factor_duty(n);
+        node_types_duty(n);
+        zones_duty(n);
+        old_copy_persist_blocks(n);
+    }
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         links_add_peer(n, &n->opt.members[i]); /* Add the members for which no slot was free earlier. */
     }
@@ -123,7 +132,7 @@ void peers_duty(struct node *n)
 
 uint32_t members_linked(const struct node *n)
 {
-    uint32_t up = 1;
+    uint32_t up = !n->opt.is_gateway;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         up += peer_linked(&n->peers[i]) && node_is_member(n, n->peers[i].member.id);
     }

@@ -18,7 +18,7 @@ struct node_peer *peers_alloc_slot(struct node *n);
  * the replication factor, node types and log block counts. Calls are rate-limited internally. */
 void peers_duty(struct node *n);
 
-/* Returns the number of members to which this node is linked, counting itself. */
+/* Returns the number of members to which this node is linked, counting itself unless it is a gateway. */
 uint32_t members_linked(const struct node *n);
 
 /* Returns how many members make a quorum: a majority under Raft, and all but f under PBFT. */

@@ -98,12 +98,8 @@ void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, ui
  * restart, so a late reply never reaches a restarted node that has reused the request's sequence number. */
 static struct node_peer *peer_of_origin(struct node *n, uint64_t origin)
 {
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (n->peers[i].origin == origin && peer_linked(&n->peers[i])) {
-            return &n->peers[i];
-        }
-    }
-    return NULL;
+    struct node_peer *p = requester_by_origin(n, origin);
+    return p != NULL && peer_linked(p) ? p : NULL;
 }
 
 static void send_reply(struct node *n, uint64_t origin, uint64_t seq, struct reply a)
@@ -139,7 +135,7 @@ void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct 
 void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
                         struct reply a)
 {
-    const struct node_peer *p = node_peer_of(n, from);
+    const struct node_peer *p = requester_by_id(n, from);
     if (from == 0 || (p != NULL && peer_linked(p))) {
         reply_when_settled(n, g, index, from == 0 ? n->origin : p->origin, seq, a);
     }

@@ -65,7 +65,7 @@ static struct transfer *find(const struct list *list, const struct node_peer *p,
 /* Returns the other side of the transfer, or NULL if their link has closed. */
 static struct node_peer *peer_of(struct node *n, const struct transfer *t)
 {
-    struct node_peer *p = node_peer_of(n, t->peer);
+    struct node_peer *p = requester_by_id(n, t->peer);
     return p != NULL && peer_linked(p) && p->link == t->peer_link ? p : NULL;
 }
 
@@ -126,9 +126,14 @@ static void on_pull(struct node *n, struct node_peer *from, struct transfer_mess
 
 bool reply_transfers_have_room(const struct node *n, node_id_t to)
 {
-    uint64_t backlog = 0;
+    uint64_t backlog = 0, of_gateways = 0;
     list_each (it, &n->transfers.outgoing) {
         backlog += transfer_of(it)->peer == to ? transfer_of(it)->bytes.len : 0;
+        of_gateways += id_is_gateway(transfer_of(it)->peer) ? transfer_of(it)->bytes.len : 0;
+    }
+    /* Beyond their common budget, gateways get one long reply at a time. Those that have none pending do not wait. */
+    if (id_is_gateway(to) && of_gateways >= BACKLOG_BYTES) {
+        return backlog == 0;
     }
     return to == 0 ? doors_have_room_for_long_reply(n) : backlog < BACKLOG_BYTES;
 }

@@ -166,7 +166,7 @@ static void unfill(struct call *c, slice_t key)
 void cache_poll_begin(struct call *c, slice_t key, bool drop)
 {
     struct node *n = c->n;
-    if (drop && cache_here(n)->is_bft) {
+    if (drop && cache_here(n)->lacks_copies) {
         unfill(c, key);
         return;
     }

@@ -9,7 +9,7 @@ bool cache_get_hit(struct call *c)
 {
     struct cache_item item;
     node_stay_awake(c->n);
-    if (cache_here(c->n)->is_bft || !cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_has_room(c->n, item.value.len)) {
+    if (cache_here(c->n)->lacks_copies || !cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_has_room(c->n, item.value.len)) {
         return false;
     }
     if (item.exists) {

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 enum { LOOK_MS = 1000 }; /* whether the line is still here, which goes without a word when there is no room */
+enum { POLL_MS = 20 };   /* A gateway has no line whose invalidation would wake the callers, so it reads the key this often. */
 
 static bool wait_is(const struct map_node *n, const void *key)
 {
@@ -109,7 +110,7 @@ static void round_begin(struct node *n, struct right_wait *w)
         wait_free(cache_doors(n), w);
         return;
     }
-    w->gone = false;
+    w->gone = w->only_polls = false;
     w->state = RIGHT_READING;
     cache_read(n, right_key(w), w);
 }
@@ -127,6 +128,7 @@ static void round_end(struct node *n, struct right_wait *w, uint64_t left_ms, bo
     w->state = RIGHT_PARKED;
     w->held_ms = n->now_ms + left_ms;
     w->look_ms = n->now_ms + LOOK_MS;
+    w->poll_ms = n->opt.is_gateway ? n->now_ms + POLL_MS : UINT64_MAX;
     wake_at(n, n->now_ms);
 }
 
@@ -134,7 +136,11 @@ void right_read(struct node *n, struct right_wait *w, slice_t reply)
 {
     syn_assert(w->state == RIGHT_READING);
     if (reply.len > 0 && reply.ptr[0] == '_') {
-        set_due(n, w, RIGHT_ABSENT);
+        list_each(it, &w->callers) {
+            w->only_polls &= !CONTAINER_OF(it, struct right_caller, call.link)->fresh;
+        }
+        w->poll_ms = n->now_ms + POLL_MS;
+        set_due(n, w, w->only_polls ? RIGHT_PARKED : RIGHT_ABSENT);
         return;
     }
     if (reply.len > 0 && reply.ptr[0] == '-') {
@@ -269,8 +275,12 @@ static void parked_look(struct node *n, struct right_wait *w)
         wait_free(cache_doors(n), w);
     } else if (n->now_ms >= w->held_ms || (looks && !line_says_absent(n, w))) {
         round_begin(n, w);
+    } else if (n->now_ms >= w->poll_ms) {
+        w->only_polls = true;
+        w->state = RIGHT_READING;
+        cache_read(n, right_key(w), w);
     } else {
-        wake_at(n, next_ms);
+        wake_at(n, next_ms < w->poll_ms ? next_ms : w->poll_ms);
     }
 }
 

@@ -22,6 +22,8 @@ struct right_wait {
     bool gone;                    /* the line went since the round began */
     uint32_t group, key_len;
     uint64_t held_ms, look_ms;    /* PARKED: until when somebody has the right; when the line is looked at */
+    uint64_t poll_ms;             /* PARKED: when a gateway reads the key next */
+    bool only_polls;              /* READING: if the key is still absent, the callers wait without asking for the right */
     uint8_t key[];
 };
 static inline slice_t right_key(const struct right_wait *w) { return slice_of(w->key, w->key_len); }

@@ -43,6 +43,11 @@ static bool passes_without_hash(const struct node *n, const struct access_accoun
     if (a != access_node(n)->default_account || now.len == 0) {
         return a->nopass && !(a == access_node(n)->default_account && access_node(n)->default_locked);
     }
+    char digest[PASSWORD_DIGEST_BYTES];
+    if (n->opt.is_gateway) { /* It knows only the digests of the members' passwords. */
+        password_digest(n->opt.gateway.secret, password, digest);
+        password = slice_str(digest);
+    }
     bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
     return is_now || is_old;
 }

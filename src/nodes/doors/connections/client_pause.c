@@ -5,7 +5,10 @@
  * which confirms it once the writes that it had begun are answered.
  *
  * The state is also sent at the start of every link. A node cannot serve before it has heard from a peer, so one that
- * restarts or joins during a pause is paused too. */
+ * restarts or joins during a pause is paused too.
+ *
+ * A member passes each pause on to its linked gateways, and confirms it after them. A gateway that was not linked at
+ * that time may have begun writes, which the member holds back until the pause ends. */
 #include "nodes/doors/connections/client_pause.h"
 
 #include "nodes/base_node/members.h"
@@ -33,6 +36,8 @@ struct client_pause {
     uint64_t began_ms;                  /* when this node stopped beginning writes */
     uint64_t round;                     /* counts the pauses that this node has asked its peers to confirm */
     uint64_t confirmed[NODE_PEERS_MAX]; /* the latest round that each of node.peers has confirmed */
+    struct request_id relayed[NODE_PEERS_MAX]; /* the origin and latest round of each that gateways were asked for */
+    uint64_t gateway_round, gateway_resend_ms; /* the round that this node's gateways must confirm */
 };
 
 /* A CLIENT PAUSE that waits for its confirmations. */
@@ -162,6 +167,9 @@ static void extend(struct node *n, enum pause_mode mode, uint64_t duration_ms)
 static void end_mode(struct node *n, enum pause_mode mode)
 {
     n->doors->pause->until_ms[mode] = 0;
+    gateways_each (w, n) {
+        w->missed_pause &= mode != PAUSE_WRITE;
+    }
     list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->held_by_pause) {
@@ -171,11 +179,19 @@ static void end_mode(struct node *n, enum pause_mode mode)
     }
 }
 
+static void announce_to_gateways(struct node *n)
+{
+    gateways_each (w, n) {
+        client_pause_announce(n, &w->peer);
+    }
+}
+
 static void begin_epoch(struct node *n, uint64_t epoch)
 {
     n->doors->pause->epoch = epoch;
     end_mode(n, PAUSE_ALL);
     end_mode(n, PAUSE_WRITE);
+    announce_to_gateways(n);
 }
 
 void client_pause_timers(struct node *n)
@@ -210,9 +226,52 @@ static void send_state(struct node *n, struct node_peer *to, enum pause_message 
 
 void client_pause_announce(struct node *n, struct node_peer *to)
 {
+    if (gateway_of(to) != NULL) {
+        gateway_of(to)->missed_pause = is_paused(n, PAUSE_WRITE);
+    }
     if (n->doors->pause->epoch != 0 || is_paused(n, PAUSE_WRITE)) {
         send_state(n, to, PAUSE_NOTICE, 0);
     }
+}
+
+/* Returns a linked gateway that has not confirmed the pause, or 0. Such gateways are asked again from time to time. */
+static node_id_t ask_gateways(struct node *n)
+{
+    struct client_pause *p = n->doors->pause;
+    node_id_t missing = 0;
+    bool due = n->now_ms >= p->gateway_resend_ms;
+    gateways_each (w, n) {
+        if (peer_linked(&w->peer) && w->pause_confirmed < p->gateway_round) {
+            missing = w->peer.member.id;
+            if (due) {
+                send_state(n, &w->peer, PAUSE_REQUEST, p->gateway_round);
+            }
+        }
+    }
+    p->gateway_resend_ms = due ? n->now_ms + RESEND_MS : p->gateway_resend_ms;
+    return missing;
+}
+
+bool client_pause_on_gateway(struct node *n, struct gateway *w, struct reader *r)
+{
+    bool confirms = reader_u8(r) == PAUSE_CONFIRMATION;
+    uint64_t round = reader_u64(r);
+    if (confirms && round == n->doors->pause->gateway_round) {
+        w->pause_confirmed = round;
+    }
+    return confirms && r->ok;
+}
+
+/* Passes a peer's request on to the gateways. Returns true once they have all confirmed it. */
+static bool relay_request(struct node *n, const struct node_peer *from, uint64_t round)
+{
+    struct client_pause *p = n->doors->pause;
+    struct request_id *relayed = &p->relayed[from - n->peers];
+    if (relayed->origin != from->origin || round > relayed->seq) {
+        *relayed = (struct request_id){from->origin, round};
+        p->gateway_round++;
+    }
+    return ask_gateways(n) == 0;
 }
 
 void client_pause_receive(struct node *n, struct node_peer *from, struct reader *r)
@@ -227,15 +286,22 @@ void client_pause_receive(struct node *n, struct node_peer *from, struct reader 
     if (epoch > p->epoch) {
         begin_epoch(n, epoch);
     }
+    if (n->opt.is_gateway && type == PAUSE_REQUEST) {
+        p->epoch = epoch; /* A gateway outlives the restart of all members, after which their epochs begin again. */
+    }
     if (type == PAUSE_CONFIRMATION) {
         uint64_t *confirmed = &p->confirmed[from - n->peers];
         *confirmed = round > *confirmed ? round : *confirmed;
         doors_wake(n, n->now_ms);
     } else if (epoch == p->epoch) {
+        bool is_news = type == PAUSE_NOTICE && !is_paused(n, PAUSE_WRITE);
         extend(n, PAUSE_WRITE, write_ms);
         extend(n, PAUSE_ALL, all_ms);
+        if (is_news) {
+            announce_to_gateways(n);
+        }
     }
-    if (type == PAUSE_REQUEST && !has_writes_in_flight(n)) {
+    if (type == PAUSE_REQUEST && relay_request(n, from, round) && !has_writes_in_flight(n)) {
         send_state(n, from, PAUSE_CONFIRMATION, round);
     }
 }
@@ -245,7 +311,7 @@ void client_pause_receive(struct node *n, struct node_peer *from, struct reader 
 /* Returns a member that has not confirmed the pause, or 0. Such members are asked again from time to time. */
 static node_id_t ask_members(struct node *n, struct pause_attempt *a)
 {
-    node_id_t missing = has_writes_in_flight(n) ? n->opt.self : 0;
+    node_id_t missing = has_writes_in_flight(n) ? n->opt.self : ask_gateways(n);
     bool due = n->now_ms >= a->resend_ms;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (node_is_member(n, n->peers[i].member.id) && n->doors->pause->confirmed[i] < a->round) {
@@ -268,6 +334,7 @@ static void await_members(struct call *c, struct parked_call *parked)
     if (a->round == 0 || a->epoch != n->doors->pause->epoch) {
         a->epoch = n->doors->pause->epoch;
         a->round = ++n->doors->pause->round;
+        n->doors->pause->gateway_round++;
         extend(n, a->mode, a->duration_ms);
     }
     node_id_t missing = ask_members(n, a);

@@ -153,7 +153,8 @@ static void sentinel_replicas(struct call *c)
 
 static void sentinel_quorum(struct call *c)
 {
-    if (sentinel_serves(c->n)) {
+    /* During an election, a gateway's clients should wait instead of looking for another node. */
+    if (c->n->opt.is_gateway ? members_linked(c->n) >= members_quorum(c->n) : sentinel_serves(c->n)) {
         resp_simple(c->reply, "OK the node serves");
     } else {
         call_error(c, "NOQUORUM", NOT_SERVING);

@@ -150,7 +150,8 @@ bool sentinel_serves(struct node *n)
 bool sentinel_is_master(struct node *n)
 {
     enum sentinel_state state = n->doors->sentinel->state;
-    return (state != SENTINEL_STARTING && state != SENTINEL_DOWN) || sentinel_serves(n);
+    /* A driver has nowhere else to go from a gateway. */
+    return n->opt.is_gateway || (state != SENTINEL_STARTING && state != SENTINEL_DOWN) || sentinel_serves(n);
 }
 
 /* --- The hosts of drivers */
@@ -176,6 +177,9 @@ static struct sentinel_host *add_host(struct node *n, slice_t address)
 
 void sentinel_note_client(struct node *n, struct conn *c)
 {
+    if (n->opt.is_gateway) {
+        return;
+    }
     struct sentinel_host *host = add_host(n, conn_host(c));
     c->uses_sentinel = true;
     c->by_sentinel = false;
@@ -277,7 +281,7 @@ struct sentinel_answer sentinel_find_master(struct node *n, const struct conn *c
 
 void sentinel_check_subscriber(struct node *n, struct conn *c)
 {
-    if (c->n_sentinel_subscriptions == 0) {
+    if (c->n_sentinel_subscriptions == 0 || n->opt.is_gateway) {
         return;
     }
     struct sentinel *s = n->doors->sentinel;

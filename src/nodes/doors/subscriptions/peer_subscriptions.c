@@ -9,21 +9,23 @@
 
 enum {
     PEER_BYTES_MAX = 16 * 1024 * 1024,
+    GATEWAYS_BYTES_MAX = 4 * PEER_BYTES_MAX,
     /* This node matches its clients' channels against a peer's patterns, which under PBFT may be invented. */
     UNTRUSTED_PATTERN_WORK = LIMIT_PATTERN_WORK / 32,
-};
-
-struct reported_count {
-    struct map_node by_id;
-    struct list link;
-    struct subscriber_count value;
-    uint8_t pattern[];
 };
 
 struct subscriber_count subscriber_count_of(enum subscription_kind kind, slice_t name, uint32_t count)
 {
     return (struct subscriber_count){kind, count, hash_bytes(kind, name),
                                      kind == SUBSCRIPTION_PATTERN ? name : SLICE_NONE};
+}
+
+struct subscriber_count subscriber_report_of(const struct node *n, enum subscription_kind kind, slice_t name,
+                                             uint32_t count)
+{
+    struct subscriber_count s = subscriber_count_of(kind, name, count);
+    s.pattern = n->opt.is_gateway ? name : s.pattern;
+    return s;
 }
 
 void subscriber_count_put(struct buf *out, struct subscriber_count s)
@@ -63,16 +65,20 @@ static uint64_t work_of(const struct subscriber_count *s)
     return s->kind == SUBSCRIPTION_PATTERN ? subscriptions_pattern_work(s->pattern) : 0;
 }
 
-static void add_count(const struct node *n, struct peer_subscriptions *p, const struct subscriber_count *s)
+static void add_count(const struct node *n, node_id_t from, struct peer_subscriptions *p,
+                      const struct subscriber_count *s)
 {
+    struct gateway_reports *shared = id_is_gateway(from) ? &n->doors->subscriptions->of_gateways : NULL;
     size_t bytes = sizeof(struct reported_count) + s->pattern.len;
     uint64_t work_max = consensus_is_bft(n->opt.protocol) ? UNTRUSTED_PATTERN_WORK : LIMIT_PATTERN_WORK;
-    if (p->bytes + bytes > PEER_BYTES_MAX || p->pattern_work + work_of(s) > work_max) {
+    if (p->bytes + bytes > PEER_BYTES_MAX || p->pattern_work + work_of(s) > work_max ||
+        (shared != NULL &&
+         (shared->bytes + bytes > GATEWAYS_BYTES_MAX || shared->pattern_work + work_of(s) > work_max))) {
         p->overflowed = true;
         return;
     }
     struct reported_count *r = xmalloc(bytes);
-    *r = (struct reported_count){.value = *s};
+    *r = (struct reported_count){.from = from, .value = *s};
     memcpy(r->pattern, s->pattern.ptr, s->pattern.len);
     r->value.pattern.ptr = r->pattern;
     r->value.count = peer_count_limited(s->count);
@@ -80,10 +86,21 @@ static void add_count(const struct node *n, struct peer_subscriptions *p, const 
     p->pattern_work += work_of(s);
     map_insert(&p->by_id, &r->by_id, hash_u64(s->id ^ n->hash_key));
     list_push_back(s->kind == SUBSCRIPTION_PATTERN ? &p->patterns : &p->channels, &r->link);
+    if (shared != NULL) {
+        r->number = ++shared->last_number;
+        shared->bytes += bytes;
+        shared->pattern_work += work_of(s);
+        list_push_back(&shared->all, &r->of_gateways);
+    }
 }
 
-static void remove_count(struct peer_subscriptions *p, struct reported_count *take_r)
+static void remove_count(const struct node *n, struct peer_subscriptions *p, struct reported_count *take_r)
 {
+    if (id_is_gateway(take_r->from)) {
+        n->doors->subscriptions->of_gateways.bytes -= sizeof *take_r + take_r->value.pattern.len;
+        n->doors->subscriptions->of_gateways.pattern_work -= work_of(&take_r->value);
+        list_remove(&take_r->of_gateways);
+    }
     p->bytes -= sizeof *take_r + take_r->value.pattern.len;
     p->pattern_work -= work_of(&take_r->value);
     map_remove(&p->by_id, &take_r->by_id);
@@ -103,9 +120,29 @@ void peer_subscriptions_clear(struct peer_subscriptions *p)
     }
 }
 
+void gateway_subscriptions_free(struct node *n, struct gateway *w)
+{
+    struct peer_subscriptions *p = w->subscriptions;
+    if (p != NULL) {
+        list_each_safe (it, &p->channels) {
+            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
+        }
+        list_each_safe (it, &p->patterns) {
+            remove_count(n, p, CONTAINER_OF(it, struct reported_count, link));
+        }
+        peer_subscriptions_clear(p);
+        free(p);
+        w->subscriptions = NULL;
+    }
+}
+
 bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, struct reader *r)
 {
-    struct peer_subscriptions *p = &n->doors->subscriptions->of_peer[from - n->peers];
+    struct gateway *w = gateway_of(from);
+    if (w != NULL && w->subscriptions == NULL) {
+        w->subscriptions = xcalloc(1, sizeof *w->subscriptions);
+    }
+    struct peer_subscriptions *p = w != NULL ? w->subscriptions : &n->doors->subscriptions->of_peer[from - n->peers];
     if (p->link != from->link) {
         peer_subscriptions_clear(p);
         p->link = from->link;
@@ -116,10 +153,10 @@ bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, st
     for (struct subscriber_count s; subscriber_count_next(r, &s);) {
         struct reported_count *old = find_count(n, p, s.id);
         if (old != NULL) {
-            remove_count(p, old);
+            remove_count(n, p, old);
         }
         if (s.count > 0) {
-            add_count(n, p, &s);
+            add_count(n, from->member.id, p, &s);
         }
     }
     return r->ok;
@@ -141,14 +178,14 @@ void peer_subscriptions_expire(struct node *n)
     }
 }
 
-uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
-                                     bool patterns)
+/* `id` is that of the channel. */
+static uint32_t count_in(const struct node *n, struct peer_subscriptions *p, uint64_t id, slice_t channel,
+                         bool patterns)
 {
-    struct peer_subscriptions *p = reports_of(n, peer);
     if (p == NULL) {
         return 0;
     }
-    const struct reported_count *named = find_count(n, p, subscriber_count_of(kind, channel, 0).id);
+    const struct reported_count *named = find_count(n, p, id);
     uint64_t count = named != NULL ? named->value.count : 0;
     if (patterns) {
         list_each (it, &p->patterns) {
@@ -159,9 +196,32 @@ uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum s
     return count == 0 && p->overflowed ? 1 : peer_count_limited(count);
 }
 
+uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
+                                     bool patterns)
+{
+    return count_in(n, reports_of(n, peer), subscriber_count_of(kind, channel, 0).id, channel, patterns);
+}
+
+uint32_t gateway_subscriptions_count(const struct node *n, const struct gateway *w, enum subscription_kind kind,
+                                     slice_t channel)
+{
+    return count_in(n, w->subscriptions, subscriber_count_of(kind, channel, 0).id, channel,
+                    kind == SUBSCRIPTION_CHANNEL);
+}
+
+uint32_t gateway_subscriptions_sum(const struct node *n, node_id_t except, enum subscription_kind kind, slice_t channel,
+                                   bool patterns)
+{
+    uint64_t id = subscriber_count_of(kind, channel, 0).id, count = 0;
+    gateways_each (w, n) {
+        count += w->peer.member.id != except ? count_in(n, w->subscriptions, id, channel, patterns) : 0;
+    }
+    return peer_count_limited(count);
+}
+
 uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel)
 {
-    uint64_t count = 0;
+    uint64_t count = gateway_subscriptions_sum(n, 0, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         count += peer_subscriptions_count_at(n, i, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     }
@@ -171,17 +231,28 @@ uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind k
 static bool put_list(struct list *counts, size_t max_bytes, struct buf *out)
 {
     for (struct list *it = counts->next; it != counts && out->len <= max_bytes; it = it->next) {
-        subscriber_count_put(out, CONTAINER_OF(it, struct reported_count, link)->value);
+        struct subscriber_count s = CONTAINER_OF(it, struct reported_count, link)->value;
+        s.pattern = s.kind == SUBSCRIPTION_PATTERN ? s.pattern : SLICE_NONE;
+        subscriber_count_put(out, s);
     }
     return out->len <= max_bytes;
+}
+
+static bool put_reports(struct peer_subscriptions *p, size_t max_bytes, struct buf *out)
+{
+    return p == NULL ||
+           (!p->overflowed && put_list(&p->channels, max_bytes, out) && put_list(&p->patterns, max_bytes, out));
 }
 
 bool peer_subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        struct peer_subscriptions *p = reports_of(n, i);
-        if (p != NULL &&
-            (p->overflowed || !put_list(&p->channels, max_bytes, out) || !put_list(&p->patterns, max_bytes, out))) {
+        if (!put_reports(reports_of(n, i), max_bytes, out)) {
+            return false;
+        }
+    }
+    gateways_each (w, n) {
+        if (!put_reports(w->subscriptions, max_bytes, out)) {
             return false;
         }
     }

@@ -9,10 +9,13 @@ struct subscriber_count {
     enum subscription_kind kind;
     uint32_t count;
     uint64_t id;     /* a hash of the kind and the name, which is the same on every node */
-    slice_t pattern; /* empty for a channel */
+    slice_t pattern; /* empty for a channel, except in a gateway's reports */
 };
 
 struct subscriber_count subscriber_count_of(enum subscription_kind kind, slice_t name, uint32_t count);
+/* Returns the same for a report of this node. A gateway's has the names of channels too, so that members list them. */
+struct subscriber_count subscriber_report_of(const struct node *n, enum subscription_kind kind, slice_t name,
+                                             uint32_t count);
 void subscriber_count_put(struct buf *out, struct subscriber_count s);
 
 /* Reads the next item of a list. Returns false after the last one, and also clears r->ok if the item is malformed. */
@@ -33,7 +36,24 @@ struct peer_subscriptions {
     bool overflowed; /* Some reports were dropped, because they exceeded the bounds. */
 };
 
-/* Applies a list of counts from a peer. Returns false if it is malformed. */
+/* The reports of all gateways, which share their bounds. */
+struct gateway_reports {
+    struct list all; /* each struct reported_count, oldest first */
+    uint64_t last_number, bytes, pattern_work;
+};
+
+/* One channel or pattern of a peer or gateway. */
+struct reported_count {
+    struct map_node by_id;
+    struct list link;
+    struct list of_gateways; /* in gateway_reports.all, or in no list */
+    uint64_t number;         /* ascends in that list */
+    node_id_t from;
+    struct subscriber_count value;
+    uint8_t pattern[];
+};
+
+/* Applies a list of counts from a peer or gateway. Returns false if it is malformed. */
 bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, struct reader *r);
 
 /* Frees the reports of the peers whose links have ended. */
@@ -50,5 +70,16 @@ uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum s
 
 /* Appends the counts of all linked peers. Returns false if they are not all known, or `out` grew beyond max_bytes. */
 bool peer_subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf *out);
+
+/* Returns how many subscribers of a gateway would receive a message, or at least 1 if its reports have overflowed. */
+uint32_t gateway_subscriptions_count(const struct node *n, const struct gateway *w, enum subscription_kind kind,
+                                     slice_t channel);
+
+/* Returns the subscribers of a channel at all linked gateways other than `except`. */
+uint32_t gateway_subscriptions_sum(const struct node *n, node_id_t except, enum subscription_kind kind, slice_t channel,
+                                   bool patterns);
+
+/* Frees the reports of a gateway. */
+void gateway_subscriptions_free(struct node *n, struct gateway *w);
 
 #endif

@@ -24,7 +24,7 @@ bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf
         list_each (it, &n->doors->subscriptions->channel_lists[kind]) {
             const struct channel *ch = CONTAINER_OF(it, struct channel, link);
             if (ch->fed) {
-                subscriber_count_put(out, subscriber_count_of(ch->kind, channel_name(ch), ch->count));
+                subscriber_count_put(out, subscriber_report_of(n, ch->kind, channel_name(ch), ch->count));
             }
             if (out->len > max_bytes) {
                 return false;
@@ -34,8 +34,40 @@ bool subscriptions_put_counts(const struct node *n, size_t max_bytes, struct buf
     return true;
 }
 
-enum listing_status subscriptions_list(struct node *n, struct listing_budget *budget, enum subscription_kind kind,
-                                       slice_t pattern, uint64_t *cursor, size_t max_bytes, struct buf *out)
+struct listing {
+    struct listing_budget *budget;
+    uint64_t work_max, repeated_bytes;
+    slice_t pattern;
+    uint64_t cursor;
+    size_t max_bytes;
+    struct buf *out;
+};
+
+/* Appends a name if its number follows the cursor and it matches. Returns LISTING_COMPLETE if the listing may go on. */
+static enum listing_status list_name(struct listing *l, uint64_t number, slice_t name)
+{
+    l->budget->work += LISTING_STEP_WORK;
+    if (number <= l->cursor) {
+        return LISTING_COMPLETE;
+    }
+    l->budget->work += l->pattern.len + l->repeated_bytes * name.len;
+    if (l->budget->work > l->work_max) {
+        return LISTING_TOO_LARGE;
+    }
+    if (!glob_match(l->pattern, name)) {
+        return LISTING_COMPLETE;
+    }
+    if (l->out->len + sizeof(uint32_t) + name.len > l->max_bytes) {
+        l->cursor = number - 1;
+        return LISTING_CONTINUES;
+    }
+    buf_put_bytes(l->out, name);
+    return LISTING_COMPLETE;
+}
+
+enum listing_status subscriptions_list(struct node *n, node_id_t except, struct listing_budget *budget,
+                                       enum subscription_kind kind, slice_t pattern, uint64_t *cursor, size_t max_bytes,
+                                       struct buf *out)
 {
     if (budget->turn != n->turn_no) {
         budget->turn = n->turn_no;
@@ -44,26 +76,25 @@ enum listing_status subscriptions_list(struct node *n, struct listing_budget *bu
     if (budget->work > LIMIT_LISTING_WORK) {
         return LISTING_BUSY;
     }
-    uint64_t work_max = budget->work + LIMIT_LISTING_WORK, repeated = glob_repeated_bytes(pattern);
-    list_each (it, &n->doors->subscriptions->channel_lists[kind]) {
+    /* In a cursor, the numbers of the gateways' names follow those of this node's own. */
+    const uint64_t of_gateways = UINT64_C(1) << 63;
+    struct listing l = {
+        budget, budget->work + LIMIT_LISTING_WORK, glob_repeated_bytes(pattern), pattern, *cursor, max_bytes, out};
+    enum listing_status status = LISTING_COMPLETE;
+    struct list *own = &n->doors->subscriptions->channel_lists[kind],
+                *reported = &n->doors->subscriptions->of_gateways.all;
+    for (struct list *it = own->next; it != own && status == LISTING_COMPLETE; it = it->next) {
         const struct channel *ch = CONTAINER_OF(it, struct channel, link);
-        slice_t name = channel_name(ch);
-        budget->work += LISTING_STEP_WORK;
-        if (ch->number <= *cursor) {
-            continue;
-        }
-        budget->work += pattern.len + repeated * name.len;
-        if (budget->work > work_max) {
-            return LISTING_TOO_LARGE;
-        }
-        if (!glob_match(pattern, name)) {
-            continue;
-        }
-        if (out->len + sizeof(uint32_t) + name.len > max_bytes) {
-            *cursor = ch->number - 1;
-            return LISTING_CONTINUES;
-        }
-        buf_put_bytes(out, name);
+        status = list_name(&l, ch->number, channel_name(ch));
     }
-    return LISTING_COMPLETE;
+    for (struct list *it = reported->next; it != reported && status == LISTING_COMPLETE; it = it->next) {
+        const struct reported_count *r = CONTAINER_OF(it, struct reported_count, of_gateways);
+        status =
+            list_name(&l, r->value.kind == kind && r->from != except ? of_gateways | r->number : 0, r->value.pattern);
+    }
+    gateways_each (w, n) {
+        status = w->subscriptions != NULL && w->subscriptions->overflowed ? LISTING_TOO_LARGE : status;
+    }
+    *cursor = l.cursor;
+    return status;
 }

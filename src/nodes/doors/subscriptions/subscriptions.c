@@ -55,13 +55,18 @@ struct subscriptions *subscriptions_new(void)
     }
     map_init(&s->by_pair);
     list_init(&s->subscribers);
+    list_init(&s->of_gateways.all);
     list_init(&s->holding);
     list_init(&s->waiting);
     return s;
 }
 
-void subscriptions_free(struct subscriptions *s)
+void subscriptions_free(struct node *n)
 {
+    struct subscriptions *s = n->doors->subscriptions;
+    gateways_each (w, n) {
+        gateway_subscriptions_free(n, w);
+    }
     for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
         map_fini(&s->channels[kind]);
     }
@@ -197,7 +202,7 @@ static void count_subscription(struct node *n, const struct subscription *s, int
     int64_t bytes = (int64_t)subscriptions_bytes(&name, 1);
     conn_holds_long(n, s->conn, change > 0 ? bytes : -bytes);
     if (ch->fed) {
-        subscriber_count_put(&table_of(n)->changes, subscriber_count_of(ch->kind, name, ch->count));
+        subscriber_count_put(&table_of(n)->changes, subscriber_report_of(n, ch->kind, name, ch->count));
     }
 }
 
@@ -230,9 +235,9 @@ static struct subscription *find_or_add(struct node *n, struct conn *c, enum sub
     return s;
 }
 
-void subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
+uint64_t subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name)
 {
-    find_or_add(n, c, kind, name);
+    return find_or_add(n, c, kind, name)->channel->number;
 }
 
 bool subscriptions_are_pending(const struct conn *c)

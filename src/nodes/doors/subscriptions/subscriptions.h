@@ -28,11 +28,12 @@ struct subscriptions {
     struct list holding; /* the subscribers whose messages wait for a reply (subscriptions_note_publisher) */
     struct buf changes;  /* a struct subscriber_count for each change that the peers have not been sent */
     struct peer_subscriptions of_peer[NODE_PEERS_MAX]; /* by index in node.peers */
+    struct gateway_reports of_gateways;
 };
 
 /* Create and free doors.subscriptions. The connections must have been freed before it is. */
 struct subscriptions *subscriptions_new(void);
-void subscriptions_free(struct subscriptions *s);
+void subscriptions_free(struct node *n);
 
 /* Ends all subscriptions of a connection without notifying it. */
 void subscriptions_end(struct node *n, struct conn *c);
@@ -68,8 +69,9 @@ void subscriptions_add(struct node *n, struct conn *c, enum subscription_kind ki
 void subscriptions_remove(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
 
 /* Adds a pending subscription, which is counted, but which the client has not been told of. subscriptions_add()
- * confirms it. The messages that arrive while its command waits for the feed follow that confirmation. */
-void subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
+ * confirms it. The messages that arrive while its command waits for the feed follow that confirmation. Returns the
+ * value of channels_created from which on the node has had the name. */
+uint64_t subscriptions_add_pending(struct node *n, struct conn *c, enum subscription_kind kind, slice_t name);
 
 bool subscriptions_are_pending(const struct conn *c);
 
@@ -126,8 +128,10 @@ struct listing_budget {
 };
 
 /* Appends the names of a kind that have subscribers and match `pattern`, each with a length prefix. It starts after
- * *cursor, which is 0 at first, and advances it. `out` does not grow beyond max_bytes. */
-enum listing_status subscriptions_list(struct node *n, struct listing_budget *budget, enum subscription_kind kind,
-                                       slice_t pattern, uint64_t *cursor, size_t max_bytes, struct buf *out);
+ * *cursor, which is 0 at first, and advances it. `out` does not grow beyond max_bytes. The names include those of the
+ * linked gateways other than `except`, and may repeat. */
+enum listing_status subscriptions_list(struct node *n, node_id_t except, struct listing_budget *budget,
+                                       enum subscription_kind kind, slice_t pattern, uint64_t *cursor, size_t max_bytes,
+                                       struct buf *out);
 
 #endif

@@ -212,8 +212,25 @@ bool message_backlog_has_more(const struct node *n, const struct node_group *g, 
     return i < b->end && b->items[i]->position.index <= index;
 }
 
+/* Returns true if the filter selects b->items[i]. A read stops only after an item that has passed, so a change of the
+ * subscriptions never cuts a message. */
+static bool passes(const struct node *n, struct message_filter *filter, const struct message_backlog *b, uint32_t i)
+{
+    uint32_t last = i; /* Only the last fragment of a message has its channel. */
+    while (last + 1 < b->end && b->items[last]->bytes[0] & KIND_CONTINUES) {
+        last++;
+    }
+    struct reader r = reader_of(slice_of(b->items[last]->bytes, b->items[last]->len));
+    struct message m = {0};
+    bool wanted = filter->in_message ||
+                  (message_next(&r, &m) && gateway_subscriptions_count(n, filter->gateway, m.kind, m.channel) > 0);
+    filter->in_message = wanted && i < last;
+    return wanted;
+}
+
 struct message_position message_backlog_read(const struct node *n, const struct node_group *g,
-                                             struct message_position after, uint64_t index, struct buf *out)
+                                             struct message_position after, uint64_t index,
+                                             struct message_filter filter, struct buf *out)
 {
     struct message_backlog *b = backlog_of(n, g->id);
     size_t start = out->len;
@@ -222,7 +239,8 @@ struct message_position message_backlog_read(const struct node *n, const struct 
             b->lagged_ms = n->now_ms;
             return after;
         }
-        buf_append(out, b->items[i]->bytes, b->items[i]->len);
+        slice_t bytes = slice_of(b->items[i]->bytes, b->items[i]->len);
+        buf_append_slice(out, filter.gateway == NULL || passes(n, &filter, b, i) ? bytes : SLICE_NONE);
         after = b->items[i]->position;
     }
     return after.index <= index ? position_after_entry(index) : after;

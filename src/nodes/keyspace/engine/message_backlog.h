@@ -73,10 +73,17 @@ bool message_backlog_covers(const struct node *n, const struct node_group *g, st
 bool message_backlog_has_more(const struct node *n, const struct node_group *g, struct message_position after,
                               uint64_t index);
 
+/* Selects the messages for which a gateway has subscribers, or all messages if `gateway` is NULL. */
+struct message_filter {
+    const struct gateway *gateway;
+    bool in_message; /* The reader has the first fragments of a message, and needs the rest in any case. */
+};
+
 /* Appends the messages after a position that the backlog covers, up to the entry at `index` and up to about a megabyte.
  * Returns the position from which to continue. */
 struct message_position message_backlog_read(const struct node *n, const struct node_group *g,
-                                             struct message_position after, uint64_t index, struct buf *out);
+                                             struct message_position after, uint64_t index,
+                                             struct message_filter filter, struct buf *out);
 
 /* Drops the messages of all groups that were recorded more than `age_ms` ago, unless a node is catching up. */
 void message_backlogs_expire(struct node *n, uint64_t age_ms);

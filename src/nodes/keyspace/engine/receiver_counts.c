@@ -39,6 +39,10 @@ static bool put_all_counts(const struct node *n, size_t max_bytes, struct buf *o
 
 void receiver_counts_put(const struct call *c, bool text_may_publish, struct buf *out)
 {
+    if (c->n->opt.is_gateway) {
+        buf_put_u8(out, false); /* It receives no reports, so every channel is unknown. */
+        return;
+    }
     if (put_all_counts(c->n, 0, out)) {
         return;
     }

@@ -68,16 +68,26 @@ uint64_t eviction_max_memory(struct node *n)
     return eviction_here(n)->policies.max_memory;
 }
 
+void eviction_put_policies(const struct node *n, struct buf *out)
+{
+    policy_table_encode(&eviction_here(n)->policies, out);
+}
+
+bool eviction_learn_policies(struct node *n, slice_t encoded)
+{
+    struct policy_table table = {0};
+    bool valid = policy_table_decode(encoded, &table);
+    learn(n, &table);
+    return valid;
+}
+
 bool eviction_receive(struct node *n, const struct cache_msg *m)
 {
     struct key_usage *usage = eviction_here(n)->usage;
-    struct policy_table table = {0};
     if (m->kind == CACHE_MSG_USED) {
         return usage == NULL || key_usage_merge(usage, m->key, n->now_ms);
     }
-    bool valid = policy_table_decode(m->key, &table);
-    learn(n, &table);
-    return valid;
+    return eviction_learn_policies(n, m->key);
 }
 
 /* --- The replicated commands */

@@ -1,5 +1,8 @@
 /* Implements the census of subscribers (census.h). Under PBFT a faulty node can falsify its own share of the result,
- * but cannot make the census fail. */
+ * but cannot make the census fail.
+ *
+ * Gateways are not asked. Each member adds a second count for all gateways together, from their reports, and the census
+ * uses the highest. A member that has just started may lack some of them, but the leaders have every confirmed one. */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -62,6 +65,7 @@ struct census {
     uint64_t *shares;     /* its part of each census_peer.bytes, or NULL */
     uint32_t n_counts;
     uint64_t *counts;                 /* the sums for each name of the query */
+    uint32_t *at_gateways;            /* the part of each sum that is due to gateways, or NULL */
     struct buf names;                 /* the names from all answers, each with a length prefix */
     struct publication *first, *last; /* those that a census of CENSUS_RECEIVERS counts for */
     size_t last_name_bytes;
@@ -81,17 +85,19 @@ static bool asks_for_names(enum census_question question)
 /* --- Answering */
 
 /* Appends a page of matching names. A node of cluster version 8 sends no cursor, and accepts only one page. */
-static void put_listing(struct node *n, uint32_t asker, enum subscription_kind kind, slice_t pattern,
+static void put_listing(struct node *n, const struct node_peer *asker, enum subscription_kind kind, slice_t pattern,
                         struct reader *query, struct buf *out)
 {
     struct censuses *table = &pubsub_of(n)->censuses;
-    struct listing_budget *budget =
-        asker != SELF && consensus_is_bft(n->opt.protocol) ? &table->peers[asker].listings : &table->listings;
-    size_t max_bytes = asker == SELF ? LIMIT_UNIT_BYTES : PAGE_BYTES;
+    struct listing_budget *budget = asker != NULL && consensus_is_bft(n->opt.protocol)
+                                        ? &table->peers[asker - n->peers].listings
+                                        : &table->listings;
+    size_t max_bytes = asker == NULL ? LIMIT_UNIT_BYTES : PAGE_BYTES;
     bool has_cursor = reader_left(query) > 0;
     uint64_t cursor = has_cursor ? reader_u64(query) : 0;
     struct buf names = {0};
-    enum listing_status status = subscriptions_list(n, budget, kind, pattern, &cursor, max_bytes, &names);
+    enum listing_status status =
+        subscriptions_list(n, asker != NULL ? asker->member.id : 0, budget, kind, pattern, &cursor, max_bytes, &names);
     status = status == LISTING_CONTINUES && !has_cursor ? LISTING_TOO_LARGE : status;
     buf_put_u8(out, (uint8_t)status);
     if (status == LISTING_CONTINUES) {
@@ -101,8 +107,9 @@ static void put_listing(struct node *n, uint32_t asker, enum subscription_kind k
     buf_fini(&names);
 }
 
-/* Appends this node's answer to a query. Returns false if the query is malformed. */
-static bool put_answer(struct node *n, uint32_t asker, struct reader *query, struct buf *out)
+/* Appends this node's answer to a query, whose `asker` is NULL if it is this node's own. Returns false if the query is
+ * malformed. */
+static bool put_answer(struct node *n, const struct node_peer *asker, struct reader *query, struct buf *out)
 {
     enum census_question question = reader_u8(query);
     enum subscription_kind kind = reader_u8(query);
@@ -125,6 +132,10 @@ static bool put_answer(struct node *n, uint32_t asker, struct reader *query, str
         } else {
             bool patterns = question == CENSUS_RECEIVERS && kind == SUBSCRIPTION_CHANNEL;
             buf_put_u32(out, (uint32_t)subscriptions_count(n, kind, name, patterns));
+            if (!list_empty(&n->gateways.all)) {
+                buf_put_u32(out,
+                            gateway_subscriptions_sum(n, asker != NULL ? asker->member.id : 0, kind, name, patterns));
+            }
         }
     } while (--names_left > 0 && reader_left(query) > 0);
     return reader_done(query);
@@ -134,7 +145,7 @@ bool census_on_query(struct node *n, struct node_peer *from, struct reader *r)
 {
     struct buf *out = pubsub_begin(n, PUBSUB_ANSWER);
     buf_put_u64(out, reader_u64(r));
-    bool valid = put_answer(n, (uint32_t)(from - n->peers), r, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
+    bool valid = put_answer(n, from, r, out) && out->len <= LIMIT_FRAME_BYTES - PAGE_BYTES;
     if (valid) {
         pubsub_send(n, from);
     }
@@ -237,6 +248,15 @@ static bool merge_names(const struct node *n, struct census *s, uint32_t slot, s
     return true;
 }
 
+static void merge_gateways(struct census *s, uint32_t name, uint32_t count)
+{
+    s->at_gateways = s->at_gateways != NULL ? s->at_gateways : xcalloc(s->n_counts, sizeof *s->at_gateways);
+    if (count > s->at_gateways[name]) {
+        s->counts[name] += count - s->at_gateways[name];
+        s->at_gateways[name] = count;
+    }
+}
+
 /* Adds the answer for a page to the result. Returns false, and adds nothing, if it is malformed. */
 static bool merge_answer(const struct node *n, struct census *s, uint32_t slot, struct page *page, struct reader *r)
 {
@@ -244,11 +264,15 @@ static bool merge_answer(const struct node *n, struct census *s, uint32_t slot, 
         return merge_names(n, s, slot, page, r);
     }
     reader_u8(r);
-    if (!r->ok || reader_left(r) != page->count * sizeof(uint32_t)) {
+    bool has_gateways = reader_left(r) == 2 * sizeof(uint32_t) * page->count && !consensus_is_bft(n->opt.protocol);
+    if (!r->ok || (!has_gateways && reader_left(r) != page->count * sizeof(uint32_t))) {
         return false;
     }
     for (uint32_t i = 0; i < page->count; i++) {
         s->counts[page->first + i] += peer_count_limited(reader_u32(r));
+        if (has_gateways) {
+            merge_gateways(s, page->first + i, peer_count_limited(reader_u32(r)));
+        }
     }
     page->began_ms = n->now_ms;
     return true;
@@ -333,6 +357,7 @@ static void census_fini(struct gather *g)
     buf_fini(&s->names);
     free(s->awaited);
     free(s->counts);
+    free(s->at_gateways);
 }
 
 static const struct gather_kind CENSUS = {
@@ -354,7 +379,7 @@ static void ask_self(struct node *n, struct census *s)
         put_query(n, s, &page, encoded);
         buf_clear(own);
         struct reader query = reader_of(buf_slice(encoded));
-        bool valid = put_answer(n, SELF, &query, own);
+        bool valid = put_answer(n, NULL, &query, own);
         struct reader answer = reader_of(buf_slice(own));
         valid = valid && merge_answer(n, s, SELF, &page, &answer);
         syn_assert(valid);
@@ -441,6 +466,11 @@ static void ask_for_receivers(struct node *n, enum subscription_kind kind)
     if (s != NULL) {
         *filling = NULL;
         s->counts = xcalloc(s->n_counts, sizeof *s->counts);
+        struct reader names = reader_of(buf_slice(&s->query));
+        for (uint32_t i = 0; i < s->n_counts && !list_empty(&n->gateways.all); i++) {
+            merge_gateways(s, i,
+                           gateway_subscriptions_sum(n, 0, kind, reader_bytes(&names), kind == SUBSCRIPTION_CHANNEL));
+        }
         ask_peers(n, s);
         gather_go(n, &s->g);
     }
@@ -484,7 +514,9 @@ struct cache_join *census_count_receivers(struct call *c, enum subscription_kind
     p->receivers = subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     if (c->transaction != NULL) {
         p->receivers += peer_subscriptions_count(c->n, kind, channel);
-    } else if (c->n->n_peers > 0) {
+        p->receivers +=
+            c->n->opt.is_gateway && p->receivers == 0; /* It receives no reports, so it cannot rule one out. */
+    } else if (c->n->n_peers > 0 || !list_empty(&c->n->gateways.all)) {
         join_census(c->n, p, kind, channel);
     }
     return &p->join;

@@ -47,6 +47,19 @@ static bool needs_feed(struct call *c, enum subscription_kind kind)
     return needed && !c->conn->sentinel_only;
 }
 
+/* On a gateway, reports the call's names to the members. Returns true once the leaders send their messages. */
+static bool feed_covers_names(struct call *c)
+{
+    uint64_t newest = 0;
+    for (uint32_t i = 1; i < c->argc; i++) {
+        uint64_t number = channel_is_reserved(kind_of(c), c->argv[i])
+                              ? 0
+                              : subscriptions_add_pending(c->n, c->conn, kind_of(c), c->argv[i]);
+        newest = number > newest ? number : newest;
+    }
+    return feed_covers_channel(c->n, newest);
+}
+
 /* Returns true if the feed is ready. Otherwise the call waits, or has an error. */
 static bool await_feed(struct call *c)
 {
@@ -57,7 +70,7 @@ static bool await_feed(struct call *c)
         call_error(c, "ERR", "%s", engine_unavailable_text(n));
         return false;
     }
-    if (feed_is_ready(n)) {
+    if (feed_is_ready(n) && (!n->opt.is_gateway || feed_covers_names(c))) {
         return true;
     }
     if (!subscriptions_wait(c, feed_timeout_ms(n))) {

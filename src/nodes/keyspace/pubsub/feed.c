@@ -82,11 +82,19 @@ bool feed_on_fetch(struct node *n, const struct node_peer *from, struct reader *
 {
     struct feed *f = feed_of(n);
     uint32_t group = reader_u32(r);
-    struct parked_fetch fetch = {from->member.id, read_position(r), n->now_ms};
+    struct parked_fetch fetch = {
+        .from = from->member.id, .link = from->link, .after = read_position(r), .received_ms = n->now_ms};
+    fetch.scanned = fetch.after;
+    if (id_is_gateway(fetch.from)) {
+        fetch.channels = reader_u64(r);
+        fetch.is_urgent = reader_u8(r);
+        fetch.in_message = reader_u8(r);
+    }
     if (!reader_done(r) || group >= n->opt.groups) {
         return false;
     }
     struct feed_group *fg = &f->groups[group];
+    fg->serve_ms = 0;
     for (uint32_t i = 0; i < fg->n_parked; i++) {
         if (fg->parked[i].from == fetch.from) {
             fg->parked[i] = fetch;
@@ -99,36 +107,68 @@ bool feed_on_fetch(struct node *n, const struct node_peer *from, struct reader *
 }
 
 /* Returns false if the fetch has to wait. A node that is no leader keeps it for a while, because it may become one. */
-static bool finish_fetch(struct node *n, const struct node_group *g, const struct parked_fetch *fetch)
+static bool finish_fetch(struct node *n, const struct node_group *g, struct parked_fetch *fetch)
 {
     uint64_t waited_ms = n->now_ms - fetch->received_ms;
     if (!is_source(n, g)) {
         return waited_ms >= FETCH_RETRY_MS;
     }
-    bool covered = message_backlog_covers(n, g, fetch->after);
-    if (covered && waited_ms < HEARTBEAT_MS && !message_backlog_has_more(n, g, fetch->after, settled_index(g))) {
+    bool covered = message_backlog_covers(n, g, fetch->scanned);
+    bool may_wait = covered && waited_ms < HEARTBEAT_MS && !fetch->is_urgent;
+    if (may_wait && !message_backlog_has_more(n, g, fetch->scanned, settled_index(g))) {
         return false;
     }
-    struct buf *out = pubsub_begin(n, PUBSUB_MESSAGES);
+    struct node_peer *to = requester_by_id(n, fetch->from);
+    struct message_filter filter = {to != NULL ? gateway_of(to) : NULL, fetch->in_message};
+    if (to == NULL || (filter.gateway != NULL && to->link != fetch->link)) {
+        return true; /* A gateway's reports end with their link, and the filter would drop its messages. */
+    }
     struct buf messages = {0};
-    buf_put_u32(out, g->id);
-    put_position(out, fetch->after);
-    buf_put_u8(out, covered);
-    put_position(out, covered ? message_backlog_read(n, g, fetch->after, settled_index(g), &messages) : fetch->after);
-    buf_append_slice(out, buf_slice(&messages));
-    pubsub_send(n, node_peer_of(n, fetch->from));
+    if (covered) {
+        fetch->scanned = message_backlog_read(n, g, fetch->scanned, settled_index(g), filter, &messages);
+    }
+    bool replies = !may_wait || messages.len > 0;
+    if (replies) {
+        struct buf *out = pubsub_begin(n, PUBSUB_MESSAGES);
+        buf_put_u32(out, g->id);
+        put_position(out, fetch->after);
+        buf_put_u8(out, covered);
+        put_position(out, fetch->scanned);
+        if (filter.gateway != NULL) {
+            buf_put_u64(out, fetch->channels);
+        }
+        buf_append_slice(out, buf_slice(&messages));
+        pubsub_send(n, to);
+    }
     buf_fini(&messages);
-    return true;
+    return replies;
+}
+
+/* Returns false if no parked fetch can be answered. With hundreds of gateways, a turn cannot afford to try each. */
+static bool has_news(const struct node *n, const struct node_group *g, const struct feed_group *fg)
+{
+    struct message_position served = position_after_entry(fg->served_index);
+    return !is_source(n, g) || n->now_ms >= fg->serve_ms || !message_backlog_covers(n, g, served) ||
+           message_backlog_has_more(n, g, served, settled_index(g));
 }
 
 static void serve_fetches(struct node *n, struct feed *f)
 {
     for (uint32_t group = 0; group < n->opt.groups && f->n_parked > 0; group++) {
+        const struct node_group *g = &n->groups[group];
         struct feed_group *fg = &f->groups[group];
+        if (fg->n_parked == 0 || !has_news(n, g, fg)) {
+            continue;
+        }
+        fg->serve_ms = is_source(n, g) ? UINT64_MAX : 0;
+        fg->served_index = settled_index(g);
         for (uint32_t i = fg->n_parked; i-- > 0;) {
-            if (finish_fetch(n, &n->groups[group], &fg->parked[i])) {
+            uint64_t due_ms = fg->parked[i].received_ms + HEARTBEAT_MS;
+            if (finish_fetch(n, g, &fg->parked[i])) {
                 fg->parked[i] = fg->parked[--fg->n_parked];
                 f->n_parked--;
+            } else if (due_ms < fg->serve_ms) {
+                fg->serve_ms = due_ms;
             }
         }
     }
@@ -188,8 +228,9 @@ static void request_cursors(struct node *n)
 static bool is_connected(struct node *n)
 {
     /* Under PBFT the feed depends on this node's own replicas, so they must be keeping up. */
-    return consensus_is_bft(n->opt.protocol) ? node_can_serve(n)
-                                             : !n->divergence.found && members_linked(n) >= members_quorum(n);
+    return consensus_is_bft(n->opt.protocol)
+               ? node_can_serve(n)
+               : n->opt.is_gateway || (!n->divergence.found && members_linked(n) >= members_quorum(n));
 }
 
 /* Before the upgrade, only patterns that match Sentinel's channels could be subscribed to, and the feed did not run. */
@@ -234,6 +275,16 @@ bool feed_is_ready(struct node *n)
     return ready;
 }
 
+bool feed_covers_channel(const struct node *n, uint64_t number)
+{
+    struct group_span groups = source_groups(n);
+    bool covers = true;
+    for (uint32_t i = groups.first; covers && i < groups.first + groups.count; i++) {
+        covers = feed_of(n)->groups[i].channels_echoed >= number;
+    }
+    return covers;
+}
+
 void feed_cron(struct node *n)
 {
     struct feed *f = feed_of(n);
@@ -263,6 +314,7 @@ bool feed_on_messages(struct node *n, struct reader *r)
     struct message_position after = read_position(r);
     bool covered = reader_u8(r);
     struct message_position cursor = read_position(r);
+    uint64_t channels = n->opt.is_gateway ? reader_u64(r) : 0;
     slice_t messages = slice_of(r->p, reader_left(r));
     for (struct message m; r->ok && message_next(r, &m);) {
     }
@@ -272,7 +324,7 @@ bool feed_on_messages(struct node *n, struct reader *r)
     /* An answer is valid whoever sent it and whenever, as long as it continues at the cursor. */
     struct feed_group *fg = &feed_of(n)->groups[group];
     bool continues = after.index == fg->cursor.index && after.ordinal == fg->cursor.ordinal;
-    if (fg->state != CURSOR_KNOWN || !(continues || MUTANT("PUBSUB_REPEATED"))) {
+    if (fg->state != CURSOR_KNOWN || !(continues || MUTANT("PUBSUB_REPEATED")) || channels < fg->channels_echoed) {
         return true;
     }
     if (!covered) {
@@ -281,6 +333,8 @@ bool feed_on_messages(struct node *n, struct reader *r)
     }
     buf_append_slice(&fg->inbox, messages);
     fg->cursor = cursor;
+    feed_of(n)->has_new_echo |= channels > fg->channels_echoed;
+    fg->channels_echoed = channels;
     fg->heard_ms = n->now_ms;
     fg->fetch_link = 0;
     return true;
@@ -289,13 +343,22 @@ bool feed_on_messages(struct node *n, struct reader *r)
 static void send_fetch(struct node *n, const struct node_group *g, struct feed_group *fg)
 {
     struct node_peer *leader = node_peer_of(n, group_leader_hint(n, g));
+    uint64_t channels = n->opt.is_gateway ? n->doors->subscriptions->channels_created : 0;
+    /* A new channel replaces a fetch that is parked, but waits for one that the leader answers at once. */
+    bool replaces = channels > fg->channels_sent && fg->channels_sent == fg->channels_echoed;
     if (leader == NULL || !peer_linked(leader) ||
-        (leader->link == fg->fetch_link && n->now_ms - fg->fetch_ms < FETCH_RETRY_MS)) {
+        (!replaces && leader->link == fg->fetch_link && n->now_ms - fg->fetch_ms < FETCH_RETRY_MS)) {
         return;
     }
     struct buf *out = pubsub_begin(n, PUBSUB_FETCH);
     buf_put_u32(out, g->id);
     put_position(out, fg->cursor);
+    if (n->opt.is_gateway) {
+        buf_put_u64(out, channels);
+        buf_put_u8(out, channels > fg->channels_echoed);
+        buf_put_u8(out, fg->fragments.len > 0);
+        fg->channels_sent = channels;
+    }
     pubsub_send(n, leader);
     fg->fetch_link = leader->link;
     fg->fetch_ms = n->now_ms;
@@ -351,7 +414,7 @@ static bool advance(struct node *n, const struct node_group *g, struct feed_grou
         stop(n, GAP_TEXT);
         return false;
     }
-    fg->cursor = message_backlog_read(n, g, fg->cursor, settled_index(g), &fg->inbox);
+    fg->cursor = message_backlog_read(n, g, fg->cursor, settled_index(g), (struct message_filter){0}, &fg->inbox);
     fg->heard_ms = n->now_ms;
     fg->fetch_link = 0;
     return !drain_inbox(n, fg, work) || message_backlog_has_more(n, g, fg->cursor, settled_index(g));

@@ -66,7 +66,9 @@ void pubsub_turn(struct node *n)
 {
     report_subscribers(n);
     feed_turn(n);
-    if (!list_empty(&n->doors->subscriptions->waiting) && feed_is_ready(n)) {
+    bool may_be_ready = !n->opt.is_gateway || pubsub_of(n)->feed.has_new_echo;
+    pubsub_of(n)->feed.has_new_echo = false;
+    if (may_be_ready && !list_empty(&n->doors->subscriptions->waiting) && feed_is_ready(n)) {
         subscriptions_resume_waiting(n);
     }
 }

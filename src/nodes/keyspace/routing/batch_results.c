@@ -10,6 +10,7 @@
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/legacy_handlers.h"
+#include "nodes/keyspace/routing/poll_history.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -364,6 +365,9 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
             /* The leader treats a resent request as a new write, which invalidates this node's copy. */
             grant = line_grant_read(&in);
             grant.owned = grant.owned && !resent;
+        }
+        if (u->poll != 0) {
+            poll_history_record(n, u->poll, b->class != CLASS_READS, &result);
         }
         complete_unit(n, u, &result, index, &grant);
     }

@@ -6,6 +6,7 @@
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/legacy_handlers.h"
+#include "nodes/keyspace/routing/poll_history.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 
@@ -117,6 +118,7 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
     u->route = *route;
     u->len = len;
     u->handed_back = false;
+    u->poll = 0;
     /* The units that must share their batch with others, or with a cached copy's state, always fit an entry. */
     u->is_large = bound_reached(q->n->opt.bounds, BOUND_WHOLE_UNIT_BYTES, len) &&
                   q->n->cluster_version >= FEATURE_LONG_COMMANDS && !(unit->flags & (UNIT_LINE | UNIT_CONTINUES)) &&
@@ -157,6 +159,10 @@ static inline void add_unit(struct node *n, struct client_queue *q, const struct
             !list_empty(&q->waiting) && needs_entry(&CONTAINER_OF(q->waiting.prev, struct pending_unit, link)->route);
         u->route.skips_log = !follows_write && !u->is_large &&
                              (route->may_hand_back ? predict_empty_poll : predict_no_change)(n, route->group, unit);
+        if (n->opt.is_gateway && !u->route.skips_log && !follows_write && !u->is_large) {
+            u->poll = poll_signature(n, unit);
+            u->route.skips_log = poll_history_predicts(n, u->poll);
+        }
     }
     q->progress_ms = is_busy(q) ? q->progress_ms : n->now_ms;
     (route->goes_first ? list_push_front : list_push_back)(&q->waiting, &u->link);
@@ -530,6 +536,7 @@ void client_queues_close(struct node *n)
     buf_fini(&e->line_op);
     buf_fini(&e->scratch);
     buf_fini(&e->prediction);
+    free(e->polls);
 }
 
 uint64_t client_queues_deadline(const struct node *n)

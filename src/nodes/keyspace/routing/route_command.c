@@ -240,7 +240,7 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                .cookie = cookie};
     unit.flags |= e->together && e->part > 0 ? UNIT_CONTINUES : 0;
     /* The hits and misses of read_at_leader() are counted by the copies that it fetches. */
-    if (e->cmd->traits & TRAIT_CACHED && (!e->together || cache_here(n)->is_bft)) {
+    if (e->cmd->traits & TRAIT_CACHED && (!e->together || cache_here(n)->lacks_copies)) {
         *(e->cmd->flags & CMD_WRITE ? &cache_here(n)->writes : &cache_here(n)->reads) += 1;
     }
     client_queue_add(n, cache_asker(cache_doors(n), cookie), &unit, &route);
@@ -281,7 +281,7 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
     const slice_t argv[] = {slice_str(command), key};
     struct engine_call e = {.cmd = engine_find_command(n, argv[0]), .argv = argv, .argc = 2};
     slice_t step = encode_step(n, &e, 0);
-    if (cache_here(n)->is_bft) {
+    if (cache_here(n)->lacks_copies) {
         engine_enqueue(n, &e, step, cookie, 0);
     } else {
         run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie, true);
@@ -513,7 +513,7 @@ static enum command_path choose_path(struct call *c, const struct engine_call *e
     if (c->transaction != NULL) {
         return PATH_TRANSACTION;
     }
-    if (!cacheable || keys->n != 1 || e->skip_line || cache_here(c->n)->is_bft) {
+    if (!cacheable || keys->n != 1 || e->skip_line || cache_here(c->n)->lacks_copies) {
         return PATH_LEADER;
     }
     *at = c->placed && keys->first.ptr == c->argv[1].ptr ? call_place(c) : cache_place(c->n, keys->first);

@@ -61,7 +61,7 @@ static void read_at_leader(struct call *c)
     } else {
         engine_submit(c, &e);
     }
-    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->is_bft; i++) {
+    for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->lacks_copies; i++) {
         cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
     }
 }

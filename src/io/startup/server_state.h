@@ -1,0 +1,54 @@
+/* The state of a process that runs a node, and the steps of its start that members and gateways share. */
+#ifndef SYN_IO_STARTUP_SERVER_STATE_H
+#define SYN_IO_STARTUP_SERVER_STATE_H
+
+#include "io/monitoring/systemd_notify.h"
+#include "io/redis_store/redis_stall_monitor.h"
+#include "io/security/acl_file.h"
+#include "io/security/certs.h"
+#include "io/security/node_keys.h"
+#include "io/shell.h"
+#include "io/startup/store_backend.h"
+#include "utils/config.h"
+
+struct server {
+    uint64_t clients_max;
+    bool confined;
+    char listen_host[64]; /* the address that NODE_HOST means */
+    bool has_users;       /* The data directory says that the cluster has users. */
+    struct config config;
+    struct node_keys keys;
+    struct certs certs;
+    struct node_acl_file acl_file;
+    struct logger logger;
+    struct store_backend at; /* where the node's state is */
+    struct redis_stall_monitor store_watch;
+    struct store *store;
+    struct store_recovery recovered;
+    struct node_options options;
+    struct shell *shell;
+    struct notify notify; /* the connection to systemd */
+    struct buf learned;   /* what the node has learned about its cluster before NODE_EXIT_RESTART; may be empty */
+};
+
+/* The functions that return an int return 0 or an exit code. */
+
+/* Initializes sv->logger. */
+void server_logger(struct server *sv);
+
+/* Creates the node from sv->options and sv->recovered, runs it until it stops, and frees it. */
+int server_run(struct server *sv);
+
+/* Opens the listening sockets. */
+int server_listen(struct server *sv);
+
+/* Logs the settings, confines the process, and tells systemd that it has started. */
+void server_begin_serving(struct server *sv);
+
+/* Runs a gateway until it stops. */
+int gateway_start(struct server *sv);
+
+/* Is the part of server_run() that runs a gateway's event loop. */
+int gateway_run_loop(struct server *sv);
+
+#endif

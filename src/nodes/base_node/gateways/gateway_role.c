@@ -1,0 +1,265 @@
+/* Implements gateway_role.h. */
+#include "nodes/base_node/gateways/gateway_role.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+
+#include <stdio.h>
+
+enum { FIRST_WARNING_MS = 2000, WARNING_INTERVAL_MS = 10000 };
+
+void gateway_set_identity(struct node_options *o, uint64_t uuid)
+{
+    o->is_gateway = true;
+    o->node_uuid = uuid;
+    o->self = gateway_id(gateway_origin(uuid));
+    o->incarnation = o->version_max != 0 ? o->version_max : CLUSTER_VERSION_NEWEST;
+    /* A gateway may be given the members' settings, of which these concern only members. */
+    o->protocol = NULL;
+    o->keys = NULL;
+    o->acl_file = NULL;
+    o->cache_back = false;
+    o->keyspace = KEYSPACE_UNSET;
+    o->services = 0;
+}
+
+bool gateway_is_discovering(const struct node *n)
+{
+    return n->opt.is_gateway && n->opt.gateway.description.len == 0;
+}
+
+static struct effect *stop(struct node *n, int code)
+{
+    struct effect *e = effects_add(n->fx, EF_STOP);
+    e->value = (uint64_t)code;
+    n->stop_sent = true;
+    return e;
+}
+
+void gateway_exit(struct node *n, int code, const char *why)
+{
+    if (!n->stop_sent) {
+        node_log(n, LOG_ERROR, ABOUT(STOP), "%s", why);
+        stop(n, code);
+    }
+}
+
+/* --- Logins */
+
+/* Restricts `rule` to the passwords that `other` accepts too. */
+static void intersect(struct login_rule *rule, const struct login_rule *other)
+{
+    if (!rule->needs_password) {
+        *rule = *other;
+    }
+    for (size_t i = 0; i < 2 && other->needs_password; i++) {
+        if (strcmp(rule->digests[i], other->digests[0]) != 0 && strcmp(rule->digests[i], other->digests[1]) != 0) {
+            rule->digests[i][0] = '\0';
+        }
+    }
+}
+
+/* Makes the doors enforce the members' rule, and the gateway's own. They compare digests in place of passwords. */
+static void enforce(struct node *n, struct login_rule rule)
+{
+    bool was_open = n->opt.requirepass[0] == '\0';
+    intersect(&rule, &n->as_gateway->own_login);
+    const char *first = rule.needs_password && rule.digests[0][0] == '\0' ? "matches no digest" : rule.digests[0];
+    snprintf(n->opt.requirepass, sizeof n->opt.requirepass, "%s", first);
+    snprintf(n->opt.requirepass_old, sizeof n->opt.requirepass_old, "%s", rule.digests[1]);
+    if (was_open && rule.needs_password) {
+        doors_end_implicit_logins(n);
+    }
+}
+
+/* Admits only the clients that every linked member would admit. Without a link, the last rule stays. */
+static void update_login(struct node *n)
+{
+    struct login_rule rule = {0};
+    bool is_known = false;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i]) && n->as_gateway->members[i].described == n->peers[i].link) {
+            intersect(&rule, &n->as_gateway->members[i].login);
+            is_known = true;
+        }
+    }
+    if (is_known) {
+        enforce(n, rule);
+    }
+}
+
+/* Returns the rule whose digests are keyed with this gateway's secret, or else one that accepts no password. */
+static struct login_rule login_rule_in(const struct node *n, const struct cluster_description *d)
+{
+    char key_check[PASSWORD_DIGEST_BYTES];
+    password_digest(n->opt.gateway.secret, SLICE_LIT(""), key_check);
+    for (size_t i = 0; i < 2; i++) {
+        if (strcmp(key_check, d->key_checks[i]) == 0) {
+            return d->login[i];
+        }
+    }
+    return (struct login_rule){.needs_password = d->login[0].needs_password};
+}
+
+/* --- The cluster's description */
+
+/* Returns false, and stops the gateway, if it cannot serve such a cluster. */
+static bool can_serve(struct node *n, const struct cluster_description *d)
+{
+    if (d->cluster_version > n->opt.version_max) {
+        gateway_exit(n, GATEWAY_EXIT_SETTINGS, "the cluster version is newer than this gateway supports: upgrade it");
+    } else if (d->needs_certificate && !n->opt.clients_need_certificate) {
+        gateway_exit(n, GATEWAY_EXIT_SETTINGS,
+                     "the members require client certificates: give this gateway their TLS_AUTH_CLIENTS and TLS_PLAIN");
+    }
+    return !n->stop_sent;
+}
+
+static void apply_description(struct node *n, const struct cluster_description *d)
+{
+    struct reader members = reader_of(d->members);
+    if (!members_restore(n, &members) || !eviction_learn_policies(n, d->policies)) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+    }
+    /* A server that was started without CLUSTER_NODES knows only its loopback address. */
+    struct node_member *only = &n->opt.members[0];
+    if (n->opt.n_members == 1 && n->members_version == 0) {
+        memcpy(only->host, n->opt.gateway.first_seed.host, sizeof only->host);
+        only->peer_port = n->opt.gateway.first_seed.peer_port;
+        links_add_peer(n, only);
+    }
+    cluster_version_raise(n, d->cluster_version);
+    cluster_version_note_acl(n, d->acl_version);
+}
+
+void gateway_begin(struct node *n)
+{
+    struct cluster_description d;
+    n->as_gateway->warn_ms = n->now_ms + FIRST_WARNING_MS;
+    n->as_gateway->own_login = login_rule_of(&n->opt, n->opt.gateway.secret);
+    if (cluster_description_get(n->opt.gateway.description, &d)) {
+        apply_description(n, &d);
+        enforce(n, login_rule_in(n, &d));
+    }
+}
+
+static void on_description(struct node *n, struct node_peer *p, slice_t message)
+{
+    struct cluster_description d;
+    if (!cluster_description_get(message, &d)) {
+        links_drop(n, p, "its description of the cluster is malformed");
+    } else if (!can_serve(n, &d)) {
+        return;
+    } else if (gateway_is_discovering(n)) {
+        buf_append_slice(&stop(n, NODE_EXIT_RESTART)->data, message);
+    } else {
+        struct member_link *member = &n->as_gateway->members[p - n->peers];
+        member->login = login_rule_in(n, &d);
+        member->described = p->link;
+        p->version_max = d.version_max;
+        apply_description(n, &d);
+        update_login(n);
+    }
+}
+
+/* --- Links */
+
+void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const struct peer_hello *h)
+{
+    peer_replace_link(n, p, l);
+    p->dialling = false;
+    if (gateway_is_discovering(n)) {
+        return;
+    }
+    p->version_max = FEATURE_GATEWAYS;
+    p->resp_port = (uint16_t)h->resp_port;
+    p->http_port = (uint16_t)h->http_port;
+    snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
+    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s", p->member.name);
+    /* The reply precedes the confirmation of the users, so no command runs on this machine's clock. */
+    wall_clock_poll(n, p);
+    n->parked_retry_ms = 0;
+}
+
+static void send_report(struct node *n, struct node_peer *to)
+{
+    uint8_t report[2 + sizeof(uint32_t)] = {SERVICE_ADMIN, ADMIN_GATEWAY_REPORT};
+    le32_put(report + 2, doors_count_clients(n));
+    admin_notify(n, to, 0, slice_of(report, sizeof report));
+    n->as_gateway->members[to - n->peers].reported_ms = n->now_ms;
+}
+
+static void on_notice(struct node *n, struct node_peer *p, slice_t op)
+{
+    struct reader r = reader_of(op);
+    uint8_t code = reader_u8(&r) == SERVICE_ADMIN ? reader_u8(&r) : 0;
+    if (code == ADMIN_DESCRIPTION) {
+        on_description(n, p, op);
+    } else if (code == ADMIN_CLIENT_PAUSE) {
+        client_pause_receive(n, p, &r);
+    } else if (code == ADMIN_CLOCK_REPLY) {
+        wall_clock_receive(n, p, op);
+        wall_clock_update(n);
+    }
+}
+
+void gateway_receive(struct node *n, struct node_peer *p, const struct peer_msg *m)
+{
+    if (m->kind == PEER_FORWARD) {
+        on_notice(n, p, m->u.forward.payload);
+    } else if (m->kind == PEER_FORWARD_REPLY) {
+        route_on_forward_reply(n, p, &m->u.forward_reply);
+    } else if (m->kind == PEER_PLACEMENT) {
+        members_on_placement(n, &m->u.placement);
+        /* This is also the member's keepalive. It reads the answers of all its gateways in a few turns. */
+        send_report(n, p);
+    } else if (m->kind == PEER_QUEUE_CHANGED || m->kind == PEER_PUBSUB) {
+        services_on_peer_message(n, p, m);
+    } else {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+    }
+}
+
+/* --- Timers */
+
+void gateway_leave(struct node *n)
+{
+    if (n->as_gateway->leave_ms == 0) {
+        n->as_gateway->leave_ms = n->now_ms + n->opt.gateway.grace_period_ms;
+        node_log(n, LOG_INFO, ABOUT(STOP), "stopping when the clients have disconnected, or in %llu ms",
+                 (unsigned long long)n->opt.gateway.grace_period_ms);
+    }
+}
+
+void gateway_duty(struct node *n)
+{
+    struct gateway_role *own = n->as_gateway;
+    if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || !doors_have_applications(n))) {
+        node_shutdown(n);
+    }
+    if (gateway_is_discovering(n)) {
+        if (n->now_ms >= own->warn_ms) {
+            own->warn_ms = n->now_ms + WARNING_INTERVAL_MS;
+            node_log(n, LOG_WARN, ABOUT(START),
+                     "no member has admitted this gateway yet: CLUSTER_NODES must list their peer ports, and they "
+                     "need release 0.8.0 or later");
+        }
+        return;
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        /* On a slow link, a keepalive can wait behind long replies. */
+        if (n->now_ms - own->members[i].reported_ms > n->opt.election_ms_max) {
+            send_report(n, &n->peers[i]);
+        }
+    }
+    update_login(n);
+    peers_duty(n);
+    wall_clock_update(n);
+    services_gateway_cron(n);
+    busy_duty(n);
+}

@@ -1,0 +1,50 @@
+/* What a node does differently if it is a gateway (docs/internals/gateway.md). Its peers are the members.
+ *
+ * A node's structure depends on the cluster's creation settings, so the driver runs a gateway twice. The first node
+ * only discovers the cluster, and stops with its description. The second is created from that, and serves clients. */
+#ifndef SYN_NODES_BASE_NODE_GATEWAYS_GATEWAY_ROLE_H
+#define SYN_NODES_BASE_NODE_GATEWAYS_GATEWAY_ROLE_H
+
+#include "nodes/base_node/gateways/cluster_description.h"
+#include "nodes/base_node/links.h"
+
+/* The exit codes of a gateway whose settings do not suit the cluster, and of one whose cluster has been replaced. */
+enum { GATEWAY_EXIT_SETTINGS = 2, GATEWAY_EXIT_CLUSTER = 69 };
+
+/* The end of the error for a command that a gateway does not offer. */
+#define NOT_AT_A_GATEWAY "not available through a gateway: connect to a member (CLUSTER.NODES lists them)"
+
+struct gateway_role {
+    /* By index in node.peers: each member's rule, the link on which it arrived, and when the last report was sent. */
+    struct member_link {
+        struct login_rule login;
+        link_id_t described;
+        uint64_t reported_ms;
+    } members[NODE_PEERS_MAX];
+    struct login_rule own_login;
+    uint64_t warn_ms;  /* when to log next that no seed has answered */
+    uint64_t leave_ms; /* when the grace period of a shutdown ends; 0 before that */
+};
+
+/* Returns true if this node is a gateway that has yet to receive the cluster's description. */
+bool gateway_is_discovering(const struct node *n);
+
+/* Applies node_options.gateway.description, if there is one. It is called at the node's first event. */
+void gateway_begin(struct node *n);
+
+/* Begins to use the link on which a member or seed has authenticated. */
+void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const struct peer_hello *h);
+
+/* Handles a message from a member. */
+void gateway_receive(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
+/* Does a gateway's periodic work, in place of a member's. */
+void gateway_duty(struct node *n);
+
+/* Begins the grace period, in which the gateway serves its clients until they have gone. */
+void gateway_leave(struct node *n);
+
+/* Logs `why` and stops the node with this exit code. */
+void gateway_exit(struct node *n, int code, const char *why);
+
+#endif
