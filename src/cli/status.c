@@ -151,12 +151,13 @@ static void print_json(const struct cli *c, const struct view *view, const char 
     buf_init(&b);
     struct tolerance tolerance;
     bool known = view_tolerance(view, &tolerance);
-    resp_map(&b, 10);
+    resp_map(&b, 11);
     put_json_text(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
     put_json_text(&b, "keyspace", view->keyspace);
+    put_json_number(&b, "gateways", view->gateways);
     put_json_number(&b, "node_failures_tolerated", known ? tolerance.nodes : VIEW_UNKNOWN);
     put_json_number(&b, "zone_failures_tolerated", known && view->zoned ? tolerance.zones : VIEW_UNKNOWN);
     resp_bulk_str(&b, "nodes");
@@ -230,6 +231,9 @@ static void print_view(const struct cli *c, const struct view *view)
     print_groups(c, view);
     fputc('\n', c->out);
     print_tolerance(c, view);
+    if (view->gateways > 0) {
+        fprintf(c->out, "Gateways: %llu. INFO synaxis at a member lists them.\n", (unsigned long long)view->gateways);
+    }
     if (view->keyspace[0] != '\0') {
         fprintf(c->out, "KEYSPACE=%s\n", view->keyspace);
     }

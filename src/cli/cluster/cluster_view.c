@@ -199,6 +199,8 @@ static void attach_report(struct view *view, const struct node_report *r)
     copy_text(node_report_info(r, "synaxis_version"), m->version, sizeof m->version);
     m->cluster_version = parse_number(node_report_info(r, "cluster_version"));
     m->groups_moving = parse_number(node_report_info(r, "groups_moving"));
+    uint64_t gateways = parse_number(node_report_info(r, "gateways_linked"));
+    view->gateways = gateways != VIEW_UNKNOWN && gateways > view->gateways ? gateways : view->gateways;
     slice_t status = node_report_info(r, "node_status"), row;
     size_t prefix = sizeof not_ready - 1;
     if (status.len > prefix && memcmp(status.ptr, not_ready, prefix) == 0) {

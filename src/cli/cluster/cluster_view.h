@@ -79,6 +79,7 @@ struct view {
     struct group *groups;
     uint32_t n_groups, n_led; /* n_led is the number of groups that have a leader. */
     uint64_t worst_lag;       /* May be VIEW_UNKNOWN. */
+    uint64_t gateways;        /* The most that any node is linked to. */
     bool pbft;
     /* True if NODE_TYPE restricts some node to a subset of the services (locks, queues and the cache). */
     bool typed;
