@@ -25,10 +25,10 @@ def place():
 
 
 def ports_in_row(step):
-    """Reserves three free ports that are `step` apart, and returns the first. ./run derives the others from it."""
+    """Reserves four free ports that are `step` apart, and returns the first. ./run derives the others from it."""
     while True:
         first = free_port()
-        if take_if_free(first + step) and take_if_free(first + 2 * step):
+        if all(take_if_free(first + i * step) for i in (1, 2, 3)):
             return first
 
 

@@ -261,9 +261,32 @@ tour_cache() {
     cli 1 DEL tour-price
 }
 
+tour_gateway() {
+    local leader number gateway deadline=$((SECONDS + 30))
+    local settings=(SYNAXIS_CLUSTER_NODES="$(members)" SYNAXIS_RESP_PORT="$(resp_of 4)" SYNAXIS_NODE_PORT="$(http_of 4)"
+        SYNAXIS_REQUEST_TIMEOUT=20000)
+    heading "17. A gateway runs beside an application. Its client keeps one connection while the leader is killed, and sees no error."
+    typed env "${settings[@]}" "$bin" gateway '&'
+    env "${settings[@]}" "$bin" gateway >"$dir/gateway.log" 2>&1 </dev/null &
+    gateway=$!
+    until curl -sf -o /dev/null --max-time 1 "http://127.0.0.1:$(http_of 4)/readyz" || [ $SECONDS -ge $deadline ]; do
+        sleep 0.05
+    done
+    leader=$(wait_for_node key_leader tour-count) || exit 1
+    number=${leader#n}
+    cli 4 SET tour-count 0
+    printf '  $ (sleep 0.3; kill -9 %s) &\n' "$(pid_of "$number")"
+    (sleep 0.3 && kill -9 "$(pid_of "$number")") &
+    cli 4 -r 5 -i 0.2 INCR tour-count
+    expect "$(printf '(integer) %s\n' 1 2 3 4 5)"
+    wait $!
+    kill "$gateway"
+    wait "$gateway"
+}
+
 tour_write_back() {
     local first=$dir
-    heading "17. Three new nodes, with CACHE_WRITE_POLICY=back: a write stays in one node's cache, modified (M), until another node needs it."
+    heading "18. Three new nodes, with CACHE_WRITE_POLICY=back: a write stays in one node's cache, modified (M), until another node needs it."
     stop_cluster
     dir=$first/back
     rm -rf "$dir"
@@ -311,6 +334,7 @@ tour() {
     tour_queue_kill
     tour_job_list
     tour_cache
+    tour_gateway
     tour_write_back
     rm -f "$dir/bob"
     [ $tour_failed = 0 ] || { stop_cluster && die "the tour failed: a command returned an unexpected result"; }
