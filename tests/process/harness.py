@@ -255,6 +255,8 @@ def _die_with_parent():
 class Node:
     """One server process and its data directory; start() may be called again after it ended."""
 
+    subcommand = 'server'
+
     def __init__(self, name, base, env, wrapper=()):
         self.name = name
         self.data = os.path.join(base, name)
@@ -280,7 +282,7 @@ class Node:
         env = {k: v for k, v in os.environ.items() if k in ('PATH', 'HOME', 'LD_LIBRARY_PATH') or k.endswith('SAN_OPTIONS')}
         env.update(self.env)
         with open(self.log_path, 'ab') as log:
-            self.proc = subprocess.Popen(self.wrapper + [binary or self.program, 'server'], env=env, stdin=subprocess.DEVNULL, stdout=log,
+            self.proc = subprocess.Popen(self.wrapper + [binary or self.program, self.subcommand], env=env, stdin=subprocess.DEVNULL, stdout=log,
                                          stderr=log, preexec_fn=_die_with_parent)
         return self
 

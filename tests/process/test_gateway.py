@@ -1,0 +1,187 @@
+"""Tests what applications see through `synaxis gateway`, also while members and other gateways fail."""
+import os
+import signal
+import socket
+import subprocess
+
+from command_table import all_calls
+from harness import BINARY, acquire, blocked, expect_error, wait_for
+from resp import RespError, as_map, encode
+from support.blocking import info
+from support.gateways import behind_gateways
+
+MIB = 1 << 20
+# These are all the commands and subcommands that a gateway refuses.
+OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause', 'client|tracking',
+              'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.transfer', 'cluster.upgrade', 'lock.watch'}
+
+
+def linked(member):
+    return int(info(member, 'synaxis', 'gateways_linked'))
+
+
+def check_nothing_was_refused(cluster):
+    assert [member.refused('forward') for member in cluster.all] == [0] * len(cluster.all)
+
+
+def test_only_administration_and_tracking_are_refused():
+    with behind_gateways(members=1) as (cluster, gateway):
+        with gateway.client() as client:
+            calls = [call for call in all_calls(client) if call.name != 'shutdown']
+            assert 'connect to a member' in expect_error('ERR', client.cmd, 'CLIENT', 'TRACKING', 'ON')
+        refused = {'client|tracking'}
+        for call in calls:
+            with gateway.client() as client:
+                for command in [*call.before, call.words]:
+                    try:
+                        client.cmd(*command)
+                    except RespError as error:
+                        if 'through a gateway' in str(error) and command is call.words:
+                            refused.add(call.name)
+        assert {name for name in refused if not name.startswith('sentinel')} == OF_MEMBERS, refused ^ OF_MEMBERS
+        check_nothing_was_refused(cluster)
+        assert not os.path.exists(gateway.data)
+
+
+def test_keys_transactions_and_large_values():
+    with behind_gateways(2, sharded=True) as (cluster, first, second), first.client() as one, second.client() as other:
+        assert one.cmd('WATCH', 'k') == other.cmd('SET', 'k', 1) == one.cmd('MULTI') == 'OK'
+        one.cmd('INCR', 'k')
+        assert one.cmd('EXEC') is None
+        assert one.cmd('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'k') == 2
+        with cluster.all[0].client() as caching:
+            for value in ('3', '4'):
+                caching.cmd('GET', 'k')
+                one.cmd('SET', 'k', value)
+                assert caching.cmd('GET', 'k') == other.cmd('GET', 'k') == value
+        large = 'x' * (3 * MIB)
+        assert one.cmd('SET', 'string', large) == 'OK' and one.cmd('RPUSH', 'list', large) == 1
+        assert other.cmd('MGET', 'string', 'k') == [large, '4'] and other.cmd('BLPOP', 'list', 0) == ['list', large]
+        assert first.request('GET', '/cache/k')[1]['value'] == '4'
+        assert first.request('GET', '/events')[0] == 404
+        assert one.cmd('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru') == 'OK'
+        wait_for('the policy', lambda: other.cmd('CONFIG', 'GET', 'maxmemory-policy')[1] == 'allkeys-lru')
+        check_nothing_was_refused(cluster)
+
+
+def test_clients_notice_no_failure_of_a_member():
+    with behind_gateways(2) as (cluster, first, second), first.client(timeout=30) as producer:
+        subscriber, worker, consumer = (second.client(timeout=30) for _ in range(3))
+        assert subscriber.cmd('SUBSCRIBE', 'news') == ['subscribe', 'news', 1]
+        lock = acquire(producer, 'resource', 'TTL', 600_000)
+        producer.cmd('QUEUE.CREATE', 'topic')
+        for turn, fault in enumerate((signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM)):
+            victim = cluster.leader()
+            worker.send(encode('BLPOP', 'jobs', 0))
+            consumer.send(encode('QUEUE.CONSUME', 'topic', 'GROUP', 'g', 'CONSUMER', 'c', 'VISIBILITY', 600_000, 'BLOCK', 60_000))
+            wait_for('the workers to block', lambda: int(info(second, 'clients', 'blocked_clients')) == 2)
+            numbers = range(200 * turn + 1, 200 * turn + 201)
+            for number in numbers:
+                producer.send(encode('INCR', 'counter') + encode('PUBLISH', 'news', number))
+                if number % 200 == 100:
+                    victim.signal(fault)
+            for number in numbers:
+                assert producer.cmd_reply() == number
+                producer.cmd_reply()
+                assert subscriber.cmd_reply() == ['message', 'news', str(number)]
+            producer.cmd('RPUSH', 'jobs', turn)
+            producer.cmd('QUEUE.PUBLISH', 'topic', turn)
+            assert worker.cmd_reply() == ['jobs', str(turn)]
+            assert [as_map(message)['payload'] for message in consumer.cmd_reply()] == [str(turn)]
+            victim.kill()
+            cluster.start()
+        assert producer.cmd('LOCK.RELEASE', 'resource', lock['lock_id']) in (1, 'OK')
+        check_nothing_was_refused(cluster)
+
+
+def test_a_gateway_recovers_after_all_members_were_down():
+    with behind_gateways(0, members=1) as (cluster,), cluster.gateway(REQUEST_TIMEOUT='2000').client() as client:
+        wait_for('a write', lambda: client.cmd('SET', 'k', 1) == 'OK')
+        cluster.all[0].kill()
+        expect_error('NOREPLICAS', client.cmd, 'GET', 'k')
+        assert not cluster.gateways[0].ready()
+        cluster.start()
+        assert wait_for('a read', lambda: client.cmd('GET', 'k')) == '1'
+
+
+def test_subscribers_are_counted_across_gateways_and_get_only_their_messages():
+    with behind_gateways(2) as (cluster, first, second), first.client() as publisher:
+        nodes = (first, second, cluster.all[1])
+        subscribers = [node.client() for node in nodes]
+        for subscriber in subscribers:
+            subscriber.cmd('SUBSCRIBE', 'news')
+        subscribers[1].cmd('PSUBSCRIBE', 'n*')
+        subscribers[1].cmd('SUBSCRIBE', 'other')
+        for node in nodes:
+            with node.client() as client:
+                wait_for('the count', lambda client=client: client.cmd('PUBSUB', 'NUMSUB', 'news', 'none') == ['news', 3, 'none', 0])
+                wait_for('the names', lambda client=client: client.cmd('PUBSUB', 'CHANNELS') == ['news', 'other'])
+        received = second.metric('synaxis_peer_bytes_in_total')
+        large = 'x' * (3 * MIB)
+        assert publisher.cmd('PUBLISH', 'unheard', large) == 0
+        publisher.cmd('PUBLISH', 'other', 'short')
+        assert subscribers[1].cmd_reply() == ['message', 'other', 'short']
+        assert second.metric('synaxis_peer_bytes_in_total') < received + MIB
+        publisher.cmd('PUBLISH', 'other', large)
+        assert subscribers[1].cmd_reply() == ['message', 'other', large]
+        for number in range(20):
+            subscribers[1].cmd('SUBSCRIBE', f'result-{number}')
+            publisher.cmd('PUBLISH', f'result-{number}', 'done')
+            assert subscribers[1].cmd_reply() == ['message', f'result-{number}', 'done']
+        wait_for('all receivers', lambda: publisher.cmd('PUBLISH', 'news', 1) == 4)
+        second.kill()
+        wait_for('the subscribers of the dead gateway to go', lambda: publisher.cmd('PUBLISH', 'news', 1) == 2)
+
+
+def test_the_waiters_of_a_frozen_gateway_are_cancelled():
+    with behind_gateways(2, members=1) as (cluster, frozen, healthy), frozen.client() as waiter, healthy.client() as holder:
+        acquire(holder, 'resource', 'TTL', 600_000)
+        waiter.send(encode('LOCK.ACQUIRE', 'resource', 'EXCLUSIVE', 'TTL', 600_000, 'WAIT', 600_000))
+        wait_for('the waiter', lambda: as_map(holder.cmd('LOCK.INFO', 'resource'))['waiters'])
+        status = subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{cluster.all[0].resp}'], capture_output=True, text=True, check=True)
+        assert 'Gateways: 2.' in status.stdout, status.stdout
+        frozen.freeze()
+        assert holder.cmd('SET', 'k', 1) == 'OK'
+        wait_for('the waiter to go', lambda: not as_map(holder.cmd('LOCK.INFO', 'resource'))['waiters'])
+        wait_for('the gateway to be unlinked', lambda: linked(cluster.all[0]) == cluster.all[0].metric('synaxis_gateway_links') == 1)
+
+
+def test_empty_polls_write_no_log_entries():
+    script = "return redis.call('RPOP', KEYS[1])"
+    with behind_gateways(members=1, env={'GROUPS': '1'}) as (cluster, gateway), gateway.client() as client:
+        for poll in (('RPOP', 'jobs'), ('EVAL', script, 1, 'jobs')):
+            client.cmd('RPUSH', 'jobs', *range(100))
+            assert [client.cmd(*poll) for _ in range(101)] == [*map(str, reversed(range(100))), None]
+            entries = cluster.all[0].raft()['commit_index']
+            assert [client.cmd(*poll) for _ in range(200)] == [None] * 200
+            assert cluster.all[0].raft()['commit_index'] - entries < 20  # The node writes a few entries of its own.
+
+
+def test_a_pause_holds_the_writes_of_old_and_new_gateways():
+    with behind_gateways() as (cluster, early), cluster.all[0].client() as admin:
+        wait_for('the pause', lambda: admin.cmd('CLIENT', 'PAUSE', 600_000, 'WRITE') == 'OK')
+        gateways = [early, cluster.gateway()]
+        writers = [gateway.client() for gateway in gateways]
+        for gateway, writer in zip(gateways, writers):
+            writer.cmd('GET', 'k')
+            writer.send(encode('INCR', 'k'))
+            wait_for('the write to be held', lambda gateway=gateway: blocked(gateway) == 1)
+        assert admin.cmd('GET', 'k') is None
+        admin.cmd('CLIENT', 'UNPAUSE')
+        assert sorted(writer.cmd_reply() for writer in writers) == [1, 2]
+
+
+def test_a_stopping_gateway_serves_until_its_clients_have_gone():
+    with behind_gateways(0, members=1) as (cluster,):
+        path = f'{cluster.base}/gateway.sock'
+        patient, hasty = cluster.gateway(GATEWAY_GRACE_PERIOD='600000', UNIX_SOCKET=path), cluster.gateway(GATEWAY_GRACE_PERIOD='100')
+        with patient.client() as worker, hasty.client() as other, socket.socket(socket.AF_UNIX) as late:
+            assert worker.cmd('PING') == other.cmd('PING')
+            patient.signal(signal.SIGTERM)
+            assert hasty.terminate() == 0
+            wait_for('the signal', lambda: 'stopping when the clients' in patient.log())
+            assert worker.cmd('INCR', 'k') == 1
+            late.connect(path)
+            late.sendall(encode('INCR', 'k'))
+            assert late.recv(100) == b':2\r\n'
+        assert patient.wait() == 0
