@@ -225,6 +225,7 @@ static bool passes(const struct node *n, struct message_filter *filter, const st
     bool wanted = filter->in_message ||
                   (message_next(&r, &m) && gateway_subscriptions_count(n, filter->gateway, m.kind, m.channel) > 0);
     filter->in_message = wanted && i < last;
+    *filter->skipped_bytes += wanted ? 0 : cost_of(b->items[i]);
     return wanted;
 }
 

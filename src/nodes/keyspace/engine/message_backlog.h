@@ -76,7 +76,8 @@ bool message_backlog_has_more(const struct node *n, const struct node_group *g, 
 /* Selects the messages for which a gateway has subscribers, or all messages if `gateway` is NULL. */
 struct message_filter {
     const struct gateway *gateway;
-    bool in_message; /* The reader has the first fragments of a message, and needs the rest in any case. */
+    bool in_message;         /* The reader has the first fragments of a message, and needs the rest in any case. */
+    uint64_t *skipped_bytes; /* The size of each message that is not selected is added to this. */
 };
 
 /* Appends the messages after a position that the backlog covers, up to the entry at `index` and up to about a megabyte.

@@ -97,6 +97,11 @@ bool feed_on_fetch(struct node *n, const struct node_peer *from, struct reader *
     fg->serve_ms = 0;
     for (uint32_t i = 0; i < fg->n_parked; i++) {
         if (fg->parked[i].from == fetch.from) {
+            const struct parked_fetch *old = &fg->parked[i];
+            if (old->link == fetch.link && !position_before(fetch.after, old->after) &&
+                position_before(fetch.after, old->scanned)) {
+                fetch.scanned = old->scanned; /* A new channel must not receive what the filter has already skipped. */
+            }
             fg->parked[i] = fetch;
             return true;
         }
@@ -119,7 +124,7 @@ static bool finish_fetch(struct node *n, const struct node_group *g, struct park
         return false;
     }
     struct node_peer *to = requester_by_id(n, fetch->from);
-    struct message_filter filter = {to != NULL ? gateway_of(to) : NULL, fetch->in_message};
+    struct message_filter filter = {to != NULL ? gateway_of(to) : NULL, fetch->in_message, &fetch->skipped_bytes};
     if (to == NULL || (filter.gateway != NULL && to->link != fetch->link)) {
         return true; /* A gateway's reports end with their link, and the filter would drop its messages. */
     }
@@ -127,7 +132,9 @@ static bool finish_fetch(struct node *n, const struct node_group *g, struct park
     if (covered) {
         fetch->scanned = message_backlog_read(n, g, fetch->scanned, settled_index(g), filter, &messages);
     }
-    bool replies = !may_wait || messages.len > 0;
+    /* A gateway's cursor must stay within the backlog, so that another leader can continue from it. */
+    enum { SKIPPED_BYTES_MAX = 1024 * 1024 };
+    bool replies = !may_wait || messages.len > 0 || fetch->skipped_bytes >= SKIPPED_BYTES_MAX;
     if (replies) {
         struct buf *out = pubsub_begin(n, PUBSUB_MESSAGES);
         buf_put_u32(out, g->id);
