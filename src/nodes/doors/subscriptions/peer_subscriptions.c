@@ -10,6 +10,7 @@
 enum {
     PEER_BYTES_MAX = 16 * 1024 * 1024,
     GATEWAYS_BYTES_MAX = 4 * PEER_BYTES_MAX,
+    OVERFLOW_RETRY_MS = 5000,
     /* This node matches its clients' channels against a peer's patterns, which under PBFT may be invented. */
     UNTRUSTED_PATTERN_WORK = LIMIT_PATTERN_WORK / 32,
 };
@@ -75,6 +76,8 @@ static void add_count(const struct node *n, node_id_t from, struct peer_subscrip
         (shared != NULL &&
          (shared->bytes + bytes > GATEWAYS_BYTES_MAX || shared->pattern_work + work_of(s) > work_max))) {
         p->overflowed = true;
+        p->lacks_channels |= s->kind != SUBSCRIPTION_PATTERN;
+        p->overflowed_ms = n->now_ms;
         return;
     }
     struct reported_count *r = xmalloc(bytes);
@@ -176,6 +179,15 @@ void peer_subscriptions_expire(struct node *n)
             peer_subscriptions_clear(&n->doors->subscriptions->of_peer[i]);
         }
     }
+    const struct gateway_reports *shared = &n->doors->subscriptions->of_gateways;
+    bool has_room = shared->bytes < GATEWAYS_BYTES_MAX / 2 && shared->pattern_work < LIMIT_PATTERN_WORK / 2;
+    gateways_each (w, n) {
+        const struct peer_subscriptions *p = w->subscriptions;
+        if (has_room && p != NULL && p->overflowed && p->bytes < PEER_BYTES_MAX / 2 &&
+            n->now_ms - p->overflowed_ms > OVERFLOW_RETRY_MS) {
+            links_drop(n, &w->peer, "there is room now for its subscriptions, which it reports on the next link");
+        }
+    }
 }
 
 /* `id` is that of the channel. */
@@ -193,7 +205,7 @@ static uint32_t count_in(const struct node *n, struct peer_subscriptions *p, uin
             count += glob_match(s->pattern, channel) ? s->count : 0;
         }
     }
-    return count == 0 && p->overflowed ? 1 : peer_count_limited(count);
+    return count == 0 && (patterns ? p->overflowed : p->lacks_channels) ? 1 : peer_count_limited(count);
 }
 
 uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,

@@ -33,7 +33,9 @@ struct peer_subscriptions {
     struct map by_id;
     struct list channels, patterns;
     uint64_t bytes, pattern_work;
-    bool overflowed; /* Some reports were dropped, because they exceeded the bounds. */
+    bool overflowed;     /* Some reports were dropped, because they exceeded the bounds. */
+    bool lacks_channels; /* Not only patterns were dropped. */
+    uint64_t overflowed_ms;
 };
 
 /* The reports of all gateways, which share their bounds. */

@@ -93,7 +93,10 @@ enum listing_status subscriptions_list(struct node *n, node_id_t except, struct 
             list_name(&l, r->value.kind == kind && r->from != except ? of_gateways | r->number : 0, r->value.pattern);
     }
     gateways_each (w, n) {
-        status = w->subscriptions != NULL && w->subscriptions->overflowed ? LISTING_TOO_LARGE : status;
+        const struct peer_subscriptions *p = w->subscriptions;
+        if (p != NULL && (kind == SUBSCRIPTION_PATTERN ? p->overflowed : p->lacks_channels)) {
+            status = LISTING_TOO_LARGE;
+        }
     }
     *cursor = l.cursor;
     return status;
