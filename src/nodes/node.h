@@ -206,8 +206,8 @@ struct gateway_options {
     uint32_t links_max;   /* how many gateways its descriptors suffice for; 0 selects LIMIT_GATEWAYS */
     char name[64];        /* Only a gateway uses this and the following fields. */
     uint64_t grace_period_ms;
-    slice_t description;  /* what a seed has sent, or empty; it outlives the node */
-    struct node_member first_seed;
+    slice_t description;  /* what a seed has sent, followed by its ID, or empty; it outlives the node */
+    struct node_member seed;
 };
 
 struct node_options {

@@ -253,7 +253,8 @@ bool eviction_learn_policies(struct node *n, slice_t encoded);
 uint32_t doors_count_clients(const struct node *n);
 /* Returns true if any connection may belong to an application, as those of probes and of Prometheus do not. */
 bool doors_have_applications(const struct node *n);
-/* Closes the connections that have given no password, because one is required now. */
-void doors_end_implicit_logins(struct node *n);
+/* Closes the connections of user default whose login a change of REQUIREPASS has revoked, as a member's restart does.
+ */
+void doors_end_revoked_logins(struct node *n, bool was_open);
 
 #endif

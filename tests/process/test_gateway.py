@@ -5,7 +5,7 @@ import socket
 import subprocess
 
 from command_table import all_calls
-from harness import BINARY, acquire, blocked, expect_error, wait_for
+from harness import BINARY, acquire, blocked, expect_error, free_port, wait_for
 from resp import RespError, as_map, encode
 from support.blocking import info
 from support.gateways import behind_gateways
@@ -131,6 +131,47 @@ def test_subscribers_are_counted_across_gateways_and_get_only_their_messages():
         wait_for('all receivers', lambda: publisher.cmd('PUBLISH', 'news', 1) == 4)
         second.kill()
         wait_for('the subscribers of the dead gateway to go', lambda: publisher.cmd('PUBLISH', 'news', 1) == 2)
+
+
+def test_a_new_subscriber_gets_no_earlier_message():
+    with behind_gateways(members=1) as (_, gateway), gateway.client() as publisher, gateway.client() as subscriber:
+        subscriber.cmd('SUBSCRIBE', 'first')
+        received = []
+        for channel in range(20):
+            publisher.cmd('PUBLISH', channel, 'old')
+            subscriber.cmd('SUBSCRIBE', channel)
+            publisher.cmd('PUBLISH', channel, 'new')
+            while (message := subscriber.cmd_reply()[2]) != 'new':
+                received.append(message)
+        assert len(received) < 10  # A gateway that lags may deliver some, as a member may.
+
+
+def test_counts_recover_after_too_many_patterns():
+    with behind_gateways(2, members=1) as (cluster, *gateways), cluster.all[0].client() as client:
+        subscribers = [gateway.client() for gateway in gateways]
+        for subscriber in subscribers:
+            subscriber.cmd('PSUBSCRIBE', *(f'app:*:events:{number:05}:*' for number in range(650)))
+        expect_error('LIMIT', client.cmd, 'PUBSUB', 'NUMPAT')
+        assert client.cmd('PUBSUB', 'CHANNELS') == [] and client.cmd('PUBSUB', 'NUMSUB', 'none') == ['none', 0]
+        for subscriber in subscribers:
+            subscriber.close()
+        wait_for('the right count', lambda: client.cmd('PUBLISH', 'none', 1) == 0, timeout=60)
+
+
+def test_a_pause_ends_when_all_members_restart():
+    with behind_gateways(members=1) as (cluster, gateway), gateway.client(timeout=30) as writer:
+        with cluster.all[0].client() as admin:
+            admin.cmd('CLIENT', 'UNPAUSE')
+            wait_for('the pause', lambda: admin.cmd('CLIENT', 'PAUSE', 600_000, 'WRITE') == 'OK')
+        cluster.all[0].kill()
+        cluster.start()
+        assert writer.cmd('INCR', 'k') == 1
+
+
+def test_the_first_seed_may_be_down():
+    with behind_gateways(0, members=1) as (cluster,):
+        with cluster.gateway(CLUSTER_NODES=f'a@127.0.0.1:{free_port()},b@127.0.0.1:{cluster.all[0].peer}').client() as client:
+            assert client.cmd('INCR', 'k') == 1
 
 
 def test_the_waiters_of_a_frozen_gateway_are_cancelled():

@@ -69,6 +69,19 @@ def test_a_gateway_follows_the_passwords_and_users_of_the_members():
         assert not logs_in(lenient, 'its-own')
 
 
+def test_a_revoked_password_ends_its_connections():
+    with behind_gateways(0, members=1, env={'GATEWAY_SECRET': SECRET}) as (cluster,):
+        gateway = cluster.gateway(GATEWAY_SECRET=SECRET)
+        with gateway.client() as anonymous:
+            anonymous.cmd('AUTH', 'default', 'anything')
+            restart(cluster, REQUIREPASS='new', REQUIREPASS_OLD='old')
+            assert anonymous.sock.recv(1) == b''
+        with gateway.client() as old, gateway.client() as new:
+            assert old.cmd('AUTH', 'old') == new.cmd('AUTH', 'new') == 'OK'
+            restart(cluster, REQUIREPASS_OLD='')
+            assert old.sock.recv(1) == b'' and new.cmd('INCR', 'k') == 1
+
+
 def test_gateways_use_tls():
     with behind_gateways(0, env={'GATEWAY_SECRET': SECRET}, tls=True) as (cluster,):
         own = tls_settings(cluster.base, ['application'])['application']

@@ -110,10 +110,11 @@ struct conn_login {
 /* The per-connection state of admission.c, which holds requests back until the node has confirmed with group 0 that its
  * copy of the access rules is up to date. */
 struct conn_admission {
-    uint8_t unmet;    /* UNMET_* bits: which of AUTH, HELLO, SELECT and MULTI were refused */
-    bool held;        /* the next request is held, and the connection is not read */
-    bool provisional; /* the client logged in while the access rules were unconfirmed */
-    uint64_t wake_ms; /* when the held request is checked again */
+    uint8_t unmet;         /* UNMET_* bits: which of AUTH, HELLO, SELECT and MULTI were refused */
+    bool held;             /* the next request is held, and the connection is not read */
+    bool provisional;      /* the client logged in while the access rules were unconfirmed */
+    uint32_t password_tag; /* on a gateway: identifies the REQUIREPASS that the client logged in with, or is 0 */
+    uint64_t wake_ms;      /* when the held request is checked again */
     /* When the held request is refused. 0 if no request has been held since the rules were last confirmed. */
     uint64_t deadline_ms;
 };

@@ -120,7 +120,11 @@ bool gateway_adopt_description(struct node_options *o, slice_t description)
     read_text(&r, o->creation_settings, sizeof o->creation_settings);
     INHERITED_OPTIONS(GET_OPTION);
     o->gateway.description = description;
-    o->gateway.first_seed = o->members[0];
+    for (uint32_t i = 0; i < o->n_members; i++) {
+        if (o->members[i].id == le32_get(description.ptr + description.len - sizeof(node_id_t))) {
+            o->gateway.seed = o->members[i];
+        }
+    }
     reader_pass(&members, 2 * sizeof(uint64_t)); /* These are the cluster's ID and the version of the list. */
     o->n_members = reader_u32(&members);
     return r.ok && o->groups > 0 && o->groups <= NODE_GROUPS_MAX && o->virtual_nodes > 0 && o->n_members > 0 &&

@@ -49,6 +49,20 @@ void gateway_exit(struct node *n, int code, const char *why)
     }
 }
 
+static bool is_described(const struct node *n, uint32_t peer)
+{
+    return peer_linked(&n->peers[peer]) && n->as_gateway->members[peer].described == n->peers[peer].link;
+}
+
+bool gateway_has_one_member(const struct node *n)
+{
+    uint32_t described = 0;
+    for (uint32_t i = 0; i < n->n_peers && n->opt.is_gateway; i++) {
+        described += is_described(n, i);
+    }
+    return described == 1;
+}
+
 /* --- Logins */
 
 /* Restricts `rule` to the passwords that `other` accepts too. */
@@ -70,10 +84,10 @@ static void enforce(struct node *n, struct login_rule rule)
     bool was_open = n->opt.requirepass[0] == '\0';
     intersect(&rule, &n->as_gateway->own_login);
     const char *first = rule.needs_password && rule.digests[0][0] == '\0' ? "matches no digest" : rule.digests[0];
-    snprintf(n->opt.requirepass, sizeof n->opt.requirepass, "%s", first);
-    snprintf(n->opt.requirepass_old, sizeof n->opt.requirepass_old, "%s", rule.digests[1]);
-    if (was_open && rule.needs_password) {
-        doors_end_implicit_logins(n);
+    if (strcmp(first, n->opt.requirepass) != 0 || strcmp(rule.digests[1], n->opt.requirepass_old) != 0) {
+        snprintf(n->opt.requirepass, sizeof n->opt.requirepass, "%s", first);
+        snprintf(n->opt.requirepass_old, sizeof n->opt.requirepass_old, "%s", rule.digests[1]);
+        doors_end_revoked_logins(n, was_open);
     }
 }
 
@@ -83,7 +97,7 @@ static void update_login(struct node *n)
     struct login_rule rule = {0};
     bool is_known = false;
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && n->as_gateway->members[i].described == n->peers[i].link) {
+        if (is_described(n, i)) {
             intersect(&rule, &n->as_gateway->members[i].login);
             is_known = true;
         }
@@ -129,8 +143,8 @@ static void apply_description(struct node *n, const struct cluster_description *
     /* A server that was started without CLUSTER_NODES knows only its loopback address. */
     struct node_member *only = &n->opt.members[0];
     if (n->opt.n_members == 1 && n->members_version == 0) {
-        memcpy(only->host, n->opt.gateway.first_seed.host, sizeof only->host);
-        only->peer_port = n->opt.gateway.first_seed.peer_port;
+        memcpy(only->host, n->opt.gateway.seed.host, sizeof only->host);
+        only->peer_port = n->opt.gateway.seed.peer_port;
         links_add_peer(n, only);
     }
     cluster_version_raise(n, d->cluster_version);
@@ -156,7 +170,9 @@ static void on_description(struct node *n, struct node_peer *p, slice_t message)
     } else if (!can_serve(n, &d)) {
         return;
     } else if (gateway_is_discovering(n)) {
-        buf_append_slice(&stop(n, NODE_EXIT_RESTART)->data, message);
+        struct buf *learned = &stop(n, NODE_EXIT_RESTART)->data;
+        buf_append_slice(learned, message);
+        buf_put_u32(learned, p->member.id);
     } else {
         struct member_link *member = &n->as_gateway->members[p - n->peers];
         member->login = login_rule_in(n, &d);

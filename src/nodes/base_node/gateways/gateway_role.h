@@ -29,6 +29,9 @@ struct gateway_role {
 /* Returns true if this node is a gateway that has yet to receive the cluster's description. */
 bool gateway_is_discovering(const struct node *n);
 
+/* Returns true if this node is a gateway that has a working link to exactly one member. */
+bool gateway_has_one_member(const struct node *n);
+
 /* Applies node_options.gateway.description, if there is one. It is called at the node's first event. */
 void gateway_begin(struct node *n);
 

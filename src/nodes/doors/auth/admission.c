@@ -12,7 +12,6 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/service_calls.h"
 #include "utils/database.h"
 
 enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };
@@ -301,16 +300,6 @@ static void check_provisional_login(struct node *n, struct conn *c)
     if (c->account != NULL && (c->implicit_login ? !access_is_open(n) : !c->account->on)) {
         conn_log_in(n, c, NULL);
         conn_clock_data(n, c);
-    }
-}
-
-void doors_end_implicit_logins(struct node *n)
-{
-    list_each_safe (it, &n->doors->all) {
-        struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (c->account != NULL && c->implicit_login) {
-            conn_close(n, c);
-        }
     }
 }
 

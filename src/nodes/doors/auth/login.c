@@ -18,6 +18,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
+#include "nodes/service_calls.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -35,9 +36,26 @@ struct login_work {
     bool correct;
 };
 
+static uint32_t tag_of(const struct node *n, const char *digest)
+{
+    return (uint32_t)hash_bytes(n->hash_key, slice_str(digest)) | 1;
+}
+
+void doors_end_revoked_logins(struct node *n, bool was_open)
+{
+    uint32_t now = tag_of(n, n->opt.requirepass), old = tag_of(n, n->opt.requirepass_old);
+    list_each_safe (it, &n->doors->all) {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        uint32_t tag = c->admission.password_tag;
+        if (c->account == access_node(n)->default_account && (was_open || (tag != 0 && tag != now && tag != old))) {
+            conn_close(n, c);
+        }
+    }
+}
+
 /* Returns true if the user needs no password, or is user default and the password is REQUIREPASS or its previous
  * value. */
-static bool passes_without_hash(const struct node *n, const struct access_account *a, slice_t password)
+static bool passes_without_hash(const struct node *n, struct conn *c, const struct access_account *a, slice_t password)
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
     if (a != access_node(n)->default_account || now.len == 0) {
@@ -49,6 +67,9 @@ static bool passes_without_hash(const struct node *n, const struct access_accoun
         password = slice_str(digest);
     }
     bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
+    if (n->opt.is_gateway && (is_now || is_old)) {
+        c->admission.password_tag = tag_of(n, digest);
+    }
     return is_now || is_old;
 }
 
@@ -260,7 +281,7 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
         return LOGIN_UNKNOWN;
     }
     struct access_account *a = access_account(n, user);
-    if (a != NULL && a->on && (passes_without_hash(n, a, password) || account_check_fast_hash(a, password))) {
+    if (a != NULL && a->on && (passes_without_hash(n, c, a, password) || account_check_fast_hash(a, password))) {
         return accept_login(n, c, a);
     }
     uint8_t mac[ACCOUNT_MAC_BYTES];

@@ -229,7 +229,7 @@ void client_pause_announce(struct node *n, struct node_peer *to)
     if (gateway_of(to) != NULL) {
         gateway_of(to)->missed_pause = is_paused(n, PAUSE_WRITE);
     }
-    if (n->doors->pause->epoch != 0 || is_paused(n, PAUSE_WRITE)) {
+    if (n->doors->pause->epoch != 0 || is_paused(n, PAUSE_WRITE) || gateway_of(to) != NULL) {
         send_state(n, to, PAUSE_NOTICE, 0);
     }
 }
@@ -283,11 +283,12 @@ void client_pause_receive(struct node *n, struct node_peer *from, struct reader 
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    if (epoch > p->epoch) {
+    /* A gateway outlives the restart of all members, after which their epochs begin again. */
+    if (epoch > p->epoch || (type == PAUSE_NOTICE && gateway_has_one_member(n))) {
         begin_epoch(n, epoch);
     }
     if (n->opt.is_gateway && type == PAUSE_REQUEST) {
-        p->epoch = epoch; /* A gateway outlives the restart of all members, after which their epochs begin again. */
+        p->epoch = epoch;
     }
     if (type == PAUSE_CONFIRMATION) {
         uint64_t *confirmed = &p->confirmed[from - n->peers];
