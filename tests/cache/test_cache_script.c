@@ -169,7 +169,7 @@ static void test_many_keys(void **state)
 {
     (void)state;
     enum { KEYS = 100 * 1000 };
-    char(*names)[16] = calloc(KEYS, sizeof *names);
+    char(*names)[24] = calloc(KEYS, sizeof *names);
     slice_t *keys = calloc(KEYS, sizeof *keys);
     for (int i = 0; i < KEYS; i++) {
         snprintf(names[i], sizeof names[i], "{db:1}%d", i);
