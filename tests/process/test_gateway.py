@@ -36,6 +36,7 @@ def test_only_administration_and_tracking_are_refused():
                     try:
                         client.cmd(*command)
                     except RespError as error:
+                        assert error.word not in ('UNCERTAIN', 'NOREPLICAS'), (command, error)
                         if 'through a gateway' in str(error) and command is call.words:
                             refused.add(call.name)
         assert {name for name in refused if not name.startswith('sentinel')} == OF_MEMBERS, refused ^ OF_MEMBERS
@@ -58,6 +59,7 @@ def test_keys_transactions_and_large_values():
         assert one.cmd('SET', 'string', large) == 'OK' and one.cmd('RPUSH', 'list', large) == 1
         assert other.cmd('MGET', 'string', 'k') == [large, '4'] and other.cmd('BLPOP', 'list', 0) == ['list', large]
         assert first.request('GET', '/cache/k')[1]['value'] == '4'
+        assert one.cmd('CACHE.INVALIDATE', 'k') == 0
         assert first.request('GET', '/events')[0] == 404
         assert one.cmd('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru') == 'OK'
         wait_for('the policy', lambda: other.cmd('CONFIG', 'GET', 'maxmemory-policy')[1] == 'allkeys-lru')

@@ -281,9 +281,6 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
         reader_u64(&r), reader_u64(&r), reader_u64(&r);
         home_applied(q->home, reader_bytes(&r), index);
         home_close(q->home, index);
-        if (res->req.origin != 0) { /* A gateway has sent CACHE.INVALIDATE. */
-            settled_reply(n, cache_group_of(q), index, res->req, reply_result(SLICE_LIT("+OK\r\n")));
-        }
         break;
     case CACHE_ENTRY_HOLD: notify_held(q, reader_u32(&r)); break;
     case CACHE_ENTRY_UNHOLD: home_unheld(q->home, reader_u32(&r)); break;
@@ -375,6 +372,10 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
     }
     if (q->home != NULL && out->n_results > 0) {
         notify_home(n, q, index, op, &out->results[0]);
+        const struct cache_result *res = &out->results[0];
+        if (op.ptr[0] == CACHE_ENTRY_UNFILL && res->req.origin != 0) { /* A gateway has sent CACHE.INVALIDATE. */
+            send_result(n, g, res->req, slice_of(out->replies.ptr + res->reply_off, res->reply_len));
+        }
     } else if (q->home != NULL) {
         write_dropped(n, q, index, op);
     } else if (cache_here(n)->is_bft && out->n_results > 0) {
