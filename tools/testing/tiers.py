@@ -126,7 +126,8 @@ FULL: list[Step] = [
 
 ASAN_UNIT = Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN)
 ASAN_IN_PROCESS: list[Step] = [ASAN_UNIT, *simulator('asan', ASAN)]
-ASAN_IN_CI: list[Step] = [ASAN_UNIT, *seeds('quick', ASAN)]
+# The slow unit tests would more than double the time of this tier, so only --asan has them.
+ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, in_slow_suite=False), *seeds('quick', ASAN)]
 ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)]
 TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
 
