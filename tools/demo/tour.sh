@@ -261,6 +261,13 @@ tour_cache() {
     cli 1 DEL tour-price
 }
 
+# Sends INCR on the connection with file descriptor $1, and keeps the reply in $answer. Unlike redis-cli, it never reconnects.
+increment_on() {
+    printf 'INCR tour-count\r\n' >&"$1"
+    read -r -t 30 -u "$1" answer
+    printf '  On the open connection: INCR tour-count\n      %s\n' "${answer%$'\r'}"
+}
+
 tour_gateway() {
     local leader number gateway deadline=$((SECONDS + 30))
     local settings=(SYNAXIS_CLUSTER_NODES="$(members)" SYNAXIS_RESP_PORT="$(resp_of 4)" SYNAXIS_NODE_PORT="$(http_of 4)"
@@ -275,11 +282,15 @@ tour_gateway() {
     leader=$(wait_for_node key_leader tour-count) || exit 1
     number=${leader#n}
     cli 4 SET tour-count 0
-    printf '  $ (sleep 0.3; kill -9 %s) &\n' "$(pid_of "$number")"
-    (sleep 0.3 && kill -9 "$(pid_of "$number")") &
-    cli 4 -r 5 -i 0.2 INCR tour-count
-    expect "$(printf '(integer) %s\n' 1 2 3 4 5)"
-    wait $!
+    local connection
+    exec {connection}<>"/dev/tcp/127.0.0.1/$(resp_of 4)"
+    increment_on "$connection"
+    expect ":1"
+    printf '  $ kill -9 %s\n' "$(pid_of "$number")"
+    kill -9 "$(pid_of "$number")"
+    increment_on "$connection"
+    expect ":2"
+    exec {connection}>&-
     kill "$gateway"
     wait "$gateway"
 }
