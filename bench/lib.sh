@@ -242,6 +242,33 @@ sx_use_pbft() {
 # Makes sx_start start three Raft nodes with default settings.
 sx_use_raft() { sx_all=(1 2 3) sx_keys='' sx_env=() sx_resp=() sx_peer=() sx_http=() sx_pid=(); }
 
+# --- Gateways of the running cluster. The arrays gw_resp, gw_http and gw_pid have an entry for each.
+gw_resp=() gw_http=() gw_pid=() gw_secret=GATEWAY_SECRET=a-gateway-secret-of-32-bytes-for-the-benchmark
+
+# gw_start COUNT: starts gateways, and waits until all are ready. The cluster must have $gw_secret in sx_env.
+gw_start() {
+    local n
+    for ((n = 0; n < $1; n++)); do
+        free_port && gw_resp[n]=$port
+        free_port && gw_http[n]=$port
+        launch "$work/gateway$n.log" env "$gw_secret" CLUSTER_NODES="$sx_members" RESP_PORT="${gw_resp[n]}" \
+            NODE_PORT="${gw_http[n]}" "$bin" gateway
+        gw_pid[n]=$pid
+    done
+    for n in "${!gw_pid[@]}"; do
+        wait_until 30 "a gateway (see $work/gateway$n.log)" \
+            curl -sf --noproxy '*' --max-time 2 "http://127.0.0.1:${gw_http[n]}/readyz"
+    done
+}
+
+gw_stop() {
+    local gateway
+    for gateway in "${gw_pid[@]}"; do
+        quit KILL "$gateway"
+    done
+    gw_resp=() gw_http=() gw_pid=()
+}
+
 # --- etcd: three members with its defaults. Arrays etcd_client, etcd_peer, etcd_pid.
 
 etcd_start_member() {

@@ -8,13 +8,14 @@
 # machines of their own, so the ratio shows what such a cluster gains, even though these nodes share one machine.
 #
 # BENCH_GROUPS sets GROUPS (default 18, two for each of nine nodes), and BENCH_PIPELINE the operations in flight on each of
-# the 72 connections (default 256). BENCH_ROWS selects among the rows set and publish.
+# the 72 connections (default 256). BENCH_ROWS selects among the rows set and publish. With BENCH_GATEWAYS, the clients
+# are spread over that many gateways instead of the nodes.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
 
 bench_times --seconds 3 "$@"
-groups=${BENCH_GROUPS:-18}
+groups=${BENCH_GROUPS:-18} gateways=${BENCH_GATEWAYS:-0}
 raw=$results/scale.jsonl
 
 node_ticks() {
@@ -34,12 +35,13 @@ sys.exit(sum(leads) != len(groups) or max(leads) - min(leads) > 1)' "${#sx_all[@
 
 # measure ROW LOAD...: runs `synaxis bench LOAD...` without a warm-up, so that the CPU time and the count cover the same work.
 measure() {
-    local row=$1 before result
+    local row=$1 before result addresses=$sx_nodes
     shift
     selected "$row" || return 0
     wait_until 30 "evenly spread leaders" leaders_are_even
+    [ "$gateways" = 0 ] || addresses=$(join "${gw_resp[@]/#/127.0.0.1:}")
     before=$(node_ticks)
-    result=$("$bin" bench "$@" --json -q --nodes "$sx_nodes" -c 72 -P "${BENCH_PIPELINE:-256}" -s "$seconds" --warmup 0 \
+    result=$("$bin" bench "$@" --json -q --nodes "$addresses" -c 72 -P "${BENCH_PIPELINE:-256}" -s "$seconds" --warmup 0 \
         --timeout 30s 2>>"$work/client.log") || die "$row: $(tail -2 "$work/client.log")"
     printf '{"row":"%s","nodes":%s,"before":[%s],"after":[%s],"result":%s}\n' \
         "$row" "${#sx_all[@]}" "$before" "$(node_ticks)" "$result" >>"$raw"
@@ -49,6 +51,7 @@ bench_need_synaxis
 bench_begin
 : >"$raw"
 sx_env=("GROUPS=$groups" KEYSPACE=sharded)
+[ "$gateways" = 0 ] || sx_env+=("$gw_secret")
 for round in $(seq "$rounds"); do
     for size in 3 9; do
         say "round $round, $size nodes"
@@ -56,8 +59,10 @@ for round in $(seq "$rounds"); do
         sx_resp=()
         rm -rf "$work"/n[1-9]
         sx_start
+        gw_start "$gateways"
         measure set cache set --bytes 32 --keys 100000
         measure publish queue publish --partitions $((2 * groups))
+        gw_stop
         sx_stop
     done
 done
