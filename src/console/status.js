@@ -2,7 +2,7 @@
 import { h } from './dom.js';
 import { link, refusals, views } from './event_stream.js';
 import { homeName, otherNodes } from './failover.js';
-import { clock } from './format.js';
+import { clock, plural } from './format.js';
 import { problemsOf, summaryOf, toleranceOf } from './health.js';
 
 /** Renders links to the other nodes' consoles, because a browser may reach a node that refuses this page's origin. */
@@ -18,6 +18,12 @@ function disconnected() {
   const since = link.heardAt ? ` since ${clock(link.heardAt)}` : '';
   const retry = otherNodes().length ? 'trying all nodes' : 'trying again';
   return [h('p', { class: 'sentence bad' }, `${what}; ${retry}. The state of the cluster is unknown${since}.`), ...otherConsoles()];
+}
+
+/** Renders the number of gateways, if there are any. Each links to every member, so the highest count is used. */
+function gateways() {
+  const linked = Math.max(0, ...(views.metrics?.nodes ?? []).map(({ values }) => values.synaxis_gateway_links ?? 0));
+  return linked ? [h('p', { class: 'hint', id: 'gateways' }, `${plural(linked, 'gateway')} linked`)] : [];
 }
 
 /** Renders the status line. */
@@ -44,6 +50,7 @@ export function status() {
     h('p', { class: `sentence ${problems.length ? 'bad' : 'good'}` }, summaryOf(cluster)),
     h('p', { class: 'hint', id: 'in-use' }, `Using ${cluster.self}${switched}, Synaxis ${cluster.version}, ${cluster.consensus === 'pbft' ? 'PBFT' : 'Raft'}`),
     ...(cluster.quorum ? [h('p', { class: 'hint', id: 'tolerance' }, toleranceOf(cluster))] : []),
+    ...gateways(),
     ...(cluster.quorum && problems.length ? [h('p', { class: 'problems bad' }, problems.join(' '))] : []),
     ...(cluster.quorum ? [] : otherConsoles()),
   ];

@@ -2,6 +2,7 @@
 from harness import CALM, Cluster, released, wait_raised
 from proxy import ProxiedCluster
 from support.console import browse
+from support.gateways import GatewayCluster
 
 
 def test_tabs_show_what_clients_did():
@@ -57,6 +58,10 @@ class UpgradingCluster(Cluster):
 
 def test_during_an_upgrade():
     browse('mixed_versions.mjs', cluster_class=UpgradingCluster)
+
+
+def test_gateways_are_counted():
+    browse('gateways.mjs', cluster_class=GatewayCluster)
 
 
 def test_a_password():

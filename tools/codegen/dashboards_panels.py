@@ -189,18 +189,22 @@ OVERVIEW: list[Panel | Row] = [
     Panel('CPU',
           'As a share of one core. The event loop can use at most 100%; anything above that is used by background '
           'threads.',
-          ((of_nodes('rate(process_cpu_seconds_total{@}[$__rate_interval])'), '{{instance}}'),), unit='percentunit', width=6),
+          ((of_nodes('rate(process_cpu_seconds_total{@}[$__rate_interval])'), '{{instance}}'),), unit='percentunit'),
     Panel('Memory',
           'Resident memory. It holds keys (CACHE_MEMORY), cached copies (CACHE_SIZE), locks and client buffers '
           '(CLIENT_MEMORY).',
-          ((of_nodes('process_resident_memory_bytes{@}'), '{{instance}}'),), unit='bytes', width=6),
+          ((of_nodes('process_resident_memory_bytes{@}'), '{{instance}}'),), unit='bytes'),
     Panel('Disk sync latency (p99)',
           'The duration of fdatasync, for which every write waits. More than 100 ms causes leader changes: give the log '
           'its own disk.',
-          ((quantile(0.99, 'synaxis_wal_fsync_seconds', 'instance'), '{{instance}}'),), unit='s', width=6),
+          ((quantile(0.99, 'synaxis_wal_fsync_seconds', 'instance'), '{{instance}}'),), unit='s'),
     Panel('Connections',
           'Client connections over RESP and HTTP. MAXCLIENTS limits them on each node.',
-          (('sum by (instance) (synaxis_connections{@})', '{{instance}}'),), width=6),
+          (('sum by (instance) (synaxis_connections{@})', '{{instance}}'),), width=12),
+    Panel('Gateways',
+          'Each gateway links to every member, so the lines should coincide. Some gateways cannot reach a member whose '
+          'line is lower.',
+          (('synaxis_gateway_links{@}', '{{instance}}'),), width=12),
 ]
 
 LOCKS: list[Panel | Row] = [
