@@ -35,6 +35,7 @@ nav:
       - docs/pubsub.md
       - docs/http.md
       - docs/redis.md
+      - docs/sentinel.md
       - docs/import.md
       - docs/export.md
       - docs/migrate.md

@@ -1,5 +1,5 @@
 // sentinel_go_redis PORT...: go-redis finds a node through Sentinel and prints what INCR answers, again and again.
-// The timeouts are those of docs/clients.md.
+// The timeouts are those of docs/sentinel.md.
 package main
 
 import (

@@ -1,6 +1,6 @@
 """Finds a node through redis-py's Sentinel support, then runs INCR in a loop and prints each reply.
 
-Usage: sentinel_redis_py.py PORT... The options are those that docs/clients.md recommends.
+Usage: sentinel_redis_py.py PORT... The options are those that docs/sentinel.md recommends.
 """
 import os
 import sys

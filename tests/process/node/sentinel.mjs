@@ -1,6 +1,6 @@
 // Usage: node sentinel.mjs PACKAGE PORT...
 // Finds a node through ioredis' Sentinel support, then runs INCR in a loop and prints each reply. The options are those
-// that docs/clients.md recommends.
+// that docs/sentinel.md recommends.
 const [driver, ...ports] = process.argv.slice(2);
 const { default: Redis } = await import(driver);
 

@@ -1,4 +1,4 @@
-// BullMQ with the settings for several nodes from docs/job-queues.md. The argument is `produce` or `work`.
+// BullMQ with the settings for several nodes from docs/sentinel.md. The argument is `produce` or `work`.
 // With REDIS_PORT instead of NODE_PORTS, it uses a single Redis.
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';

@@ -1,4 +1,4 @@
-"""Celery with the settings for several nodes from docs/job-queues.md. The argument is `produce` or `recover`."""
+"""Celery with the settings for several nodes from docs/sentinel.md. The argument is `produce` or `recover`."""
 import sys
 
 import redis

@@ -1,4 +1,4 @@
-"""RQ with the settings for several nodes from docs/job-queues.md. The argument is `produce`, `work` or `recover`."""
+"""RQ with the settings for several nodes from docs/sentinel.md. The argument is `produce`, `work` or `recover`."""
 import sys
 
 from redis.exceptions import RedisError

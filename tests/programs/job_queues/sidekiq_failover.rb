@@ -1,4 +1,4 @@
-# Sidekiq with the settings for several nodes from docs/job-queues.md. Running this file starts the producer.
+# Sidekiq with the settings for several nodes from docs/sentinel.md. Running this file starts the producer.
 require 'sidekiq'
 
 nodes = ENV.fetch('NODE_PORTS').split.map { |port| { host: '127.0.0.1', port: port.to_i } }
