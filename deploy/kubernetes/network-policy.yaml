@@ -9,11 +9,16 @@ spec:
     matchLabels: {app.kubernetes.io/name: synaxis}
   policyTypes: [Ingress]
   ingress:
-    # Only nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
+    # Nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
     - ports: [{port: 7380}, {port: 7379}]
       from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: synaxis}
+    # Gateways reach it too, but the nodes admit only those that have GATEWAY_SECRET.
+    - ports: [{port: 7380}]
+      from:
+        - podSelector:
+            matchLabels: {synaxis-gateway: "true"}
     - ports: [{port: 7379}]
       from:
         - podSelector:

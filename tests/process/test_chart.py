@@ -56,6 +56,7 @@ def test_unsafe_and_mistyped_values_are_refused():
     assert helm('lint', '--strict', CHART).returncode == 0
     for value, named in {'image.tag=latest': 'tag', 'replicas=2': 'replicas', 'tls.secrets=a': 'secrets', 'tls.authClients=true': 'tls.secret',
                          'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep',
+                         'settings.GATEWAY_SECRET=a': 'GATEWAY_SECRET',
                          'zones.topologyKey=rack': 'zones.lookup', r'podLabels.app\.kubernetes\.io/name=a': 'podLabels'}.items():
         done = helm('template', 'orders', CHART, '--set', value)
         assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
@@ -74,8 +75,9 @@ def test_selectors_find_the_nodes_and_not_the_jobs():
     def admitted(port):
         return [peer for rule in policy['ingress'] if {'port': port} in rule['ports'] for peer in rule.get('from', ['everybody'])]
     node, job, client = {'podSelector': {'matchLabels': nodes}}, {'podSelector': {'matchLabels': backup}}, {'ipBlock': {'cidr': '10.0.0.0/8'}}
+    gateway = {'podSelector': {'matchLabels': {'orders-synaxis-gateway': 'true'}}}
     assert policy['podSelector'] == node['podSelector']
-    assert [admitted(port) for port in (7380, 7379, 8000, 8001)] == [[node], [node, job, client], [client], ['everybody']]
+    assert [admitted(port) for port in (7380, 7379, 8000, 8001)] == [[node, gateway], [node, job, client], [client], ['everybody']]
 
     monitor = documents['ServiceMonitor', 'orders-synaxis']['spec']
     [service] = [document['spec'] for (kind, _), document in documents.items()
@@ -150,3 +152,17 @@ def test_the_memory_request_follows_the_limit_unless_it_is_set():
     for value, request in ('resources.limits.memory=1Gi', '1Gi'), ('resources.requests.memory=2Gi', '2Gi'):
         [container] = pods_of(render('replicas=3', value))['orders-synaxis']['spec']['containers']
         assert container['resources']['requests'] == {'cpu': '500m', 'memory': request}, value
+
+
+def test_gateways_get_a_secret_and_the_peer_port():
+    def secrets(*values):
+        [container] = pods_of(render(*values))['orders-synaxis']['spec']['containers']
+        return {variable['name']: variable['value'] for variable in container['env'] if 'GATEWAY' in variable['name']}
+    current = {'SYNAXIS_GATEWAY_SECRET_FILE': '/etc/synaxis/secrets/gateway-secret'}
+    old = {'SYNAXIS_GATEWAY_SECRET_OLD_FILE': '/etc/synaxis/secrets/gateway-secret-old'}
+    # With --reuse-values, an upgrade from a release without gateways lacks the whole value.
+    assert secrets('gateways=null') == {}
+    assert secrets('gateways.enabled=true', 'auth.acceptOld=true') == current
+    assert secrets('gateways.enabled=true', 'gateways.acceptOld=true') == {**current, **old}
+    rules = render('networkPolicy.gateways[0].ipBlock.cidr=10.0.0.0/8')['NetworkPolicy', 'orders-synaxis']['spec']['ingress']
+    assert [rule['ports'] for rule in rules if {'ipBlock': {'cidr': '10.0.0.0/8'}} in rule.get('from', [])] == [[{'port': 7380}]]

@@ -7,15 +7,15 @@ import subprocess
 import tempfile
 
 from harness import BINARY, ROOT, SLOW
-from support.manifests import COMPOSE, HERE, compose_config, installed, kubernetes, node, parts, pod_environment, pod_secrets, read, settings
+from support.manifests import COMPOSE, HERE, SIDECAR, compose_config, installed, kubernetes, node, parts, pod_environment, pod_secrets, read, settings
 
 TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1', 'NetworkPolicy': 'networking/v1',
-         'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1'}
+         'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1', 'Deployment': 'apps/v1'}
 
 
 def test_manifests_have_kubernetes_types():
     lines = [f"import type {{ {kind} }} from 'kubernetes-types/{place}';" for kind, place in TYPES.items()]
-    for number, document in enumerate(kubernetes().values()):
+    for number, document in enumerate([*kubernetes().values(), *read(SIDECAR)]):
         # In a manifest, null removes a field, which TypeScript's types call undefined.
         lines.append(f"export const d{number}: {document['kind']} = {json.dumps(document).replace(': null', ': undefined')};")
     # Plant a misspelled field that the compiler must reject, to prove that the check works.

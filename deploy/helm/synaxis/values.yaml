@@ -33,6 +33,12 @@ auth:
   jobUser: default
   jobPasswordKey: requirepass
 
+gateways:
+  # If true, the nodes admit gateways that have the key gateway-secret of auth.secret. See deploy/gateway/sidecar.yaml.
+  enabled: false
+  # If true, they also accept the key gateway-secret-old.
+  acceptOld: false
+
 tls:
   # An existing Secret with the keys tls.crt, tls.key and ca.crt. Setting it turns TLS on.
   secret: ""
@@ -78,6 +84,8 @@ networkPolicy:
   clients: []
   # Further peers that may reach only the HTTP port, which serves /metrics.
   monitoring: []
+  # The peers whose gateways may reach the peer port, besides this namespace's pods with the label NAME-gateway: "true".
+  gateways: []
 
 monitoring:
   # These two need the Prometheus operator.

@@ -101,6 +101,12 @@ securityContext:
 - {name: SYNAXIS_REQUIREPASS_OLD_FILE, value: /etc/synaxis/secrets/requirepass-old}
 - {name: SYNAXIS_PEER_SECRET_OLD_FILE, value: /etc/synaxis/secrets/peer-secret-old}
 {{- end }}
+{{- if (.Values.gateways).enabled }}
+- {name: SYNAXIS_GATEWAY_SECRET_FILE, value: /etc/synaxis/secrets/gateway-secret}
+{{- if .Values.gateways.acceptOld }}
+- {name: SYNAXIS_GATEWAY_SECRET_OLD_FILE, value: /etc/synaxis/secrets/gateway-secret-old}
+{{- end }}
+{{- end }}
 {{- if .Values.tls.secret }}
 - {name: SYNAXIS_TLS_CERT, value: /etc/synaxis/tls/tls.crt}
 - {name: SYNAXIS_TLS_KEY, value: /etc/synaxis/tls/tls.key}
@@ -111,7 +117,7 @@ securityContext:
 {{- fail "tls.authClients needs TLS: set tls.secret" }}
 {{- end }}
 {{- range $key, $value := .Values.settings }}
-{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE|SENTINEL)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET).*)$" $key }}
+{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE|SENTINEL)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET|GATEWAY_SECRET).*)$" $key }}
 {{- fail (printf "settings.%s is not allowed: names have no prefix, and the chart itself sets members, zones, ports, paths, secrets, TLS and Raft (see values.yaml)" $key) }}
 {{- end }}
 {{- /* YAML reads on and off as booleans, and toJson keeps a large number from being printed with an exponent. */}}

@@ -9,11 +9,19 @@ spec:
     matchLabels: {{ include "synaxis.labels" . }}
   policyTypes: [Ingress]
   ingress:
-    # Only nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
+    # Nodes reach the peer port. `synaxis status` in a node's pod also connects to the other nodes' RESP ports.
     - ports: [{port: 7380}, {port: 7379}]
       from:
         - podSelector:
             matchLabels: {{ include "synaxis.labels" . }}
+    # Gateways reach it too, but the nodes admit only those that have GATEWAY_SECRET.
+    - ports: [{port: 7380}]
+      from:
+        - podSelector:
+            matchLabels: { {{- include "synaxis.name" . }}-gateway: "true"}
+        {{- range .Values.networkPolicy.gateways }}
+        - {{ toJson . }}
+        {{- end }}
     - ports: [{port: 7379}]
       from:
         - podSelector:
