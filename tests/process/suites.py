@@ -55,6 +55,8 @@ FULL_ONLY = [
     'test_unwell_node',
     'test_full_disks',
     'test_gateway_input',
+    'test_gateway_job_queues',
+    'test_gateway_deployment.test_compose_merges_the_example',
     'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',
     'test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing',
     'test_ceiling.test_ordinary_scripts_wait_for_a_long_one',
