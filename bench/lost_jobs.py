@@ -8,6 +8,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -15,7 +16,8 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from lost_jobs_systems import MACHINES, PASSWORD, RedisWithSentinel, Synaxis, System, address, ask, create_network, set_connected, spawn
+from lost_jobs_systems import (MACHINES, PASSWORD, RedisWithSentinel, Synaxis, SynaxisWithGateways, System, ask,
+                               create_network, set_connected, spawn)
 
 PROGRAMS = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'programs', 'load')
 LIBRARIES = {'BullMQ': ['node', f'{PROGRAMS}/bullmq_jobs.mjs'], 'Celery': [sys.executable, f'{PROGRAMS}/celery_jobs.py']}
@@ -23,15 +25,17 @@ LIBRARIES = {'BullMQ': ['node', f'{PROGRAMS}/bullmq_jobs.mjs'], 'Celery': [sys.e
 WAITING = [('LLEN', 'bull:jobs:wait'), ('LLEN', 'celery')]
 TAKEN = [('LLEN', 'bull:jobs:active'), ('ZCARD', 'bull:jobs:delayed'), ('HLEN', 'unacked')]
 # A fault lasts this long, or until the other machines have a new leader if that takes longer.
-FAULT_SECONDS = {'cut': 12, 'kill': 8}
+FAULT_SECONDS = {'cut': 12, 'kill': 8, 'freeze': 8}
+# Pauses count for at least this long after a repair, because a Synaxis node takes its groups back after 3 s.
+RETURN_SECONDS = 5
 # A Sentinel election without a winner is repeated after two minutes, and Celery looks for overdue jobs every 100 s.
 WAIT_SECONDS = 240
-STOP_SECONDS = 20
+STOP_SECONDS = 5
 
 
 class Fault(NamedTuple):
     kind: str
-    machine: int
+    machine: int  # the leader when the fault began
     began: float
     ended: float  # when the system was repaired and all clients that were not cut off had resumed
 
@@ -43,11 +47,11 @@ class Client:
         self.library, self.role, self.number = library, role, number
         self.machine = number if role == 'produce' or options.workers == 'beside' else None
         self.path = f'{options.folder}/{library}-{role}-{number}'
-        # Each sentinel is the first in the list of one producer and one worker.
-        order = MACHINES[number - 1:] + MACHINES[:number - 1]
-        self.env = {'JOBS_SENTINELS': ','.join(f'{address(machine)}:{system.sentinel_port}' for machine in order), 'JOBS_PASSWORD': PASSWORD,
+        self.env = {**system.client_env(number), 'JOBS_PASSWORD': PASSWORD,
                     'JOBS_JOURNAL': f'{self.path}.journal', 'JOBS_RATE': str(options.rate), 'JOBS_HOLD': f'{options.folder}/hold'}
         self.crashes = 0
+        # Each period lasts from a cut of the client's own machine until the client works again.
+        self.cut_off: list[tuple[float, float]] = []
         self.process: subprocess.Popen[bytes] | None = None
         with open(self.env['JOBS_JOURNAL'], 'w', encoding='ascii'):
             pass
@@ -68,6 +72,12 @@ class Client:
     def journal(self) -> list[tuple[str, float]]:
         with open(self.env['JOBS_JOURNAL'], encoding='ascii') as lines:
             return [(job, float(moment)) for job, moment in map(str.split, lines)]
+
+    def exceptions(self) -> int:
+        """Counts the exceptions that the program has reported while it was not cut off."""
+        with open(f'{self.path}.log', 'rb') as log:
+            moments = map(float, re.findall(rb'^exception ([\d.]+) ', log.read(), re.MULTILINE))
+        return sum(not any(began <= moment <= ended for began, ended in self.cut_off) for moment in moments)
 
 
 def stop(clients: list[Client]) -> None:
@@ -143,30 +153,62 @@ class Run:
         for client in clients:
             client.start()
 
-    def inject(self, kind: str) -> None:
-        """Cuts off or kills the leader, repairs it, and waits until the clients work again."""
-        victim = self.stable_leader()
-        others = tuple(machine for machine in MACHINES if machine != victim)
-        began = time.time()
-        if kind == 'cut':
-            set_connected(victim, False)
-        else:
-            self.system.kill_server(victim)
+    def fail_and_repair(self, kind: str, victim: int) -> None:
+        system = self.system
+        steps: dict[str, tuple[Callable[[], None], Callable[[], None]]] = {
+            'cut': (lambda: set_connected(victim, False), lambda: set_connected(victim, True)),
+            'kill': (lambda: system.stop_server(victim, signal.SIGKILL), lambda: system.start_server(victim)),
+            'freeze': (lambda: system.servers[victim].send_signal(signal.SIGSTOP),
+                       lambda: system.servers[victim].send_signal(signal.SIGCONT)),
+        }
+        fail, repair = steps[kind]
+        fail()
         self.sleep(FAULT_SECONDS[kind])
-        self.wait_for('a new leader', lambda: self.system.leader(others))
-        if kind == 'cut':
-            set_connected(victim, True)
+        others = tuple(machine for machine in MACHINES if machine != victim)
+        self.wait_for('a new leader', lambda: system.leader(others))
+        repair()
+
+    def restart_servers(self) -> None:
+        for machine in MACHINES:
+            self.system.stop_server(machine, signal.SIGTERM)
+            self.system.start_server(machine)
+            self.stable_leader()
+
+    def inject(self, kind: str) -> None:
+        """Causes a fault, repairs it, and waits until the clients work again."""
+        victim = self.stable_leader()
+        cut_off = [client for client in self.clients if kind == 'cut' and client.machine == victim]
+        began = time.time()
+        if kind == 'restart':
+            self.restart_servers()
         else:
-            self.system.start_server(victim)
-        self.wait_for_clients([client for client in self.select('produce') if kind == 'kill' or client.machine != victim])
+            self.fail_and_repair(kind, victim)
+        self.sleep(RETURN_SECONDS)
+        self.wait_for_clients([client for client in self.select('produce') if client not in cut_off])
         since = time.time()
         for library in LIBRARIES:
-            workers = [client for client in self.select('work', library) if kind == 'kill' or client.machine != victim]
+            workers = [client for client in self.select('work', library) if client not in cut_off]
             self.wait_for(f'{library} to run a job', lambda: any(worker.was_active_since(since) for worker in workers))
         self.faults.append(Fault(kind, victim, began, time.time()))
         self.wait_for('all machines to know the leader', self.system.leader)
-        self.restart_clients(victim)
+        if self.system.clients_fail_over:
+            self.restart_clients(victim)
         self.wait_for_clients([client for client in self.clients if client.number == victim])
+        for client in cut_off:
+            client.cut_off.append((began, time.time()))
+
+    def expire_visibility_timeouts(self) -> None:
+        """Makes Celery deliver its stranded jobs now, which would otherwise take ten minutes or an hour."""
+        self.wait_for('the backlog to be taken', lambda: self.are_empty(WAITING))
+        leader = self.stable_leader()
+        worker = self.select('work', 'Celery')[0]
+        stop([worker])
+        self.sleep(1)
+        self.say(f'{ask(leader, self.system.port, "HLEN", "unacked")} Celery jobs wait for their visibility timeout')
+        # The scores are the times of delivery. A worker looks for overdue jobs when it starts.
+        ask(leader, self.system.port, 'ZUNIONSTORE', 'unacked_index', '1', 'unacked_index', 'WEIGHTS', '0')
+        ask(leader, self.system.port, 'DEL', 'unacked_mutex')
+        worker.start()
 
     def are_empty(self, counts: list[tuple[str, str]]) -> bool:
         leader = self.system.leader()
@@ -178,11 +220,14 @@ class Run:
         for client in self.clients:
             client.start()
         self.wait_for_clients(self.clients)
-        for number in range(self.options.faults):
-            self.inject(('cut', 'kill')[number % 2])
-            self.say(f'fault {number + 1} of {self.options.faults}: {self.faults[-1].kind} machine {self.faults[-1].machine}')
+        kinds = [('cut', 'kill')[number % 2] for number in range(self.options.faults)]
+        kinds += ['freeze'] * self.options.freezes + ['restart']
+        for number, kind in enumerate(kinds, 1):
+            self.inject(kind)
+            self.say(f'fault {number} of {len(kinds)}: {kind}, while machine {self.faults[-1].machine} was the leader')
         self.stable_leader()
         stop(self.select('produce'))
+        self.expire_visibility_timeouts()
         self.say('waiting for the queues to drain')
         # Celery briefly has a job in neither of its keys, so one check is not enough.
         for _ in range(3):
@@ -208,6 +253,7 @@ class Run:
             min(faults, key=lambda fault: max(fault['began'] - moment, moment - fault['ended']))['lost'] += 1
         settings = subprocess.run([*LIBRARIES[library], 'settings'], env={**os.environ, **self.clients[0].env}, check=True, capture_output=True)
         return {'acknowledged': len(acknowledged), 'lost': lost, 'repeated': sum(count > 1 for count in runs.values()), 'faults': faults,
+                'exceptions': sum(client.exceptions() for client in (*added, *ran)),
                 'crashes': sum(client.crashes for client in (*added, *ran)), 'settings': json.loads(settings.stdout)}
 
 
@@ -225,15 +271,18 @@ def positive(text: str) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog='bench/lost_jobs.sh', usage='see %(prog)s --help')
-    for name, default in (('--faults', 20), ('--rate', 20), ('--down-after', 5000), ('--max-lag', 10)):
+    for name, default in (('--faults', 20), ('--freezes', 3), ('--rate', 20), ('--down-after', 5000), ('--max-lag', 10)):
         parser.add_argument(name, type=positive, default=default)
     parser.add_argument('--workers', choices=('apart', 'beside'), default='apart')
     for name in ('system', 'program', 'folder', 'output'):
         parser.add_argument(name)
     options = parser.parse_args()
     create_network()
-    system = (Synaxis(options.program, options.folder) if options.system == 'synaxis' else
-              RedisWithSentinel(options.program, options.folder, options.down_after, options.max_lag))
+    system: System
+    if options.system == 'redis':
+        system = RedisWithSentinel(options.program, options.folder, options.down_after, options.max_lag)
+    else:
+        system = {'gateway': SynaxisWithGateways, 'synaxis': Synaxis}[options.system](options.program, options.folder)
     run = Run(system, options)
     run.run()
     result = {'system': options.system, 'version': system.version(), 'settings': system.settings(), 'rate': options.rate, 'workers': options.workers,

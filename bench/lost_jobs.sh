@@ -1,17 +1,19 @@
 #!/bin/bash
-# Counts the jobs that BullMQ and Celery lose when the leading node is cut off or killed. It compares three Synaxis nodes
-# with three Redis servers and three Sentinels. It needs root, because each machine is a network namespace.
+# Counts the jobs that BullMQ and Celery lose when the leading node is cut off, killed, frozen or restarted. It compares
+# three Synaxis nodes, reached through gateways or by Sentinel drivers, with three Redis servers and three Sentinels. It
+# needs root, because each machine is a network namespace.
 #
-#   bench/lost_jobs.sh             20 faults, about 10 minutes; raw results go to bench/results/
+#   bench/lost_jobs.sh             about 15 minutes; raw results go to bench/results/
 #   bench/lost_jobs.sh --faults 4 --workers beside
 #
 #   --faults N          the number of faults, alternately cuts and kills (default: 20)
+#   --freezes N         the number of freezes after those (default: 3). A rolling restart ends the run
 #   --rate N            jobs per second of each of a library's three producers (default: 20)
 #   --workers WHERE     apart (default): on a fourth machine; beside: on the servers' machines, like the producers
 #   --down-after MS     down-after-milliseconds of the Sentinels (default: 5000)
 #   --max-lag S         min-replicas-max-lag of Redis (default: 10)
 #
-# BENCH_ROWS       a regular expression that selects systems: synaxis, redis
+# BENCH_ROWS       a regular expression that selects systems: gateway, synaxis, redis
 # SYNAXIS, REDIS_SERVER   the programs to measure
 #
 # The exit code is 1 if Synaxis lost a job. bench/README.md describes the method.
@@ -28,23 +30,25 @@ bench_redis
 need_library bullmq
 need_library celery
 
-# Both systems run at the same time. Each has its own network, with no route to anything else, and its own process
+# All systems run at the same time. Each has its own network, with no route to anything else, and its own process
 # namespace, so that all its processes end with it.
 systems=()
-for system in synaxis redis; do
+for system in gateway synaxis redis; do
     selected $system || continue
     systems+=("$results/lost_jobs-$system.json")
     rm -f "${systems[-1]}"
     mkdir "$work/$system"
     server=$bin
-    [ $system = synaxis ] || server=$redis_server
+    [ $system != redis ] || server=$redis_server
     unshare --net --mount --pid --fork --kill-child --mount-proc \
         "$python" bench/lost_jobs.py "$@" $system "$server" "$work/$system" "${systems[-1]}" &
     pids+=($!)
 done
 [ ${#systems[@]} -gt 0 ] || die "BENCH_ROWS='${BENCH_ROWS:-}' selects no system (see --help)"
+failed=no
 for pid in "${pids[@]}"; do
-    wait "$pid" || die "a run failed (BENCH_KEEP=yes keeps its logs in $work)"
+    wait "$pid" || failed=yes
 done
 pids=()
+[ $failed = no ] || die "a run failed (BENCH_KEEP=yes keeps its logs in $work)"
 python3 bench/lost_jobs_table.py "${systems[@]}"

@@ -1,6 +1,7 @@
-"""The three machines of lost_jobs.py, and the two replicated systems that run on them."""
+"""The three machines of lost_jobs.py, and the replicated systems that run on them."""
 import abc
 import os
+import signal
 import subprocess
 from typing import Any
 
@@ -72,6 +73,7 @@ class System(abc.ABC):
     """A replicated system with one server on each machine."""
     port: int
     sentinel_port: int
+    clients_fail_over = True
 
     def __init__(self, program: str, folder: str) -> None:
         self.program, self.folder = program, folder
@@ -81,9 +83,14 @@ class System(abc.ABC):
         for machine in MACHINES:
             self.start_server(machine)
 
-    def kill_server(self, machine: int) -> None:
-        self.servers[machine].kill()
-        self.servers[machine].wait()
+    def stop_server(self, machine: int, how: signal.Signals) -> None:
+        self.servers[machine].send_signal(how)
+        self.servers[machine].wait(60)
+
+    def client_env(self, number: int) -> dict[str, str]:
+        """Returns the variables that point a client at the system. Its number selects the first of its sentinels."""
+        order = MACHINES[number - 1:] + MACHINES[:number - 1]
+        return {'JOBS_SENTINELS': ','.join(f'{address(machine)}:{self.sentinel_port}' for machine in order)}
 
     def version(self) -> str:
         return subprocess.run([self.program, '--version'], check=True, capture_output=True, text=True).stdout.split(' sha=')[0].strip()
@@ -112,10 +119,11 @@ class System(abc.ABC):
 
 class Synaxis(System):
     port = sentinel_port = 7379
+    shared_env = {'CLUSTER_NODES': ','.join(f'n{machine}@{address(machine)}:7380' for machine in MACHINES)}
 
     def start_server(self, machine: int) -> None:
         env = {'NODE_ID': f'n{machine}', 'NODE_HOST': address(machine), 'DATA_DIR': f'{self.folder}/n{machine}', 'REQUIREPASS': PASSWORD,
-               'PEER_SECRET': 'a-secret-of-32-bytes-for-the-benchmark', 'CLUSTER_NODES': ','.join(f'n{m}@{address(m)}:7380' for m in MACHINES)}
+               'PEER_SECRET': 'a-secret-of-32-bytes-for-the-benchmark', **self.shared_env}
         self.servers[machine] = spawn(machine, [self.program, 'server'], f'{self.folder}/n{machine}.log', env)
 
     def leader_seen_by(self, machine: int) -> int | None:
@@ -127,6 +135,26 @@ class Synaxis(System):
 
     def settings(self) -> list[str]:
         return ['defaults']
+
+
+class SynaxisWithGateways(Synaxis):
+    """The same cluster, with a gateway on each of the four machines. Clients know only the gateway on their own."""
+    clients_fail_over = False
+    shared_env = {**Synaxis.shared_env, 'GATEWAY_SECRET': 'a-gateway-secret-of-32-bytes-for-the-benchmark'}
+    gateway_env = {**shared_env, 'RESP_PORT': '6379', 'NODE_PORT': '8001'}
+
+    def start(self) -> None:
+        super().start()
+        wait_until_ready = ['curl', '-sf', '--noproxy', '*', '--retry', '30', '--retry-delay', '1', '--retry-all-errors',
+                            f'http://127.0.0.1:{self.gateway_env["NODE_PORT"]}/readyz']
+        for machine in (*MACHINES, None):
+            log = f'{self.folder}/gateway{machine or 4}.log'
+            spawn(machine, [self.program, 'gateway'], log, self.gateway_env)
+            if spawn(machine, wait_until_ready, os.devnull).wait() != 0:
+                raise SystemExit(f'a gateway did not become ready (see {log})')
+
+    def client_env(self, number: int) -> dict[str, str]:
+        return {'JOBS_GATEWAY': self.gateway_env['RESP_PORT']}
 
 
 class RedisWithSentinel(System):

@@ -12,29 +12,25 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { Queue, Worker } from 'bullmq';
 import Redis from 'ioredis';
 
-const { JOBS_PORT, JOBS_SENTINELS, JOBS_PASSWORD, JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD, JOBS_WAITAOF } = process.env;
+const { JOBS_PORT, JOBS_GATEWAY, JOBS_SENTINELS, JOBS_PASSWORD } = process.env;
+const { JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD, JOBS_WAITAOF } = process.env;
 const CONCURRENCY = 50;
 const JOB_MS = 20;
 
-// These follow BullMQ's "Going to production" and the Sentinel options of docs/clients.md. failoverDetector stays off,
-// because ioredis gives up its connection for good if +switch-master arrives while it is reconnecting.
-const RELIABLE = {
-  connection: { name: 'mymaster', sentinelCommandTimeout: 500, connectTimeout: 1000, disconnectTimeout: 200, socketTimeout: 3500 },
-  reconnectMs: 250,
-  producerConnection: { enableOfflineQueue: false },
-  workerConnection: { maxRetriesPerRequest: null },
-  // A worker blocks for drainDelay seconds, which must be less than socketTimeout.
-  worker: { drainDelay: 2, maxStalledCount: 100 },
-  // Completed jobs are kept for a while, so that their ids prevent a resent command from adding them again.
-  job: { attempts: 10, removeOnComplete: { age: 120 } },
+// These are the manual's Sentinel options for BullMQ with ioredis 5.11, which must not have a socketTimeout.
+const SENTINEL_OPTIONS = {
+  connection: { name: 'mymaster', sentinelCommandTimeout: 500, retryStrategy: () => 200, maxRetriesPerRequest: null },
+  worker: { maxStalledCount: 10, runRetryDelay: 500 },
+  job: (id) => ({ jobId: id }),
 };
+const options = JOBS_SENTINELS ? SENTINEL_OPTIONS : {};
 
-function connection(more) {
+function connection() {
   if (!JOBS_SENTINELS) {
-    return { host: '127.0.0.1', port: Number(JOBS_PORT) };
+    return { host: '127.0.0.1', port: Number(JOBS_GATEWAY ?? JOBS_PORT), password: JOBS_PASSWORD };
   }
   const sentinels = JOBS_SENTINELS.split(',').map((address) => ({ host: address.split(':')[0], port: Number(address.split(':')[1]) }));
-  return { ...RELIABLE.connection, ...more, sentinels, password: JOBS_PASSWORD, sentinelPassword: JOBS_PASSWORD, retryStrategy: () => RELIABLE.reconnectMs };
+  return { ...options.connection, sentinels, password: JOBS_PASSWORD, sentinelPassword: JOBS_PASSWORD };
 }
 
 /**
@@ -82,16 +78,16 @@ if (Number(JOBS_WAITAOF) > 0) {
 
 const journal = fs.openSync(JOBS_JOURNAL, 'a');
 const record = (id) => fs.writeSync(journal, `${id} ${Date.now() / 1000}\n`);
-const report = (error) => console.error(Date.now() / 1000, error.message);
+const report = (error) => console.error(`exception ${Date.now() / 1000} ${error.message}`);
 
 function work() {
   let worker;
-  if (JOBS_SENTINELS) {
+  if (JOBS_SENTINELS || JOBS_GATEWAY) {
     const run = async (job) => {
       await sleep(JOB_MS);
-      record(job.id);
+      record(job.data.id);
     };
-    worker = new Worker('jobs', run, { connection: connection(RELIABLE.workerConnection), concurrency: CONCURRENCY, ...RELIABLE.worker });
+    worker = new Worker('jobs', run, { connection: connection(), concurrency: CONCURRENCY, ...options.worker });
   } else {
     worker = new Worker('jobs', async () => {}, { connection: connection(), concurrency: CONCURRENCY });
     worker.on('completed', (job) => record(job.id));
@@ -115,18 +111,21 @@ async function add(count) {
 }
 
 async function produce() {
-  const queue = new Queue('jobs', { connection: connection(RELIABLE.producerConnection) }).on('error', report);
+  const queue = new Queue('jobs', { connection: connection() }).on('error', report);
   for (;;) {
     const pause = sleep((Math.random() * 2000) / Number(JOBS_RATE));
     if (!fs.existsSync(JOBS_HOLD)) {
-      await queue.add('job', {}, { ...RELIABLE.job, jobId: randomUUID() }).then((job) => record(job.id), report);
+      const id = randomUUID();
+      await queue.add('job', { id }, options.job?.(id)).then(() => record(id), report);
     }
     await pause;
   }
 }
 
 function settings() {
-  console.log(JSON.stringify({ version: createRequire(import.meta.url)('bullmq/package.json').version, ...RELIABLE }));
+  const versionOf = (name) => createRequire(import.meta.url)(`${name}/package.json`).version;
+  const all = { version: versionOf('bullmq'), ioredis: versionOf('ioredis'), ...options };
+  console.log(JSON.stringify(all, (_, value) => (typeof value === 'function' ? String(value) : value)));
 }
 
 await { work, add, produce, settings }[process.argv[2]](Number(process.argv[3]));

@@ -3,38 +3,38 @@
 Usage: celery_jobs.py work | add COUNT | produce | settings
 """
 import json
+import logging
 import os
 import random
-import socket
 import sys
 import time
 import uuid
 
 import celery
+import celery.signals
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
-SENTINELS, PASSWORD = os.environ.get('JOBS_SENTINELS'), os.environ.get('JOBS_PASSWORD')
+GATEWAY, SENTINELS, PASSWORD = map(os.environ.get, ('JOBS_GATEWAY', 'JOBS_SENTINELS', 'JOBS_PASSWORD'))
 CONCURRENCY = 4
 JOB_SECONDS = 0.02
 
-# A job is acknowledged only after it has run, and is delivered again after the visibility timeout otherwise.
-RELIABLE = {
+# These are the manual's Sentinel options for a Celery application that stores no results.
+SENTINEL_OPTIONS = {
     'task_acks_late': True,
     'task_reject_on_worker_lost': True,
-    'task_ignore_result': True,
     'broker_connection_max_retries': None,
-    'broker_transport_options': {'master_name': 'mymaster', 'visibility_timeout': 30, 'unacked_mutex_expire': 30, 'socket_timeout': 3.5,
-                                 'socket_connect_timeout': 1, 'sentinel_kwargs': {'socket_timeout': 0.5}, 'socket_keepalive': True,
-                                 # socket_timeout does not apply to a worker's BRPOP, so TCP has to notice a server that is cut off.
-                                 'socket_keepalive_options': {'TCP_KEEPIDLE': 1, 'TCP_KEEPINTVL': 1, 'TCP_USER_TIMEOUT': 3500}},
+    'broker_transport_options': {
+        'master_name': 'mymaster', 'socket_timeout': 6, 'visibility_timeout': 600,
+        'sentinel_kwargs': {'socket_timeout': 0.5, 'retry': Retry(NoBackoff(), 0), 'password': PASSWORD}},
 }
 
 app = celery.Celery('jobs')
 if SENTINELS:
-    options = RELIABLE['broker_transport_options']
-    app.conf.update(RELIABLE, broker_url=';'.join(f'sentinel://:{PASSWORD}@{address}' for address in SENTINELS.split(',')))
-    keepalive = {getattr(socket, name): value for name, value in options['socket_keepalive_options'].items()}
-    app.conf.broker_transport_options = {**options, 'socket_keepalive_options': keepalive,
-                                         'sentinel_kwargs': {**options['sentinel_kwargs'], 'password': PASSWORD}}
+    urls = [f'sentinel://:{PASSWORD}@{address}' for address in SENTINELS.split(',')]
+    app.conf.update(SENTINEL_OPTIONS, broker_url=';'.join(urls))
+elif GATEWAY:
+    app.conf.update(broker_url=f'redis://:{PASSWORD}@127.0.0.1:{GATEWAY}')
 else:
     app.conf.update(broker_url=f'redis://127.0.0.1:{os.environ["JOBS_PORT"]}', task_ignore_result=True)
 journal = os.open(os.environ['JOBS_JOURNAL'], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
@@ -44,16 +44,35 @@ def record(job_id):
     os.write(journal, f'{job_id} {time.time()}\n'.encode())
 
 
+def report(error):
+    print(f'exception {time.time()} {error!r}', file=sys.__stderr__, flush=True)  # A worker replaces sys.stderr.
+
+
+class ExceptionReporter(logging.Handler):
+    """Reports the exceptions that a worker catches and logs, such as the loss of its connection."""
+
+    def emit(self, entry):
+        if entry.exc_info or entry.levelno >= logging.ERROR:
+            report(entry.getMessage())
+
+
+@celery.signals.after_setup_logger.connect
+def report_logged_exceptions(logger, **_):
+    logger.addHandler(ExceptionReporter())
+
+
 @app.task(name='job')
 def job(job_id):
-    if SENTINELS:
+    if SENTINELS or GATEWAY:
         time.sleep(JOB_SECONDS)
     record(job_id)
 
 
 def work():
-    app.worker_main(['worker', f'--concurrency={CONCURRENCY}', f'--hostname={uuid.uuid4().hex}', '--loglevel=WARNING', '--without-gossip',
-                     '--without-mingle', '--without-heartbeat'])
+    flags = [f'--concurrency={CONCURRENCY}', f'--hostname={uuid.uuid4().hex}', '--loglevel=WARNING']
+    if not GATEWAY:
+        flags += ['--without-gossip', '--without-mingle', '--without-heartbeat']
+    app.worker_main(['worker', *flags])
 
 
 def add(count):
@@ -73,12 +92,13 @@ def produce():
                 job.delay(job_id)
                 record(job_id)
             except Exception as error:  # Celery passes on the exceptions of both kombu and redis-py.
-                print(time.time(), repr(error), file=sys.stderr, flush=True)
+                report(error)
         time.sleep(max(0, due - time.monotonic()))
 
 
 def settings():
-    print(json.dumps({'version': celery.__version__, **RELIABLE}))
+    options = SENTINEL_OPTIONS if SENTINELS else {}
+    print(json.dumps({'version': celery.__version__, **options}, default=lambda value: type(value).__name__))
 
 
 if __name__ == '__main__':
