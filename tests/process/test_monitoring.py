@@ -19,6 +19,7 @@ import time
 from harness import ROOT, Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for
 from queue_help import ack, consume, publish
 from resp import RespError, as_map, encode
+from support.gateways import GatewayCluster
 from support.monitoring import DASHBOARDS, MONITORING, RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
 
 GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
@@ -140,9 +141,10 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
     needs_one_program('it has fewer metrics')
     tool('prometheus')
     env = {'CACHE_SIZE': '50', 'CACHE_LEASE': '1000'}
-    with Cluster(3, env=env) as raft, Cluster(4, pbft=True) as pbft, \
+    with GatewayCluster(3, env=env) as raft, Cluster(4, pbft=True) as pbft, \
             Prometheus(raft.base, shipped_config({'lock': raft.nodes, 'queue': pbft.all, 'cache': []})) as prometheus:
         wait_for('all seven to be scraped', lambda: len(prometheus.now('synaxis_ready == 1')) == 7 or prometheus.proc.poll())
+        raft.gateway()
         change_leaders(raft)
         for nodes in (raft.nodes, pbft.all):
             use_cache(nodes)
