@@ -3,6 +3,7 @@
  *
  * Whether a seed has a cache, and all that is drawn here, comes from generators of its own: a seed without is the run it always was. */
 #include "sim_cache.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_queue.h"
 #include "workloads/fill_workload.h"
 
@@ -364,7 +365,7 @@ void cache_next(struct sim *s, struct sim_client *c)
     if (c->conn >= 0 && prng_chance(&c->prng, 15000)) {
         client_close(s, c);
     }
-    if ((c->conn < 0 && !client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes))) || c->expect_count > SIM_EXPECT_MAX / 2) {
+    if ((c->conn < 0 && !client_connect(s, c, sim_random_process(s, &c->prng))) || c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c, THINK_US_MEAN);
         return;
     }

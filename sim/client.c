@@ -6,6 +6,7 @@
  * Invariants: C1 a client waits for replies in the order of its requests. C2 whoever waits either gets a reply or loses the
  * connection; in phase two nobody gives up. */
 #include "faults/operators.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/probes.h"
@@ -48,7 +49,7 @@ static void to_client(struct sim *s, struct sim_conn *k, enum event_kind kind, u
 bool client_connect(struct sim *s, struct sim_client *c, uint32_t node)
 {
     struct sim_node *n = &s->nodes[node];
-    if (!n->up) {
+    if (!sim_node_listens(n)) {
         return false;
     }
     if (s->n_conns == s->cap_conns) {
@@ -148,7 +149,7 @@ uint64_t op_new(struct sim *s, struct sim_client *c, enum op_kind kind, uint32_t
 
 static uint32_t other_node(struct sim *s, const struct sim_client *c)
 {
-    return (c->node + 1 + (uint32_t)prng_below(&s->prng, s->n_nodes)) % s->n_nodes;
+    return sim_process(s, (c->node + 1 + prng_below(&s->prng, sim_processes(s))) % sim_processes(s));
 }
 
 /* Asks again with the same owner and IDEM id, elsewhere. */

@@ -7,6 +7,7 @@
  * Invariants: F1 at most one node ever loses its disk, so a majority of memories survives. F2 after faults_heal nothing new goes
  * wrong, and a quorum is whole; what is left broken stays so. */
 #include "faults/operators.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -121,7 +122,7 @@ void faults_schedule(struct sim *s)
 
 static struct sim_node *some_node(struct sim *s)
 {
-    return &s->nodes[prng_below(&s->prng, s->n_nodes)];
+    return &s->nodes[sim_random_process(s, &s->prng)];
 }
 
 /* Cuts a direction for a while; links that are up break, or only wait when it is a clog. */
@@ -137,7 +138,7 @@ static void cut(struct sim *s, uint32_t from, uint32_t to, uint64_t us, bool clo
 
 static void partition(struct sim *s, enum sim_fault f, uint64_t us)
 {
-    uint32_t n = s->n_nodes, half = (uint32_t)prng_range(&s->prng, 1, n > 1 ? n - 1 : 1), turn = (uint32_t)prng_below(&s->prng, n);
+    uint32_t n = sim_processes(s), half = (uint32_t)prng_range(&s->prng, 1, n > 1 ? n - 1 : 1), turn = (uint32_t)prng_below(&s->prng, n);
     uint32_t bridge = (uint32_t)prng_below(&s->prng, n);
     half = f == FAULT_NET_ISOLATE ? 1 : half;
     bool clog = prng_chance(&s->prng, 300000);
@@ -147,7 +148,7 @@ static void partition(struct sim *s, enum sim_fault f, uint64_t us)
             bool a = (i + turn) % n < half, b = (k + turn) % n < half;
             bool over_bridge = f == FAULT_NET_BRIDGE && (i == bridge || k == bridge);
             if (a != b && !over_bridge && !(one_way && a)) {
-                cut(s, i, k, us, clog);
+                cut(s, sim_process(s, i), sim_process(s, k), us, clog);
             }
         }
     }
@@ -155,7 +156,7 @@ static void partition(struct sim *s, enum sim_fault f, uint64_t us)
 
 static void net_fault(struct sim *s, enum sim_fault f)
 {
-    uint32_t a = (uint32_t)prng_below(&s->prng, s->n_nodes), b = (uint32_t)prng_below(&s->prng, s->n_nodes);
+    uint32_t a = sim_random_process(s, &s->prng), b = sim_random_process(s, &s->prng);
     uint64_t us = 100000 + draw_exp(&s->prng, 2000000);
     switch (f) {
     case FAULT_NET_CUT: net_cut_link(s, a, b, false); return; /* counted when there was a link */
@@ -176,7 +177,8 @@ static void net_fault(struct sim *s, enum sim_fault f)
 static void flap(struct sim *s, uint32_t a)
 {
     fire(s, FAULT_NET_FLAP);
-    for (uint32_t b = 0; b < s->n_nodes; b++) {
+    for (uint32_t i = 0; i < sim_processes(s); i++) {
+        uint32_t b = sim_process(s, i);
         cut(s, a, b, 150000, false);
         cut(s, b, a, 150000, false);
         if (a != b) {
@@ -243,9 +245,9 @@ static void machine_fault(struct sim *s, struct sim_node *n, enum sim_fault f)
         break;
     case FAULT_CLOCK_WALL:
         /* In two seeds of three only one node's clock goes wrong, so that no key may expire early. */
-        n = s->wrong_clocks != 0 && s->o.seed % 3 != 0 ? &s->nodes[__builtin_ctzll(s->wrong_clocks)] : n;
+        n = !n->opt.is_gateway && s->wrong_clocks != 0 && s->o.seed % 3 != 0 ? &s->nodes[__builtin_ctzll(s->wrong_clocks)] : n;
         n->wall_offset_ms = (int64_t)prng_below(&s->prng, 2 * DAY_MS) - DAY_MS;
-        s->wrong_clocks |= 1ull << n->index;
+        s->wrong_clocks |= (uint64_t)!n->opt.is_gateway << n->index; /* The clock of a gateway excuses nothing. */
         break;
     default: SYN_UNREACHABLE();
     }
@@ -367,5 +369,6 @@ void faults_heal(struct sim *s)
             sim_at(s, s->now_us + 1000, SIM_START, n->index, 0, 0, NULL);
         }
     }
+    gateways_heal(s);
     TRACE(s, "healed");
 }

@@ -43,6 +43,7 @@ sim_files = files(
   'queue_work.c',
   'scenarios/cost_scenario.c',
   'scenarios/failover_scenario.c',
+  'scenarios/gateways_scenario.c',
   'scenarios/node_types_scenario.c',
   'scenarios/upgrade_scenario.c',
   'scenarios/zones_scenario.c',

@@ -229,7 +229,10 @@ void net_send(struct sim *s, struct sim_node *n, link_id_t id, slice_t bytes)
             sim_fail(s, "n%u sends bytes that are no whole frame", n->index + 1);
             return;
         }
-        agreement_check_frame(s, n, body);
+        /* The frames of a gateway's link carry no consensus, and may end with a MAC. */
+        if (!s->nodes[l->node[0]].opt.is_gateway) {
+            agreement_check_frame(s, n, body);
+        }
         send_frame(s, l, 1 - end, slice_of(bytes.ptr, used));
         bytes = slice_of(bytes.ptr + used, bytes.len - used);
     }
@@ -244,8 +247,8 @@ void net_send_busy(struct sim *s, struct sim_node *n, uint64_t elapsed_ms)
         struct frame_mac mac;
         if (l->node[end] == n->index && l->up[end] && node_busy_link(n->node, l->id[end], &mac)) {
             struct buf frame = {0};
-            syn_assert(!mac.on);
-            busy_frame_put(&frame, &f, &mac);
+            l->busy_mac[end] = l->busy_mac[end].on ? l->busy_mac[end] : mac;
+            busy_frame_put(&frame, &f, &l->busy_mac[end]);
             send_frame(s, l, 1 - end, buf_slice(&frame));
             buf_fini(&frame);
         }

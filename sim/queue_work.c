@@ -3,6 +3,7 @@
  *
  * Which workload a seed has, and all that is drawn here, comes from generators of its own: a seed with locks only is the run it always was. */
 #include "sim_cache.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -334,7 +335,7 @@ void queue_next(struct sim *s, struct sim_client *c)
     if (lost || (c->conn >= 0 && !s->queue->polite && prng_chance(&c->prng, 15000))) {
         client_close(s, c);
     }
-    if ((c->conn < 0 && !client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes))) || c->expect_count > SIM_EXPECT_MAX / 2) {
+    if ((c->conn < 0 && !client_connect(s, c, sim_random_process(s, &c->prng))) || c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c, THINK_US_MEAN);
         return;
     }
@@ -387,7 +388,7 @@ void queue_hold(struct sim *s, struct sim_client *c)
 {
     bool polite = s->healed || s->queue->polite;
     if (c->conn < 0) {
-        client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes));
+        client_connect(s, c, sim_random_process(s, &c->prng));
     }
     if (c->conn < 0 || c->expect_count > SIM_EXPECT_MAX / 2 || (!polite && prng_chance(&c->prng, 60000))) {
         c->n_held = 0; /* it never says a word: visibility does */

@@ -144,6 +144,7 @@ struct sim_options {
     uint32_t seconds;      /* of phase one; 0: 30 */
     uint32_t work;         /* enum sim_work; 0: drawn */
     bool types;            /* each node has a NODE_TYPE; without it a share of the seeds has them */
+    bool gateways;         /* Clients also connect through gateways (gateways_scenario.h). */
     bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
     uint32_t upgrade_from; /* the cluster version at which a run with op_upgrade starts; 0: drawn */
     bool lite;             /* fewer clients, groups and requests: for many seeds */
@@ -182,6 +183,7 @@ struct sim_result {
     uint64_t pops, pops_returned, pops_expired, pops_repeated; /* blocking ones; those put back; of them, those also delivered */
     uint64_t messages, evicted; /* that subscribers received; keys */
     uint64_t upgrades;     /* rolling upgrades that were completed while faults happened */
+    uint64_t gateway_replies; /* The number of times that a gateway wrote to a client. */
     uint64_t forged;       /* operations that a lying node made */
     uint64_t snapshots, installs, read_back, elections, restarts, answers_ok, answers_error, answers_uncertain;
 };

@@ -14,6 +14,7 @@
 #include "fakes/sim_storage.h"
 
 #include "communication/messages.h"
+#include "communication/frame_mac.h"
 #include "nodes/node.h"
 #include "storage/store.h"
 #include "utils/assert.h"
@@ -71,6 +72,7 @@ struct sim_link {
     bool up[2];            /* that end's node believes it is open */
     bool told[2];          /* EV_LINK_UP was delivered */
     bool broken[2];        /* towards that end: nothing passes any more */
+    struct frame_mac busy_mac[2]; /* The state with which that end authenticates its BUSY frames. */
     uint64_t last_at[2];   /* towards that end: order of delivery */
 };
 
@@ -123,6 +125,7 @@ struct sim_node {
     struct store *store;
     struct sim_storage *disk;
     struct store_recovery recovered;
+    struct buf description;    /* What a gateway has discovered. */
     struct effects fx;
     uint64_t boot_us, mono_base_ms;
     int64_t rate_ppm, wall_offset_ms;
@@ -293,7 +296,7 @@ struct sim {
     struct prng prng;          /* of the world: network, faults */
     uint64_t now_us;
     struct event_heap heap;
-    uint32_t n_nodes, n_groups, n_clients;
+    uint32_t n_nodes, n_gateways, n_groups, n_clients;
     uint32_t nodes_max;        /* Operators add no nodes beyond this number. */
     uint64_t first_term;       /* of every group; 0 as 1 */
     bool has_node_types;                /* nodes have a NODE_TYPE each (node_types_scenario.c) */

@@ -98,7 +98,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...] [--keyspace single|sharded]\n"
-          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--upgrade-from VERSION]\n"
+          "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--upgrade-from VERSION]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
@@ -153,8 +153,8 @@ static bool act_bits(const char *list, uint32_t *bits)
 
 static bool take_flag(struct command *c, const char *a)
 {
-    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.lite, &c->o.recovery, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
-    const char *names[] = {"--costs", "--types", "--lite", "--recovery", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
+    bool *flags[] = {&c->o.costs, &c->o.types, &c->o.lite, &c->o.recovery, &c->o.gateways, &c->o.ample, &c->o.trace, &c->o.verbose, &c->twice, &c->quiet, &c->list_faults};
+    const char *names[] = {"--costs", "--types", "--lite", "--recovery", "--gateways", "--ample", "--trace", "--verbose", "--twice", "--quiet", "--list-faults"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (strcmp(a, names[i]) == 0) {
             *flags[i] = true;
@@ -286,6 +286,9 @@ static const char *parse(struct command *c, int argc, char **argv)
     bool too_few = c->o.nodes != 0 && c->o.nodes < (consensus_is_bft(c->o.protocol) ? 4 : 3);
     if (c->o.unwell != UNWELL_NONE && (too_few || c->o.costs || c->o.types || c->o.acts != 0 || c->o.diverge != DIVERGE_NOBODY || c->o.work > SIM_WORK_ALL)) {
         return "--unwell needs a cluster that can lose a node, a workload of locks, queues or the cache, and none of --costs, --types, --operators and --diverge";
+    }
+    if (c->o.gateways && (consensus_is_bft(c->o.protocol) || c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
+        return "--gateways needs Raft on up to 9 nodes, and no --costs";
     }
     if (c->o.recovery && (c->o.costs || c->o.unwell != UNWELL_NONE || c->o.diverge != DIVERGE_NOBODY)) {
         return "--recovery takes none of --costs, --unwell and --diverge";
@@ -523,6 +526,7 @@ static void print_text(const struct command *c, const struct totals *t, double t
     printf("published %llu, delivered %llu, of which again %llu, acknowledged %llu, dead %llu, damaged %llu\n", (unsigned long long)s->publishes,
            (unsigned long long)s->deliveries, (unsigned long long)s->redelivered, (unsigned long long)s->acks, (unsigned long long)s->dead,
            (unsigned long long)s->holes);
+    printf("replies of gateways %llu\n", (unsigned long long)s->gateway_replies);
     printf("sessions ended %llu, of which by time %llu; operations that a lying node forged %llu\n", (unsigned long long)s->sessions,
            (unsigned long long)s->sessions_by_time, (unsigned long long)s->forged);
     printf("units of the command engine %llu, of which deferred %llu; writes without an entry %llu; rolling upgrades under faults %llu\n", (unsigned long long)s->units,

@@ -6,6 +6,7 @@
  * Invariants: N1 no event reaches a node that is down, nor one of another life. N2 events to one node keep their order while it is
  * busy. N3 effects are carried out in list order, and what follows a death in the list never happens. */
 #include "faults/operators.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/unwell.h"
@@ -86,6 +87,7 @@ static void options_fill(struct sim *s, struct sim_node *n)
     queue_options(s, o);
     cache_options(s, o);
     costs_options(s, o);
+    gateways_options(s, o);
     if (consensus_is_bft(s->o.protocol) && n->index > 0) { /* they say when all make a snapshot, and what is in it */
         o->log_bytes_least = s->nodes[0].opt.log_bytes_least;
         o->queue_chunk_bytes = s->nodes[0].opt.queue_chunk_bytes;
@@ -126,6 +128,7 @@ void sim_node_unmake(struct sim_node *n)
         event_free(&n->inbox[i]);
     }
     free(n->inbox);
+    buf_fini(&n->description);
     effects_fini(&n->fx);
     sim_storage_free(n->disk);
     for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) {
@@ -219,6 +222,9 @@ static void effects_carry(struct sim *s, struct sim_node *n)
             fire(s, FAULT_CRASH_EFFECT);
             sim_node_die(s, n, prng_chance(&s->prng, 500000) ? DEATH_POWER : DEATH_PROCESS);
             return;
+        }
+        if (n->opt.is_gateway) {
+            sim_gateway_on_effect(s, n, e);
         }
         effect_carry(s, n, e);
         if (!n->up || n->life != life) {
@@ -522,6 +528,11 @@ void sim_node_start(struct sim *s, struct sim_node *n)
         return;
     }
     n->starting = false;
+    if (n->opt.is_gateway) {
+        start_clocks(s, n);
+        sim_gateway_boot(s, n, WALL_BASE_S * 1000ull);
+        return;
+    }
     operators_options(s, n);
     if (consensus_is_bft(s->o.protocol)) {
         n->opt.replication_factor = n->opt.n_members;
@@ -624,6 +635,10 @@ void sim_node_die(struct sim *s, struct sim_node *n, enum death how)
     long_apply_reset(n);
     net_node_gone(s, n, how);
     sim_conns_node_gone(s, n);
+    if (n->opt.is_gateway) {
+        sim_gateway_died(s, n);
+        return;
+    }
     n->partial_at_death = !sim_node_is_whole(s, n);
     cache_check_died(s, n, n->stopping);
     node_free(n->node);

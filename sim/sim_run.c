@@ -1,5 +1,6 @@
 /* One seed from start to end: the calendar's loop, phase one, phase two, the verdict (docs/internals/simulator.md, "A run"). */
 #include "checks/check_placement.h"
+#include "scenarios/gateways_scenario.h"
 #include "faults/operators.h"
 #include "faults/recovery_faults.h"
 #include "sim_cache.h"
@@ -179,6 +180,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     long_apply_shape(s);
     costs_shape(s);
     cache_sim_open(s);
+    gateways_shape(s);
     keyspace_open(s);
     failover_shape(s);
     queue_sim_open(s);
@@ -198,6 +200,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
         s->nodes[i].starting = true;
         sim_at(s, s->now_us + prng_below(&s->prng, 200000), SIM_START, i, 0, 0, NULL);
     }
+    gateways_start(s);
     faults_schedule(s);
     clients_start(s);
     operators_start(s);
@@ -207,8 +210,8 @@ static void sim_close(struct sim *s)
 {
     s->r->forged = consensus_is_bft(s->o.protocol) ? sim_forged() : 0;
     struct sim_event ev;
-    for (uint32_t i = 0; i < s->n_nodes; i++) {
-        struct sim_node *n = &s->nodes[i];
+    for (uint32_t i = 0; i < sim_processes(s); i++) {
+        struct sim_node *n = &s->nodes[sim_process(s, i)];
         n->dead_for_good = true;
         sim_node_die(s, n, DEATH_PROCESS);
     }
@@ -220,8 +223,8 @@ static void sim_close(struct sim *s)
             sim_node_event(s, &s->nodes[ev.node], &ev);
         }
     }
-    for (uint32_t i = 0; i < s->n_nodes; i++) {
-        sim_node_unmake(&s->nodes[i]);
+    for (uint32_t i = 0; i < sim_processes(s); i++) {
+        sim_node_unmake(&s->nodes[sim_process(s, i)]);
     }
     unwell_close(s);
     clients_fini(s);
@@ -292,7 +295,7 @@ static void phase_two(struct sim *s)
         if (pending > 0) {
             snprintf(why, sizeof why, "%u requests have no answer", pending);
         } else if (agreement_settled(s, why, sizeof why) && operators_settled(s, why, sizeof why) && sessions_settled(s, why, sizeof why) && cache_settled(s, why, sizeof why) &&
-                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why)) {
+                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why) && gateways_settled(s, why, sizeof why)) {
             return;
         }
     }

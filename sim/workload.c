@@ -3,6 +3,7 @@
  * Each lock guards a thing that checks fencing tokens (K3): its reader registers its token, a writer with an older token than the
  * newest seen is refused, and no accepted write may overwrite what its writer has not read. */
 #include "faults/operators.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 
@@ -116,7 +117,7 @@ void workload_next(struct sim *s, struct sim_client *c)
     if (c->conn >= 0 && prng_chance(&c->prng, 20000)) {
         client_close(s, c);
     }
-    if (c->conn < 0 && !client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes))) {
+    if (c->conn < 0 && !client_connect(s, c, sim_random_process(s, &c->prng))) {
         idle(s, c);
         return;
     }
@@ -210,7 +211,7 @@ void workload_hold(struct sim *s, struct sim_client *c)
     const struct sim_op *o = &s->ops[c->hold];
     guarded_write(s, c, o);
     if (c->conn < 0) {
-        client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes));
+        client_connect(s, c, sim_random_process(s, &c->prng));
     }
     if (s->failed || c->conn < 0 || c->expect_count > SIM_EXPECT_MAX / 2 || prng_chance(&c->prng, 80000)) {
         c->hold = 0; /* it never releases: the TTL does */

@@ -49,7 +49,7 @@ uint64_t failover_begin(struct sim *s)
         sim_node_pause(s, victim, OUTAGE_US);
         break;
     case FAILOVER_CUT:
-        for (uint32_t i = 0; i < s->n_nodes; i++) {
+        for (uint32_t i = 0; i < SIM_NODES_MAX; i++) {
             s->cut_until[i][victim->index] = s->cut_until[victim->index][i] = i != victim->index ? until_us : 0;
         }
         break;
@@ -94,6 +94,10 @@ void failover_end(struct sim *s)
     for (uint64_t i = 1; i < s->n_ops; i++) {
         const struct sim_op *op = &s->ops[i];
         uint64_t end_us = op->status == OP_PENDING ? s->now_us : op->return_us;
+        bool has_failed = op->kind == OP_CACHE && (op->status == OP_UNKNOWN || op->status == OP_NOT_DONE);
+        if (s->nodes[op->node].opt.is_gateway && has_failed && end_us + OUTAGE_US > s->now_us) {
+            sim_fail(s, "GW-unnoticed: op %llu failed at gateway n%u", (unsigned long long)i, op->node + 1);
+        }
         if (op->kind == OP_CACHE && op->node != s->failover_node && end_us + OUTAGE_US > s->now_us &&
             end_us > op->call_us + s->r->pause_us) {
             s->r->pause_us = end_us - op->call_us;

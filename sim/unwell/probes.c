@@ -1,6 +1,7 @@
 /* Runs the probes and checks their timings (probes.h). The labels U-served, U-rate, U-held, U-early and U-late are
  * those of docs/internals/simulator.md, "One unwell node". */
 #include "unwell/probes.h"
+#include "scenarios/gateways_scenario.h"
 
 #include "unwell/unwell.h"
 
@@ -339,6 +340,9 @@ void probes_start(struct sim *s)
                             .step = FIRST_STEPS[i],
                             .number = i,
                             .node = (u->node->index + distance) % s->n_nodes};
+        if (distance > 0 && s->n_gateways > 0) {
+            p->node = sim_process(s, s->n_nodes + i % s->n_gateways);
+        }
         *p->client = (struct sim_client){.index = s->n_clients + i, .conn = -1, .state = CLIENT_PROBES};
         if (p->step != LOAD || u->load_us > 0) {
             begin_step(s, p, p->step);

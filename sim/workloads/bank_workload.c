@@ -5,6 +5,7 @@
  * Every audit checks two properties. T-sum: the balances add up to zero. T-count: the number of applied transfers is at
  * least the number acknowledged before the audit started, and at most the number requested. */
 #include "checks/check_visibility.h"
+#include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 
 #include "communication/resp.h"
@@ -188,7 +189,7 @@ void bank_next(struct sim *s, struct sim_client *c)
         c->state = CLIENT_STOPPED;
         return;
     }
-    if (c->conn < 0 && !client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes))) {
+    if (c->conn < 0 && !client_connect(s, c, sim_random_process(s, &c->prng))) {
         idle(s, c);
         return;
     }

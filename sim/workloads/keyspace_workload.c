@@ -1,6 +1,7 @@
 /* The clients of the keyspace workloads. They send pipelines of commands, transactions and scripts on a few keys whose
  * types change (keyspace_requests.c). With --work collections they also wait in blocking pops, and subscribe. */
 #include "checks/check_keyspace.h"
+#include "scenarios/gateways_scenario.h"
 
 #include "sim_cache.h"
 
@@ -232,7 +233,7 @@ static bool uses_engine(struct sim *s, uint32_t node)
 
 void keyspace_next(struct sim *s, struct sim_client *c)
 {
-    uint32_t node = (uint32_t)prng_below(&c->prng, s->n_nodes);
+    uint32_t node = sim_random_process(s, &c->prng);
     if (s->healed && (c->brought || !s->keys->has_engine || keyspace_is_subscriber(s, c))) {
         c->state = CLIENT_STOPPED;
         return;

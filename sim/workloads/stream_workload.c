@@ -7,6 +7,7 @@
  *
  * Some entries are long enough to be stored in fragments. Some reads are scripts, which every replica executes. */
 #include "sim_cache.h"
+#include "scenarios/gateways_scenario.h"
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -240,7 +241,7 @@ static bool supports_stream_keys(struct sim *s, uint32_t node)
 
 void streams_next(struct sim *s, struct sim_client *c)
 {
-    uint32_t node = (uint32_t)prng_below(&c->prng, s->n_nodes);
+    uint32_t node = sim_random_process(s, &c->prng);
     while (s->healed && c->drain_at < s->n_nodes * NAMES && !cache_serves(s, c->drain_at / NAMES)) {
         c->drain_at += NAMES;
     }

@@ -89,9 +89,34 @@ static void test_leaderships_stay_when_all_disks_are_slow(void **state)
     check_disks(FAILOVER_ALL_DISKS_SLOW, true);
 }
 
+/* The scenario itself fails if a command at a gateway gets an error or loses its connection. */
+static void test_clients_of_gateways_notice_no_failure(void **state)
+{
+    (void)state;
+    for (uint32_t seed = 6; seed < 12; seed++) {
+        struct sim_options options = {.seed = seed,
+                                      .nodes = 3,
+                                      .groups = 3,
+                                      .clients = 8,
+                                      .seconds = 5,
+                                      .work = SIM_WORK_CACHE,
+                                      .gateways = true,
+                                      .faults_off = UINT64_MAX,
+                                      .ample = true,
+                                      .acts_given = true,
+                                      .failover = FAILOVER_KILL + seed % 3,
+                                      .failover_of_leader = true};
+        struct sim_result result;
+        sim_run(&options, &result);
+        assert_string_equal(result.reason, "");
+        assert_true(result.gateway_replies > 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_failed_node_pauses_keys_briefly),
+                                       cmocka_unit_test(test_clients_of_gateways_notice_no_failure),
                                        cmocka_unit_test(test_a_node_whose_disk_hangs_hands_over_and_recovers),
                                        cmocka_unit_test(test_leaderships_stay_when_all_disks_are_slow)};
     return cmocka_run_group_tests(tests, NULL, NULL);
