@@ -16,6 +16,8 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/service_calls.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/keyspace/engine/receiver_counts.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 
 #define BIT(kind) (UINT64_C(1) << (kind))
 
@@ -84,13 +86,40 @@ static bool is_client_command(struct node *n, slice_t name)
            slice_eq(name, SLICE_LIT("EVICTION.COPY"));
 }
 
-enum verdict { REFUSED, ADMITTED, ADMITTED_UNLESS_PAUSED };
+/* Returns true if a part of an upload must wait. Beyond a common budget, only the two oldest uploads of responsive
+ * senders proceed, so that hundreds of gateways cannot fill the replicas' memory with unfinished ones. */
+static bool upload_waits(struct node *n, const struct node_group *g, uint64_t origin)
+{
+    enum { UPLOADS_BEYOND_BUDGET = 2 };
+    const struct upload_table *table = &engine_machine(g)->uploads;
+    uint32_t older = 0;
+    list_each (it, &table->all) {
+        const struct upload *u = CONTAINER_OF(it, struct upload, item.link);
+        if (u->id.origin == origin) {
+            break;
+        }
+        const struct node_peer *sender = requester_by_origin(n, u->id.origin);
+        older += sender != NULL && n->now_ms - sender->heard_ms <= n->opt.election_ms_max;
+    }
+    return table->bytes >= LIMIT_UNIT_BYTES && older >= UPLOADS_BEYOND_BUDGET;
+}
+
+enum verdict { REFUSED, POSTPONED, ADMITTED, ADMITTED_BATCH, ADMITTED_PART };
 
 static enum verdict judge_batch(struct node *n, const struct node_group *g, const struct node_peer *from, slice_t op)
 {
     struct received_batch in;
     if (!is_authorized(g, from, SERVICE_ENGINE, op) || !batch_locate_units(g, g->cluster_version, op, &in)) {
         return REFUSED;
+    }
+    const struct gateway *w = gateway_of(from);
+    if (in.b.flags & BATCH_PART) {
+        return in.part.bytes.len > 0 && upload_waits(n, g, in.b.req.origin) ? POSTPONED : ADMITTED_PART;
+    }
+    /* A part that is still in the log could replace the upload between these checks and its execution. */
+    if (in.b.flags & BATCH_UPLOADED && w->last_parts[g->id].term == g->term &&
+        w->last_parts[g->id].index > g->applied) {
+        return POSTPONED;
     }
     bool allowed = true, has_commands = false;
     struct reader units = reader_of(in.b.units);
@@ -104,7 +133,7 @@ static enum verdict judge_batch(struct node *n, const struct node_group *g, cons
                       (s.kind == STEP_HANDOVER && is_own_report(from, s.bytes));
         }
     }
-    return !allowed ? REFUSED : has_commands ? ADMITTED_UNLESS_PAUSED : ADMITTED;
+    return !allowed ? REFUSED : has_commands && w->missed_pause ? POSTPONED : ADMITTED_BATCH;
 }
 
 static enum verdict judge_write(struct node *n, const struct node_group *g, const struct node_peer *from,
@@ -183,16 +212,19 @@ static bool on_request(struct node *n, struct gateway *w, const struct peer_forw
     struct node_group *g = &n->groups[f->group];
     enum verdict verdict = f->kind == FORWARD_READ && may_read(&w->peer, f->payload) ? ADMITTED : REFUSED;
     if (f->kind == FORWARD_WRITE) {
-        if (!can_judge_writes(n, g)) {
-            redirect(n, w, g, f->req);
-            return true;
-        }
-        verdict = judge_write(n, g, &w->peer, f->payload);
+        verdict = can_judge_writes(n, g) ? judge_write(n, g, &w->peer, f->payload) : POSTPONED;
     }
-    if (verdict == ADMITTED_UNLESS_PAUSED && w->missed_pause) {
+    if (verdict == POSTPONED) {
         redirect(n, w, g, f->req);
     } else if (verdict != REFUSED) {
-        route_on_forward(n, &w->peer, f);
+        struct peer_forward admitted = *f;
+        struct buf batch = {0};
+        admitted.payload = verdict == ADMITTED_BATCH ? receiver_counts_complete(n, g, f->payload, &batch) : f->payload;
+        route_on_forward(n, &w->peer, &admitted);
+        buf_fini(&batch);
+    }
+    if (verdict == ADMITTED_PART) {
+        w->last_parts[g->id] = (struct proposed_part){g->term, g->ticket_proposed};
     }
     return verdict != REFUSED;
 }

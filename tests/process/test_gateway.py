@@ -135,6 +135,29 @@ def test_subscribers_are_counted_across_gateways_and_get_only_their_messages():
         wait_for('the subscribers of the dead gateway to go', lambda: publisher.cmd('PUBLISH', 'news', 1) == 2)
 
 
+def test_scripts_and_transactions_count_the_subscribers_of_other_gateways():
+    script = "return redis.call('PUBLISH', ARGV[1], 'x')"
+    with behind_gateways(2, members=1) as (_, first, second), first.client() as publisher:
+        def counts(channel):
+            publisher.cmd('MULTI')
+            publisher.cmd('PUBLISH', channel, 'x')
+            publisher.cmd('EVAL', script, 0, channel)
+            return [*publisher.cmd('EXEC'), publisher.cmd('EVAL', script, 0, channel)]
+
+        assert counts('news') == [0, 0, 0]
+        subscribers = [second.client() for _ in range(2)]
+        for subscriber in subscribers:
+            subscriber.cmd('SUBSCRIBE', 'news')
+        with second.client() as crowd:
+            for channels in (1, 200):  # The counts of 200 channels do not fit into a unit.
+                crowd.cmd('SUBSCRIBE', *range(channels))
+                wait_for('the counts', lambda last=channels - 1: counts('news') + counts(last) == [2, 2, 2, 1, 1, 1])
+                assert counts('none') == [0, 0, 0]
+        for command in ('WATCH k', 'SET k 1', 'MULTI', 'PUBLISH news x'):
+            publisher.cmd(*command.split())
+        assert publisher.cmd('EXEC') is None and publisher.cmd('PING') == 'PONG'
+
+
 def test_a_new_subscriber_gets_no_earlier_message():
     with behind_gateways(members=1) as (_, gateway), gateway.client() as publisher, gateway.client() as subscriber:
         subscriber.cmd('SUBSCRIBE', 'first')

@@ -124,16 +124,18 @@ static void apply_part(struct node *n, struct node_group *g, const struct applie
     group_send_result(n, g, in->b.req, slice_of(reply, sizeof reply));
 }
 
-/* Returns true if every replica is holding so many replies for the node that it must take them before it gets more. */
-static bool remembers_too_much(struct dedup *d, uint64_t origin)
+/* Returns true if every replica is holding so many replies for the node that it must take them before it gets more.
+ * There may be a thousand gateways, so the share of each node shrinks once all together hold much. */
+static bool remembers_too_much(struct dedup *d, uint64_t origin, uint32_t version)
 {
+    bool is_scarce = version >= FEATURE_GATEWAYS && d->reply_bytes >= 2 * (uint64_t)LIMIT_UNIT_BYTES;
     uint64_t bytes = 0;
     if (d->reply_bytes >= LIMIT_UNIT_BYTES) {
         list_each (it, &dedup_origin_find(d, origin)->records) {
             bytes += CONTAINER_OF(it, struct record, in_origin)->len;
         }
     }
-    return bytes >= LIMIT_UNIT_BYTES;
+    return bytes >= (is_scarce ? LIMIT_VALUE_BYTES : LIMIT_UNIT_BYTES);
 }
 
 /* Appends the keys that this leader declared when it proposed the entry (engine_group.proposed_uploads). */
@@ -191,7 +193,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         m->dedup.spares_quiet_origins = g->cluster_version >= FEATURE_GATEWAYS;
         dedup_advance(&m->dedup, b.req, b.low, e->time_ms);
         remembered = dedup_find(&m->dedup, b.req);
-        x.requester_is_full = remembers_too_much(&m->dedup, b.req.origin) &&
+        x.requester_is_full = remembers_too_much(&m->dedup, b.req.origin, g->cluster_version) &&
                               g->cluster_version >= FEATURE_LONG_COMMANDS && in.upload == NULL;
     }
     bool is_new = m->no_dedup || (remembered == NULL && !dedup_too_old(&m->dedup, b.req));

@@ -104,7 +104,7 @@ void gateways_link_up(struct node *n, struct link *l, const struct peer_hello *h
 {
     struct gateway *w = gateway_find(n, h->node);
     if (w == NULL) {
-        w = xcalloc(1, sizeof *w);
+        w = xcalloc(1, sizeof *w + n->opt.groups * sizeof w->last_parts[0]);
         w->peer = (struct node_peer){.member.id = h->node, .uuid = h->uuid, .origin = gateway_origin(h->uuid)};
         map_insert(&n->gateways.by_id, &w->by_id, hash_u64(h->node));
         list_push_back(&n->gateways.all, &w->link);

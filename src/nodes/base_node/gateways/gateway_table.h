@@ -18,6 +18,10 @@ struct gateway {
     uint64_t pause_confirmed;                 /* the latest round of CLIENT PAUSE that it has confirmed */
     bool missed_pause;                        /* it may have begun writes without knowing of the current pause */
     struct peer_subscriptions *subscriptions; /* what it has reported on its current link, or NULL */
+    /* For each group, the entry with the latest part of an upload that this member has proposed for it. */
+    struct proposed_part {
+        uint64_t term, index;
+    } last_parts[];
 };
 
 struct gateway_table {

@@ -15,6 +15,10 @@ enum { RECEIVER_COUNTS_BYTES_MAX = 1024 };
  * script's text is known not to mention PUBLISH. */
 void receiver_counts_put(const struct call *c, bool text_may_publish, struct buf *out);
 
+/* At a leader, returns a gateway's valid batch with this node's counts in its units. The result is `payload` itself or
+ * points into `out`. */
+slice_t receiver_counts_complete(struct node *n, const struct node_group *g, slice_t payload, struct buf *out);
+
 /* On a replica, returns the number of receivers of a message. It is 1 for a channel that the counts do not cover,
  * because libraries take 0 to mean that they can stop publishing. */
 uint64_t receiver_counts_find(struct command_context *c, enum subscription_kind kind, slice_t channel);

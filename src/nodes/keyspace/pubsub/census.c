@@ -445,9 +445,9 @@ void census_take(struct call *c, enum census_question question, enum subscriptio
 
 static void take_engine_reply(struct node *n, struct gather *g, uint32_t number, slice_t reply)
 {
-    (void)n, (void)number;
+    (void)number;
     if (reply.ptr[0] == '-') {
-        gather_fail(g, reply);
+        gather_reply(n, g, reply); /* A transaction that has failed discards the slot next. */
     }
 }
 
@@ -512,10 +512,11 @@ struct cache_join *census_count_receivers(struct call *c, enum subscription_kind
 {
     struct publication *p = gather_new(c->n, &PUBLICATION, c);
     p->receivers = subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
-    if (c->transaction != NULL) {
+    /* A gateway receives no reports, so its transactions take a census. Over HTTP they cannot wait for one. */
+    if (c->transaction != NULL && !c->n->opt.is_gateway) {
         p->receivers += peer_subscriptions_count(c->n, kind, channel);
-        p->receivers +=
-            c->n->opt.is_gateway && p->receivers == 0; /* It receives no reports, so it cannot rule one out. */
+    } else if (c->transaction != NULL && c->conn->kind == DOOR_HTTP) {
+        p->receivers += p->receivers == 0;
     } else if (c->n->n_peers > 0 || !list_empty(&c->n->gateways.all)) {
         join_census(c->n, p, kind, channel);
     }
