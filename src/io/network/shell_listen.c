@@ -7,6 +7,7 @@
 
 #include "io/network/unix_socket.h"
 #include "utils/assert.h"
+#include "utils/limits.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -56,7 +57,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     (void)events;
     struct listener *l = poll->data;
     int err = status;
-    for (int i = 0; err == 0 && i < BACKLOG; i++) {
+    /* Hundreds of gateways dial at once. Accepted in one turn, they would displace each other before their HELLOs. */
+    int most = l->what == 0 ? LIMIT_PREAUTH_LINKS / 8 : BACKLOG;
+    for (int i = 0; err == 0 && i < most; i++) {
         int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0) {
             err = errno == ECONNABORTED || errno == EINTR ? 0 : uv_translate_sys_error(errno);

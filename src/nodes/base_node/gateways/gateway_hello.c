@@ -147,6 +147,7 @@ static void gateway_on_refusal(struct node *n, struct link *l, uint8_t code)
     } else if (gateway_is_discovering(n) && refusal == GATEWAY_ID_TAKEN) {
         gateway_exit(n, NODE_EXIT_RESTART, REFUSALS[refusal]);
     } else {
+        n->as_gateway->warn_ms = UINT64_MAX; /* The seeds are right, and the refusal is logged instead. */
         link_close(n, l, REFUSALS[refusal]);
     }
 }

@@ -46,7 +46,7 @@ void cluster_version_raise(struct node *n, uint32_t version)
     doors_version_changed(n);
     placement_compute(n);
     cluster_meta_mark_dirty(n);
-    node_log(n, LOG_INFO, ABOUT(VERSION),
+    node_log(n, n->opt.is_gateway ? LOG_DEBUG : LOG_INFO, ABOUT(VERSION),
              "the cluster has version %u now: nodes that run older releases can no longer join it", version);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
