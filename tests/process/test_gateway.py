@@ -149,10 +149,12 @@ def test_scripts_and_transactions_count_the_subscribers_of_other_gateways():
         for subscriber in subscribers:
             subscriber.cmd('SUBSCRIBE', 'news')
         with second.client() as crowd:
-            for channels in (1, 200):  # The counts of 200 channels do not fit into a unit.
+            for channels in (45, 200):  # The counts of 200 channels do not fit into a unit.
                 crowd.cmd('SUBSCRIBE', *range(channels))
                 wait_for('the counts', lambda last=channels - 1: counts('news') + counts(last) == [2, 2, 2, 1, 1, 1])
                 assert counts('none') == [0, 0, 0]
+                publisher.send(encode('EVAL', script, 0, 'none') * 3000)
+                assert not any(publisher.cmd_reply() for _ in range(3000))
         for command in ('WATCH k', 'SET k 1', 'MULTI', 'PUBLISH news x'):
             publisher.cmd(*command.split())
         assert publisher.cmd('EXEC') is None and publisher.cmd('PING') == 'PONG'

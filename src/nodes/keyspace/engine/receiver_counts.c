@@ -12,7 +12,7 @@
 enum { FIRST_ARGUMENT = 3, ARGUMENTS_END = FIRST_ARGUMENT + 24, CHANNEL_BYTES_MAX = 256 };
 
 /* A leader adds about this much to a gateway's batch at most, so that the entry still fits into a frame. */
-enum { ADDED_BYTES_MAX = 512 * 1024 };
+enum { ADDED_BYTES_MAX = 1024 * 1024 };
 
 /* A call of EVAL or one of its variants. */
 struct script_call {
@@ -20,6 +20,7 @@ struct script_call {
     const slice_t *argv;
     uint32_t argc;
     bool has_db_prefixes;
+    size_t all_bytes_max; /* If the counts of all channels are longer, only those of the arguments are sent. */
 };
 
 /* Redisson passes the name of the command as an argument. */
@@ -60,7 +61,7 @@ static void put_counts(const struct script_call *c, bool text_may_publish, struc
     bool may_publish = text_may_publish || has_argument(c, "PUBLISH") || has_argument(c, "SPUBLISH");
     buf_clear(out);
     buf_put_u8(out, may_publish);
-    if (may_publish && !put_all_counts(c->n, RECEIVER_COUNTS_BYTES_MAX, out)) {
+    if (may_publish && !put_all_counts(c->n, c->all_bytes_max, out)) {
         buf_clear(out);
         buf_put_u8(out, false);
         put_counts_of_arguments(c, out);
@@ -72,12 +73,14 @@ void receiver_counts_put(const struct call *c, bool text_may_publish, struct buf
     if (c->n->opt.is_gateway) {
         buf_put_u8(out, false); /* It receives no reports, so every channel is unknown until the leader has the unit. */
     } else {
-        put_counts(&(struct script_call){c->n, c->argv, c->argc, c->conn->selected}, text_may_publish, out);
+        put_counts(&(struct script_call){c->n, c->argv, c->argc, c->conn->selected, RECEIVER_COUNTS_BYTES_MAX},
+                   text_may_publish, out);
     }
 }
 
 /* Puts the counts for the first script of a unit into `out`. Returns false if the unit runs none. */
-static bool put_counts_of_unit(struct node *n, const struct node_group *g, const struct unit *u, struct buf *out)
+static bool put_counts_of_unit(struct node *n, const struct node_group *g, const struct unit *u, size_t all_bytes_max,
+                               struct buf *out)
 {
     struct reader steps = reader_of(u->steps);
     for (struct step s; step_next(&steps, &s);) {
@@ -86,7 +89,7 @@ static bool put_counts_of_unit(struct node *n, const struct node_group *g, const
             const struct stored_script *stored = script_table_find(&engine_machine(g)->scripts, s.few[1]);
             struct step_arguments arguments;
             step_arguments_init(&arguments, &s);
-            put_counts(&(struct script_call){n, arguments.argv, s.argc, s.db != 0},
+            put_counts(&(struct script_call){n, arguments.argv, s.argc, s.db != 0, all_bytes_max},
                        stored == NULL || stored->mentions_publish || u->flags & UNIT_TRANSACTION, out);
             step_arguments_fini(&arguments);
             return true;
@@ -127,7 +130,7 @@ slice_t receiver_counts_complete(struct node *n, const struct node_group *g, sli
     for (struct unit u; batch_next_unit(&units, &u); buf_clear(&counts), buf_clear(&info)) {
         slice_t before, after;
         if (added < ADDED_BYTES_MAX && split_at_counts(u.script_info, &before, &after) &&
-            put_counts_of_unit(n, g, &u, &counts)) {
+            put_counts_of_unit(n, g, &u, added < ADDED_BYTES_MAX / 4 ? RECEIVER_COUNTS_BYTES_MAX : 0, &counts)) {
             buf_append_slice(&info, before);
             buf_put_bytes(&info, buf_slice(&counts));
             buf_append_slice(&info, after);
