@@ -146,6 +146,8 @@ static void gateway_on_refusal(struct node *n, struct link *l, uint8_t code)
         gateway_exit(n, GATEWAY_EXIT_SETTINGS, REFUSALS[refusal]);
     } else if (gateway_is_discovering(n) && refusal == GATEWAY_ID_TAKEN) {
         gateway_exit(n, NODE_EXIT_RESTART, REFUSALS[refusal]);
+    } else if (refusal == GATEWAY_TOO_EARLY && !gateway_is_discovering(n)) {
+        link_close(n, l, NULL); /* Every member says this for a moment after its start. */
     } else {
         n->as_gateway->warn_ms = UINT64_MAX; /* The seeds are right, and the refusal is logged instead. */
         link_close(n, l, REFUSALS[refusal]);
