@@ -113,6 +113,9 @@
     X(MAX_DELIVERY_ATTEMPTS, NUMBER, "5", 1, 1000, "",                                                                 \
       "The default number of deliveries after which a message becomes a dead letter. Dead letters stay in their "      \
       "topic.")                                                                                                        \
+    X(QUEUE_MEMORY, BYTES, "4gb", 1048576, 1099511627776, "",                                                          \
+      "The memory for the state of topics on this node, mainly delayed, unacknowledged and dead messages. When it "    \
+      "is full, publishes fail with OOM, while consumers go on. Give every node the same value.")                      \
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "The time to live of a lock or session that is created without TTL.")   \
     X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "",                                                              \
       "The capacity of this node's cache of recently read strings. It does not limit the stored keys. A number "       \

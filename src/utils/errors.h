@@ -75,7 +75,7 @@
       "The disk is full, or only its reserve is left. The command was not executed.",                                  \
       "Free disk space. Reads and lock releases still work.")                                                          \
     X(OOM, 507,                                                                                                        \
-      "The keys have filled CACHE_MEMORY. The command was not executed.",                                              \
+      "The keys have filled CACHE_MEMORY, or the topics QUEUE_MEMORY. The command was not executed.",                  \
       "Delete keys, give them a TTL, or raise the limit. CONFIG SET maxmemory overrides CACHE_MEMORY.")                \
     X(NOSCRIPT, 404, "The cluster has no script with this SHA-1 hash.", "Send the script's text with EVAL.")           \
     X(NOTBUSY, 409,                                                                                                    \

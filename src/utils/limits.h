@@ -114,7 +114,7 @@ enum {
     LIMIT_PENDING_PER_POSITION = 100 * 1000,       /* in flight, and as many that wait for their key; 25 MB each; beyond, nothing new is taken */
     LIMIT_DEAD_PER_POSITION = 1000 * 1000,         /* 250 MB: a consumer that refuses everything is held up, not the node */
     LIMIT_DELAYED_PER_PARTITION = 100 * 1000,      /* up to cluster version 8; each has a timer; PUBLISH_LIMIT beyond */
-    LIMIT_DELAYED_FACTOR = 20,                     /* later versions allow so many times more: 500 MB for each consumer group */
+    LIMIT_DELAYED_FACTOR = 20,                     /* later versions allow so many times more: about 500 MB */
     LIMIT_DELAY_DAYS = 366,                        /* the DELAY of a message */
     LIMIT_PRIORITY = 3,                            /* the highest PRIORITY of a message; each level has its own index */
     LIMIT_ERASED_PER_PARTITION = 1000 * 1000,      /* deleted in the middle, 8 bytes each */

@@ -50,6 +50,20 @@
       "Messages published to each of the 100 largest topics.")                                                         \
     X(QUEUE_GROUP_LAG, GAUGE, "synaxis_queue_group_lag", CONSUMER_GROUP,                                               \
       "Messages not yet delivered to a consumer group, for the 100 consumer groups that are furthest behind.")         \
+    X(QUEUE_GROUP_READY, GAUGE, "synaxis_queue_group_ready", CONSUMER_GROUP,                                           \
+      "Messages that a consumer group could receive now, including due, retried and redriven ones.")                   \
+    X(QUEUE_GROUP_DELAYED, GAUGE, "synaxis_queue_group_delayed", CONSUMER_GROUP,                                       \
+      "Messages of a consumer group that wait for their delay or backoff.")                                            \
+    X(QUEUE_GROUP_OLDEST_READY, GAUGE, "synaxis_queue_group_oldest_ready_seconds", CONSUMER_GROUP,                     \
+      "For how long the oldest ready message of a consumer group has been ready.")                                     \
+    X(QUEUE_GROUP_PAUSED, GAUGE, "synaxis_queue_group_paused", CONSUMER_GROUP,                                         \
+      "1 if a consumer group is paused.")                                                                              \
+    X(QUEUE_TOPIC_DISK_BYTES, GAUGE, "synaxis_queue_topic_disk_bytes", TOPIC,                                          \
+      "Bytes that a topic takes in this node's message files, for the 100 topics that take the most.")                 \
+    X(QUEUE_MEMORY_BYTES, GAUGE, "synaxis_queue_memory_bytes", NONE,                                                   \
+      "The memory of this node's topics, as counted against QUEUE_MEMORY.")                                            \
+    X(QUEUE_MEMORY_BOUND_BYTES, GAUGE, "synaxis_queue_memory_bound_bytes", NONE,                                       \
+      "The value of QUEUE_MEMORY.")                                                                                    \
     X(QUEUE_GROUP_IN_FLIGHT, GAUGE, "synaxis_queue_group_in_flight", CONSUMER_GROUP,                                   \
       "Deliveries to a consumer group that are neither acknowledged nor expired.")                                     \
     X(QUEUE_GROUP_DEAD, GAUGE, "synaxis_queue_group_dead", CONSUMER_GROUP, "Dead letters of a consumer group.")        \

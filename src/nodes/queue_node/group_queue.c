@@ -268,6 +268,7 @@ void queue_deliver(struct node *n, struct node_group *g)
         deliver_topics(n, g);
     }
     leader_entry_applied(g, &group_queue(g)->due);
+    leader_entry_applied(g, &group_queue(g)->memory);
     leader_entry_applied(g, &group_queue(g)->adoption);
     leader_entry_applied(g, &group_queue(g)->topics_due);
 }

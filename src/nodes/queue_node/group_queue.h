@@ -33,6 +33,7 @@ struct queue_machine {
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
     struct leader_entry due, topics_due; /* TICK */
+    struct leader_entry memory;   /* QUEUE_OP_MEMORY */
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
     uint64_t tidy_ms;
@@ -55,6 +56,7 @@ struct group_queue {
 
 struct node_queue {
     uint64_t renew_claims_ms; /* when claims_renew() next looks for old claims */
+    uint64_t memory_bytes, memory_turn; /* the last result of queue_memory_used(), and the turn in which it was measured */
     struct queue_out out;
     struct topics_out topics_out;
     struct queue_sm_stats counted; /* by the groups' machines while this node led */

@@ -41,6 +41,7 @@ static struct reply_format operation_format(slice_t request)
         [QUEUE_OP_AGAIN] = "b",
         [QUEUE_OP_RESET_FENCE] = "b{q}",
         [QUEUE_OP_MANAGE_STREAM] = "b",
+        [QUEUE_OP_CONTROL] = "b{q}*",
         [QUEUE_OP_PURGE] = "b{q}",
     };
     struct reader r = reader_of(request);

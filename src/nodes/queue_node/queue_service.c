@@ -12,6 +12,7 @@
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
 #include "nodes/service_calls.h"
+#include "nodes/queue_node/queue_memory.h"
 
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 
@@ -165,7 +166,8 @@ void queue_before_install(struct node *n, struct node_group *g)
 
 static void leader_changed(struct node *n, struct node_group *g)
 {
-    group_queue(g)->due = group_queue(g)->topics_due = group_queue(g)->adoption = (struct leader_entry){0};
+    group_queue(g)->due = group_queue(g)->topics_due = group_queue(g)->adoption = group_queue(g)->memory =
+        (struct leader_entry){0};
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, true);
 }
@@ -175,6 +177,7 @@ static void cron(struct node *n, struct node_group *g)
     queue_carry_duty(n, g);
     directory_streams_continue(n, g);
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
+    queue_memory_duty(n, g);
     queue_claims_serve(n, g);
     if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
         replies_go_on(n, g);
@@ -267,7 +270,7 @@ static enum space_need space_needed(slice_t payload)
         deletes_topic = kind == QUEUE_OP_DROP;
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN || kind == QUEUE_OP_GROUP || kind == QUEUE_OP_SEEK ||
-                kind == QUEUE_OP_PURGE || kind == QUEUE_OP_MANAGE_STREAM;
+                kind == QUEUE_OP_PURGE || kind == QUEUE_OP_CONTROL || kind == QUEUE_OP_MANAGE_STREAM;
         break;
     case SERVICE_TOPICS:
         deletes_topic = kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END;

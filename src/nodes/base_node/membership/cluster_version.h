@@ -108,6 +108,12 @@ enum {
     FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
     /* Members admit gateways, and the engine keeps the replies for a quiet node longer than those for busy ones. */
     FEATURE_GATEWAYS = 10,
+    /* Consumer groups share the records of delayed messages, ORDERED keys have digests, a last redelivery is made
+     * alone, and QUEUE_OP_CONTROL and QUEUE_OP_MEMORY exist. */
+    FEATURE_QUEUE_CONTROL = 10,
+    FEATURE_CHUNK_REWRITES = 10, /* A chunk of messages may lack the finished ones between its first and its last. */
+    FEATURE_TOPIC_FENCES = 10,   /* A new fencing token reaches all Raft groups of its topic (QUEUE_OP_RAISE_FENCE). */
+    FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

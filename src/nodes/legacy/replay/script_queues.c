@@ -93,6 +93,9 @@ static void put_refusal(enum publish_status st, struct buf *reply)
     case PUBLISH_LIMIT:
         resp_error(reply, "BUSY", "the partition has too many delayed messages: it was not published");
         break;
+    case PUBLISH_NO_MEMORY:
+        buf_append_str(reply, QUEUE_NO_MEMORY);
+        break;
     case PUBLISH_FULL:
         resp_error(reply, "BUSY",
                    "the nodes keep as many messages as they can prove to each other: consume or delete some");

@@ -244,6 +244,7 @@ static void put_refusal(struct buf *b, enum publish_status st, slice_t topic, ui
     case PUBLISH_FULL:
         resp_error(b, "BUSY", "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and retry");
         break;
+    case PUBLISH_NO_MEMORY: buf_append_str(b, QUEUE_NO_MEMORY); break;
     case PUBLISH_TOO_LARGE: resp_error(b, "LIMIT", "the message is too large: nothing was published"); break;
     case PUBLISH_NO_PRIORITIES:
         buf_append_str(b, QUEUE_NO_PRIORITIES);

@@ -23,6 +23,8 @@ static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
     [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
     [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
     [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_CONTROL] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_MEMORY] = QUEUE_ALLOW_EMPTY,
+    [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_NOBODY,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
@@ -117,7 +119,8 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     enum queue_authorization rule = queue_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
     return rule == QUEUE_ALLOW_EMPTY
-               ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && is_bare(r, sm->cluster_version)
+               ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 &&
+                     (h.kind == QUEUE_OP_MEMORY ? reader_left(&r) == 1 : is_bare(r, sm->cluster_version))
            : rule == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
            : rule == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
                                         : false;

@@ -1,6 +1,7 @@
 /* Every invariant of the queue state machine that holds between applies: structure, Q3 dense offsets with ascending ids, Q4 one message of a key, Q5
  * one live delivery, Q8 dead is dead and nothing else, Q12 the floor of a queue topic is behind every position. O(everything). */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 #include "utils/hash.h"
 
@@ -40,7 +41,10 @@ static void check_pend(const struct pend *r)
 
 static void check_pends(const struct position *pos)
 {
-    uint32_t n[PEND_DEAD + 1] = {0}, delayed = 0, available = 0;
+    uint32_t deferred[2] = {0};
+    position_count_bits(pos, deferred);
+    syn_assert(deferred[false] + deferred[true] == pos->n_deferred);
+    uint32_t n[PEND_DEAD + 1] = {[PEND_WAITING] = deferred[false], [PEND_AVAILABLE] = deferred[true]}, delayed = deferred[false], available = deferred[true];
     const struct pend *before = NULL;
     list_each(it, (struct list *)&pos->pends) {
         const struct pend *r = CONTAINER_OF(it, struct pend, all);
@@ -52,7 +56,7 @@ static void check_pends(const struct position *pos)
     }
     syn_assert(n[PEND_IN_FLIGHT] == pos->n_in_flight && n[PEND_AVAILABLE] == pos->n_available && n[PEND_DEAD] == pos->n_dead);
     syn_assert(n[PEND_WAITING] + n[PEND_BLOCKED] == pos->n_waiting);
-    syn_assert(pos->pends_by_offset.count == (size_t)position_unsettled(pos) + pos->n_dead);
+    syn_assert(pos->pends_by_offset.count + pos->n_deferred == (size_t)position_unsettled(pos) + pos->n_dead);
     for (int priority = 0; priority < PRIORITIES; priority++) {
         available += check_tree(pos->available[priority], PEND_AVAILABLE);
     }
@@ -104,15 +108,6 @@ static void check_messages(const struct partition *p)
         syn_assert(offset > p->floor && offset < p->end && (i == 0 || offset > before));
         before = offset;
     }
-    uint32_t delayed = 0;
-    for (size_t i = 0; i < p->delayed.len; i++) {
-        const struct delayed *d = *(struct delayed **)vec_at(&p->delayed, i, sizeof d);
-        syn_assert(i == 0 || d->offset > before);
-        syn_assert(d->gone || (d->offset >= p->floor && timer_armed(&d->due.timer)));
-        before = d->offset;
-        delayed += !d->gone;
-    }
-    syn_assert(delayed == p->n_delayed);
     for (size_t i = 0; i < p->marks.len; i++) {
         const struct mark *m = vec_at(&p->marks, i, sizeof *m);
         syn_assert(m->first < p->end && m->bytes <= p->bytes_total && (i == 0 ? m->first <= p->floor : m->first > p->floor && m->first > before));
@@ -157,6 +152,7 @@ void queue_sm_check(const struct queue_sm *sm)
             const struct partition *p = t->parts[i];
             syn_assert(p->topic == t && (i == 0 || t->parts[i - 1]->number < p->number));
             check_partition(p);
+            delays_check(sm, p);
             list_each(in, (struct list *)&p->positions_all) {
                 in_flight += CONTAINER_OF(in, struct position, all)->n_in_flight;
                 dead += CONTAINER_OF(in, struct position, all)->n_dead;

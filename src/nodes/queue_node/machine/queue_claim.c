@@ -4,6 +4,9 @@
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
 #include "nodes/queue_node/machine/queue_claimable.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 #include "utils/hash.h"
 #include "utils/version_limits.h"
@@ -86,12 +89,17 @@ static bool claim_fits(struct claiming *cl, uint64_t offset)
 static void claim_available(struct queue_sm *sm, struct claiming *cl)
 {
     struct pend *r;
-    while (cl->left > 0 && (r = tree_from(cl->pos->available[cl->priority], 0)) != NULL) {
+    while (cl->left > 0 && !position_has_enough_in_flight(sm, cl->pos) && (r = position_next_available(sm, cl->pos, cl->priority)) != NULL) {
+        /* A last redelivery is made alone, so that a message that fails its whole batch takes no others with it. */
+        bool is_last = cl->pos->part->is_upgraded && r->deliveries > 0 && r->deliveries + 1 == cl->pos->part->topic->config.max_deliver;
         if (cl->pos->part->topic->config.stream && part_deleted(cl->pos->part, r->offset)) {
             pend_done(sm, r);
         } else if (pend_exhausted(r)) { /* the limit was lowered meanwhile */
             pend_die(sm, r, SLICE_LIT("delivery limit"));
+        } else if (is_last && cl->n > 0) {
+            cl->left = 0;
         } else if (claim_fits(cl, r->offset)) {
+            cl->left = is_last ? 1 : cl->left;
             pend_leave(sm, r);
             deliver(sm, cl, r);
         }
@@ -104,17 +112,26 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     struct position *pos = cl->pos;
     struct partition *p = pos->part;
     struct stream_id id = ids_get(&p->ids, &cl->ids, offset);
-    const struct delayed *d = p->n_delayed > 0 ? part_delayed(p, offset) : NULL;
-    uint32_t key = part_key(p, offset);
-    if (cl->op->no_ack && d == NULL && key == 0) {
+    struct delayed *d = p->delayed.len > 0 ? part_delayed(p, offset) : NULL;
+    if (d != NULL && d->is_due) {
+        delayed_release(sm, d);
+        d = NULL;
+    } else if (d != NULL && p->is_upgraded) {
+        position_take_delayed(sm, pos, d);
+        return;
+    }
+    struct message_key key = part_message_key(p, offset);
+    if (cl->op->no_ack && d == NULL && key.hash == 0) {
         count_delivery(sm, pos, id, false);
         put_delivery(cl, offset, ++p->deliveries, 1, id);
         return;
     }
     struct pend *r = pend_new(sm, pos, offset, id);
     r->priority = priority;
-    r->not_before_ms = d != NULL ? d->due.timer.at_ms : 0;
-    if (!pend_take_key(sm, r, key)) {
+    r->not_before_ms = d != NULL ? d->due_ms : 0;
+    r->key = key.hash;
+    r->key_digest = key.digest;
+    if (!pend_take_key(sm, r)) {
         return;
     }
     if (d != NULL) {
@@ -260,8 +277,8 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
         no->code = QUEUE_NO_GROUP;
         return;
     }
-    if (pos == NULL && bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
-        *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = "consumer groups of a partition"};
+    if (pos == NULL && part_refuses_position(sm, p) != NULL) {
+        *no = (struct claim_refusal){.code = QUEUE_LIMIT, .limit = part_refuses_position(sm, p)};
         return;
     }
     queue_snap_touch(sm, p);
@@ -287,8 +304,10 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     cl->consumer = c;
     cl->ids = (struct id_cursor){0};
     cl->size.mark_end = 0;
-    claim_available(sm, cl);
-    (cl->priority > 0 ? claim_lane : claim_new)(sm, cl);
+    if (!pos->is_paused) {
+        claim_available(sm, cl);
+        (cl->priority > 0 ? claim_lane : claim_new)(sm, cl);
+    }
     cl->left = cl->steps > 0 ? cl->left : 0;
     if (t->config.stream && cl->op->keeps_consumer) {
         sm->out->results[sm->out->n_results - 1].new_consumer |= pos->n_consumers > consumers;

@@ -1,9 +1,34 @@
 /* Predicts what a claim would find, without changing the state (queue_claimable.h, queue_sm.h). */
 #include "nodes/queue_node/machine/queue_claimable.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 /* Publishers can fill a partition and a position with delayed messages. A position takes both, and as many again from
  * NACK, before it is full. */
 enum { DELAYED_HEADROOM = 3 };
+
+bool position_has_enough_in_flight(const struct queue_sm *sm, const struct position *pos)
+{
+    return budget_caps_pends(sm, pos->n_in_flight) && !pos->part->topic->config.stream;
+}
+
+static bool would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority)
+{
+    return !part_erased(pos->part, offset) && (position_key_is_busy(sm, pos, part_message_key(pos->part, offset)) ||
+                                               position_awaits_predecessor(pos, offset, priority));
+}
+
+/* Returns true if the message would need a waiting pend for which there is no memory. */
+static bool lacks_memory_to_wait(const struct queue_sm *sm, const struct position *pos, uint64_t offset,
+                                 uint8_t priority)
+{
+    if (sm->memory_level < QUEUE_MEMORY_FULL || !budget_caps_pends(sm, position_unsettled(pos) - pos->n_deferred)) {
+        return false;
+    }
+    const struct delayed *d = pos->part->is_upgraded ? part_delayed(pos->part, offset) : NULL;
+    return (d != NULL && !d->is_due && !position_can_defer(sm, pos, d)) || would_block(sm, pos, offset, priority);
+}
 
 /* Each kind of pend has its own limit, and each priority some more room, so that what waits cannot keep out what could
  * be delivered. Available pends need no limit, because they are delivered before new messages are taken. */
@@ -16,12 +41,13 @@ bool position_full(const struct queue_sm *sm, const struct position *pos, bool n
         return position_pends_full(sm, pos, no_ack) || bound_reached(b, BOUND_DEAD, pos->n_dead);
     }
     if (bound_reached(b, BOUND_DEAD, pos->n_dead) || bound_reached(b, BOUND_PENDING, pos->n_in_flight) ||
-        bound_reached(b, BOUND_DELAYED, pos->n_delayed / (DELAYED_HEADROOM * LIMIT_DELAYED_FACTOR))) {
+        bound_reached(b, BOUND_DELAYED, pos->n_delayed / (DELAYED_HEADROOM * LIMIT_DELAYED_FACTOR)) ||
+        position_has_enough_in_flight(sm, pos) || budget_stops_failures(sm, pos) ||
+        lacks_memory_to_wait(sm, pos, offset, priority)) {
         return true;
     }
     return bound_reached(b, BOUND_PENDING, (pos->n_waiting - pos->n_delayed) / (1u + priority)) &&
-           !part_erased(p, offset) &&
-           (position_key_is_busy(sm, pos, part_key(p, offset)) || position_awaits_predecessor(pos, offset, priority));
+           would_block(sm, pos, offset, priority);
 }
 
 bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,
@@ -33,13 +59,18 @@ bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const stru
 
 static struct queue_offer position_offer(const struct queue_sm *sm, const struct position *pos, bool no_ack)
 {
+    if (pos->is_paused || position_has_enough_in_flight(sm, pos)) {
+        return (struct queue_offer){0};
+    }
     for (int priority = pos->part->lanes != NULL ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
         uint64_t first = pos->next,
                  count = priority > 0 ? position_lane_left(pos, (uint8_t)priority, &first) : pos->part->end - first;
         if (count > 0 && !position_has_taken(pos, first) && position_full(sm, pos, no_ack, first, (uint8_t)priority)) {
             count = 0;
         }
-        count += pos->available[priority] != NULL ? pos->n_available : 0;
+        count += pos->available[priority] != NULL || position_first_due(pos, (uint8_t)priority) != NULL
+                     ? pos->n_available
+                     : 0;
         if (count > 0) {
             return (struct queue_offer){(uint8_t)(priority + 1),
                                         count < LIMIT_CLAIM_MESSAGES ? (uint32_t)count : LIMIT_CLAIM_MESSAGES};
@@ -122,11 +153,15 @@ const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim
     for (uint32_t i = 0; t != NULL && i < c->n_parts; i++) {
         const struct partition *p = topic_part(t, le32_get(c->parts.ptr + (size_t)i * 12));
         const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-        if (pos == NULL || pos->next >= p->end) {
+        if (pos == NULL || pos->next >= p->end || pos->is_paused) {
             continue;
         }
         if (bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead)) {
-            return "dead messages of a consumer group: QUEUE.REDRIVE or QUEUE.SEEK takes them out of the way";
+            return "dead messages of a consumer group: QUEUE.REDRIVE, QUEUE.DISCARD or QUEUE.SEEK takes them out of "
+                   "the way";
+        }
+        if (budget_stops_failures(sm, pos)) {
+            return "dead or retried messages for QUEUE_MEMORY: use QUEUE.REDRIVE or QUEUE.DISCARD, or raise it";
         }
         if (t->config.stream && position_pends_full(sm, pos, c->no_ack)) {
             return part_bounded_by_memory(sm, p) ? QUEUE_LIMIT_MEMORY : TOO_MANY_PENDING;

@@ -18,6 +18,9 @@ static inline bool has_work_queue_limits(const struct queue_sm *sm, const struct
 bool position_full(const struct queue_sm *sm, const struct position *pos, bool no_ack, uint64_t offset,
                    uint8_t priority);
 
+/* Returns true if the memory budget allows the position no further delivery. */
+bool position_has_enough_in_flight(const struct queue_sm *sm, const struct position *pos);
+
 /* Returns false if, under PBFT, the directory does not assign the partition to the claim's consumer. *since is then the
  * generation of its assignment. */
 bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,

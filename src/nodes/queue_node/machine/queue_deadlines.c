@@ -3,6 +3,7 @@
  * A timer that has passed moves from the wheel to the sorted list of its class (state_machine/horizon.h). It stays
  * there until a TICK has room for it and, if it is renewable, a horizon that has reached it. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 #include "utils/array.h"
 
@@ -128,8 +129,13 @@ uint32_t due_gather(struct queue_sm *sm, uint64_t horizon_ms, uint32_t max)
     }
     for (struct queue_due *d; n < max && (d = first_overdue(sm, horizon_ms)) != NULL;) {
         queue_snap_touch(sm, due_part(d)); /* A snapshot in progress must see the timer while it is armed. */
+        if (first_overdue(sm, horizon_ms) != d) {
+            continue; /* The upgrade of its partition has removed it. */
+        }
         if (d->kind == QDUE_PEND) {
             queue_snap_pend(sm, CONTAINER_OF(d, struct pend, due));
+        } else if (d->kind == QDUE_DELAYED) {
+            queue_snap_delayed(sm, CONTAINER_OF(d, struct delayed, due));
         }
         list_remove(&d->timer.link);
         *array_push(sm->due, n, sm->cap_due) = d;

@@ -36,6 +36,9 @@ struct queue_due {
     uint8_t kind;
 };
 
+/* The key of a message in an ORDERED topic. `hash` is 0 if it has none (queue_ordered_keys.h). */
+struct message_key { uint32_t hash; uint64_t digest; };
+
 enum pend_state { PEND_NEW = 0, PEND_IN_FLIGHT, PEND_AVAILABLE, PEND_WAITING, PEND_BLOCKED, PEND_DEAD };
 
 /* Why and when a message died. */
@@ -52,7 +55,7 @@ struct pend {
     struct queue_due due;      /* IN_FLIGHT: visibility; WAITING: not_before_ms */
     struct map_node by_offset;
     struct list all;           /* position.pends, by offset */
-    struct list in_consumer;   /* IN_FLIGHT: consumer.pends, by delivery */
+    struct list in_consumer;   /* IN_FLIGHT: consumer.pends, by delivery. AVAILABLE: position.ready */
     struct list in_chain;      /* key_chain.pends, by offset; everything but DEAD of a key in an ORDERED topic */
     struct pend *left[PEND_TREES], *right[PEND_TREES]; /* queue_tree.c; unused: the free list by left[0] */
     struct position *pos;
@@ -66,6 +69,8 @@ struct pend {
     uint64_t delivered_ms;     /* log time of it, less what XCLAIM IDLE said (modulo 2^64) */
     uint64_t visibility_ms;    /* of it; 0: no deadline */
     uint64_t not_before_ms;    /* WAITING, BLOCKED: not due before this log time */
+    uint64_t ready_ms;         /* AVAILABLE in an upgraded partition: the log time at which it became so; otherwise 0 */
+    uint64_t key_digest;
     uint32_t deliveries;
     uint32_t key;              /* 0: none, or the topic is not ORDERED */
     uint32_t saved;            /* as in struct snap_item */
@@ -80,7 +85,7 @@ struct key_chain {
     struct pend *active;       /* NULL while the first one waits for a message that it has overtaken */
     struct pend *inserted[PRIORITIES]; /* where the last insertion of each priority was; the next one is mostly near */
     struct key_chain *next_free;
-    uint32_t key;
+    struct message_key key;
 };
 
 struct consumer {
@@ -121,6 +126,12 @@ struct position {
     uint64_t pend_bytes, consumer_bytes; /* its share of queue_sm.group_bytes; the second includes the position itself */
     uint32_t n_in_flight, n_available, n_waiting /* and blocked */, n_dead;
     uint32_t n_delayed;        /* those of n_waiting that have a not_before_ms */
+    uint32_t n_retrying;       /* those of n_delayed that have been delivered */
+    uint32_t n_deferred;       /* those of n_waiting and n_available that have no pend (queue_delayed.h) */
+    uint32_t slot;             /* 1 plus its bit in the records of delayed messages, or 0 until it needs one */
+    bool is_paused;
+    struct list ready;         /* the available pends, by pend_ready_ms() */
+    uint64_t note_bytes;       /* the size of the notes of its dead pends */
     struct map keys;
     struct map consumers_by_name;
     struct list consumers;
@@ -162,17 +173,10 @@ struct id_cursor {
     uint64_t run_n;
 };
 
-struct delayed {
-    struct queue_due due;
-    struct partition *part;
-    uint64_t offset;
-    bool gone;                 /* due, or trimmed: waits to be taken out of partition.delayed */
-    uint32_t in_snapshot;      /* gone: number of the one that has it nevertheless */
-};
-
 /* queue_sizes.c: of a partition, when it was last looked at, and sums of these. */
 struct topic_size {
     uint64_t messages, bytes, memory;
+    uint64_t budgeted;         /* what counts against QUEUE_MEMORY */
     uint64_t backlog;          /* the messages that wait for a consumer */
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */
     uint64_t published;        /* of a topic: while this node led */
@@ -195,7 +199,12 @@ struct partition {
     struct offset_set erased;  /* in [floor, end) */
     struct vec gaps;           /* struct gap, sorted, above floor, up to end. Mostly none */
     struct vec delayed;        /* struct delayed *, by offset; some are gone */
-    uint32_t n_delayed;        /* those that are not */
+    uint32_t n_delayed;        /* those that are neither gone nor due */
+    struct delay_index *delays; /* owned; NULL until a message has a delay (queue_delayed.h) */
+    struct vec digests;        /* uint64_t, ORDERED: for the last of `keys`, from upgraded_at on */
+    uint64_t upgraded_at;      /* the first offset that was published after part_upgrade() */
+    bool is_upgraded;          /* It follows the rules of FEATURE_QUEUE_CONTROL. A stream never does. */
+    bool has_exact_keys;       /* Keys are compared by their digests too. */
     struct lanes *lanes;       /* owned; NULL until a message has a priority (queue_priority.h) */
     uint64_t forgotten_as_of;  /* the highest queue_group.as_of of a GROUP_DESTROY */
     struct queue_due age;
@@ -278,6 +287,7 @@ struct queue_sm {
     uint64_t n_unattached_elsewhere; /* unattached streams outside database 0 */
     uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
     uint64_t group_bytes;      /* the same for their consumer groups; not stored, but recomputed from a snapshot */
+    uint8_t memory_level;      /* enum queue_memory_level */
     bool in_command;           /* during queue_sm_execute */
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
@@ -311,6 +321,9 @@ static inline slice_t topic_name(const struct topic *t) { return slice_of(t->nam
 static inline slice_t position_name(const struct position *p) { return slice_of(p->name, p->name_len); }
 static inline slice_t consumer_name(const struct consumer *c) { return slice_of(c->name, c->name_len); }
 static inline uint32_t position_unsettled(const struct position *p) { return p->n_in_flight + p->n_available + p->n_waiting; }
+static inline struct message_key pend_key(const struct pend *r) { return (struct message_key){r->key, r->key_digest}; }
+/* Returns the log time since which a pend is available. It is an estimate if that was before the upgrade. */
+static inline uint64_t pend_ready_ms(const struct pend *r) { return r->ready_ms != 0 ? r->ready_ms : r->not_before_ms != 0 ? r->not_before_ms : r->delivery != 0 ? r->delivered_ms : UINT64_MAX; }
 static inline bool topic_is_log(const struct topic *t) { return t->config.retention_bytes > 0 || t->config.max_age_ms > 0; }
 static inline bool topic_is_keyed(const struct topic *t) { return t->version >= STREAM_UNATTACHED; }
 static inline bool topic_is_flushed(const struct queue_sm *sm, const struct topic *t)
@@ -461,10 +474,6 @@ bool part_erased(const struct partition *p, uint64_t offset);
 /* Returns the index of the first erased offset at or after this one. */
 static inline size_t part_erased_from(const struct partition *p, uint64_t offset) { return p->erased.len > 0 ? offset_set_rank(&p->erased, offset) : 0; }
 bool part_deleted(const struct partition *p, uint64_t offset);       /* below the floor or erased */
-struct delayed *part_delayed(const struct partition *p, uint64_t offset); /* NULL: due */
-void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t at_ms);
-void part_delayed_gone(struct queue_sm *sm, struct delayed *d);
-void part_delayed_tidy(struct partition *p);
 uint64_t part_live(const struct partition *p);  /* messages at or above the floor that are not erased */
 uint64_t part_floor_of_newest(const struct partition *p, uint64_t most); /* requires most <= part_live(p) */
 uint64_t part_bytes(const struct partition *p);
@@ -496,11 +505,11 @@ struct pend *pend_new_near(struct queue_sm *sm, struct position *pos, uint64_t o
 void pend_leave(struct queue_sm *sm, struct pend *r);     /* its state: PEND_NEW again, in no list but by offset and by key */
 void pend_free(struct queue_sm *sm, struct pend *r);      /* PEND_NEW only */
 /* A key is asked for; true when it is free, false: r is BLOCKED now. */
-bool pend_take_key(struct queue_sm *sm, struct pend *r, uint32_t key);
+bool pend_take_key(struct queue_sm *sm, struct pend *r);
 void pend_drop_key(struct queue_sm *sm, struct pend *r);  /* the next of its key is ready */
 /* Readies the first pend of a chain that has no active one, unless it must still wait. `ch` may be NULL. */
 void chain_resume(struct queue_sm *sm, struct key_chain *ch);
-bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, uint32_t key);
+bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, struct message_key key);
 void pend_ready(struct queue_sm *sm, struct pend *r);     /* WAITING until not_before_ms, or AVAILABLE */
 void pend_done(struct queue_sm *sm, struct pend *r);      /* acknowledged, or forgotten: it is freed */
 void pend_die(struct queue_sm *sm, struct pend *r, slice_t reason);
@@ -511,7 +520,7 @@ void pend_set_available(struct pend *r);
 void pend_set_waiting(struct queue_sm *sm, struct pend *r);
 void pend_set_blocked(struct pend *r);
 void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_t reason);
-struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t key);
+struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, struct message_key key);
 void chain_insert(struct key_chain *ch, struct pend *r);
 
 /* queue_claim.c */
@@ -523,6 +532,7 @@ bool pend_exhausted(const struct pend *r);
 uint64_t position_next_unread(const struct position *pos);
 
 /* queue_settle.c */
+void pend_redrive(struct queue_sm *sm, struct pend *r); /* Makes a dead pend available again. */
 void queue_op_settle(struct queue_sm *sm, struct reader *r);
 void queue_op_release(struct queue_sm *sm, struct reader *r);
 void queue_op_redrive(struct queue_sm *sm, struct reader *r);
@@ -539,6 +549,7 @@ void queue_sizes_touch(struct queue_sm *sm, struct partition *p);    /* it chang
 void queue_sizes_drop(struct queue_sm *sm, struct partition *p);     /* it is about to go */
 void queue_sizes_check(const struct queue_sm *sm);
 uint64_t position_lag(const struct position *pos);                   /* messages that it has not taken */
+uint64_t position_lag_from(const struct position *pos, uint64_t from); /* the same, from an offset between `next` and the end */
 
 /* queue_key_streams.c */
 void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version); /* an empty one that belongs to a key */
@@ -580,6 +591,7 @@ bool small_is_complete(const struct partition *p);             /* it is not smal
 void small_free_spilled(struct queue_sm *sm);
 
 /* queue_stream.c */
+bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool trims); /* Returns true if the message was stored. */
 uint64_t part_offset_after(const struct partition *p, struct stream_id id); /* the first offset with a greater ID, or p->end */
 struct stream_id part_lowest_last_id(const struct partition *p);            /* the lowest ID that XSETID may set */
 void queue_op_group(struct queue_sm *sm, struct reader *r);

@@ -3,6 +3,7 @@
 
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/queue_node/machine/topics.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 #include "utils/hash.h"
 
 /* The root of a stream's ID is FIRST_ROOT plus the group's number (10 bits) and a serial number. The directory's IDs

@@ -7,17 +7,15 @@
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 #include "utils/alloc.h"
 #include "utils/version_limits.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)
 {
     return vec_at(&p->marks, i, sizeof(struct mark));
-}
-
-static struct delayed *delayed_at(const struct partition *p, size_t i)
-{
-    return *(struct delayed **)vec_at(&p->delayed, i, sizeof(struct delayed *));
 }
 
 bool part_erased(const struct partition *p, uint64_t offset)
@@ -72,7 +70,7 @@ uint64_t part_min_next(const struct partition *p)
     return min;
 }
 
-static void mark_add(struct queue_sm *sm, struct partition *p, uint64_t bytes)
+static void mark_add(struct queue_sm *sm, struct partition *p, uint64_t bytes, uint64_t delay_ms)
 {
     const struct topic_config *c = &p->topic->config;
     uint64_t share = c->retention_bytes / MARK_SHARE, bound = MARK_BYTES;
@@ -83,70 +81,8 @@ static void mark_add(struct queue_sm *sm, struct partition *p, uint64_t bytes)
         m = vec_push(&p->marks, sizeof *m);
         *m = (struct mark){.first = p->end, .bytes = p->bytes_total, .first_ms = sm->age_ms};
     }
-    m->last_ms = sm->age_ms;
+    m->last_ms = m->last_ms > sm->age_ms + delay_ms ? m->last_ms : sm->age_ms + delay_ms;
     p->bytes_total += bytes;
-}
-
-struct delayed *part_delayed(const struct partition *p, uint64_t offset)
-{
-    size_t low = 0, high = p->delayed.len;
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        if (delayed_at(p, mid)->offset < offset) {
-            low = mid + 1;
-        } else {
-            high = mid;
-        }
-    }
-    struct delayed *d = low < p->delayed.len ? delayed_at(p, low) : NULL;
-    return d != NULL && d->offset == offset && !d->gone ? d : NULL;
-}
-
-void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t at_ms)
-{
-    struct delayed *d = xcalloc(1, sizeof *d);
-    d->due.kind = QDUE_DELAYED;
-    timer_init(&d->due.timer);
-    d->part = p;
-    d->offset = offset;
-    wheel_set(&sm->wheel, &d->due.timer, at_ms);
-    *(struct delayed **)vec_push(&p->delayed, sizeof d) = d;
-    p->n_delayed++;
-}
-
-/* Taken out at the front at once, in the middle when half of them are gone. None is freed while a snapshot reads them (queue_snapshot_write.c). */
-void part_delayed_gone(struct queue_sm *sm, struct delayed *d)
-{
-    struct partition *p = d->part;
-    if (!d->gone) {
-        d->gone = true;
-        d->in_snapshot = p->delayed.keep ? sm->snap_writer.generation : 0;
-        wheel_cancel(&sm->wheel, &d->due.timer);
-        p->n_delayed--;
-    }
-    while (p->delayed.len > 0 && delayed_at(p, 0)->gone) {
-        if (!p->delayed.keep) {
-            free(delayed_at(p, 0));
-        }
-        vec_pop_front(&p->delayed, 1, sizeof d);
-    }
-    part_delayed_tidy(p);
-}
-
-void part_delayed_tidy(struct partition *p)
-{
-    if (!p->delayed.keep && p->delayed.len > 16 && p->delayed.len > 2 * (size_t)p->n_delayed) {
-        size_t n = 0;
-        for (size_t i = 0; i < p->delayed.len; i++) {
-            struct delayed *d = delayed_at(p, i);
-            if (d->gone) {
-                free(d);
-            } else {
-                *(struct delayed **)vec_at(&p->delayed, n++, sizeof d) = d;
-            }
-        }
-        p->delayed.len = n;
-    }
 }
 
 void part_dirty(struct queue_sm *sm, struct partition *p)
@@ -204,7 +140,9 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     lanes_trim(sm, p, to);
     if (p->topic->config.ordered) {
         vec_pop_front(&p->keys, to - p->floor - gaps, sizeof(uint32_t));
+        vec_pop_front(&p->digests, p->digests.len > p->keys.len ? p->digests.len - p->keys.len : 0, sizeof(uint64_t));
     }
+    uint64_t from = p->floor;
     p->floor = to;
     offset_set_pop_front(&p->erased, erased);
     while (p->gaps.len > 0 && ((struct gap *)vec_at(&p->gaps, 0, sizeof(struct gap)))->to <= to) {
@@ -213,8 +151,11 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     while (p->marks.len > 0 && (p->marks.len > 1 ? mark_at(p, 1)->first : p->end) <= to) {
         vec_pop_front(&p->marks, 1, sizeof(struct mark));
     }
-    while (p->delayed.len > 0 && delayed_at(p, 0)->offset < to) {
-        part_delayed_gone(sm, delayed_at(p, 0));
+    delayed_each(d, p, from) {
+        if (d->offset >= to) {
+            break;
+        }
+        delayed_release(sm, d);
     }
     ids_trim(&p->ids, to);
     small_trim(sm, p);
@@ -222,8 +163,8 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     return n;
 }
 
-/* How far RETENTION and MAXAGE let the floor rise. */
-static uint64_t retention_floor(const struct queue_sm *sm, const struct partition *p)
+/* How far RETENTION lets the floor rise, together with MAXAGE if `by_age` is set. */
+static uint64_t retention_floor(const struct queue_sm *sm, const struct partition *p, bool by_age)
 {
     const struct topic_config *c = &p->topic->config;
     uint64_t floor = p->floor;
@@ -231,7 +172,7 @@ static uint64_t retention_floor(const struct queue_sm *sm, const struct partitio
         const struct mark *m = mark_at(p, i);
         bool last = i + 1 == p->marks.len;
         bool big = c->retention_bytes > 0 && !last && p->bytes_total - m->bytes > c->retention_bytes;
-        bool old = c->max_age_ms > 0 && sm->age_ms >= add_sat(m->last_ms, c->max_age_ms);
+        bool old = by_age && c->max_age_ms > 0 && sm->age_ms >= add_sat(m->last_ms, c->max_age_ms);
         if (!big && !old) {
             break;
         }
@@ -242,7 +183,8 @@ static uint64_t retention_floor(const struct queue_sm *sm, const struct partitio
 
 static uint64_t part_lowest(const struct partition *p)
 {
-    uint64_t low = p->floor;
+    const struct delayed *d = delayed_next(p, &(struct delayed_cursor){0});
+    uint64_t low = d != NULL && d->offset < p->floor ? d->offset : p->floor;
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         if (!list_empty(&pos->pends)) {
@@ -274,7 +216,12 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
     const struct topic_config *c = &p->topic->config;
     if (!c->stream) {
         uint64_t next = part_min_next(p);
-        part_raise(sm, p, topic_is_log(p->topic) ? retention_floor(sm, p) : next == UINT64_MAX ? p->floor : next);
+        if (topic_is_log(p->topic)) {
+            part_expire(sm, p, p->is_upgraded ? retention_floor(sm, p, false) : p->floor, false);
+            part_expire(sm, p, retention_floor(sm, p, true), true);
+        } else {
+            part_raise(sm, p, next == UINT64_MAX ? p->floor : next);
+        }
         for (uint8_t priority = 1; p->lanes != NULL && !topic_is_log(p->topic) && priority < PRIORITIES; priority++) {
             p->lanes->floor[priority] = lane_lowest_cursor(p, priority);
         }
@@ -292,6 +239,9 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
     if (start > p->start) {
         p->start = start;
         queue_emit_trimmed(sm, p, start);
+    }
+    if (p->is_upgraded && !p->has_exact_keys && p->topic->config.ordered && start >= p->upgraded_at) {
+        part_use_exact_keys(sm, p);
     }
     if (topic_is_keyed(p->topic) && !p->is_small && p->floor == p->end) {
         p->is_small = true;
@@ -313,12 +263,9 @@ void parts_settle(struct queue_sm *sm)
 void part_fini(struct queue_sm *sm, struct partition *p)
 {
     p->dirty = true; /* nothing of it is to be looked at any more */
+    delays_free(sm, p);
     list_each_safe(it, &p->positions_all) {
         position_free(sm, CONTAINER_OF(it, struct position, all));
-    }
-    for (size_t i = 0; i < p->delayed.len; i++) {
-        wheel_cancel(&sm->wheel, &delayed_at(p, i)->due.timer);
-        free(delayed_at(p, i));
     }
     wheel_cancel(&sm->wheel, &p->age.timer);
     map_fini(&p->positions);
@@ -329,7 +276,7 @@ void part_fini(struct queue_sm *sm, struct partition *p)
     vec_fini(&p->keys);
     offset_set_fini(&p->erased);
     vec_fini(&p->gaps);
-    vec_fini(&p->delayed);
+    vec_fini(&p->digests);
 }
 
 /* An id above the partition's last: the client's, half of it, or the time. */
@@ -374,16 +321,23 @@ uint64_t part_floor_of_newest(const struct partition *p, uint64_t most)
 
 static void part_append(struct queue_sm *sm, struct partition *p, const struct publish_item *it, struct stream_id id)
 {
-    mark_add(sm, p, it->body.len);
+    /* A short delay only makes its mark younger, so that its record need not stay for all of MAXAGE. */
+    bool has_own_age = !p->is_upgraded || it->delay_ms > p->topic->config.max_age_ms / (MARK_SHARE * MARK_SHARE);
+    struct message_key key = published_key(p, it);
+    mark_add(sm, p, it->body.len, has_own_age ? 0 : it->delay_ms);
     ids_append(&p->ids, p->end, id);
     if (it->priority > 0) {
-        lanes_append(sm, p, it->priority, it->key_hash);
+        lanes_append(sm, p, it->priority, key);
     }
     if (p->topic->config.ordered) {
         *(uint32_t *)vec_push(&p->keys, sizeof(uint32_t)) = it->key_hash;
+        if (p->is_upgraded) {
+            *(uint64_t *)vec_push(&p->digests, sizeof key.digest) = key.digest;
+        }
     }
     if (it->delay_ms > 0) {
-        part_delay(sm, p, p->end, add_sat(sm->time_ms, it->delay_ms));
+        uint64_t due_ms = add_sat(sm->time_ms, it->delay_ms);
+        delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age}, due_ms);
     } else {
         queue_emit_woken(sm, p);
     }
@@ -448,10 +402,10 @@ static void remember(struct queue_sm *sm, const struct publish_item *it, uint64_
     }
 }
 
-/* A delayed message becomes a pend when a position takes it, and the partition forgets it once all have. */
+/* A delayed message counts at each position that has taken it, and at the partition until all have. */
 static bool delays_are_full(const struct queue_sm *sm, const struct partition *p, uint32_t more)
 {
-    uint64_t most = p->n_delayed;
+    uint64_t most = delays_count(p, false, p->floor);
     if (sm->cluster_version < FEATURE_SHARED_GROUPS || p->topic->config.stream) {
         return bound_reached(sm->opt.bounds, BOUND_DELAYED, most + more);
     }
@@ -487,6 +441,9 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     }
     if (part_is_full(sm, p, it, 0)) {
         return PUBLISH_LIMIT;
+    }
+    if (budget_refuses_message(sm, p, it)) {
+        return PUBLISH_NO_MEMORY;
     }
     if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, before)) {
         return PUBLISH_FULL;

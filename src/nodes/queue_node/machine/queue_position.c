@@ -7,6 +7,8 @@
  * key at most one pend is not BLOCKED (the chain's active one) unless it is dead; Q8 dead is a state, so a message is dead or in its queue, never
  * both. */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -24,11 +26,6 @@ static bool consumer_eq(const struct map_node *n, const void *key)
 static bool pend_eq(const struct map_node *n, const void *key)
 {
     return CONTAINER_OF(n, struct pend, by_offset)->offset == *(const uint64_t *)key;
-}
-
-static bool chain_eq(const struct map_node *n, const void *key)
-{
-    return CONTAINER_OF(n, struct key_chain, by_key)->key == *(const uint32_t *)key;
 }
 
 /* Changes one of the position's two counts of bytes. FLUSHALL has already taken a flushed stream out of the sum. */
@@ -70,6 +67,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     map_init(&pos->keys);
     map_init(&pos->consumers_by_name);
     list_init(&pos->pends);
+    list_init(&pos->ready);
     list_init(&pos->consumers);
     map_insert(&p->positions, &pos->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&p->positions_all, &pos->all);
@@ -82,10 +80,11 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
 /* Its group has not seen r, which another one has: an own pend of the same message. */
 static void adopt(struct queue_sm *sm, struct position *pos, const struct pend *r)
 {
-    if (pend_find(pos, r->offset) == NULL && !part_erased(pos->part, r->offset)) {
+    if (pend_find(pos, r->offset) == NULL && !part_erased(pos->part, r->offset) && !delayed_has_slot(part_delayed(pos->part, r->offset), pos->slot)) {
         struct pend *mine = pend_new(sm, pos, r->offset, r->id);
         mine->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
         mine->key = r->key;
+        mine->key_digest = r->key_digest;
         mine->priority = r->priority;
     }
 }
@@ -93,12 +92,13 @@ static void adopt(struct queue_sm *sm, struct position *pos, const struct pend *
 void position_adopt(struct queue_sm *sm, struct position *pos)
 {
     struct partition *p = pos->part;
-    if (p->topic->config.stream || topic_is_log(p->topic) || (p->start == p->floor && p->lanes == NULL)) {
+    if (p->topic->config.stream || (p->start == p->floor && p->lanes == NULL)) {
         return;
     }
+    position_adopt_delayed(sm, pos);
     list_each(it, &p->positions_all) {
         struct position *other = CONTAINER_OF(it, struct position, all);
-        for (struct list *in = other->pends.next; other != pos && in != &other->pends; in = in->next) {
+        for (struct list *in = other->pends.next; other != pos && !topic_is_log(p->topic) && in != &other->pends; in = in->next) {
             const struct pend *r = CONTAINER_OF(in, struct pend, all);
             if (pend_has_passed(r)) {
                 adopt(sm, pos, r);
@@ -110,9 +110,10 @@ void position_adopt(struct queue_sm *sm, struct position *pos)
 
 void position_ready_new(struct queue_sm *sm, struct position *pos)
 {
+    position_undefer_new_keys(sm, pos);
     list_each(it, &pos->pends) {
         struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->state == PEND_NEW && pend_take_key(sm, r, r->key)) { /* what is dead stays so */
+        if (r->state == PEND_NEW && pend_take_key(sm, r)) { /* what is dead stays so */
             pend_ready(sm, r);
         }
     }
@@ -120,6 +121,7 @@ void position_ready_new(struct queue_sm *sm, struct position *pos)
 
 void position_free(struct queue_sm *sm, struct position *pos)
 {
+    position_forget_deferred(sm, pos, UINT64_MAX);
     while (!list_empty(&pos->pends)) { /* from the back: nobody behind it in its key becomes ready */
         struct pend *r = CONTAINER_OF(pos->pends.prev, struct pend, all);
         pend_leave(sm, r);
@@ -248,7 +250,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
 {
     struct position *pos = r->pos;
     queue_snap_pend(sm, r);
-    if (sm->out != NULL && !pos->part->topic->config.stream && position_unsettled(pos) >= bound_of(sm->opt.bounds, BOUND_PENDING)) {
+    if (sm->out != NULL && !pos->part->topic->config.stream && (sm->memory_level > 0 || position_unsettled(pos) >= bound_of(sm->opt.bounds, BOUND_PENDING))) {
         queue_emit_woken(sm, pos->part); /* A consumer may be waiting for room. */
     }
     switch (r->state) {
@@ -268,9 +270,12 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         break;
     case PEND_AVAILABLE:
         tree_remove(&pos->available[r->priority], TREE_OF_STATE, r);
+        list_remove(&r->in_consumer);
+        r->ready_ms = 0;
         pos->n_available--;
         break;
     case PEND_WAITING:
+        pos->n_retrying -= r->delivery != 0;
         wheel_cancel(&sm->wheel, &r->due.timer);
         pos->n_waiting--;
         pos->n_delayed -= r->not_before_ms != 0;
@@ -279,6 +284,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         pos->n_delayed -= r->not_before_ms != 0; break;
     case PEND_DEAD:
         tree_remove(&pos->dead, TREE_OF_STATE, r);
+        pos->note_bytes -= sizeof *r->note + r->note->len;
         free(r->note);
         r->note = NULL;
         pos->n_dead--;
@@ -332,6 +338,7 @@ void pend_set_available(struct pend *r)
     syn_assert(r->state == PEND_NEW);
     r->state = PEND_AVAILABLE;
     tree_add(&r->pos->available[r->priority], TREE_OF_STATE, r);
+    list_push_back(&r->pos->ready, &r->in_consumer);
     r->pos->n_available++;
 }
 
@@ -339,6 +346,7 @@ void pend_set_waiting(struct queue_sm *sm, struct pend *r)
 {
     syn_assert(r->state == PEND_NEW);
     r->state = PEND_WAITING;
+    r->pos->n_retrying += r->delivery != 0;
     wheel_set(&sm->wheel, &r->due.timer, r->not_before_ms);
     r->pos->n_waiting++;
     r->pos->n_delayed += r->not_before_ms != 0;
@@ -363,23 +371,24 @@ void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_
         memcpy(r->note->reason, reason.ptr, reason.len);
     }
     tree_add(&r->pos->dead, TREE_OF_STATE, r);
+    r->pos->note_bytes += sizeof *r->note + reason.len;
     r->pos->n_dead++;
     sm->stats.dead++;
 }
 
-bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, uint32_t key)
+bool position_key_is_busy(const struct queue_sm *sm, const struct position *pos, struct message_key key)
 {
-    struct map_node *n = map_find((struct map *)&pos->keys, hash_u64(key ^ sm->opt.hash_key), &key, chain_eq);
-    return n != NULL && CONTAINER_OF(n, struct key_chain, by_key)->active != NULL;
+    const struct key_chain *ch = chain_find(sm, pos, key);
+    return ch != NULL ? ch->active != NULL : delayed_has_slot(part_deferred_of_key(sm, pos->part, key), pos->slot);
 }
 
-struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t key)
+struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, struct message_key key)
 {
-    struct map_node *n = map_find(&pos->keys, hash_u64(key ^ sm->opt.hash_key), &key, chain_eq);
-    if (n != NULL) {
-        return CONTAINER_OF(n, struct key_chain, by_key);
+    struct key_chain *ch = chain_find(sm, pos, key);
+    if (ch != NULL) {
+        return ch;
     }
-    struct key_chain *ch = sm->free_chains;
+    ch = sm->free_chains;
     if (ch != NULL) {
         sm->free_chains = ch->next_free;
     } else {
@@ -387,7 +396,7 @@ struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, uint32_t 
     }
     *ch = (struct key_chain){.key = key};
     list_init(&ch->pends);
-    map_insert(&pos->keys, &ch->by_key, hash_u64(key ^ sm->opt.hash_key));
+    map_insert(&pos->keys, &ch->by_key, key_map_hash(sm, key));
     return ch;
 }
 
@@ -419,13 +428,13 @@ void chain_resume(struct queue_sm *sm, struct key_chain *ch)
     }
 }
 
-bool pend_take_key(struct queue_sm *sm, struct pend *r, uint32_t key)
+bool pend_take_key(struct queue_sm *sm, struct pend *r)
 {
-    r->key = key;
-    if (key == 0 || MUTANT("Q4")) {
+    if (r->key == 0 || MUTANT("Q4")) {
         return true;
     }
-    struct key_chain *ch = chain_get(sm, r->pos, key);
+    position_undefer_key(sm, r->pos, pend_key(r));
+    struct key_chain *ch = chain_get(sm, r->pos, pend_key(r));
     chain_insert(ch, r);
     if (ch->active == NULL && ch->pends.next == &r->in_chain && !position_awaits_predecessor(r->pos, r->offset, r->priority)) {
         ch->active = r;
@@ -460,6 +469,7 @@ void pend_ready(struct queue_sm *sm, struct pend *r)
     if (r->not_before_ms > sm->time_ms) {
         pend_set_waiting(sm, r);
     } else {
+        r->ready_ms = r->pos->part->is_upgraded ? sm->time_ms : 0;
         pend_set_available(r);
         queue_emit_woken(sm, r->pos->part);
     }

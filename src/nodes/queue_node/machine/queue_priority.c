@@ -1,5 +1,6 @@
 /* Implements the lanes of a partition (queue_priority.h). */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
 
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -51,9 +52,9 @@ struct newest {
     uint64_t offset;
 };
 
-static uint64_t name_of(uint32_t key, uint8_t priority)
+static uint64_t name_of(const struct partition *p, struct message_key key, uint8_t priority)
 {
-    return (uint64_t)key * PRIORITIES + priority;
+    return (key.hash ^ (p->has_exact_keys ? key.digest : 0)) * PRIORITIES + priority;
 }
 
 static bool newest_eq(const struct map_node *node, const void *name)
@@ -72,7 +73,7 @@ static void index_new_messages(const struct queue_sm *sm, struct partition *p)
     uint64_t from = p->lanes->indexed_end > p->floor ? p->lanes->indexed_end : p->floor;
     uint64_t offset = part_skip_gap(p, from);
     for (int i = 0; i < INDEX_STEP && offset < p->end; i++, offset = part_skip_gap(p, offset + 1)) {
-        uint64_t name = name_of(part_key(p, offset), part_priority(p, offset));
+        uint64_t name = name_of(p, part_message_key(p, offset), part_priority(p, offset));
         struct newest *newest = newest_find(sm, p->lanes, name);
         if (newest == NULL) {
             newest = xmalloc(sizeof *newest);
@@ -85,16 +86,18 @@ static void index_new_messages(const struct queue_sm *sm, struct partition *p)
 }
 
 /* Fills in item->after for a message with this key. */
-static void find_predecessors(const struct queue_sm *sm, struct partition *p, uint32_t key, struct lane_item *item)
+static void find_predecessors(const struct queue_sm *sm, struct partition *p, struct message_key key,
+                              struct lane_item *item)
 {
     index_new_messages(sm, p);
     for (uint8_t priority = 0; priority <= LIMIT_PRIORITY; priority++) {
-        const struct newest *newest = newest_find(sm, p->lanes, name_of(key, priority));
+        const struct newest *newest = newest_find(sm, p->lanes, name_of(p, key, priority));
         item->after[priority] = newest != NULL ? newest->offset + 1 : 0;
     }
     uint64_t offset = p->lanes->indexed_end;
     for (size_t i = offset - p->floor - part_gaps(p, p->floor, offset); i < p->keys.len; i++) {
-        if (*(const uint32_t *)vec_at(&p->keys, i, sizeof key) == key) {
+        if (*(const uint32_t *)vec_at(&p->keys, i, sizeof key.hash) == key.hash &&
+            keys_are_equal(p, part_message_key(p, offset), key)) {
             item->after[part_priority(p, offset)] = offset + 1;
         }
         offset = p->gaps.len > 0 ? part_skip_gap(p, offset + 1) : offset + 1;
@@ -105,7 +108,8 @@ static void unindex_below(const struct queue_sm *sm, struct partition *p, uint64
 {
     uint64_t end = to < p->lanes->indexed_end ? to : p->lanes->indexed_end;
     for (uint64_t offset = p->floor; offset < end; offset = part_skip_gap(p, offset + 1)) {
-        struct newest *newest = newest_find(sm, p->lanes, name_of(part_key(p, offset), part_priority(p, offset)));
+        struct newest *newest =
+            newest_find(sm, p->lanes, name_of(p, part_message_key(p, offset), part_priority(p, offset)));
         if (MUTANT("Q14_TRIM") ? newest != NULL : newest->offset == offset) {
             map_remove(&p->lanes->newest, &newest->node);
             free(newest);
@@ -124,12 +128,12 @@ struct lanes *lanes_get(struct partition *p)
     return p->lanes;
 }
 
-void lanes_append(const struct queue_sm *sm, struct partition *p, uint8_t priority, uint32_t key)
+void lanes_append(const struct queue_sm *sm, struct partition *p, uint8_t priority, struct message_key key)
 {
     struct lane_item *item = vec_push(&lanes_get(p)->items[priority], lane_item_bytes(p));
     memset(item, 0, lane_item_bytes(p));
     item->offset = p->end;
-    if (p->topic->config.ordered && key != 0) {
+    if (p->topic->config.ordered && key.hash != 0) {
         find_predecessors(sm, p, key, item);
     }
 }
@@ -161,7 +165,7 @@ uint64_t lane_lowest_cursor(const struct partition *p, uint8_t priority)
     return lowest;
 }
 
-void lanes_free(struct partition *p)
+void lanes_clear_index(struct partition *p)
 {
     if (p->lanes == NULL) {
         return;
@@ -170,6 +174,17 @@ void lanes_free(struct partition *p)
     for (struct map_node *node; (node = map_take(&p->lanes->newest, &at)) != NULL;) {
         free(CONTAINER_OF(node, struct newest, node));
     }
+    map_fini(&p->lanes->newest);
+    map_init(&p->lanes->newest);
+    p->lanes->indexed_end = 0;
+}
+
+void lanes_free(struct partition *p)
+{
+    if (p->lanes == NULL) {
+        return;
+    }
+    lanes_clear_index(p);
     map_fini(&p->lanes->newest);
     for (uint8_t priority = 1; priority <= LIMIT_PRIORITY; priority++) {
         vec_fini(&p->lanes->items[priority]);

@@ -34,13 +34,16 @@ static inline size_t lane_item_bytes(const struct partition *p)
 struct lanes *lanes_get(struct partition *p);
 
 /* Lists the message that is about to get the offset p->end. `priority` is above 0. */
-void lanes_append(const struct queue_sm *sm, struct partition *p, uint8_t priority, uint32_t key);
+void lanes_append(const struct queue_sm *sm, struct partition *p, uint8_t priority, struct message_key key);
 
 /* Removes the messages below `to`. Call it just before the floor rises to that offset. */
 void lanes_trim(const struct queue_sm *sm, struct partition *p, uint64_t to);
 
 /* Returns the offset below which every position has taken a lane's messages, or its floor if there is no position. */
 uint64_t lane_lowest_cursor(const struct partition *p, uint8_t priority);
+
+/* Empties lanes.newest, if there are lanes. It is rebuilt when it is needed. */
+void lanes_clear_index(struct partition *p);
 
 /* Frees the lanes, if there are any. */
 void lanes_free(struct partition *p);

@@ -1,6 +1,7 @@
 /* Look-ins: what queries, the leader, drivers and checkers read. Nothing here changes anything that an apply could see (a map that is being
  * resized moves a bucket when it is searched, and that is all). */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 static const struct partition *part_find(const struct queue_sm *sm, uint64_t topic, uint32_t number)
 {
@@ -74,15 +75,18 @@ static uint64_t position_held(const struct position *pos)
 /* The pends of several positions are merged by offset, so that each message counts once. */
 uint64_t part_held(const struct partition *p)
 {
-    if (p->topic->config.stream || p->n_positions == 0 || (p->start == p->floor && p->lanes == NULL)) {
+    if (p->topic->config.stream || (p->start == p->floor && p->lanes == NULL)) {
         return 0;
     }
-    if (p->n_positions == 1) {
+    uint64_t n = delays_held(p);
+    if (p->n_positions == 0) {
+        return n;
+    }
+    if (p->n_positions == 1 && n == 0) {
         return position_held(CONTAINER_OF(p->positions_all.next, struct position, all));
     }
     const struct pend **heads = xcalloc(p->n_positions, sizeof *heads), *lowest = NULL;
     uint32_t n_heads = 0;
-    uint64_t n = 0;
     list_each(it, (struct list *)&p->positions_all) {
         heads[n_heads] = position_seek(CONTAINER_OF(it, struct position, all), 0, (struct stream_id){0, 0});
         n_heads += heads[n_heads] != NULL;
@@ -94,7 +98,7 @@ uint64_t part_held(const struct partition *p)
             heads[i] = heads[i] != NULL && counted != NULL && heads[i]->offset == counted->offset ? pend_next(heads[i]) : heads[i];
             lowest = heads[i] != NULL && (lowest == NULL || heads[i]->offset < lowest->offset) ? heads[i] : lowest;
         }
-        n += lowest != NULL && pend_has_passed(lowest);
+        n += lowest != NULL && pend_has_passed(lowest) && !delayed_holds(part_delayed(p, lowest->offset));
     } while (lowest != NULL);
     free(heads);
     return n;
@@ -116,7 +120,7 @@ bool queue_sm_partition(const struct queue_sm *sm, uint64_t topic, uint32_t part
     if (p == NULL) {
         return false;
     }
-    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = p->n_delayed};
+    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = delays_count(p, false, p->floor)};
     out->deleted = p->end - p->start - part_depth(p) - part_held(p);
     out->published = p->published;
     out->expired = p->expired;
@@ -259,6 +263,14 @@ void queue_sm_consumers(const struct queue_sm *sm, uint64_t topic, uint32_t part
 /* Some position has a pend of [from, to]. */
 static bool pends_within(const struct partition *p, uint64_t from, uint64_t to)
 {
+    delayed_each(d, p, from) {
+        if (d->offset > to) {
+            break;
+        }
+        if (delayed_holds(d)) {
+            return true;
+        }
+    }
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         if (to - from < pos->pends_by_offset.count) {
@@ -295,7 +307,8 @@ uint64_t queue_sm_there(const struct queue_sm *sm, uint64_t topic, uint32_t part
     if (p == NULL || offset >= p->floor) {
         return p == NULL ? UINT64_MAX : reverse ? part_before(p, offset + 1) : part_skip_gap(p, offset);
     }
-    uint64_t found = reverse ? UINT64_MAX : p->floor;
+    const struct delayed *d = delayed_next(p, &(struct delayed_cursor){offset, 0});
+    uint64_t found = reverse ? delays_last_up_to(p, offset) : d != NULL && d->offset < p->floor ? d->offset : p->floor;
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         const struct pend *r = reverse ? pend_up_to(pos, offset) : pend_below(pos, offset);

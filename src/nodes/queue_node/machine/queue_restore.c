@@ -48,7 +48,7 @@ bool load_mark(struct partition *p, struct reader *r)
     m.bytes = reader_u64(r);
     m.first_ms = reader_u64(r);
     m.last_ms = reader_u64(r);
-    bool follows = before == NULL ? m.first <= p->floor : m.first > before->first && m.first > p->floor && m.bytes >= before->bytes && m.first_ms >= before->last_ms;
+    bool follows = before == NULL ? m.first <= p->floor : m.first > before->first && m.first > p->floor && m.bytes >= before->bytes && (m.first_ms >= before->last_ms || p->is_upgraded);
     if (!r->ok || !follows || m.first >= p->end || m.bytes > p->bytes_total || m.first_ms > m.last_ms) {
         return false;
     }
@@ -74,7 +74,7 @@ static bool load_key(struct queue_sm *sm, struct pend *r, uint8_t state)
     if (r->key == 0 || state == PEND_DEAD || MUTANT("Q4")) {
         return state != PEND_BLOCKED;
     }
-    struct key_chain *ch = chain_get(sm, r->pos, r->key);
+    struct key_chain *ch = chain_get(sm, r->pos, pend_key(r));
     bool first = list_empty(&ch->pends), only = ch->active == NULL;
     chain_insert(ch, r);
     bool needs_active = CONTAINER_OF(ch->pends.next, struct pend, in_chain)->offset < r->pos->next || r->pos->part->lanes == NULL;
@@ -117,7 +117,7 @@ static bool load_end(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
     uint64_t count = reader_u64(r);
-    re->done = reader_done(r) && count == re->count && re->positions_left == 0 && queue_load_complete(sm) && stream_bytes_are_correct(sm);
+    re->done = reader_done(r) && count == re->count && re->positions_left == 0 && queue_load_end_partition(sm) && stream_bytes_are_correct(sm);
     if (re->unsorted) {
         list_sort(&sm->partitions, by_serial);
     }

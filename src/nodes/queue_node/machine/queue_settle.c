@@ -7,6 +7,7 @@
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 #include "utils/array.h"
 
 static uint64_t backoff_ms(const struct pend *r)
@@ -183,14 +184,14 @@ void queue_op_release(struct queue_sm *sm, struct reader *r)
     queue_reply(sm, t != NULL ? QUEUE_DONE : QUEUE_NO_TOPIC);
 }
 
-static void redrive_one(struct queue_sm *sm, struct pend *r)
+void pend_redrive(struct queue_sm *sm, struct pend *r)
 {
     pend_leave(sm, r);
     r->deliveries = 0;
     r->not_before_ms = 0;
     r->pos->redriven++;
     sm->stats.redriven++;
-    if (pend_take_key(sm, r, r->key)) {
+    if (pend_take_key(sm, r)) {
         pend_ready(sm, r);
     }
 }
@@ -211,7 +212,7 @@ void queue_op_redrive(struct queue_sm *sm, struct reader *r)
         struct pend *dead = NULL;
         while (pos != NULL && n < o.count && (dead = tree_from(pos->dead, 0)) != NULL) {
             queue_snap_touch(sm, t->parts[i]);
-            redrive_one(sm, dead);
+            pend_redrive(sm, dead);
             n++;
         }
     }
@@ -228,8 +229,7 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     if (d->kind == QDUE_AGE) {
         part_dirty(sm, p);
     } else if (d->kind == QDUE_DELAYED) {
-        part_delayed_gone(sm, CONTAINER_OF(d, struct delayed, due));
-        queue_emit_woken(sm, p);
+        delayed_on_timer(sm, CONTAINER_OF(d, struct delayed, due));
     } else {
         struct pend *r = CONTAINER_OF(d, struct pend, due);
         if (r->state == PEND_IN_FLIGHT) {

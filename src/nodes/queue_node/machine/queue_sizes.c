@@ -4,6 +4,7 @@
  *
  * These sizes are not replicated state, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 #include "utils/array.h"
 #include "utils/heap.h"
@@ -68,18 +69,25 @@ static uint64_t backlog_of(const struct partition *p)
     return backlog;
 }
 
+enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48 };
+
 static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {
         .messages = part_depth(p), .backlog = backlog_of(p), .bytes = part_bytes(p), .published = p->published};
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
                p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
-               p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
-               p->n_positions * sizeof(struct position) + lanes_length(p) * lane_item_bytes(p);
+               p->digests.cap * sizeof(uint64_t) + delays_bytes(p) + p->n_positions * sizeof(struct position) +
+               lanes_length(p) * lane_item_bytes(p);
+    s.budgeted = sizeof *p + s.memory + (p->lanes != NULL ? p->lanes->newest.count * INDEXED_KEY_BYTES : 0);
     list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         s.unsettled += position_unsettled(pos) + pos->n_dead;
+        s.budgeted += pos->pends_by_offset.count * (sizeof(struct pend) + MAP_SLOT_BYTES) + pos->note_bytes +
+                      pos->keys.count * (sizeof(struct key_chain) + MAP_SLOT_BYTES) +
+                      pos->n_consumers * (sizeof(struct consumer) + MAP_SLOT_BYTES);
     }
+    s.budgeted = p->topic->config.stream ? delays_bytes(p) : s.budgeted;
     return s;
 }
 
@@ -92,6 +100,7 @@ static void update_sum(struct topic_size *sum, const struct topic_size *was, con
     sum->unsettled += now->unsettled - was->unsettled;
     sum->bytes += now->bytes - was->bytes;
     sum->memory += now->memory - was->memory;
+    sum->budgeted += now->budgeted - was->budgeted;
 }
 
 void queue_sizes_touch(struct queue_sm *sm, struct partition *p)
@@ -174,11 +183,16 @@ uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_
     return n;
 }
 
-uint64_t position_lag(const struct position *pos)
+uint64_t position_lag_from(const struct position *pos, uint64_t from)
 {
     const struct partition *p = pos->part;
-    uint64_t holes = p->erased.len - part_erased_from(p, pos->next) + part_gaps(p, pos->next, p->end);
-    return p->end - pos->next - holes - lanes_count_below(p, pos->lane_next, pos->next);
+    uint64_t holes = p->erased.len - part_erased_from(p, from) + part_gaps(p, from, p->end);
+    return p->end - from - holes - lanes_count_below(p, pos->lane_next, from);
+}
+
+uint64_t position_lag(const struct position *pos)
+{
+    return position_lag_from(pos, pos->next);
 }
 
 void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *arg, const struct group_lag *l),

@@ -4,6 +4,8 @@
  * (R15) except a CLAIM that found nothing, which is not remembered; what is due is done with the TICK that the leader puts behind what came
  * before it (under CLUSTER_VERSION_FIRST before every entry). */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_control.h"
 
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -221,6 +223,8 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_RESET_FENCE] = queue_op_reset_fence,
         [QUEUE_OP_MANAGE_STREAM] = queue_op_manage_stream,
         [QUEUE_OP_PURGE] = queue_op_purge,
+        [QUEUE_OP_CONTROL] = queue_op_control,
+        [QUEUE_OP_MEMORY] = queue_op_memory,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
@@ -279,7 +283,9 @@ void queue_apply_end(struct queue_sm *sm)
 bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind)
 {
     static const uint8_t FIRST_VERSION[QUEUE_OP_MAX] = {
-        [QUEUE_OP_AGAIN] = FEATURE_REDELIVERY, [QUEUE_OP_RESET_FENCE] = FEATURE_RESET_FENCE, [QUEUE_OP_PURGE] = FEATURE_ENGINE};
+        [QUEUE_OP_AGAIN] = FEATURE_REDELIVERY, [QUEUE_OP_RESET_FENCE] = FEATURE_RESET_FENCE, [QUEUE_OP_PURGE] = FEATURE_ENGINE,
+        [QUEUE_OP_CONTROL] = FEATURE_QUEUE_CONTROL, [QUEUE_OP_MEMORY] = FEATURE_QUEUE_CONTROL,
+        [QUEUE_OP_RAISE_FENCE] = UINT8_MAX};
     return kind == QUEUE_OP_MANAGE_STREAM ? sm->key_streams : sm->cluster_version >= FIRST_VERSION[kind];
 }
 

@@ -66,6 +66,9 @@ enum queue_op_kind {
     QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From FEATURE_RESET_FENCE on */
     QUEUE_OP_MANAGE_STREAM, /* topic id and config: QUEUE.ALTER of a stream; the id alone: QUEUE.DELETE. From FEATURE_ENGINE on */
     QUEUE_OP_PURGE,       /* deletes all messages of one partition of a queue topic; laid out like TRIM. From FEATURE_ENGINE on */
+    QUEUE_OP_CONTROL,     /* cancels, redrives or discards messages, or pauses a consumer group (queue_control.h) */
+    QUEUE_OP_MEMORY,      /* a u8 enum queue_memory_level, which the leader has measured (queue_budget.h) */
+    QUEUE_OP_RAISE_FENCE, /* raises the fencing token that a topic remembers; laid out like RESET_FENCE */
     QUEUE_OP_MAX
 };
 
@@ -101,7 +104,9 @@ struct publish_item {
     slice_t body;
 };
 
-enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */ };
+enum publish_status { PUBLISH_OK = 0, PUBLISH_DUPLICATE, PUBLISH_NO_TOPIC, PUBLISH_SMALL_ID, PUBLISH_LIMIT, PUBLISH_FENCED, PUBLISH_FULL, PUBLISH_IS_STRING /* what it would make a key has a string's name */, PUBLISH_TOO_LARGE, PUBLISH_NO_PRIORITIES /* it is a stream */,
+                      PUBLISH_NO_MEMORY };
+#define QUEUE_NO_MEMORY "-OOM the topics have filled QUEUE_MEMORY: nothing was published, consume or cancel messages, or raise it\r\n"
 
 #define QUEUE_NO_PRIORITIES "-WRONGTYPE a stream has no priorities: nothing was done, leave out PRIORITY or use a topic\r\n"
 

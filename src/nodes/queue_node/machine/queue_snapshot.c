@@ -5,6 +5,7 @@
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include "nodes/legacy/replay/snapshots/v1.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 #include "utils/hash.h"
 
 enum { LAST_VERSION_WHOLE = 1 /* the last that writes partitions whole */ };
@@ -28,6 +29,11 @@ static void save_head(const struct queue_sm *sm, struct buf *out)
         buf_put_u64(out, d->time_ms);
     }
     record_end(out, at);
+    if (sm->memory_level > 0) {
+        at = record_begin(out, QREC_MEMORY);
+        buf_put_u8(out, sm->memory_level);
+        record_end(out, at);
+    }
     if (sm->stream_bytes > 0 || sm->flushed_serial > 0) {
         at = record_begin(out, QREC_STREAMS);
         buf_put_u64(out, sm->stream_bytes);
@@ -48,14 +54,16 @@ const struct snap_table queue_table_topics = {QAT_TOPICS, QREC_TOPIC, put_topic}
 void queue_snap_touch(struct queue_sm *sm, struct partition *p)
 {
     queue_sizes_touch(sm, p);
-    if (!snap_needs_copy(&sm->snap_writer, p->saved)) {
-        return;
-    }
-    if (sm->snap.whole) {
+    bool needs_copy = snap_needs_copy(&sm->snap_writer, p->saved);
+    if (needs_copy && sm->snap.whole) {
         p->saved = sm->snap_writer.generation;
         queue_v1_write_partition(p, &sm->snap_writer.out);
-    } else {
+    } else if (needs_copy) {
         queue_view_open(sm, p);
+    }
+    /* Every entry that changes a partition passes here first, so all replicas upgrade it at the same entry. */
+    if (!p->is_upgraded && sm->cluster_version >= FEATURE_QUEUE_CONTROL && !p->topic->config.stream && sm->out != NULL) {
+        part_upgrade(sm, p);
     }
 }
 

@@ -12,10 +12,15 @@ enum queue_record_kind {
     QREC_PART, QREC_MARKS, QREC_KEYS, QREC_ERASED, QREC_DELAYED, QREC_IDS, QREC_GROUP, QREC_CONSUMER, QREC_PEND,
     QREC_STREAMS, QREC_SMALL,  /* from FEATURE_ENGINE on: follows HEAD; follows the PART of a small stream */
     QREC_LANE,                 /* from FEATURE_SHARED_GROUPS on: the lane of priority 1; the next two kinds are those of 2 and 3 */
+    /* From FEATURE_QUEUE_CONTROL on. UPGRADED follows a PART, and selects the longer form of its DELAYED items. */
+    QREC_DIGESTS = QREC_LANE + LIMIT_PRIORITY, QREC_UPGRADED,
+    QREC_GROUP_STATE,          /* follows a GROUP that has a slot or is paused */
+    QREC_MEMORY,               /* follows HEAD unless memory is ample */
 };
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };
 enum { PEND_PRIORITY_SHIFT = 4 }; /* A pend's priority shares a byte with its state. */
+enum { PEND_IS_LONG = 128 };      /* This bit of that byte says that key_digest and ready_ms follow the key. */
 
 /* queue_snapshot_write.c */
 void queue_put_partition(struct partition *p, struct buf *out); /* all of its present state, for the state hash */
@@ -26,6 +31,7 @@ void queue_views_close(struct queue_sm *sm);                    /* nobody needs 
 /* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
 bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 bool queue_load_complete(struct queue_sm *sm);                  /* before a record that begins something new */
+bool queue_load_end_partition(struct queue_sm *sm);             /* the same, after the last record of a partition */
 /* queue_restore.c: shared with queue_snapshot_load.c. */
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);
 bool load_mark(struct partition *p, struct reader *r);

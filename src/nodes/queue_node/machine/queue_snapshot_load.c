@@ -2,12 +2,20 @@
  * assertion. Each value is checked against the invariants before it is used. Conditions that span several records are
  * checked before the next partition or consumer group begins (queue_load_complete). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 #include <stdlib.h>
 
 static bool by_delivery(const struct list *a, const struct list *b)
 {
     return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
+}
+
+static bool by_ready_time(const struct list *a, const struct list *b)
+{
+    return pend_ready_ms(CONTAINER_OF(a, struct pend, in_consumer)) <
+           pend_ready_ms(CONTAINER_OF(b, struct pend, in_consumer));
 }
 
 /* Finishes and validates the position (one consumer group's progress in one partition) that was being loaded, if any.
@@ -32,6 +40,7 @@ static bool position_complete(struct queue_restore *re)
             before = r->delivery;
         }
     }
+    list_sort(&pos->ready, by_ready_time);
     return re->leaderless == 0 && (pos->owner != NULL) == (re->owner.len > 0);
 }
 
@@ -39,7 +48,7 @@ static bool position_complete(struct queue_restore *re)
 static bool arrays_complete(struct partition *p)
 {
     return marks_whole(p) && part_is_consistent(p) && part_find_gaps(p) && small_is_complete(p) &&
-           lanes_are_consistent(p) &&
+           lanes_are_consistent(p) && p->digests.len <= p->keys.len &&
            p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
 }
 
@@ -49,6 +58,19 @@ bool queue_load_complete(struct queue_sm *sm)
     bool ok = position_complete(re) && (!re->later || arrays_complete(re->part));
     re->later = false;
     return ok;
+}
+
+bool queue_load_end_partition(struct queue_sm *sm)
+{
+    struct partition *p = sm->restore->part;
+    if (!queue_load_complete(sm)) {
+        return false;
+    }
+    if (p == NULL || (!p->is_upgraded && p->delayed.len == 0)) {
+        return true;
+    }
+    delays_find_priorities(p);
+    return delays_load_positions(sm, p);
 }
 
 /* Reads a cursor for each lane. */
@@ -67,7 +89,8 @@ static bool load_part(struct queue_sm *sm, struct reader *r)
      * written changes the high bits. */
     struct topic *t = topic_find_root(sm, reader_u64(r));
     uint32_t number = reader_u32(r);
-    if (!r->ok || !queue_load_complete(sm) || re->positions_left > 0 || t == NULL || topic_part(t, number) != NULL) {
+    if (!r->ok || !queue_load_end_partition(sm) || re->positions_left > 0 || t == NULL ||
+        topic_part(t, number) != NULL) {
         return false;
     }
     uint64_t serial = sm->next_serial;
@@ -143,7 +166,10 @@ static bool load_item(struct queue_sm *sm, uint8_t kind, struct reader *r)
     case QREC_ERASED:
         return load_erased(p, r);
     case QREC_DELAYED:
-        return load_delayed(sm, p, r);
+        return p->is_upgraded ? delayed_load(sm, p, r) : load_delayed(sm, p, r);
+    case QREC_DIGESTS:
+        *(uint64_t *)vec_push(&p->digests, sizeof(uint64_t)) = reader_u64(r);
+        return r->ok && p->is_upgraded;
     case QREC_IDS:
         return ids_load_block(&p->ids, r);
     default:
@@ -231,7 +257,7 @@ static bool pend_fits(const struct position *pos, uint64_t offset, struct stream
 static bool load_pend(struct queue_sm *sm, struct reader *in)
 {
     struct position *pos = sm->restore->pos;
-    uint8_t first = reader_u8(in), priority = first >> PEND_PRIORITY_SHIFT,
+    uint8_t first = reader_u8(in), priority = (first & ~PEND_IS_LONG) >> PEND_PRIORITY_SHIFT,
             state = first & ((1 << PEND_PRIORITY_SHIFT) - 1);
     uint64_t offset = reader_u64(in);
     struct stream_id id = stream_id_read(in);
@@ -243,6 +269,10 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     r->priority = priority;
     r->deliveries = reader_u32(in);
     r->key = reader_u32(in);
+    if (first & PEND_IS_LONG) {
+        r->key_digest = reader_u64(in);
+        r->ready_ms = reader_u64(in);
+    }
     uint64_t *const fields[] = {&r->delivery, &r->generation, &r->delivered_ms, &r->visibility_ms, &r->not_before_ms};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(in);
@@ -261,6 +291,28 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     return ok && reader_done(in);
 }
 
+static bool load_upgraded(const struct queue_restore *re, struct reader *r)
+{
+    struct partition *p = re->part;
+    if (!re->later || p->topic->config.stream || p->delayed.len > 0) {
+        return false;
+    }
+    p->is_upgraded = true;
+    p->upgraded_at = reader_u64(r);
+    p->has_exact_keys = reader_u8(r);
+    return reader_done(r);
+}
+
+static bool load_group_state(struct position *pos, struct reader *r)
+{
+    if (pos == NULL || !pos->part->is_upgraded) {
+        return false;
+    }
+    pos->slot = reader_u32(r);
+    pos->is_paused = reader_u8(r);
+    return reader_done(r);
+}
+
 bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
 {
     switch (kind) {
@@ -276,12 +328,19 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return sm->restore->later && small_load(sm->restore->part, reader_take(r, reader_left(r)));
     case QREC_GROUP:
         return load_group(sm, r);
+    case QREC_UPGRADED:
+        return load_upgraded(sm->restore, r);
+    case QREC_GROUP_STATE:
+        return load_group_state(sm->restore->pos, r);
+    case QREC_MEMORY:
+        sm->memory_level = reader_u8(r);
+        return reader_done(r) && sm->memory_level <= QUEUE_MEMORY_FULL;
     case QREC_CONSUMER:
         return load_consumer(sm, r);
     case QREC_PEND:
         return load_pend(sm, r);
     default:
-        return ((kind >= QREC_MARKS && kind <= QREC_IDS) || (kind >= QREC_LANE && kind < QREC_LANE + LIMIT_PRIORITY)) &&
+        return ((kind >= QREC_MARKS && kind <= QREC_IDS) || (kind >= QREC_LANE && kind <= QREC_DIGESTS)) &&
                load_items(sm, kind, r);
     }
 }

@@ -5,7 +5,7 @@
  * each array and the small records: those of the partition and of its positions (each consumer group's progress in it).
  * Until the view is closed, the arrays retain the items that are removed from their front. Only data that changes in
  * place is copied: the last mark (the size and times of a run of messages, for retention), the last block of IDs, and
- * the erased offsets. Consumers and unacknowledged deliveries (pends) are separate
+ * the erased offsets. Consumers, delayed messages and unacknowledged deliveries (pends) are separate
  * objects, each copied just before it changes (state_machine/snapshot_writer.h).
  *
  * Invariants:
@@ -13,13 +13,14 @@
  * - The consumers and pends of a partition without a view are never copied, because they are unchanged or have all been
  * written. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
 /* The arrays of a partition, in the order in which they are written. The consumer groups' positions follow them. */
-enum section { MARKS, KEYS, ERASED, DELAYED, IDS, LANES, SECTIONS = LANES + LIMIT_PRIORITY };
+enum section { MARKS, KEYS, ERASED, DELAYED, IDS, DIGESTS, LANES, SECTIONS = LANES + LIMIT_PRIORITY };
 enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 };
 /* The high bits of the `what` argument of sort_key(). They order a consumer group's records: first its own record (0),
  * then its consumers, then its pending deliveries. */
@@ -40,6 +41,8 @@ struct part_view {
     uint8_t section;        /* the array that is being written */
     size_t done;            /* how many items of that array have been written */
     size_t n[SECTIONS];     /* the length of each array when the view was opened */
+    bool was_upgraded;
+    struct buf delayed; /* the items of the delayed messages that have changed, each with a length prefix */
     struct mark last_mark;
     struct id_block *last_ids;       /* an owned copy of the last ID block; NULL if there was none */
     struct vec erased;               /* a copy of the erased offsets */
@@ -92,6 +95,12 @@ static void put_part(const struct partition *p, struct buf *out)
     buf_put_u64(out, timer_armed(&p->age.timer) ? p->age.timer.at_ms : UINT64_MAX);
     put_extension(p->forgotten_as_of, p->lanes != NULL ? p->lanes->floor : NULL, out);
     record_end(out, at);
+    if (p->is_upgraded) {
+        at = record_begin(out, QREC_UPGRADED);
+        buf_put_u64(out, p->upgraded_at);
+        buf_put_u8(out, p->has_exact_keys);
+        record_end(out, at);
+    }
 }
 
 static void put_position(const struct position *pos, struct buf *out)
@@ -110,6 +119,12 @@ static void put_position(const struct position *pos, struct buf *out)
     }
     put_extension(pos->subscribed_as_of, pos->part->lanes != NULL ? pos->lane_next : NULL, out);
     record_end(out, at);
+    if (pos->slot != 0 || pos->is_paused) {
+        at = record_begin(out, QREC_GROUP_STATE);
+        buf_put_u32(out, pos->slot);
+        buf_put_u8(out, pos->is_paused);
+        record_end(out, at);
+    }
 }
 
 static void put_consumer(const struct consumer *c, struct buf *out)
@@ -124,11 +139,16 @@ static void put_consumer(const struct consumer *c, struct buf *out)
 static void put_pend(const struct pend *r, struct buf *out)
 {
     size_t at = record_begin(out, QREC_PEND);
-    buf_put_u8(out, (uint8_t)(r->state | r->priority << PEND_PRIORITY_SHIFT));
+    bool is_long = r->key_digest != 0 || r->ready_ms != 0;
+    buf_put_u8(out, (uint8_t)(r->state | r->priority << PEND_PRIORITY_SHIFT | (is_long ? PEND_IS_LONG : 0)));
     buf_put_u64(out, r->offset);
     stream_id_write(out, r->id);
     buf_put_u32(out, r->deliveries);
     buf_put_u32(out, r->key);
+    if (is_long) {
+        buf_put_u64(out, r->key_digest);
+        buf_put_u64(out, r->ready_ms);
+    }
     const uint64_t fields[] = {r->delivery, r->generation, r->delivered_ms, r->visibility_ms, r->not_before_ms};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
@@ -146,7 +166,7 @@ static void put_pend(const struct pend *r, struct buf *out)
 /* Returns one of the partition's arrays. `erased` stands for its erased offsets, which are not kept as an array. */
 static struct vec *array_of(struct partition *p, struct vec *erased, unsigned section)
 {
-    struct vec *arrays[LANES] = {&p->marks, &p->keys, erased, &p->delayed, &p->ids.blocks};
+    struct vec *arrays[LANES] = {&p->marks, &p->keys, erased, &p->delayed, &p->ids.blocks, &p->digests};
     return section < LANES ? arrays[section] : &p->lanes->items[1 + section - LANES];
 }
 
@@ -157,7 +177,9 @@ static unsigned sections_of(const struct partition *p)
 
 static uint8_t record_kind(unsigned section)
 {
-    return (uint8_t)(section < LANES ? QREC_MARKS + section : QREC_LANE + section - LANES);
+    return (uint8_t)(section == DIGESTS ? QREC_DIGESTS
+                     : section < LANES  ? QREC_MARKS + section
+                                        : QREC_LANE + section - LANES);
 }
 
 void queue_view_open(struct queue_sm *sm, struct partition *p)
@@ -166,6 +188,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     v->positions = xcalloc(p->n_positions + 1u, sizeof *v->positions);
     syn_assert(p->view == NULL && p->saved != sm->snap_writer.generation);
     p->view = v;
+    v->was_upgraded = p->is_upgraded;
     p->saved = sm->snap_writer.generation;
     put_part(p, &v->heads);
     put_small(p, &v->heads);
@@ -194,17 +217,19 @@ static void view_close(struct partition *p)
 {
     struct part_view *v = p->view;
     for (size_t i = 0; i < p->delayed.held; i++) {
-        free(*(struct delayed **)vec_at_held(&p->delayed, i, sizeof(struct delayed *)));
+        delayed_free(*(struct delayed **)vec_at_held(&p->delayed, i, sizeof(struct delayed *)));
     }
     ids_release(&p->ids);
     vec_release(&p->marks);
     vec_release(&p->keys);
+    vec_release(&p->digests);
     vec_release(&p->delayed);
     for (unsigned i = LANES; i < sections_of(p); i++) {
         vec_release(array_of(p, NULL, i));
     }
     part_delayed_tidy(p);
     buf_fini(&v->heads);
+    buf_fini(&v->delayed);
     free(v->last_ids);
     vec_fini(&v->erased);
     free(v->positions);
@@ -214,9 +239,31 @@ static void view_close(struct partition *p)
 
 static size_t item_bytes(const struct partition *p, unsigned section)
 {
-    static const size_t BYTES[LANES] = {sizeof(struct mark), sizeof(uint32_t), sizeof(uint64_t),
-                                        sizeof(struct delayed *), sizeof(struct id_block *)};
+    static const size_t BYTES[LANES] = {sizeof(struct mark),      sizeof(uint32_t),          sizeof(uint64_t),
+                                        sizeof(struct delayed *), sizeof(struct id_block *), sizeof(uint64_t)};
     return section < LANES ? BYTES[section] : lane_item_bytes(p);
+}
+
+static void put_delayed(const struct delayed *d, bool is_upgraded, struct buf *out)
+{
+    if (is_upgraded) {
+        delayed_put(d, out);
+    } else {
+        buf_put_u64(out, d->offset);
+        buf_put_u64(out, d->due_ms);
+    }
+}
+
+void queue_snap_delayed(struct queue_sm *sm, struct delayed *d)
+{
+    struct part_view *v = d->part->view;
+    if (v != NULL && v->section <= DELAYED && d->in_snapshot != sm->snap_writer.generation) {
+        d->in_snapshot = sm->snap_writer.generation;
+        d->copy_at = v->delayed.len;
+        buf_put_u32(&v->delayed, 0);
+        put_delayed(d, v->was_upgraded, &v->delayed);
+        le32_put(v->delayed.ptr + d->copy_at, (uint32_t)(v->delayed.len - d->copy_at - sizeof(uint32_t)));
+    }
 }
 
 /* Encodes one item of a partition's array. */
@@ -230,14 +277,12 @@ static void put_item(const struct partition *p, unsigned section, const void *it
         buf_put_u64(out, m->last_ms);
     } else if (section == KEYS) {
         buf_put_u32(out, *(const uint32_t *)item);
-    } else if (section == ERASED || section >= LANES) {
+    } else if (section == ERASED || section >= DIGESTS) {
         for (size_t i = 0; i < item_bytes(p, section) / sizeof(uint64_t); i++) {
             buf_put_u64(out, ((const uint64_t *)item)[i]);
         }
     } else if (section == DELAYED) {
-        const struct delayed *d = *(struct delayed *const *)item;
-        buf_put_u64(out, d->offset);
-        buf_put_u64(out, d->due.timer.at_ms);
+        put_delayed(*(struct delayed *const *)item, p->is_upgraded, out);
     } else {
         ids_save_block(*(struct id_block *const *)item, out);
     }
@@ -253,8 +298,12 @@ static void put_viewed_item(const struct queue_sm *sm, struct partition *p, size
                            ? (const void *)&v->last_ids
                            : vec_at_held(array_of(p, &p->view->erased, v->section), i, item_bytes(p, v->section));
     const struct delayed *d = v->section == DELAYED ? *(struct delayed *const *)item : NULL;
-    if (d == NULL || !d->gone || d->in_snapshot == sm->snap_writer.generation) {
+    if (d == NULL) {
         put_item(p, v->section, item, out);
+    } else if (d->in_snapshot == sm->snap_writer.generation) {
+        buf_append(out, v->delayed.ptr + d->copy_at + sizeof(uint32_t), le32_get(v->delayed.ptr + d->copy_at));
+    } else if (!d->gone) {
+        put_delayed(d, v->was_upgraded, out);
     }
 }
 
@@ -265,6 +314,9 @@ void queue_put_partition(struct partition *p, struct buf *out)
     put_part(p, out);
     put_small(p, out);
     for (unsigned section = 0; section < sections_of(p); section++) {
+        if (section == DIGESTS && p->digests.len == 0) {
+            continue;
+        }
         size_t at = record_begin(out, record_kind(section));
         for (size_t i = 0; i < array_of(p, &erased, section)->len; i++) {
             const void *item = vec_at(array_of(p, &erased, section), i, item_bytes(p, section));
@@ -303,13 +355,16 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
     if (v->section == SECTIONS) {
         return false;
     }
-    size_t limit = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done,
-           n = left < limit ? left : limit;
+    size_t limit = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, start = out->len, n = 0;
     size_t at = record_begin(out, record_kind(v->section));
-    for (size_t i = 0; i < n; i++) {
+    /* Replicas differ in the removed items that they still hold. After the upgrade, those do not count. */
+    while (n < limit && v->done < v->n[v->section]) {
+        size_t before = out->len;
         put_viewed_item(sm, p, v->done++, out);
+        n += out->len > before || !v->was_upgraded;
     }
     record_end(out, at);
+    out->len = n > 0 ? out->len : start;
     return true;
 }
 

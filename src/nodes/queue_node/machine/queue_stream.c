@@ -3,6 +3,8 @@
  * Streams keep Redis' meaning: what is pending stays pending when its message is deleted or the group is moved. In a queue topic a message that is
  * deleted goes from every position that does not have it in flight, and a consumer's messages outlive the consumer (Q1). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t offset)
 {
@@ -39,8 +41,8 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
 {
     if (position_find(sm, p, o->group) != NULL) {
         queue_reply(sm, QUEUE_GROUP_EXISTS);
-    } else if (!(sm->in_command && part_bounded_by_memory(sm, p)) && bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
-        queue_reply_limit(sm, "consumer groups of a partition");
+    } else if (!(sm->in_command && part_bounded_by_memory(sm, p)) && part_refuses_position(sm, p) != NULL) {
+        queue_reply_limit(sm, part_refuses_position(sm, p));
     } else if (queue_keys_refused(sm, p->topic)) {
         queue_reply(sm, QUEUE_IS_STRING);
     } else {
@@ -70,11 +72,11 @@ static void group_subscribe(struct queue_sm *sm, const struct topic *t, const st
             queue_reply(sm, QUEUE_NO_GROUP);
             return;
         }
-        if (pos == NULL && bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
+        if (pos == NULL && part_refuses_position(sm, p) != NULL) {
             if (o->as_of == 0) {
                 continue;
             }
-            queue_reply_limit(sm, "consumer groups of a partition");
+            queue_reply_limit(sm, part_refuses_position(sm, p));
             return;
         }
         queue_snap_touch(sm, p);
@@ -183,6 +185,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
         }
         consumer_rest(sm, pos, c);
     }
+    position_forget_deferred(sm, pos, place);
 }
 
 void queue_op_seek(struct queue_sm *sm, struct reader *r)
@@ -197,7 +200,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct position *pos = position_find(sm, p, o.group);
-    bool make = pos == NULL && !p->topic->config.stream && !bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions);
+    bool make = pos == NULL && !p->topic->config.stream && part_refuses_position(sm, p) == NULL;
     pos = make ? position_new(sm, p, o.group) : pos;
     if (pos == NULL) {
         queue_reply(sm, QUEUE_NO_GROUP);
@@ -254,6 +257,9 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
         return;
     }
     uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
+    delayed_each(d, p, 0) {
+        delayed_remove(sm, d);
+    }
     list_each(it, &p->positions_all) {
         forget_pends(sm, CONTAINER_OF(it, struct position, all), p->end, false);
     }
@@ -267,7 +273,12 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
 /* In a queue topic it goes from every position that does not have it in flight. True: it was somewhere. */
 static bool erase_pends(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
-    bool was = false;
+    struct delayed *d = p->is_upgraded ? part_delayed(p, offset) : NULL;
+    bool was = d != NULL;
+    if (d != NULL) {
+        delayed_remove(sm, d);
+        queue_emit_woken(sm, p); /* A claim may have stopped at the next message of its key. */
+    }
     list_each(it, &p->positions_all) {
         struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
         if (r != NULL && r->state != PEND_IN_FLIGHT) {
@@ -278,7 +289,7 @@ static bool erase_pends(struct queue_sm *sm, struct partition *p, uint64_t offse
     return was;
 }
 
-static bool erase_one(struct queue_sm *sm, struct partition *p, uint64_t offset, bool trims)
+bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool trims)
 {
     bool was = !p->topic->config.stream && erase_pends(sm, p, offset);
     if (offset < p->floor || offset >= p->end || part_erased(p, offset)) {
@@ -309,7 +320,7 @@ void queue_op_erase(struct queue_sm *sm, struct reader *r)
     }
     uint64_t n = 0;
     for (uint32_t i = 0; i < o.n; i++) {
-        n += erase_one(sm, p, slice_u64_at(o.offsets, i), o.trims);
+        n += part_erase(sm, p, slice_u64_at(o.offsets, i), o.trims);
     }
     queue_reply_u64(sm, QUEUE_DONE, n);
 }

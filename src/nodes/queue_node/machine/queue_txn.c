@@ -2,6 +2,7 @@
  * and EXTEND), and run in order within one entry (queue_sm.h). */
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 #include "communication/resp.h"
 
@@ -105,6 +106,10 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *bef
         if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
             resp_error(why, "BUSY",
                        "a partition of the transaction has too many delayed messages: nothing was done, retry later");
+            return false;
+        }
+        if (budget_refuses_message(sm, topic_part(t, it.partition), &it)) {
+            buf_append_str(why, QUEUE_NO_MEMORY);
             return false;
         }
         if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, *before)) {

@@ -196,6 +196,9 @@ static bool check_published(struct command_context *c, enum publish_status statu
         return command_error(c, "ERR", "The ID specified in XADD is equal or smaller than the target stream top item");
     case PUBLISH_LIMIT:
         return command_error(c, "BUSY", "the partition has too many delayed messages: nothing was done, retry later");
+    case PUBLISH_NO_MEMORY:
+        return command_error(c, "OOM",
+                             "the topics have filled QUEUE_MEMORY: nothing was done, consume messages or raise it");
     case PUBLISH_FULL:
         return command_error(c, "BUSY", TOO_MANY_CHUNKS);
     default:

@@ -2,6 +2,7 @@
  * whole partition, a consumer group's whole position, or all fences. Malformed input is refused and never asserts. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 static bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end)
 {

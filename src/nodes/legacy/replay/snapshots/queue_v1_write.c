@@ -3,6 +3,7 @@
 #include "nodes/legacy/replay/snapshots/v1.h"
 
 #include "nodes/queue_node/machine/queue_snapshot.h"
+#include "nodes/queue_node/machine/queue_delayed.h"
 
 enum { PARTITIONS_PER_STEP = 4096 };
 

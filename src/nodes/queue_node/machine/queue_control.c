@@ -1,0 +1,136 @@
+/* Implements queue_control.h. */
+#include "nodes/queue_node/machine/queue_control.h"
+
+#include "nodes/queue_node/machine/queue_internal.h"
+
+enum { MESSAGE_NAME_BYTES = sizeof(uint32_t) + sizeof(uint64_t) };
+
+void queue_put_control(struct buf *out, const struct queue_control *o)
+{
+    buf_put_u64(out, o->topic);
+    buf_put_u8(out, (uint8_t)o->action);
+    buf_put_bytes(out, o->group);
+    buf_put_u32(out, o->count);
+    buf_put_bytes(out, o->messages);
+}
+
+bool queue_get_control(struct reader *r, struct queue_control *o)
+{
+    o->topic = reader_u64(r);
+    o->action = reader_u8(r);
+    o->group = reader_bytes(r);
+    o->count = reader_u32(r);
+    o->messages = reader_bytes(r);
+    return reader_done(r) && o->action >= CONTROL_CANCEL && o->action <= CONTROL_RESUME &&
+           o->count <= CONTROL_MESSAGES_MAX && o->messages.len % MESSAGE_NAME_BYTES == 0 &&
+           o->messages.len / MESSAGE_NAME_BYTES <= CONTROL_MESSAGES_MAX;
+}
+
+static bool is_in_flight(const struct partition *p, uint64_t offset)
+{
+    list_each (it, &p->positions_all) {
+        const struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
+        if (r != NULL && r->state == PEND_IN_FLIGHT) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if a partition could not remember the messages that the operation would delete from its backlog. */
+static bool has_too_many_holes(const struct queue_sm *sm, const struct topic *t, slice_t messages)
+{
+    uint32_t added = 0;
+    for (struct reader r = reader_of(messages); reader_left(&r) > 0;) {
+        const struct partition *p = topic_part(t, reader_u32(&r));
+        uint64_t offset = reader_u64(&r);
+        if (p != NULL && offset > p->floor && bound_reached(sm->opt.bounds, BOUND_ERASED, p->erased.len + added++)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
+{
+    return offset < p->end && !queue_sm_deleted(sm, p->topic->id, p->number, offset) && !is_in_flight(p, offset) &&
+           part_erase(sm, p, offset, false);
+}
+
+static bool redrive(struct queue_sm *sm, const struct position *pos, uint64_t offset)
+{
+    struct pend *r = pos != NULL ? pend_find(pos, offset) : NULL;
+    bool is_dead = r != NULL && r->state == PEND_DEAD;
+    if (is_dead) {
+        pend_redrive(sm, r);
+    }
+    return is_dead;
+}
+
+static uint64_t control_messages(struct queue_sm *sm, const struct topic *t, const struct queue_control *o)
+{
+    uint64_t done = 0;
+    for (struct reader r = reader_of(o->messages); reader_left(&r) > 0;) {
+        struct partition *p = topic_part(t, reader_u32(&r));
+        uint64_t offset = reader_u64(&r);
+        if (p != NULL) {
+            queue_snap_touch(sm, p);
+            done += o->action == CONTROL_CANCEL ? cancel(sm, p, offset)
+                                                : redrive(sm, position_find(sm, p, o->group), offset);
+        }
+    }
+    return done;
+}
+
+static uint64_t control_positions(struct queue_sm *sm, const struct topic *t, const struct queue_control *o)
+{
+    uint64_t done = 0;
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        struct position *pos = position_find(sm, t->parts[i], o->group);
+        if (pos == NULL) {
+            continue;
+        }
+        queue_snap_touch(sm, pos->part);
+        queue_emit_woken(sm, pos->part);
+        for (; o->action == CONTROL_DISCARD && pos->dead != NULL && done < o->count; done++) {
+            pend_done(sm, tree_from(pos->dead, 0));
+        }
+        if (o->action == (pos->is_paused ? CONTROL_RESUME : CONTROL_PAUSE)) {
+            pos->is_paused = !pos->is_paused;
+            done++;
+        }
+    }
+    return done;
+}
+
+static bool has_group(const struct queue_sm *sm, const struct topic *t, slice_t group)
+{
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        if (position_find(sm, t->parts[i], group) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void queue_op_control(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_control o;
+    if (!queue_get_control(r, &o)) {
+        sm->stats.refused_malformed++;
+        return;
+    }
+    const struct topic *t = topic_live(sm, o.topic);
+    if (t == NULL) {
+        queue_reply(sm, QUEUE_NO_TOPIC);
+    } else if (t->config.stream) {
+        queue_reply_u64(sm, QUEUE_DONE, 0);
+    } else if (o.action != CONTROL_CANCEL && !has_group(sm, t, o.group)) {
+        queue_reply(sm, QUEUE_NO_GROUP);
+    } else if (o.action == CONTROL_CANCEL && has_too_many_holes(sm, t, o.messages)) {
+        queue_reply_limit(sm, "cancelled messages in the backlog of a partition: let every consumer group pass them");
+    } else {
+        queue_reply_u64(sm, QUEUE_DONE,
+                        (o.action <= CONTROL_REDRIVE ? control_messages : control_positions)(sm, t, &o));
+    }
+}

@@ -1,0 +1,34 @@
+/* QUEUE_OP_CONTROL, which acts on the partitions that a topic has in one Raft group. It does nothing to a stream. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_CONTROL_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_CONTROL_H
+
+#include "nodes/queue_node/machine/queue_sm.h"
+
+/* The reply to each is QUEUE_DONE and a u64, or QUEUE_NO_TOPIC, QUEUE_NO_GROUP or QUEUE_LIMIT. */
+enum control_action {
+    CONTROL_CANCEL = 1, /* Deletes the listed messages, except those in flight, and counts them. It has no `group`. */
+    CONTROL_REDRIVE,    /* Makes the listed dead letters available, and counts them. */
+    CONTROL_DISCARD,    /* Finishes up to `count` dead letters, and counts them. */
+    CONTROL_PAUSE,      /* This and the next count the partitions at which they have changed something. */
+    CONTROL_RESUME,
+};
+
+/* One operation lists or discards at most this many messages. */
+enum { CONTROL_MESSAGES_MAX = 10000 };
+
+struct queue_control {
+    uint64_t topic;
+    enum control_action action;
+    slice_t group;
+    uint32_t count;
+    slice_t messages; /* a u32 partition and a u64 offset for each */
+};
+
+void queue_put_control(struct buf *out, const struct queue_control *o);
+
+/* Returns false if the operation is malformed. */
+bool queue_get_control(struct reader *r, struct queue_control *o);
+
+void queue_op_control(struct queue_sm *sm, struct reader *r);
+
+#endif

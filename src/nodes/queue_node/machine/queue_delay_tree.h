@@ -1,0 +1,54 @@
+/* The record of a delayed message, and sets of such records (docs/internals/queue.md, "Delayed messages").
+ *
+ * A set is a treap by offset. Each node summarises its subtree, so that one tree serves all positions. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_DELAY_TREE_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_DELAY_TREE_H
+
+#include "nodes/queue_node/machine/queue_internal.h"
+
+struct delayed {
+    struct queue_due due; /* is armed for due_ms, and afterwards for the end of its MAXAGE if it has its own */
+    struct partition *part;
+    uint64_t offset, due_ms;
+    struct stream_id id; /* This and the key are set only in an upgraded partition. */
+    struct message_key key;
+    struct map_node by_key; /* in delay_index.by_key while it has a key and n_deferring is not 0 */
+
+    struct delayed *left, *right;
+    uint64_t earliest_ms; /* the lowest due_ms of its subtree */
+    /* One bit for each position that has deferred the message, and the union over its subtree, which only a tree of
+     * due messages maintains. The array is owned. */
+    struct slot_bits {
+        uint64_t own, subtree;
+    } * bits;
+    uint32_t subtree_size;
+    uint16_t n_words, n_deferring;
+
+    uint64_t copy_at; /* where its partition's view has a copy, if in_snapshot is that snapshot's number */
+    uint32_t in_snapshot;
+    uint8_t priority;
+    bool is_due : 1;
+    bool has_own_age : 1; /* The age of its mark does not cover its delay. */
+    bool is_spared : 1;   /* Retention has passed it, and keeps it while its timer is armed. */
+    bool gone : 1;        /* It is in no tree, and waits to be removed from partition.delayed. */
+};
+
+/* These get and set the bit of a position.slot. After a change, call delay_tree_refresh() if the record is due. */
+bool delayed_has_slot(const struct delayed *d, uint32_t slot);
+void delayed_set_slot(struct delayed *d, uint32_t slot, bool value);
+
+void delay_tree_add(struct delayed **root, struct delayed *d);
+void delay_tree_remove(struct delayed **root, const struct delayed *d);
+void delay_tree_refresh(struct delayed *root, const struct delayed *d);
+
+/* Returns the number of records from the offset `from` on. */
+uint32_t delay_tree_count(const struct delayed *root, uint64_t from);
+
+/* Returns the first due record that has a slot's bit, or NULL. */
+struct delayed *delay_tree_first(struct delayed *root, uint32_t slot);
+
+/* Returns the lowest due_ms of the due records that have a slot's bit or are not below the offset `from`, but at most
+ * `limit_ms`. */
+uint64_t delay_tree_earliest(const struct delayed *root, uint32_t slot, uint64_t from, uint64_t limit_ms);
+
+#endif

@@ -1,0 +1,85 @@
+/* Implements queue_readiness.h. */
+#include "nodes/queue_node/machine/queue_readiness.h"
+
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_priority.h"
+
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Counts the records from the offset `from` on that the position has not taken, and that are due or not. */
+static uint64_t records_ahead(const struct position *pos, bool due, uint64_t from)
+{
+    const struct delay_index *index = pos->part->delays;
+    uint64_t count = 0;
+    for (unsigned priority = 0; index != NULL && priority < PRIORITIES; priority++) {
+        count += delay_tree_count(index->trees[due][priority], later(from, pos->lane_next[priority]));
+    }
+    return count;
+}
+
+/* Counts the other messages that it has not taken. They have been ready since they were published. */
+static uint64_t undelayed_ahead(const struct position *pos, uint64_t from)
+{
+    return less(position_lag_from(pos, from), records_ahead(pos, false, from) + records_ahead(pos, true, from));
+}
+
+/* Returns the wall time of the first of those, or UINT64_MAX. */
+static uint64_t first_undelayed_ms(const struct position *pos)
+{
+    uint64_t all = undelayed_ahead(pos, pos->next), low = pos->next, high = pos->part->end - 1;
+    if (all == 0) {
+        return UINT64_MAX;
+    }
+    for (uint64_t probe = low; low < high; probe = low + (high - low) / 2) {
+        if (undelayed_ahead(pos, probe + 1) < all) {
+            high = probe;
+        } else {
+            low = probe + 1;
+        }
+    }
+    return ids_get(&pos->part->ids, &(struct id_cursor){0}, low).ms;
+}
+
+/* Returns the earliest log time at which a ready message became due or available again, or UINT64_MAX. */
+static uint64_t first_due_ms(const struct position *pos)
+{
+    const struct delay_index *index = pos->part->delays;
+    uint64_t first =
+        list_empty(&pos->ready) ? UINT64_MAX : pend_ready_ms(CONTAINER_OF(pos->ready.next, struct pend, in_consumer));
+    for (unsigned priority = 0; index != NULL && priority < PRIORITIES; priority++) {
+        first = delay_tree_earliest(index->trees[true][priority], pos->slot, later(pos->next, pos->lane_next[priority]),
+                                    first);
+    }
+    return first;
+}
+
+struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
+                                          uint64_t log_ms, uint64_t wall_ms)
+{
+    const struct topic *t = topic_live(sm, topic);
+    struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
+    if (p == NULL) {
+        return (struct queue_readiness){0};
+    }
+    const struct position *pos = position_find(sm, p, group);
+    struct position newcomer = {.part = p, .next = p->floor};
+    if (pos == NULL) {
+        list_init(&newcomer.ready);
+        position_rewind_lanes(&newcomer);
+        pos = &newcomer;
+    }
+    uint64_t not_due = records_ahead(pos, false, pos->next);
+    return (struct queue_readiness){.ready = pos->n_available + less(position_lag(pos), not_due),
+                                    .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
+                                    .oldest_ready_ms =
+                                        later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),
+                                    .is_paused = pos->is_paused};
+}

@@ -1,0 +1,20 @@
+/* Counts what the consumers of a partition could receive now, for QUEUE.LAG and the metrics. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_READINESS_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_READINESS_H
+
+#include "nodes/queue_node/machine/queue_sm.h"
+
+struct queue_readiness {
+    /* A message that waits for its ORDERED key counts as ready until a claim has looked at it. */
+    uint64_t ready;
+    uint64_t delayed;         /* those that wait for their delay or backoff */
+    uint64_t oldest_ready_ms; /* for how long the oldest has been ready, or 0 if none is */
+    bool is_paused;
+};
+
+/* Returns the counts of a consumer group at a partition, given the present log time and wall time. If it has no
+ * position there, they are those of the messages that no consumer group has taken. */
+struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
+                                          uint64_t log_ms, uint64_t wall_ms);
+
+#endif

@@ -1,0 +1,13 @@
+/* Measures a node's topics against QUEUE_MEMORY (docs/internals/queue.md, "The memory budget"). */
+#ifndef SYN_NODES_QUEUE_NODE_QUEUE_MEMORY_H
+#define SYN_NODES_QUEUE_NODE_QUEUE_MEMORY_H
+
+#include "nodes/queue_node/group_queue.h"
+
+/* Returns what the topics of all replicas on this node count against QUEUE_MEMORY. */
+uint64_t queue_memory_used(struct node *n);
+
+/* At a leader, records in the log how full the node is, if that has changed. */
+void queue_memory_duty(struct node *n, struct node_group *g);
+
+#endif
