@@ -231,6 +231,7 @@ void model_compare(struct sim *s, const struct sim_node *n, uint32_t group)
             compare_age(s, t, k, p, &info, node_group_version(n->node, group) == CLUSTER_VERSION_FIRST);
             for (uint32_t g = 0; g < QSIM_GROUPS && !s->failed; g++) {
                 compare_position(s, sm, t, k, &p->positions[g], g);
+                queue_check_readiness(s, sm, t, k, g);
             }
         }
     }

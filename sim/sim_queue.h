@@ -186,4 +186,7 @@ void queue_check_dead(struct sim *s, const struct sim_op *o, slice_t map);
 void queue_check_refused(struct sim *s, const struct sim_op *o);
 void queue_check_end(struct sim *s);
 
+/* Compares the counts of QUEUE.LAG with the model (check_work_queue.c). */
+void queue_check_readiness(struct sim *s, const struct queue_sm *sm, const struct model_topic *t, uint32_t partition, uint32_t group);
+
 #endif

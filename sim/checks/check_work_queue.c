@@ -3,6 +3,7 @@
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/queue_readiness.h"
 
 enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
 
@@ -150,5 +151,36 @@ void queue_check_waited(struct sim *s, uint32_t topic, uint32_t group, struct mo
             sim_fail(s, "Q16: the message of o%llu has waited while client %u of g%u was idle",
                      (unsigned long long)m->op, i, group);
         }
+    }
+}
+
+void queue_check_readiness(struct sim *s, const struct queue_sm *sm, const struct model_topic *t, uint32_t partition,
+                           uint32_t group)
+{
+    struct model_partition *p = &t->parts[partition];
+    struct model_position *pos = &p->positions[group];
+    if (!pos->exists || t->retains) {
+        return;
+    }
+    /* Between its due time and the next TICK a message may count as either, and behind its key as neither. */
+    uint64_t waiting = 0, keyed = 0, ready = 0, delayed = 0;
+    for (uint64_t o = 0; o < p->count; o++) {
+        const struct model_pend *x = model_pend(pos, o);
+        if (x->state == MODEL_NEW || x->state == MODEL_FREE) {
+            uint64_t due_ms = x->state == MODEL_NEW ? p->messages[o].due_ms : x->not_before_ms;
+            bool has_key = t->config.ordered && p->messages[o].key != 0;
+            waiting++;
+            keyed += has_key;
+            ready += !has_key && due_ms <= s->queue->tick_ms[p->group];
+            delayed += due_ms > 0 && !queue_sm_is_ahead(sm, UINT64_MAX, due_ms - 1);
+        }
+    }
+    const char name[] = {'g', (char)('0' + group), '\0'};
+    struct queue_readiness r = queue_sm_readiness(sm, t->id, partition, slice_str(name), UINT64_MAX, UINT64_MAX);
+    if (r.ready < ready || r.delayed < delayed || r.ready + r.delayed > waiting ||
+        r.ready + r.delayed + keyed < waiting || (r.ready == 0 && r.oldest_ready_ms > 0)) {
+        sim_fail(s, "Q-ready: %s:%u %s reports %llu ready and %llu delayed; by the log at least %llu and %llu of %llu",
+                 t->name, partition, name, (unsigned long long)r.ready, (unsigned long long)r.delayed,
+                 (unsigned long long)ready, (unsigned long long)delayed, (unsigned long long)waiting);
     }
 }

@@ -12,6 +12,8 @@ queue_sm_test = executable('test_queue_sm', 'test_queue_sm.c', dependencies : [q
 test('queue_sm', queue_sm_test, suite : 'queue')
 test('queue_authorize', executable('test_queue_authorize', 'test_queue_authorize.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_due', executable('test_queue_due', 'test_queue_due.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
+test('queue_delayed', executable('test_queue_delayed', 'test_queue_delayed.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 120)
+test('queue_deferred', executable('test_queue_deferred', 'test_queue_deferred.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 300)
 test('queue_subscribe', executable('test_queue_subscribe', 'test_queue_subscribe.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_priority', executable('test_queue_priority', 'test_queue_priority.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 120)
 test('queue_fence', executable('test_queue_fence', 'test_queue_fence.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')

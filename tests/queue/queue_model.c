@@ -125,7 +125,12 @@ int model_claim(struct model *m, uint32_t part, int group, int consumer, uint64_
     g->owner = consumer;
     for (uint64_t i = 0; i < g->next && n < (int)count; i++) {
         if (g->copy[i].state == M_AVAILABLE) {
-            deliver(m, g, i, part, consumer, &got[n++]);
+            uint32_t deliveries = g->copy[i].deliveries;
+            bool goes_alone = test_cluster_version() >= FEATURE_QUEUE_CONTROL && deliveries > 0 && deliveries + 1 == m->config.max_deliver;
+            if (!goes_alone || n == 0) {
+                deliver(m, g, i, part, consumer, &got[n++]);
+            }
+            count = goes_alone ? 0 : count;
         }
     }
     for (; g->next < p->end && n < (int)count; g->next++) {

@@ -12,6 +12,7 @@
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/topics.h"
+#include "nodes/queue_node/machine/queue_control.h"
 
 enum { LIAR = 3, OTHER = 1, INCARNATION = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NODE = 4 };
 
@@ -98,6 +99,12 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     case QUEUE_OP_REDRIVE:
         queue_put_redrive(b, &(struct queue_redrive){.topic = topic, .group = name, .count = 1});
         break;
+    case QUEUE_OP_CONTROL:
+        queue_put_control(b, &(struct queue_control){.topic = topic, .action = CONTROL_PAUSE, .group = name});
+        break;
+    case QUEUE_OP_MEMORY:
+        buf_put_u8(b, 0);
+        break;
     case QUEUE_OP_TRIM:
     case QUEUE_OP_PURGE:
         queue_put_trim(b, &(struct queue_trim){.topic = topic});
@@ -112,6 +119,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
         queue_put_take(
             b, &(struct queue_take){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset});
         break;
+    case QUEUE_OP_RAISE_FENCE:
     case QUEUE_OP_RESET_FENCE:
         queue_put_reset_fence(b, &(struct queue_reset_fence){.topic = topic, .resource = name});
         break;
@@ -130,7 +138,7 @@ static bool is_authorized(uint32_t kind, uint64_t origin, uint64_t topic)
     struct buf b = {0};
     queue_put_head(&b, &(struct queue_head){
                            .kind = (enum queue_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}, .low = origin != 0});
-    if (topic != 0) {
+    if (topic != 0 || kind == QUEUE_OP_MEMORY) {
         put_body(&b, kind, topic);
     }
     bool yes = queue_authorize(w.sm, buf_slice(&b), liar());
@@ -150,6 +158,8 @@ static void authorization_of_every_kind(void **state)
         [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,        [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
         [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
         [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_CONTROL] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_MEMORY] = QUEUE_ALLOW_EMPTY,
+        [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_NOBODY,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it

@@ -8,6 +8,8 @@
 
 #include "utils/assert.h"
 #include "utils/prng.h"
+#include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/log/message.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -40,7 +42,7 @@ static uint64_t some_offset(void)
 static struct topic_config config_of(uint64_t topic)
 {
     struct topic_config c = {.partitions = PARTS, .max_deliver = 3, .visibility_ms = 200, .backoff_ms = 20, .backoff_ms_max = 100};
-    c.ordered = topic == 2;
+    c.ordered = topic == 2 || (topic == 3 && work_queues);
     c.max_age_ms = topic == 3 ? 1500 : 0;
     c.retention_bytes = topic == 3 && below(2) == 0 ? 3000 : 0;
     if (topic == 4) {
@@ -66,6 +68,7 @@ static void put_publish(struct buf *b)
     for (uint32_t i = 0; i < n; i++) {
         struct publish_item it = {.topic = 1 + below(TOPICS), .partition = (uint32_t)below(PARTS), .body = slice_of(body, below(64))};
         it.delay_ms = below(5) == 0 ? below(300) : 0;
+        it.delay_ms = work_queues && below(4) == 0 ? below(4000) : it.delay_ms;
         it.key_hash = (uint32_t)below(4);
         it.priority = work_queues && below(2) ? (uint8_t)below(LIMIT_PRIORITY + 1) : 0;
         it.dedup = below(3) == 0 ? name() : SLICE_NONE;
@@ -74,7 +77,14 @@ static void put_publish(struct buf *b)
         it.trim_maxlen = it.topic == 4 && below(3) == 0 ? below(30) : UINT64_MAX;
         it.flags = it.topic == 4 && below(4) == 0 ? (uint8_t)(2 + 2 * below(2)) : 0;
         it.id = (struct stream_id){1700000000000 + below(100000), below(3)};
+        struct buf keyed = {0}; /* Several keys have each hash. */
+        if (work_queues) {
+            slice_t key = name();
+            message_put(&keyed, 0, &key, 0, NULL, it.body);
+            it.body = buf_slice(&keyed);
+        }
         queue_put_item(b, &it);
+        buf_fini(&keyed);
     }
 }
 
@@ -170,6 +180,14 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
     case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){topic, name(), below(5)}); break;
     case QUEUE_OP_TRIM: queue_put_trim(b, &(struct queue_trim){topic, part, below(3) == 0 ? some_offset() : 0}); break;
     case QUEUE_OP_PURGE: queue_put_trim(b, &(struct queue_trim){below(4) == 0 ? topic : 77, part, 0}); break;
+    case QUEUE_OP_MEMORY: buf_put_u8(b, below(3) == 0 ? (uint8_t)below(4) : 0); break;
+    case QUEUE_OP_CONTROL: {
+        uint8_t message[12];
+        le32_put(message, part);
+        le64_put(message + 4, some_offset());
+        queue_put_control(b, &(struct queue_control){topic, (enum control_action)(1 + below(CONTROL_RESUME)), name(), 2, slice_of(message, sizeof message)});
+        break;
+    }
     case QUEUE_OP_ERASE: put_erase(b); break;
     default: queue_put_set_id(b, &(struct queue_set_id){topic, part, {1700000000000 + below(100000), 0}, .added = some_offset()}); break;
     }
@@ -178,7 +196,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
 static void put_any(struct queue_world *w)
 {
     static const uint8_t often[] = {QUEUE_OP_PUBLISH, QUEUE_OP_CLAIM, QUEUE_OP_SETTLE, QUEUE_OP_TAKE, QUEUE_OP_PUBLISH, QUEUE_OP_CLAIM, QUEUE_OP_SETTLE, QUEUE_OP_ERASE};
-    enum queue_op_kind kind = (enum queue_op_kind)(below(3) ? often[below(sizeof often)] : 1 + below(QUEUE_OP_MAX - 1));
+    enum queue_op_kind kind = (enum queue_op_kind)(below(3) ? often[below(sizeof often)] : 1 + below(work_queues ? QUEUE_OP_MAX - 1 : QUEUE_OP_PURGE));
     world_begin(w, kind);
     switch (kind) {
     case QUEUE_OP_OPEN: put_open(&w->op); break;
