@@ -71,6 +71,11 @@ def members(client, topic, group='g'):
             for m in map(as_map, retry(client.cmd, 'QUEUE.GROUPS', topic, 'MEMBERS', group))}
 
 
+def log_entries(client):
+    """Returns how many log entries the client's node has committed, in all groups."""
+    return sum(as_map(row)['commit_index'] for row in retry(client.cmd, 'CLUSTER.GROUPS'))
+
+
 def position_of(identity):
     """(partition, offset) of topic:partition:offset."""
     _, partition, offset = identity.rsplit(':', 2)

@@ -93,6 +93,7 @@ service_files += files(
   'doors/queue_offers.c',
   'doors/queue_prefetch.c',
   'doors/queue_publish.c',
+  'doors/queue_reassignment.c',
   'doors/queue_settle_by_id.c',
   'doors/queue_shared.c',
   'doors/queue_subscription.c',

@@ -156,6 +156,7 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     m->n_parts = count;
     m->generation = generation;
     if (changed) {
+        m->rejoin |= generation < m->announced; /* Its former partitions may have been compared with the newer assignment. */
         offers_leave(n, m);
         watches_withdraw(n, m);
     }
@@ -267,7 +268,12 @@ static void join_done(struct node *n, struct request *r, struct reply a)
 void local_member_renew_in(struct node *n, struct local_member *m, uint64_t ms)
 {
     struct queue_doors *d = queue_doors(n);
-    m->renew_ms = n->now_ms + (ms < m->ttl_ms / 3 ? ms : m->ttl_ms / 3);
+    uint64_t wait_ms = ms < m->ttl_ms / 3 ? ms : m->ttl_ms / 3, step_ms = 1;
+    while (step_ms * 8 <= wait_ms) {
+        step_ms *= 2;
+    }
+    /* Rounding down, by at most a quarter of the wait, lets members that joined at different times share an entry. */
+    m->renew_ms = (n->now_ms + wait_ms) / step_ms * step_ms;
     d->members_ms = m->renew_ms < d->members_ms ? m->renew_ms : d->members_ms;
 }
 
@@ -303,17 +309,6 @@ void local_member_join(struct node *n, struct local_member *m)
     j->renew = renews(n, m);
     j->members[0] = m;
     join_send(n, j);
-}
-
-/* Someone joined, left or died: all members of that group that are ours ask what they have now. */
-void doors_group_changed(struct node *n, uint64_t topic, slice_t group, uint64_t generation)
-{
-    list_each_safe(it, &queue_doors(n)->members_all) {
-        struct local_member *m = CONTAINER_OF(it, struct local_member, all);
-        if (m->topic_id == topic && slice_eq(local_member_group(m), group) && m->generation < generation && m->joined) {
-            local_member_join(n, m);
-        }
-    }
 }
 
 /* Returns how long a member may stay away between two polls. By default that is its visibility time: after it, the

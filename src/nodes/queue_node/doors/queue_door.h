@@ -218,6 +218,9 @@ struct local_member {
     struct offers *offers;      /* NULL unless it follows offers (queue_offers.h) */
     struct list of_offers;
     uint64_t generation;
+    uint64_t announced;         /* The newest generation of which this node was notified (queue_reassignment.c). */
+    uint64_t assignment_read;   /* The pending request that will show whether its partitions have changed, or 0. */
+    bool may_be_outdated;       /* It needs such a request. */
     struct local_member_part *parts;  /* owned; sorted by group, then partition */
     uint32_t n_parts;
     uint64_t ttl_ms, used_ms;
