@@ -74,7 +74,8 @@ static void take_reply(struct queue_world *w, const struct queue_result *res, st
         for (uint32_t i = 0; i < w->n_gone; i++) {
             w->gone[i] = reader_u64(&r);
         }
-    } else if ((res->kind >= QUEUE_OP_GROUP && res->kind <= QUEUE_OP_ERASE) || res->kind == QUEUE_OP_PURGE || res->kind == QUEUE_OP_CONTROL) {
+    } else if ((res->kind >= QUEUE_OP_GROUP && res->kind <= QUEUE_OP_ERASE) || res->kind == QUEUE_OP_PURGE || res->kind == QUEUE_OP_CONTROL ||
+               res->kind == QUEUE_OP_RAISE_FENCE) {
         w->value = reader_u64(&r);
     }
     syn_assert(reader_done(&r));

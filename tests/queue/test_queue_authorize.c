@@ -159,7 +159,7 @@ static void authorization_of_every_kind(void **state)
         [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,         [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
         [QUEUE_OP_MANAGE_STREAM] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_PURGE] = QUEUE_ALLOW_CLIENT,
         [QUEUE_OP_CONTROL] = QUEUE_ALLOW_CLIENT,       [QUEUE_OP_MEMORY] = QUEUE_ALLOW_EMPTY,
-        [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_NOBODY,
+        [QUEUE_OP_RAISE_FENCE] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
     /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it

@@ -177,6 +177,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
         break;
     case QUEUE_OP_SEEK: queue_put_seek(b, &(struct queue_seek){topic, part, name(), to, .offset = some_offset()}); break;
     case QUEUE_OP_REDRIVE: queue_put_redrive(b, &(struct queue_redrive){topic, name(), (uint32_t)below(5)}); break;
+    case QUEUE_OP_RAISE_FENCE: buf_put_u8(b, (uint8_t)below(2)); __attribute__((fallthrough));
     case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){topic, name(), below(5)}); break;
     case QUEUE_OP_TRIM: queue_put_trim(b, &(struct queue_trim){topic, part, below(3) == 0 ? some_offset() : 0}); break;
     case QUEUE_OP_PURGE: queue_put_trim(b, &(struct queue_trim){below(4) == 0 ? topic : 77, part, 0}); break;

@@ -2,6 +2,8 @@
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 
 #include "../utils/test.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/queue_fence.h"
 
 enum { OTHER_TOPIC = 8 };
 
@@ -177,6 +179,44 @@ static void items_are_what_they_were(void **state)
     buf_fini(&b);
 }
 
+static void send_step(enum fence_step step, uint64_t token)
+{
+    world_begin(&w, QUEUE_OP_RAISE_FENCE);
+    buf_put_u8(&w.op, (uint8_t)step);
+    queue_put_reset_fence(&w.op, &(struct queue_reset_fence){WORLD_TOPIC, SLICE_LIT("r"), token});
+    world_apply(&w);
+}
+
+static void a_token_is_unconfirmed_until_all_groups_have_it(void **state)
+{
+    (void)state;
+    world_fini(&w);
+    world_init(&w);
+    queue_sm_set_version(w.sm, FEATURE_TOPIC_FENCES - 1);
+    world_begin(&w, QUEUE_OP_OPEN); /* The topic's second partition is in another group. */
+    queue_put_open(&w.op, &(struct queue_open){.topic = WORLD_TOPIC, .version = 1, .name = SLICE_LIT("t"), .config = plain, .n_parts = 1, .parts = SLICE_LIT("\0\0\0\0")});
+    world_apply(&w);
+    struct publish_item it = {.guard = SLICE_LIT("r"), .token = 5, .dedup = SLICE_LIT("id"), .body = SLICE_LIT("x")};
+    send_step(FENCE_RAISE, 9);
+    assert_int_equal(world_publish(&w, &it), PUBLISH_OK);
+
+    queue_sm_set_version(w.sm, FEATURE_TOPIC_FENCES);
+    w.needs_new_snapshots = true;
+    send_step(FENCE_CONFIRM, 4);
+    send_step(FENCE_CONFIRM, 6);
+    assert_int_equal(world_publish(&w, &it), PUBLISH_DUPLICATE | PUBLISH_UNCONFIRMED);
+    it.token = 6;
+    assert_int_equal(world_publish(&w, &it), PUBLISH_DUPLICATE);
+    send_step(FENCE_CONFIRM, 5);
+    send_step(FENCE_RAISE, 4);
+    world_restore(&w, 11);
+    queue_sm_set_version(w.sm, FEATURE_TOPIC_FENCES);
+    assert_int_equal(publish(WORLD_TOPIC, 0, "r", 5), PUBLISH_OK);
+    send_step(FENCE_RAISE, 7);
+    assert_int_equal(publish(WORLD_TOPIC, 0, "r", 6), PUBLISH_FENCED);
+    assert_int_equal(publish(WORLD_TOPIC, 0, "r", 7), PUBLISH_OK | PUBLISH_UNCONFIRMED);
+}
+
 #define FENCE_TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -188,6 +228,7 @@ int main(void)
         FENCE_TEST(tokens_are_in_snapshots_and_go_with_their_topic),
         FENCE_TEST(the_oldest_are_forgotten_at_the_bound),
         FENCE_TEST(locks_of_the_group_are_asked),
+        FENCE_TEST(a_token_is_unconfirmed_until_all_groups_have_it),
         FENCE_TEST(items_are_what_they_were),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

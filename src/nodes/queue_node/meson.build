@@ -88,6 +88,7 @@ service_files += files(
   'doors/queue_consume.c',
   'doors/queue_consume_claims.c',
   'doors/queue_deferred_call.c',
+  'doors/queue_fence_rounds.c',
   'doors/queue_metrics.c',
   'doors/queue_multi.c',
   'doors/queue_offers.c',

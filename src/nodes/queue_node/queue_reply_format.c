@@ -39,6 +39,7 @@ static struct reply_format operation_format(slice_t request)
         [QUEUE_OP_SET_ID] = "b",
         [QUEUE_OP_TAKE] = "b{q[" DELIVERY MESSAGE "][q]}*",
         [QUEUE_OP_AGAIN] = "b",
+        [QUEUE_OP_RAISE_FENCE] = "b{q}",
         [QUEUE_OP_RESET_FENCE] = "b{q}",
         [QUEUE_OP_MANAGE_STREAM] = "b",
         [QUEUE_OP_CONTROL] = "b{q}*",

@@ -57,8 +57,8 @@ static void handle_queue_resetfence(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_resetfence,
-     "queue",
+    {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_ALONE | CMD_AUDITED | CMD_METRIC(QUEUE_CHANGE),
+     handle_queue_resetfence, "queue",
      "Lowers the highest FENCE token that a topic has recorded for a resource to the given token. Returns 1, or 0 if "
      "the recorded token is not greater.",
      "topic resource token", "0.6.0",

@@ -3,6 +3,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/queue_node/doors/queue_publish.h"
 
 static const struct command_table *const COMMANDS[] = {
     &cmd_queue_rows, &cmd_queue_settle_rows, &cmd_queue_fence_rows, &cmd_queue_query_rows, STREAM_COMMAND_TABLES, NULL};
@@ -21,6 +22,8 @@ static void open_doors(struct node *n)
     }
     map_init(&d->topics);
     map_init(&d->topics_by_id);
+    map_init(&d->fence_rounds);
+    list_init(&d->fence_rounds_waiting);
     map_init(&d->members);
     map_init(&d->shared_offers);
     wheel_init(&d->offers_wheel, n->now_ms);
@@ -35,6 +38,7 @@ static void close_doors(struct node *n)
     local_members_fini(d);
     offers_fini(d);
     queue_publish_fini(d);
+    map_fini(&d->fence_rounds);
     queue_topics_fini(d);
     buf_fini(&d->body);
 }
@@ -55,6 +59,7 @@ static void timers(struct node *n)
     put_off_timers(n);
     multi_read_timers(n);
     publish_timers(n);
+    fence_rounds_start(n);
 }
 
 static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)

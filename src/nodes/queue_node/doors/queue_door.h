@@ -36,6 +36,9 @@ struct queue_doors {
     struct publish_batch *free_batches;
     struct list batches, batches_sent, publish_retries;
     bool walking_items;        /* of the batch that is answered now */
+    struct map fence_rounds;   /* queue_fence_rounds.c, as are the next two */
+    struct list fence_rounds_waiting;
+    uint32_t n_fence_rounds_running;
     struct map members;
     struct list members_all, joins;
     uint64_t members_ms;

@@ -3,25 +3,15 @@
  * A message's reply place is remembered beside its batch; the batch's answer fills them all. A group that does not know the topic yet (its
  * OPEN is on its way) or any more is asked again for a while under a fresh row; a
  * topic that was deleted is made again, as for any publish. Not responsible for which partition (queue_topics.c). */
-#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/queue_publish.h"
 
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/array.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_MESSAGES_MAX = 8192 };
-
-struct publish_target {
-    conn_id_t conn;
-    uint64_t slot;
-    struct topic_ref *topic;
-    struct gather *all; /* NULL: it is answered by itself */
-    uint64_t began_ms;
-    uint32_t partition;
-    uint32_t at;
-    uint8_t view;
-};
 
 struct publish_array { /* several messages of one command */
     struct gather g;
@@ -207,7 +197,7 @@ void publish_flush(struct node *n)
     }
 }
 
-static void target_reply(struct node *n, const struct publish_target *t, slice_t reply)
+void target_reply(struct node *n, const struct publish_target *t, slice_t reply)
 {
     metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_PUBLISH, reply, n->now_ms - t->began_ms);
     if (t->all != NULL) {
@@ -332,6 +322,11 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
         const struct publish_target *t = &b->targets[i];
         struct publish_row row = {0};
         publish_row_get(&r, &row);
+        struct publish_item it;
+        if (row.status & PUBLISH_UNCONFIRMED && queue_get_item(&items, &it)) {
+            fence_round_await(n, t, &it, row.offset);
+            continue;
+        }
         enum publish_status st = row.status;
         if (st == PUBLISH_NO_TOPIC && try_again(n, t, &items)) {
             continue;
@@ -353,14 +348,14 @@ static void batch_answers(struct node *n, struct publish_batch *b, struct reader
     buf_fini(&out);
 }
 
-/* Items are walked only when one of them must be sent again, or is to be named. */
+/* Items are walked only when one of them must be sent again, or its token is needed. */
 static bool any_to_walk(slice_t reply)
 {
     struct reader r = reader_of(reply);
     uint32_t count = reply_head_get(&r).count;
     struct publish_row row = {0};
     for (uint32_t i = 0; i < count && publish_row_get(&r, &row); i++) {
-        if (row.status == PUBLISH_NO_TOPIC || row.status == PUBLISH_FENCED) {
+        if (row.status == PUBLISH_NO_TOPIC || row.status == PUBLISH_FENCED || row.status & PUBLISH_UNCONFIRMED) {
             return true;
         }
     }

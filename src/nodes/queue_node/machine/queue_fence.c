@@ -3,6 +3,7 @@
  * N1: a token never falls while it is remembered, except by QUEUE_OP_RESET_FENCE.
  * N2: at most LIMIT_TOPIC_FENCE_BYTES are remembered in a group; beyond, the pair that no publish came with for longest is
  * forgotten. N3: all of it is replicated, and the locks that are asked besides are those of the same group as of the same entry. */
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include "utils/alloc.h"
@@ -15,6 +16,7 @@ struct fence {
     struct snap_item in_use;    /* the one that was seen last is last */
     uint64_t topic, token;
     uint16_t len;
+    bool is_confirmed;          /* It uses padding: the size of this struct is part of N2. */
     uint8_t resource[];
 };
 
@@ -32,6 +34,9 @@ static void save(const struct snap_item *x, struct buf *out)
     buf_put_u64(out, f->topic);
     buf_put_u64(out, f->token);
     buf_put_bytes(out, fence_resource(f));
+    if (f->is_confirmed) {
+        buf_put_u8(out, 1);
+    }
 }
 
 const struct snap_table queue_table_fences = {QAT_FENCES, QREC_FENCE, save};
@@ -74,6 +79,7 @@ static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64
     f->topic = name->topic;
     topic_find_root(sm, name->topic)->has_fences = true;
     f->token = token;
+    f->is_confirmed = false;
     f->len = (uint16_t)name->resource.len;
     memcpy(f->resource, name->resource.ptr, name->resource.len);
     map_insert(&sm->fences.by_name, &f->by_name, name_hash(sm, name));
@@ -82,6 +88,25 @@ static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64
     sm->fences.bytes += fence_cost(f);
     while (sm->fences.bytes > LIMIT_TOPIC_FENCE_BYTES) { /* N2 */
         fence_free(sm, CONTAINER_OF(sm->fences.in_use.next, struct fence, in_use));
+    }
+}
+
+/* Changes a fence, and makes it the most recently used. */
+static void fence_set(struct queue_sm *sm, struct fence *f, uint64_t token, bool is_confirmed)
+{
+    snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
+    f->token = token;
+    f->is_confirmed = is_confirmed;
+    snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
+}
+
+static void fence_raise(struct queue_sm *sm, const struct fence_name *name, uint64_t token)
+{
+    struct fence *f = fence_find(sm, name);
+    if (f == NULL) {
+        fence_add(sm, name, token);
+    } else {
+        fence_set(sm, f, token > f->token ? token : f->token, f->is_confirmed && token <= f->token); /* N1 */
     }
 }
 
@@ -102,16 +127,50 @@ bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *
     if (!stood && queue_is_fenced(sm, it, newest)) {
         return true;
     }
-    const struct fence_name name = {it->topic, it->guard};
-    struct fence *f = fence_find(sm, &name);
-    if (f == NULL) {
-        fence_add(sm, &name, it->token);
-    } else {
-        snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
-        f->token = it->token > f->token ? it->token : f->token; /* N1 */
-        snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
-    }
+    fence_raise(sm, &(struct fence_name){it->topic, it->guard}, it->token);
     return false;
+}
+
+bool queue_fence_is_unconfirmed(const struct queue_sm *sm, const struct publish_item *it)
+{
+    const struct topic *t = topic_live(sm, it->topic);
+    bool in_transaction = sm->replies != NULL;
+    if (sm->cluster_version < FEATURE_TOPIC_FENCES || in_transaction || t->n_parts == t->config.partitions) {
+        return false;
+    }
+    /* A repeated ID may come with a token above the remembered one, which it must not raise. */
+    const struct fence *f = fence_find(sm, &(struct fence_name){it->topic, it->guard});
+    return f != NULL && !f->is_confirmed && it->token <= f->token;
+}
+
+void queue_op_raise_fence(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_reset_fence o;
+    uint8_t step = reader_u8(r);
+    if (!queue_get_reset_fence(r, &o) || step > FENCE_CONFIRM) {
+        sm->stats.refused_malformed++;
+        return;
+    }
+    if (topic_live(sm, o.topic) == NULL) {
+        queue_reply(sm, QUEUE_NO_TOPIC);
+        return;
+    }
+    const struct fence_name name = {o.topic, o.resource};
+    if (step == FENCE_RAISE) {
+        fence_raise(sm, &name, o.token);
+    }
+    struct fence *f = fence_find(sm, &name);
+    if (step == FENCE_CONFIRM && f != NULL && f->token == o.token) {
+        fence_set(sm, f, o.token, true);
+    }
+    queue_reply_u64(sm, QUEUE_DONE, f != NULL ? f->token : 0);
+}
+
+void queue_fences_unconfirm(struct queue_sm *sm)
+{
+    list_each(it, &sm->fences.in_use) {
+        CONTAINER_OF(it, struct fence, in_use)->is_confirmed = false;
+    }
 }
 
 void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
@@ -128,9 +187,7 @@ void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
     struct fence *f = fence_find(sm, &(struct fence_name){o.topic, o.resource});
     bool lowers = f != NULL && f->token > o.token;
     if (lowers) {
-        snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
-        f->token = o.token;
-        snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
+        fence_set(sm, f, o.token, false);
     }
     queue_reply_u64(sm, QUEUE_DONE, lowers);
 }
@@ -172,6 +229,16 @@ bool queue_fence_load(struct queue_sm *sm, struct reader *r)
         fence_add(sm, &name, token);
     }
     return ok;
+}
+
+bool queue_fence_load_record(struct queue_sm *sm, struct reader *r)
+{
+    bool ok = queue_fence_load(sm, r);
+    if (ok && reader_left(r) > 0) {
+        ok = reader_u8(r) == 1;
+        CONTAINER_OF(sm->fences.in_use.prev, struct fence, in_use)->is_confirmed = true;
+    }
+    return ok && reader_done(r);
 }
 
 void queue_fences_check(const struct queue_sm *sm)

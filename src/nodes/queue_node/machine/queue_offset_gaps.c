@@ -4,6 +4,7 @@
  * No message ID, key or pending delivery has an offset inside a gap, and no consumer group points into one. When the
  * partition's floor (the offset below which messages are trimmed) reaches a gap, it jumps to the gap's end. Snapshots
  * do not store gaps; they are reconstructed from the offsets that have no IDs. */
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const struct gap *gap_at(const struct partition *p, size_t i)
@@ -100,6 +101,7 @@ void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out)
     list_each (it, &sm->partitions) {
         part_skip(sm, CONTAINER_OF(it, struct partition, all), to);
     }
+    queue_fences_unconfirm(sm);
     parts_settle(sm);
     sm->out = NULL;
 }

@@ -6,6 +6,7 @@
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
@@ -497,6 +498,9 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
         queue_get_item(&whole, &it);
         row.status = (uint8_t)publish_one(sm, &it, taken, &row.offset, &row.id);
         taken += row.status == PUBLISH_OK;
+        if (it.guard.len > 0 && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE) && queue_fence_is_unconfirmed(sm, &it)) {
+            row.status |= PUBLISH_UNCONFIRMED;
+        }
         publish_row_put(out, &row);
     }
 }

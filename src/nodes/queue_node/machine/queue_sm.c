@@ -6,6 +6,7 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_fence.h"
 
 #include "utils/array.h"
 #include "utils/hash.h"
@@ -225,6 +226,7 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_PURGE] = queue_op_purge,
         [QUEUE_OP_CONTROL] = queue_op_control,
         [QUEUE_OP_MEMORY] = queue_op_memory,
+        [QUEUE_OP_RAISE_FENCE] = queue_op_raise_fence,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
@@ -285,7 +287,7 @@ bool queue_knows_op(const struct queue_sm *sm, enum queue_op_kind kind)
     static const uint8_t FIRST_VERSION[QUEUE_OP_MAX] = {
         [QUEUE_OP_AGAIN] = FEATURE_REDELIVERY, [QUEUE_OP_RESET_FENCE] = FEATURE_RESET_FENCE, [QUEUE_OP_PURGE] = FEATURE_ENGINE,
         [QUEUE_OP_CONTROL] = FEATURE_QUEUE_CONTROL, [QUEUE_OP_MEMORY] = FEATURE_QUEUE_CONTROL,
-        [QUEUE_OP_RAISE_FENCE] = UINT8_MAX};
+        [QUEUE_OP_RAISE_FENCE] = FEATURE_TOPIC_FENCES};
     return kind == QUEUE_OP_MANAGE_STREAM ? sm->key_streams : sm->cluster_version >= FIRST_VERSION[kind];
 }
 

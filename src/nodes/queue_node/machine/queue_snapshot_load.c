@@ -1,6 +1,7 @@
 /* Loads the partition records that queue_snapshot_write.c writes. Malformed input is refused and never triggers an
  * assertion. Each value is checked against the invariants before it is used. Conditions that span several records are
  * checked before the next partition or consumer group begins (queue_load_complete). */
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -317,7 +318,7 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
 {
     switch (kind) {
     case QREC_FENCE:
-        return queue_fence_load(sm, r) && reader_done(r);
+        return queue_fence_load_record(sm, r);
     case QREC_PART:
         return load_part(sm, r);
     case QREC_STREAMS:
