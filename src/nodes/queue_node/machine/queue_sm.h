@@ -68,7 +68,7 @@ enum queue_op_kind {
     QUEUE_OP_PURGE,       /* deletes all messages of one partition of a queue topic; laid out like TRIM. From FEATURE_ENGINE on */
     QUEUE_OP_CONTROL,     /* cancels, redrives or discards messages, or pauses a consumer group (queue_control.h) */
     QUEUE_OP_MEMORY,      /* a u8 enum queue_memory_level, which the leader has measured (queue_budget.h) */
-    QUEUE_OP_RAISE_FENCE, /* raises the fencing token that a topic remembers; laid out like RESET_FENCE */
+    QUEUE_OP_RAISE_FENCE, /* raises the fencing token that a topic remembers, or confirms it (queue_fence.h) */
     QUEUE_OP_MAX
 };
 
@@ -100,7 +100,7 @@ struct publish_item {
     uint64_t user;         /* who gave that id (idem_user), or 0; not before FEATURE_SCOPED_IDS */
     uint64_t trim_maxlen;  /* XADD MAXLEN: UINT64_MAX: none */
     slice_t guard;         /* FENCE: the resource of `token`, empty: none */
-    uint64_t token;        /* refused when a newer one of `guard` came with a publish to this topic in this group, or was granted there */
+    uint64_t token;        /* refused when a newer one of `guard` is remembered for this topic in this group, or was granted there */
     slice_t body;
 };
 
