@@ -25,6 +25,7 @@ enum {
     SIM_RESOURCES = 12,
     SIM_HELD_MAX = 16,    /* deliveries that a client of the queue holds */
     SIM_EXPECT_MAX = 128, /* replies a client may wait for on one connection */
+    WALL_BASE_S = 1700000000,
     TTL_MARGIN_PERCENT = 3,
 };
 
@@ -397,6 +398,7 @@ const struct pbft_crypto *sim_fake_crypto(uint32_t index); /* of a node, for pro
 void sim_node_make(struct sim *s, uint32_t index);
 void sim_node_settings(struct prng *g, struct node_options *o); /* those that may differ from node to node */
 void sim_node_unmake(struct sim_node *n);
+void start_clocks(struct sim *s, struct sim_node *n);
 void sim_node_start(struct sim *s, struct sim_node *n);
 const struct pbft_crypto *sim_fake_crypto(uint32_t index); /* of a node */
 enum death { DEATH_PROCESS, DEATH_POWER };

@@ -24,7 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TURN_US_MIN = 5, TURN_US_MAX = 60, START_RETRY_US = 300000, WALL_BASE_S = 1700000000, SLACK_MS = 1000 };
+enum { TURN_US_MIN = 5, TURN_US_MAX = 60, START_RETRY_US = 300000, SLACK_MS = 1000 };
 
 uint64_t sim_node_mono_ms(const struct sim *s, const struct sim_node *n)
 {
@@ -458,7 +458,7 @@ static enum store_status restore_groups(struct sim *s, struct sim_node *n)
     return st;
 }
 
-static void start_clocks(struct sim *s, struct sim_node *n)
+void start_clocks(struct sim *s, struct sim_node *n)
 {
     n->boot_us = s->now_us;
     n->mono_base_ms = 1 + prng_below(&s->prng, 1000000);
@@ -528,11 +528,6 @@ void sim_node_start(struct sim *s, struct sim_node *n)
         return;
     }
     n->starting = false;
-    if (n->opt.is_gateway) {
-        start_clocks(s, n);
-        sim_gateway_boot(s, n, WALL_BASE_S * 1000ull);
-        return;
-    }
     operators_options(s, n);
     if (consensus_is_bft(s->o.protocol)) {
         n->opt.replication_factor = n->opt.n_members;

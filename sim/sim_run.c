@@ -242,7 +242,7 @@ static void dispatch(struct sim *s, const struct sim_event *ev)
 {
     struct sim_node *n = &s->nodes[ev->node];
     switch (ev->kind) {
-    case SIM_START: sim_node_start(s, n); break;
+    case SIM_START: (n->opt.is_gateway ? sim_gateway_boot : sim_node_start)(s, n); break;
     case SIM_DIAL: net_dial_arrives(s, n, ev); break;
     case SIM_FAULT:
     case SIM_FAULT_END: faults_event(s, ev); break;

@@ -52,8 +52,12 @@ void gateways_start(struct sim *s)
     }
 }
 
-void sim_gateway_boot(struct sim *s, struct sim_node *n, uint64_t wall_ms)
+void sim_gateway_boot(struct sim *s, struct sim_node *n)
 {
+    if (n->up || n->dead_for_good) {
+        return;
+    }
+    start_clocks(s, n);
     struct node_options *o = &n->opt;
     if (n->description.len == 0) {
         o->gateway.description = SLICE_NONE;
@@ -69,7 +73,7 @@ void sim_gateway_boot(struct sim *s, struct sim_node *n, uint64_t wall_ms)
     o->sim_checks = prng_chance(&s->prng, 300000);
     n->recovered = (struct store_recovery){.node_uuid = o->node_uuid, .incarnation = o->incarnation};
     n->recovered.groups = xcalloc(o->groups, sizeof *n->recovered.groups);
-    n->node = node_new(o, &n->recovered, n->mono_base_ms, wall_ms);
+    n->node = node_new(o, &n->recovered, n->mono_base_ms, WALL_BASE_S * 1000ull);
     n->life++;
     n->up = n->turn_pending = true;
     n->stopping = false;

@@ -33,7 +33,7 @@ void gateways_options(const struct sim *s, struct node_options *o);
 void gateways_start(struct sim *s);
 
 /* Creates the node of a gateway, which serves if its previous node has discovered the cluster. */
-void sim_gateway_boot(struct sim *s, struct sim_node *n, uint64_t wall_ms);
+void sim_gateway_boot(struct sim *s, struct sim_node *n);
 
 /* Checks an effect of a gateway before it is carried out, and keeps what a discovery has learned. */
 void sim_gateway_on_effect(struct sim *s, struct sim_node *n, const struct effect *e);

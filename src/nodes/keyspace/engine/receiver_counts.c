@@ -3,7 +3,6 @@
 
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/keyspace/engine/scripting.h"
-#include "nodes/keyspace/received_batch.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "utils/glob.h"
 #include "utils/database.h"
@@ -119,7 +118,7 @@ static bool split_at_counts(slice_t info, slice_t *before, slice_t *after)
 slice_t receiver_counts_complete(struct node *n, const struct node_group *g, slice_t payload, struct buf *out)
 {
     struct batch b;
-    if (!batch_decode_head(batch_operation(payload), &b) ||
+    if (!batch_decode_head(slice_of(payload.ptr + 1, payload.len - 1), &b) ||
         (b.flags & (BATCH_SCRIPTS | BATCH_PART | BATCH_UPLOADED)) != BATCH_SCRIPTS) {
         return payload;
     }
