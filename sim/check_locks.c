@@ -1,4 +1,4 @@
-/* What the lock service promises, over the canonical order of each group (K1, K2, K3, K5, K6, K10, K11; docs/internals/locks.md).
+/* What the lock service promises, over the canonical order of each group (K1, K2, K3, K5, K6, K10, K11, K15; docs/internals/locks.md).
  *
  * Every acquire of the workload has an owner of its own, "o<number>" with the number of its operation, unless it asks for re-entrance;
  * so a grant names the operation that it belongs to. What the log grants and ends is recorded in that operation, for the history check. */
@@ -127,6 +127,10 @@ static void on_granted(struct sim *s, struct sim_resource *r, struct sim_op *o, 
     }
     if (o->status == OP_NOT_DONE && !o->retried) {
         sim_fail(s, "K11: %s granted to o%llu, which was told that it will not have it", r->name, (unsigned long long)number);
+        return;
+    }
+    if (o->permits > 0 && r->n_holders >= o->permits) {
+        sim_fail(s, "K15: %s granted to o%llu with PERMITS %u while %u hold it", r->name, (unsigned long long)number, o->permits, r->n_holders);
         return;
     }
     check_exclusive(s, r, o);

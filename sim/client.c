@@ -92,8 +92,7 @@ void client_wake(struct sim *s, struct sim_client *c, uint64_t after_us)
     heap_push(&s->heap, ev);
 }
 
-/* Returns the highest cluster version that every group has applied on some running node. */
-static uint32_t version_of_all_groups(const struct sim *s)
+uint32_t version_of_all_groups(const struct sim *s)
 {
     uint32_t lowest = UINT32_MAX;
     for (uint32_t g = 0; g < s->n_groups; g++) {

@@ -78,6 +78,11 @@ static void acquire_words(struct sim *s, const struct sim_op *o, uint64_t number
         put_number(b, o->wait_ms);
         *n += 2;
     }
+    if (o->permits > 0) {
+        put(b, "PERMITS");
+        put_number(b, o->permits);
+        *n += 2;
+    }
     if (!o->untracked) {
         put(b, "IDEM");
         put(b, owner);

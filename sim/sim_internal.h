@@ -170,6 +170,7 @@ enum op_status { OP_PENDING, OP_OK, OP_REFUSED, OP_STALE, OP_NOT_DONE, OP_UNKNOW
 struct sim_op {
     uint32_t client;
     uint8_t kind, mode, status;
+    uint8_t permits;           /* The PERMITS of a shared acquire, or 0. */
     uint8_t node;              /* The index of the node to which it was last sent. */
     bool retried, untracked;   /* untracked: not part of a linearizability check */
     uint16_t resource;         /* in sim.resources */
@@ -474,6 +475,8 @@ void clients_fini(struct sim *s);
 void client_step(struct sim *s, const struct sim_event *ev);
 void client_wake(struct sim *s, struct sim_client *c, uint64_t after_us);
 uint64_t op_new(struct sim *s, struct sim_client *c, enum op_kind kind, uint32_t resource);
+/* Returns the highest cluster version that every group has applied on some running node. */
+uint32_t version_of_all_groups(const struct sim *s);
 void op_send(struct sim *s, struct sim_client *c, uint64_t op);
 void op_write(struct sim *s, uint64_t op, struct buf *out);
 /* Returns true if the error `text` refuses an incomplete command, and the run can explain that: the machines may have

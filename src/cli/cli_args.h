@@ -17,7 +17,7 @@ struct cli_list {
 /* Every option of every command; a command reads the ones that its row in the table names. */
 struct cli_options {
     const char *nodes, *user, *password, *owner, *meta, *lock_key, *mode, *match, *name, *reason, *target, *server_pids, *http, *cacert, *cert, *cert_key;
-    uint64_t database, timeout_ms, ttl_ms, wait_ms, grace_ms, interval_ms;
+    uint64_t database, timeout_ms, ttl_ms, wait_ms, grace_ms, interval_ms, permits, changed;
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered;

@@ -24,6 +24,7 @@ int cmd_lock_force(struct cli *c);
 int cmd_lock_check(struct cli *c);
 int cmd_lock_info(struct cli *c);
 int cmd_lock_list(struct cli *c);
+int cmd_lock_observe(struct cli *c);
 int cmd_lock_watch(struct cli *c);
 int cmd_lock_graph(struct cli *c);
 int cmd_lock_run(struct cli *c);

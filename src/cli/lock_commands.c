@@ -16,6 +16,17 @@
 
 const char *lock_mode_word(struct cli *c)
 {
+    if (c->opt.permits != 0 && c->opt.verify) {
+        fputs("synaxis: --verify cannot confirm the limit of --permits: leave one of them out\n", c->err);
+        return NULL;
+    }
+    if (c->opt.mode == NULL) {
+        return c->opt.permits != 0 ? "SHARED" : "EXCLUSIVE";
+    }
+    if (c->opt.permits != 0 && strcasecmp(c->opt.mode, "shared") != 0) {
+        fprintf(c->err, "synaxis: --mode %s: a lock with --permits is shared\n", c->opt.mode);
+        return NULL;
+    }
     if (strcasecmp(c->opt.mode, "exclusive") == 0) {
         return "EXCLUSIVE";
     }
@@ -40,6 +51,10 @@ void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, 
     words_add(w, owner);
     if (c->opt.once) {
         words_add(w, "ONCE");
+    }
+    if (c->opt.permits != 0) {
+        words_add(w, "PERMITS");
+        words_number(w, c->opt.permits);
     }
     words_add(w, "TTL");
     words_number(w, c->opt.ttl_ms);

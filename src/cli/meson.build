@@ -64,6 +64,7 @@ cli_files = files(
   'import/stored_value.c',
   'lock_commands.c',
   'lock_run.c',
+  'locks/lock_observe.c',
   'locks/lock_verify.c',
   'locks/lock_watch.c',
   'queue_commands.c',

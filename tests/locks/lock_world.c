@@ -203,6 +203,7 @@ static void put_options(struct world *w, struct lock_op *op, char **words, int n
         op->wait_ms = strcmp(words[i], "wait") == 0 ? number : op->wait_ms;
         op->ttl_ms = strcmp(words[i], "ttl") == 0 ? number : op->ttl_ms;
         op->maxhold_ms = strcmp(words[i], "maxhold") == 0 ? number : op->maxhold_ms;
+        op->permits = strcmp(words[i], "permits") == 0 ? (uint32_t)number : op->permits;
         op->idem = strcmp(words[i], "idem") == 0 ? text : op->idem;
         op->user = strcmp(words[i], "user") == 0 ? idem_user(text) : op->user;
         op->meta = strcmp(words[i], "meta") == 0 ? text : op->meta;

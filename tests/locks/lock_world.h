@@ -1,7 +1,7 @@
 /* A lock state machine under test, driven by short texts. One line is one operation of one client:
  *
  *   a acquire r1 X              try                    a acquire r1+r2 S wait          until cancelled, all or nothing
- *   a acquire r1 X wait 500 ttl 1000 maxhold 9 idem k user u session s meta m owner o once
+ *   a acquire r1 X wait 500 ttl 1000 maxhold 9 idem k user u session s meta m owner o once permits 2
  *   a release r1                the lock a holds       a release r1 77                 by lock_id or token
  *   a renew r1 ttl 500          a convert r1 X wait    a cancel                        its newest waiting request
  *   a retry                     its newest request again, in a new entry

@@ -13,6 +13,8 @@ test('long_cycle', executable('test_long_cycle', 'test_long_cycle.c', dependenci
 test('lock_authorize', executable('test_lock_authorize', 'test_lock_authorize.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_key', executable('test_lock_key', 'test_lock_key.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_batch', executable('test_lock_batch', 'test_lock_batch.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_permits', executable('test_lock_permits', 'test_lock_permits.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_reentry', executable('test_lock_reentry', 'test_lock_reentry.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_idem', executable('test_lock_idem', 'test_lock_idem.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_token_bound', executable('test_lock_token_bound', 'test_lock_token_bound.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_pack', executable('test_lock_pack', 'test_lock_pack.c', dependencies : [lock_world_dep, cmocka_dep]), suite : ['locks', 'slow'])

@@ -355,6 +355,8 @@ static int begin_at_version_6(void **state)
 static void test_newer_lock_and_queue_commands_are_refused(void **state)
 {
     expect_prefix(*state, "LOCK.VERIFY name 1 SHARED owner", "-LOADING LOCK.VERIFY needs version 7");
+    expect_prefix(*state, "LOCK.OBSERVE name", "-LOADING LOCK.OBSERVE needs version 10");
+    expect_prefix(*state, "LOCK.ACQUIRE name SHARED PERMITS 2", "-LOADING PERMITS needs version 10");
     expect_prefix(*state, "QUEUE.RESETFENCE topic name 1", "-LOADING QUEUE.RESETFENCE needs version 7");
     expect_prefix(*state, "QUEUE.PURGE topic", "-LOADING QUEUE.PURGE needs version 8");
 

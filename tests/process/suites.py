@@ -9,7 +9,7 @@ ON_PBFT = """
     test_console_jobs.test_a_user_sees_only_the_counts_of_readable_keys test_console_jobs.test_bullmq
     test_command_keys test_console_browser test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_engine_services test_eval
     test_events test_eviction test_http test_http_usability test_idempotency_ids test_import test_inspect test_keyspace_layout test_large_values
-    test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
+    test_lock_coordination test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys
     test_maxmemory test_script_api test_waitaof test_node_types test_pbft test_pipeline_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers test_sentinel_master

@@ -108,7 +108,7 @@ def test_invalid_fields_are_reported_in_a_fixed_order():
     """Makes every field invalid, and then removes the reported one until none is left."""
     needs_one_program('it has fewer fields')
     cases = [
-        ('/lock/acquire', {'resource_id': 'r'}, 'lock_type client_id ttl wait_ms max_hold_ms session meta once key'),
+        ('/lock/acquire', {'resource_id': 'r'}, 'lock_type client_id ttl wait_ms max_hold_ms session meta once key permits'),
         ('/publish', {'topic': 't', 'payload': 'x'}, 'messages encoding id delay_ms key priority fence headers'),
         ('/consume', {'topic': 't', 'consumer_group': 'g', 'consumer_id': 'c'},
          'max_messages shared timeout max_poll_ms visibility_ms'),

@@ -1,6 +1,6 @@
 /* Implements `synaxis lock watch`, which prints the pushes of LOCK.WATCH.
  *
- * A node that is cut off pushes nothing, which looks like an idle lock. The command therefore sends LOCK.INFO after
+ * A node that is frozen pushes nothing, which looks like an idle lock. The command therefore sends LOCK.INFO after
  * every --interval, which only succeeds with a majority. If that fails, it prints an "unknown" event, subscribes at the
  * next node, and prints the lock's state again. Events in between are lost. */
 #include "cli/cli.h"
@@ -18,7 +18,7 @@ struct watch {
     struct cli *c;
     struct resp_client client;
     uint64_t events;
-    bool moved;       /* The node no longer has a replica of the lock's group. */
+    bool moved;       /* The node has ended the subscription. */
     struct buf info;  /* the latest reply to LOCK.INFO */
     struct buf error; /* the first error reply of the latest check */
 };
@@ -103,7 +103,7 @@ static void print_unknown(struct watch *w)
 {
     struct buf fields = {0};
     slice_t why = w->error.len > 0 ? slice_of(w->error.ptr + 1, w->error.len - 3) : slice_str(w->client.why);
-    resp_field_bulk(&fields, "reason", w->moved ? SLICE_LIT("the lock's group has left this node") : why);
+    resp_field_bulk(&fields, "reason", w->moved ? SLICE_LIT("the node may have missed events") : why);
     print_event(w, SLICE_LIT("unknown"), buf_slice(&fields), 1);
     buf_fini(&fields);
 }

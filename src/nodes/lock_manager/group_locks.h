@@ -18,6 +18,8 @@ struct group_locks {
     /* True if clients could not renew for a while, for example during an election. Every lock and session must then get
      * its full TTL again before anything expires. */
     bool restart_ttls;
+    /* Whether a client watches one of the group's locks, and whether a probe is in flight (doors/watch_gaps.c). */
+    bool watched, probing;
     /* When locks_waiting_duty() next checks which nodes have waiters in this group. */
     uint64_t waiting_check_ms;
     /* The value of lock_sm_waits() and the group's term when the last deadlock search began. A change in either calls
@@ -127,9 +129,9 @@ void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 /* doors/watch.c */
 /* Pushes the events in `out` to the clients that watch their resources (LOCK.WATCH). */
 void doors_lock_events(struct node *n, struct node_group *g, const struct lock_out *out);
-/* Returns true if any client of this node has a LOCK.WATCH subscription. */
+/* Returns true if any client of this node has a LOCK.WATCH subscription or waits in LOCK.OBSERVE. */
 bool doors_want_events(const struct node *n);
-/* Cancels the subscriptions to resources of `g`, whose replica has left this node, and pushes "moved" to their
+/* Cancels the subscriptions to resources of `g`, whose events this node may miss, and pushes "moved" to their
  * clients. */
 void doors_group_ended(struct node *n, struct node_group *g);
 

@@ -299,13 +299,24 @@ static uint8_t first_kind_of(slice_t items)
     return lock_batch_next(&r, &op, &resource) ? (uint8_t)op.kind : 0;
 }
 
-/* The sender of a batch may learn of a new cluster version before the leader does. It must then retry, because replicas
- * ignore a batch in an entry of an older version. */
+static bool has_permits(slice_t payload)
+{
+    slice_t names[LIMIT_ACQUIREALL_NAMES];
+    struct lock_op op;
+    return kind_of(payload) == LOCK_OP_ACQUIRE &&
+           lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) &&
+           op.permits != 0;
+}
+
+/* A sender may learn of a new cluster version before the leader does. It must then retry, because replicas ignore a
+ * batch or a request with PERMITS in an entry of an older version. */
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *status)
 {
     *status = FORWARD_NOT_READY;
-    return kind_of(a->payload) == LOCK_OP_BATCH && cluster_version_of(n, g) < FEATURE_ENGINE;
+    uint32_t version = cluster_version_of(n, g);
+    return (version < FEATURE_ENGINE && kind_of(a->payload) == LOCK_OP_BATCH) ||
+           (version < FEATURE_SEMAPHORES && has_permits(a->payload));
 }
 
 static struct reply_format reply_format(bool is_query, slice_t payload)

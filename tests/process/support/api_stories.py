@@ -25,6 +25,7 @@ def tell_locks(ask):
     ask('GET', '/lock?resource_id=r')
     assert ask('GET', '/lock/r', template='/lock/{resource}')['holders']
     assert ask('GET', '/locks')
+    ask('GET', '/locks/observe?resource_id=r&changed=0&wait_ms=1')
     ask('GET', '/locks/graph')
     ask('GET', '/locks/graph?format=dot')
     ask('POST', '/lock/renew', {'lock_id': held['lock_id'], 'ttl': 90})

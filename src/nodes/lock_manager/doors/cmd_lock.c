@@ -16,7 +16,7 @@
 /* Everything after the resource and mode of ACQUIRE, ACQUIREALL. */
 struct acquire_options {
     slice_t owner, meta, idem, key;
-    uint64_t session, ttl_ms, maxhold_ms, wait_ms;
+    uint64_t session, ttl_ms, maxhold_ms, wait_ms, permits;
     bool connection, once;
 };
 
@@ -55,7 +55,7 @@ static bool option_value(struct call *c, uint32_t i, slice_t *v)
     return true;
 }
 
-static bool option_wait(struct call *c, slice_t v, uint64_t *wait_ms)
+bool option_wait(struct call *c, slice_t v, uint64_t *wait_ms)
 {
     if (slice_ieq(v, "FOREVER")) {
         *wait_ms = LOCK_WAIT_FOREVER;
@@ -107,6 +107,10 @@ static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *
     if (slice_ieq(word, "WAIT")) {
         return option_wait(c, v, &o->wait_ms);
     }
+    /* Below that version, a script must get the same error as on a replica of an older release. */
+    if (slice_ieq(word, "PERMITS") && (c->script == NULL || c->script->run->version >= FEATURE_SEMAPHORES)) {
+        return arg_u64(c, v, "PERMITS", 1, LIMIT_HOLDERS_PER_RESOURCE, &o->permits);
+    }
     if (slice_ieq(word, "META")) {
         o->meta = v;
         return v.len == 0 || arg_name(c, v, "META", LIMIT_META_BYTES);
@@ -122,7 +126,7 @@ static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *
     return false;
 }
 
-static bool acquire_options(struct call *c, uint32_t from, struct acquire_options *o)
+static bool acquire_options(struct call *c, uint32_t from, enum lock_mode mode, struct acquire_options *o)
 {
     *o = (struct acquire_options){0};
     for (uint32_t i = from; i < c->argc;) {
@@ -136,6 +140,13 @@ static bool acquire_options(struct call *c, uint32_t from, struct acquire_option
     }
     if (o->key.len > 0 && (o->connection || o->session != 0)) {
         call_error(c, "ERR", "syntax error: KEY goes with neither SESSION nor CONNECTION, whose end needs no key");
+        return false;
+    }
+    if (o->permits != 0 && mode != LOCK_SHARED) {
+        call_error(c, "ERR", "syntax error: PERMITS needs the mode SHARED");
+        return false;
+    }
+    if (o->permits != 0 && !arg_needs_version(c, "PERMITS", FEATURE_SEMAPHORES)) {
         return false;
     }
     return !o->once || arg_needs_version(c, "ONCE", FEATURE_ONCE);
@@ -247,7 +258,7 @@ static void apply_in_script(struct call *c, const struct lock_op *op, bool needs
 static void acquire(struct call *c, const slice_t *names, uint32_t count, enum lock_mode mode, uint32_t options_at)
 {
     struct acquire_options o;
-    if (!acquire_options(c, options_at, &o) || (c->script == NULL && !use_connection_session(c, &o))) {
+    if (!acquire_options(c, options_at, mode, &o) || (c->script == NULL && !use_connection_session(c, &o))) {
         return;
     }
     struct lock_op op = {
@@ -257,6 +268,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         .resources = names,
         .mode = mode,
         .once = o.once,
+        .permits = (uint32_t)o.permits,
         .session = o.session,
         .ttl_ms = o.ttl_ms,
         .maxhold_ms = o.maxhold_ms,
@@ -458,7 +470,7 @@ static void handle_session_end(struct call *c)
 }
 
 #define OPTIONS_ACQUIRE \
-    "[OWNER owner [ONCE]] [SESSION session | CONNECTION] [TTL milliseconds] [MAXHOLD milliseconds] [WAIT milliseconds] [META bytes] [IDEM id] [KEY secret]"
+    "[OWNER owner [ONCE]] [SESSION session | CONNECTION] [TTL milliseconds] [MAXHOLD milliseconds] [WAIT milliseconds] [META bytes] [IDEM id] [KEY secret] [PERMITS count]"
 
 static const struct command ROWS[] = {
     {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquire, "lock",

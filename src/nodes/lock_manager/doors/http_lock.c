@@ -7,6 +7,8 @@
 
 #include "utils/limits.h"
 
+#include <jansson.h>
+
 static const char *const ID_KEYS[] = {"token", "lock_id", "session", "id", NULL};
 
 static uint64_t map_number(slice_t reply, const char *key)
@@ -74,7 +76,7 @@ static void view_grant(struct http_answer *a, slice_t reply)
 /* "exclusive" or "shared", as the command spells it. */
 static bool lock_type(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
-    slice_t s = SLICE_LIT("exclusive");
+    slice_t s = json_is_number(json_object_get(in->root, "permits")) ? SLICE_LIT("shared") : SLICE_LIT("exclusive");
     if (!json_text(in, f->name, f->required, LIMIT_KEY_BYTES, &s)) {
         return false;
     }
@@ -98,6 +100,7 @@ static void http_lock_acquire(struct http_call *h)
         {"max_hold_ms", "MAXHOLD", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS},
         {"once", "ONCE", .type = http_flag, .error_rank = 1},
         {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES, .error_rank = 1},
+        {"permits", "PERMITS", .type = http_count, .min = 1, .max = LIMIT_HOLDERS_PER_RESOURCE, .error_rank = 1},
         {NULL, "IDEM", .type = http_idempotency_key},
         {0}};
     http_post(h, "LOCK.ACQUIRE", fields, view_grant);

@@ -2,13 +2,14 @@
  * (doors/service_api.h). */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-static const struct command_table *const COMMANDS[] = {&cmd_lock_rows, &cmd_lock_query_rows, NULL};
+static const struct command_table *const COMMANDS[] = {&cmd_lock_rows, &cmd_lock_query_rows, &observe_rows, NULL};
 
-static const struct route_table *const ROUTES[] = {&http_lock_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_lock_routes, &observe_routes, NULL};
 
 static void open_doors(struct node *n)
 {
     map_init(&lock_doors(n)->watches);
+    observe_open(n);
 }
 
 static void close_doors(struct node *n)
@@ -17,17 +18,26 @@ static void close_doors(struct node *n)
         watch_drop_all(n, CONTAINER_OF(it, struct conn, all));
     }
     map_fini(&lock_doors(n)->watches);
+    observe_close(n);
 }
 
 static void conn_opened(struct conn *c)
 {
     list_init(&lock_conn(c)->watches);
+    list_init(&lock_conn(c)->observers);
 }
 
 static void conn_closed(struct node *n, struct conn *c)
 {
     conn_session_closed(n, c);
     watch_drop_all(n, c);
+    observe_conn_closed(c);
+}
+
+static void timers(struct node *n)
+{
+    watch_timers(n);
+    observe_timers(n);
 }
 
 static const struct config_setting CONFIG[] = {{"lock-ttl", offsetof(struct node_options, lock_ttl_ms), "LOCK_TTL"},
@@ -49,4 +59,5 @@ const struct service_api lock_api = {
     .conn_reset = watch_drop_all,
     .conn_closed = conn_closed,
     .conn_timers = conn_session_timers,
+    .timers = timers,
 };

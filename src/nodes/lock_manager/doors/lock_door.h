@@ -3,6 +3,7 @@
 #define SYN_NODES_DOORS_LOCK_DOOR_H
 
 #include "nodes/doors/service_api.h"
+#include "nodes/lock_manager/doors/observe.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "utils/hash_ring.h"
 
@@ -11,10 +12,24 @@ extern const struct service_api lock_api;
 extern const struct route_table http_lock_routes;
 extern const struct command_table cmd_lock_rows, cmd_lock_query_rows;
 
-/* The door's state for the whole node: the LOCK.WATCH subscriptions, by resource name. */
+/* One LOCK.WATCH subscription. */
+struct watch {
+    struct map_node by_name;
+    struct list of_conn;
+    struct list same; /* further watches of the same resource */
+    bool in_map;
+    bool missed; /* An event could not be sent, so the next push is "moved". */
+    conn_id_t conn;
+    size_t name_len;
+    char name[];
+};
+
+/* The door's state for the whole node. */
 struct lock_doors {
-    struct map watches;
+    struct map watches; /* by resource name */
     uint64_t n_watches;
+    uint64_t check_ms; /* when watch_timers() next checks them */
+    struct observations observations;
 };
 /* Returns the door's state for the node. */
 static inline struct lock_doors *lock_doors(const struct node *n)
@@ -26,6 +41,8 @@ static inline struct lock_doors *lock_doors(const struct node *n)
 struct lock_conn {
     /* The connection's LOCK.WATCH subscriptions. */
     struct list watches;
+    /* Its waiting LOCK.OBSERVE calls. */
+    struct list observers;
     /* The implicit session of locks that are acquired with CONNECTION (conn_session.c). */
     struct conn_session {
         uint64_t id; /* 0 until the session has been created */
@@ -53,8 +70,14 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 /* cmd_lock.c */
 /* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
+/* Parses the value of WAIT, which may be FOREVER. Returns false with the error in the call. */
+bool option_wait(struct call *c, slice_t v, uint64_t *wait_ms);
 /* Returns true if the lock is in the group of the calling script. Otherwise the call has an error. */
 bool script_reaches_lock(struct call *c, slice_t resource);
+
+/* cmd_lock_query.c */
+/* Answers the call with a linearizable query at the group of q->resource. */
+void ask_about_resource(struct call *c, const struct lock_query *q);
 
 /* lock_unblock.c */
 /* Implements CLIENT UNBLOCK for one pending command of `c`, identified by its place `slot` in the order of replies.
@@ -84,6 +107,12 @@ void watch_add(struct node *n, struct conn *c, slice_t name);
 bool watch_remove(struct node *n, struct conn *c, slice_t name);
 /* Cancels all LOCK.WATCH subscriptions of the connection. */
 void watch_drop_all(struct node *n, struct conn *c);
+/* Pushes "moved" to the subscription's connection `c`, and frees the subscription. */
+void watch_end(struct node *n, struct conn *c, struct watch *take_w);
+
+/* watch_gaps.c */
+/* Checks once a second whether subscriptions may have missed events, and ends those. */
+void watch_timers(struct node *n);
 
 /* Adds the field "cycle" to the JSON body of an HTTP error if the error is DEADLOCK (http_lock.c). `text` is the
  * error's message. */

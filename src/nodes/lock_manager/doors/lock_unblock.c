@@ -44,7 +44,7 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
 {
     struct request *r = request_find(n, c->slots[slot & (c->slots_cap - 1)].req);
     if (r == NULL || !r->waits || r->done != door_done || r->payload.ptr[0] != SERVICE_LOCKS) {
-        return false;
+        return observe_unblock(n, c, slot, how);
     }
     if (how != UNBLOCK_PROBE) {
         r->done = how == UNBLOCK_ERROR ? done_unblocked : done_timed_out;

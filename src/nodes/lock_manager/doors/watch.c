@@ -8,16 +8,6 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-struct watch {
-    struct map_node by_name;
-    struct list of_conn;
-    struct list same;    /* further watches of the same resource */
-    bool in_map;
-    conn_id_t conn;
-    size_t name_len;
-    char name[];
-};
-
 static bool watch_eq(const struct map_node *m, const void *key)
 {
     const struct watch *w = CONTAINER_OF(m, struct watch, by_name);
@@ -54,6 +44,7 @@ void watch_add(struct node *n, struct conn *c, slice_t name)
         w->in_map = true;
     }
     d->n_watches++;
+    doors_wake(n, d->check_ms > n->now_ms ? d->check_ms : n->now_ms);
 }
 
 static void watch_free(struct lock_doors *d, struct watch *w)
@@ -94,7 +85,7 @@ void watch_drop_all(struct node *n, struct conn *c)
 
 bool doors_want_events(const struct node *n)
 {
-    return lock_doors(n)->n_watches > 0;
+    return lock_doors(n)->n_watches > 0 || lock_doors(n)->observations.n_calls > 0;
 }
 
 const char *lock_event_name(enum lock_event_kind kind)
@@ -124,11 +115,12 @@ static void put_push(struct buf *push, slice_t name, const char *event, uint64_t
 }
 
 /* The right to it may have been taken since. */
-static void watch_tell(struct node *n, const struct watch *w, enum lock_event_kind kind, uint64_t token, slice_t owner)
+static void watch_tell(struct node *n, struct watch *w, enum lock_event_kind kind, uint64_t token, slice_t owner)
 {
     struct conn *c = conn_find(n, w->conn);
     const slice_t name = c != NULL ? name_strip_db_prefix(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
-    if (c != NULL && access_may_push(n, c, "LOCK.WATCH", &name)) {
+    w->missed = w->missed || c == NULL || c->proto != 3 || !access_may_push(n, c, "LOCK.WATCH", &name);
+    if (!w->missed) {
         struct buf push = {0};
         put_push(&push, name, lock_event_name(kind), token, owner);
         conn_push(n, c, buf_slice(&push));
@@ -158,6 +150,9 @@ void doors_lock_events(struct node *n, struct node_group *g, const struct lock_o
     for (uint32_t i = 0; i < out->n_events; i++) {
         const struct lock_event *e = &out->events[i];
         slice_t name = slice_of(out->names.ptr + e->resource_off, e->resource_len);
+        if (e->kind < LOCK_EV_WAITS) {
+            observe_on_event(n, name);
+        }
         if (e->kind >= LOCK_EV_WAITS || watch_first(lock_doors(n), n->hash_key, name) == NULL) {
             continue;
         }
@@ -174,21 +169,27 @@ void doors_lock_events(struct node *n, struct node_group *g, const struct lock_o
     buf_fini(&event);
 }
 
-/* Whoever watches one of its resources hears it last, and watches no more. */
-void doors_group_ended(struct node *n, struct node_group *g)
+void watch_end(struct node *n, struct conn *c, struct watch *take_w)
 {
     struct buf push = {0};
+    put_push(&push, name_strip_db_prefix(c, slice_of(take_w->name, take_w->name_len)), "moved", 0, SLICE_NONE);
+    conn_push(n, c, buf_slice(&push));
+    watch_free(lock_doors(n), take_w);
+    buf_fini(&push);
+}
+
+void doors_group_ended(struct node *n, struct node_group *g)
+{
+    if (n->doors == NULL) {
+        return;
+    }
     list_each(it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         list_each_safe(of_conn, &lock_conn(c)->watches) {
             struct watch *w = CONTAINER_OF(of_conn, struct watch, of_conn);
-            slice_t name = slice_of(w->name, w->name_len);
-            if (lock_home(n, name) == g->id) {
-                put_push(&push, name_strip_db_prefix(c, name), "moved", 0, SLICE_NONE);
-                conn_push(n, c, buf_slice(&push));
-                watch_free(lock_doors(n), w);
+            if (lock_home(n, slice_of(w->name, w->name_len)) == g->id) {
+                watch_end(n, c, w);
             }
         }
     }
-    buf_fini(&push);
 }

@@ -7,7 +7,7 @@
 bool lock_batch_allows(const struct lock_op *op, uint32_t group)
 {
     bool kind = op->kind == LOCK_OP_ACQUIRE || op->kind == LOCK_OP_RELEASE || op->kind == LOCK_OP_RENEW;
-    return kind && op->n == 1 && op->wait_ms == 0 && op->idem.len == 0 && op->key.len == 0 &&
+    return kind && op->n == 1 && op->wait_ms == 0 && op->idem.len == 0 && op->key.len == 0 && op->permits == 0 &&
            (op->session == 0 || group == 0);
 }
 

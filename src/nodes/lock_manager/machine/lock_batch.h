@@ -12,7 +12,8 @@
 enum { LOCK_BATCH_OPS_MAX = 64 };
 
 /* Returns true if `op` may be part of a batch for `group`. It must name one resource, and must not need a request ID of
- * its own. WAIT, IDEM and KEY need one, and so does a session that the group may not know yet. */
+ * its own. WAIT, IDEM and KEY need one, and so does a session that the group may not know yet. PERMITS is excluded
+ * because the items are not checked against the cluster version. */
 bool lock_batch_allows(const struct lock_op *op, uint32_t group);
 
 /* Returns the number of operations in `items`, which may be empty. */

@@ -25,7 +25,8 @@ enum field {
     F_ONCE = 1 << 16, /* nothing follows it */
     F_KEY = 1 << 17, /* and the proof, which is the last */
     F_USER = 1 << 18, /* encoded before F_KEY, so that the proof covers it */
-    F_ALL = (1 << 19) - 1,
+    F_PERMITS = 1 << 19, /* also encoded before F_KEY */
+    F_ALL = (1 << 20) - 1,
 };
 
 static uint32_t mask_of(const struct lock_op *op)
@@ -50,6 +51,7 @@ static uint32_t mask_of(const struct lock_op *op)
     m |= op->once ? F_ONCE : 0;
     m |= op->key.len ? F_KEY : 0;
     m |= op->user ? F_USER : 0;
+    m |= op->permits ? F_PERMITS : 0;
     return m;
 }
 
@@ -123,6 +125,9 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
     if (m & F_USER) {
         buf_put_u64(out, op->user);
     }
+    if (m & F_PERMITS) {
+        buf_put_u32(out, op->permits);
+    }
     buf_append_slice(out, op->key);
     buf_append_slice(out, op->signature);
     if (op->late) {
@@ -193,10 +198,12 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
         case __builtin_ctz(F_ITEMS): op->items = reader_bytes(&r); break;
         case __builtin_ctz(F_ONCE): op->once = true; break;
         case __builtin_ctz(F_USER): op->user = reader_u64(&r); break;
+        case __builtin_ctz(F_PERMITS): op->permits = reader_u32(&r); break;
         default: SYN_UNREACHABLE();
         }
     }
     r.ok = r.ok && (!(m & F_USER) || op->user != 0);
+    r.ok = r.ok && (!(m & F_PERMITS) || (op->permits != 0 && op->kind == LOCK_OP_ACQUIRE && op->mode == LOCK_SHARED));
     op->key = m & F_KEY ? reader_take(&r, LOCK_KEY_BYTES) : SLICE_NONE;
     op->signed_bytes = slice_of(bytes.ptr, bytes.len - reader_left(&r));
     op->signature = m & F_KEY ? reader_take(&r, LOCK_SIGNATURE_BYTES) : SLICE_NONE;
@@ -236,6 +243,6 @@ bool lock_query_decode(slice_t bytes, struct lock_query *q)
         q->owner = reader_bytes(&r);
         q->meta = reader_bytes(&r);
     }
-    bool named = q->kind != LOCK_Q_INFO && q->kind != LOCK_Q_CHECK ? true : q->resource.len > 0 && q->resource.len <= LIMIT_KEY_BYTES;
+    bool named = q->kind != LOCK_Q_INFO && q->kind != LOCK_Q_CHECK && q->kind != LOCK_Q_EXCLUSIVE_HOLDER ? true : q->resource.len > 0 && q->resource.len <= LIMIT_KEY_BYTES;
     return reader_done(&r) && q->kind > 0 && q->kind < LOCK_Q_MAX && named && q->match.len <= LIMIT_KEY_BYTES;
 }

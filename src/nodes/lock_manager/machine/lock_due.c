@@ -46,7 +46,7 @@ static uint32_t blocked_place(struct waiter *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {
         struct place *p = &w->places[i];
-        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->owner)) {
+        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->permits, w->owner)) {
             return i;
         }
     }

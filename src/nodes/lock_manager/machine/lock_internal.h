@@ -136,6 +136,7 @@ struct waiter {
     uint64_t began_ms;
     uint64_t until_ms;       /* log time; UINT64_MAX: until cancelled */
     uint32_t ttl_ms, maxhold_ms;
+    uint32_t permits;        /* as in struct lock_op */
     uint8_t mode;
     struct lock_bytes *meta, *idem;
     struct idem_scope scope; /* of idem */
@@ -256,7 +257,7 @@ struct holder *holder_of(struct resource *r, struct owner *o);
 struct holder *holder_new(struct lock_sm *sm, struct resource *r, struct owner *o, struct session *s, uint8_t mode);
 void holder_free(struct lock_sm *sm, struct holder *h);             /* and marks the resource for regranting */
 void holder_arm(struct lock_sm *sm, struct holder *h);
-bool lock_compatible(struct resource *r, uint8_t mode, struct owner *o);
+bool lock_compatible(struct resource *r, uint8_t mode, uint32_t permits, struct owner *o);
 struct lock_grant {
     struct resource *resource;
     struct owner *owner;
@@ -273,6 +274,15 @@ void lock_op_release(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_renew(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_convert(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_force(struct lock_sm *sm, const struct lock_op *op);
+/* lock_reentry.c */
+/* This TTL stands for the life of the holder's session. It is longer than any other. */
+#define TTL_OF_SESSION UINT32_MAX
+/* Returns the TTL that h's owner asks for by acquiring the lock again with this TTL (or 0) and session (or NULL). */
+uint64_t reentry_ttl_ms(const struct lock_sm *sm, const struct holder *h, uint64_t ttl_ms, const struct session *s);
+/* Gives the holder this TTL from now on, unless it lasts at least as long already. */
+void holder_lengthen(struct lock_sm *sm, struct holder *h, uint64_t ttl_ms);
+/* lock_election.c: Appends the reply to LOCK_Q_EXCLUSIVE_HOLDER. */
+void lock_query_exclusive_holder(const struct lock_sm *sm, slice_t name, struct buf *reply);
 /* lock_manager/machine/lock_holder_index.c */
 struct holder *holder_find(struct lock_sm *sm, const struct resource *r, uint64_t lock_id); /* by lock_id or token */
 void holder_index_on_grant(struct lock_sm *sm, struct holder *h);     /* once it is complete, the last of its resource */
@@ -313,6 +323,9 @@ void owner_waits_rest(struct owner *o);                             /* freed whe
 /* The cycle that w is on, as text into out; false: none. */
 bool graph_cycle(struct lock_sm *sm, struct waiter *w, bool newest, struct buf *out);
 bool holder_blocks(const struct holder *h, const struct waiter *w);
+/* lock_summary.c: Like holder_blocks, but also true if h has one of the permits that w waits for. It serves only for
+ * display, because w needs just some of these holders to leave. */
+bool holder_delays(const struct holder *h, const struct waiter *w);
 /* lock_session.c */
 struct session *session_find(struct lock_sm *sm, uint64_t id);
 struct session *session_new(struct lock_sm *sm, uint64_t id, uint64_t ttl_ms, slice_t name);

@@ -271,7 +271,7 @@ static uint32_t put_edges(const struct resource *r, uint64_t now, bool dot, uint
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         for (const struct list *hit = r->holders.next; hit != &r->holders && n < max; hit = hit->next) {
             const struct holder *h = CONTAINER_OF(hit, struct holder, in_resource);
-            if (holder_blocks(h, w)) {
+            if (holder_delays(h, w)) {
                 put_edge(b, dot, w, r, h->owner, now);
                 n++;
             }
@@ -406,6 +406,7 @@ void lock_sm_query(const struct lock_sm *sm, uint64_t now, const struct lock_que
     case LOCK_Q_INFO: query_info(sm, now, q->resource, b); break;
     case LOCK_Q_CHECK: query_check(sm, q->resource, q->token, b); break;
     case LOCK_Q_VERIFY: query_verify(sm, now, q, b); break;
+    case LOCK_Q_EXCLUSIVE_HOLDER: lock_query_exclusive_holder(sm, q->resource, b); break;
     case LOCK_Q_LIST: query_list(sm, q, b); break;
     case LOCK_Q_WAITGRAPH: query_waitgraph(sm, now, false, b); break;
     case LOCK_Q_DOT: query_waitgraph(sm, now, true, b); break;

@@ -84,6 +84,8 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     uint64_t session = reader_u64(r), converts = reader_u64(r), began = reader_u64(r), until = reader_u64(r);
     uint32_t ttl = reader_u32(r), maxhold = reader_u32(r);
     uint8_t mode = reader_u8(r);
+    uint32_t permits = mode == (LOCK_SHARED | WAITER_HAS_PERMITS) ? reader_u32(r) : 0;
+    mode = permits != 0 ? LOCK_SHARED : mode;
     slice_t meta = reader_bytes(r), idem = reader_bytes(r), key;
     uint32_t n = reader_u32(r);
     bool scoped = reader_left(r) % LOCK_KEY_BYTES == IDEM_SCOPE_BYTES; /* A scope and a key follow, each optional. */
@@ -102,6 +104,7 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     w->until_ms = until;
     w->ttl_ms = ttl;
     w->maxhold_ms = maxhold;
+    w->permits = permits;
     w->mode = mode;
     w->meta = lock_bytes_new(meta);
     w->idem = lock_bytes_new(idem);

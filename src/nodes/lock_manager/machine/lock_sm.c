@@ -208,7 +208,8 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 uint32_t lock_op_first_version(const struct lock_op *op)
 {
     /* The newest feature comes first. */
-    return op->late                           ? FEATURE_LATE_REQUESTS
+    return op->permits != 0                   ? FEATURE_SEMAPHORES
+           : op->late                         ? FEATURE_LATE_REQUESTS
            : op->kind == LOCK_OP_BATCH        ? FEATURE_ENGINE
            : op->user != 0                    ? FEATURE_SCOPED_IDS
            : op->key.len > 0                  ? FEATURE_HOLDER_KEYS
@@ -336,6 +337,7 @@ static uint64_t hash_resource(const struct resource *r)
         h = hash_u64(h ^ ((uint64_t)w->ttl_ms << 32 | w->maxhold_ms) ^ ((uint64_t)p->ahead << 63) ^ hash_u64(w->began_ms));
         h = hash_bytes_or_none(hash_bytes_or_none(h, w->meta), w->idem);
         h = idem_scope_hash(h, w->scope);
+        h = w->permits != 0 ? hash_u64(h ^ w->permits) : h;
     }
     return h;
 }

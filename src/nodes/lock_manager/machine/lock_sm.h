@@ -55,6 +55,7 @@ struct lock_op {
     enum lock_mode mode;
     slice_t owner;            /* never empty for ACQUIRE: the door chooses one when the client names none */
     bool once;                /* ACQUIRE: refused when the owner has the lock, or waits for it; not before FEATURE_ONCE */
+    uint32_t permits;         /* If not 0, a SHARED request needs fewer holders than this. From FEATURE_SEMAPHORES on */
     uint64_t session;         /* 0: none, the lock lives by its own TTL */
     uint64_t ttl_ms;          /* never 0 for an ACQUIRE without a session: the door writes its node's LOCK_TTL */
     uint64_t maxhold_ms;      /* 0: unbounded */
@@ -185,6 +186,7 @@ enum lock_query_kind {
     LOCK_Q_WAITS,      /* between nodes, as the next: token (a hash key), cursor; who waits for whom (lock_manager/machine/deadlock_query.h) */
     LOCK_Q_WAIT_STEP,  /* match, token: does this request still wait for that one? */
     LOCK_Q_VERIFY,     /* resource, token, mode, owner, meta: milliseconds for which that grant is still held, or 0 */
+    LOCK_Q_EXCLUSIVE_HOLDER, /* resource: map (resource, token, owner, meta); the token is 0 if there is none */
     LOCK_Q_MAX
 };
 struct lock_query {

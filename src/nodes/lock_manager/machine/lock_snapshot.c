@@ -45,7 +45,10 @@ static void save_waiter(const struct snap_item *x, struct buf *out)
     buf_put_u64(out, w->until_ms);
     buf_put_u32(out, w->ttl_ms);
     buf_put_u32(out, w->maxhold_ms);
-    buf_put_u8(out, w->mode);
+    buf_put_u8(out, (uint8_t)(w->mode | (w->permits != 0 ? WAITER_HAS_PERMITS : 0)));
+    if (w->permits != 0) {
+        buf_put_u32(out, w->permits);
+    }
     put_bytes(out, w->meta);
     put_bytes(out, w->idem);
     buf_put_u32(out, w->n);

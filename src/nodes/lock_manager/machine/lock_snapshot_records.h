@@ -21,6 +21,9 @@ enum lock_record_kind {
     REC_QUEUE,
 };
 
+/* This bit in the mode of a REC_WAITER says that the request's PERMITS follow, as 32 bits. */
+enum { WAITER_HAS_PERMITS = 0x80 };
+
 /* The tables of a snapshot, in their order. */
 enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };
 

@@ -75,7 +75,7 @@ static void put_edges(struct buf *b, const struct resource *r)
         for (const struct list *at = r->holders.next; at != &r->holders && holders < OWNERS_SHOWN;
              at = at->next, holders++) {
             const struct holder *h = CONTAINER_OF(at, struct holder, in_resource);
-            if (holder_blocks(h, w)) {
+            if (holder_delays(h, w)) {
                 put_edge(b, w->owner, r, h->owner);
             }
         }
@@ -119,4 +119,9 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
     out->held += s.held_shared + s.held_exclusive;
     out->waiting += s.waiters;
     out->more += s.resources > before - out->rows ? s.resources - (before - out->rows) : 0;
+}
+
+bool holder_delays(const struct holder *h, const struct waiter *w)
+{
+    return holder_blocks(h, w) || (w->permits != 0 && h->resource->n_holders >= w->permits && h->owner != w->owner);
 }

@@ -134,12 +134,12 @@ struct holder *holder_of(struct resource *r, struct owner *o)
     return NULL;
 }
 
-bool lock_compatible(struct resource *r, uint8_t mode, struct owner *o)
+bool lock_compatible(struct resource *r, uint8_t mode, uint32_t permits, struct owner *o)
 {
     if (r->n_holders == 0) {
         return true;
     }
-    if (mode == LOCK_SHARED && r->mode == LOCK_SHARED) {
+    if (mode == LOCK_SHARED && r->mode == LOCK_SHARED && (permits == 0 || r->n_holders < permits)) {
         return true;
     }
     struct holder *own = holder_of(r, o);
@@ -266,6 +266,9 @@ struct holder *lock_grant(struct lock_sm *sm, const struct lock_grant *g)
     struct resource *r = g->resource;
     struct holder *h = holder_of(r, g->owner);
     sm->stats.grants++;
+    if (h != NULL) {
+        holder_lengthen(sm, h, reentry_ttl_ms(sm, h, g->ttl_ms, g->session));
+    }
     if (h != NULL && h->mode >= g->mode) {
         snap_holder(sm, h);
         h->count++;
@@ -316,13 +319,13 @@ void lock_upgrade(struct lock_sm *sm, struct holder *h)
 }
 
 /* The first resource that cannot be had at once, or NULL. Re-entrance passes the queue (K6). */
-static struct resource *first_blocked(struct resource **rs, uint32_t n, uint8_t mode, struct owner *o)
+static struct resource *first_blocked(struct resource **rs, uint32_t n, uint8_t mode, uint32_t permits, struct owner *o)
 {
     for (uint32_t i = 0; i < n; i++) {
         struct holder *own = holder_of(rs[i], o);
         bool again = own != NULL && (own->mode >= mode || rs[i]->n_holders == 1);
         bool barging = MUTANT("S46") && mode == LOCK_SHARED;
-        if (!again && ((rs[i]->n_places > 0 && !barging && !MUTANT("K6")) || !lock_compatible(rs[i], mode, o))) {
+        if (!again && ((rs[i]->n_places > 0 && !barging && !MUTANT("K6")) || !lock_compatible(rs[i], mode, permits, o))) {
             return rs[i];
         }
     }
@@ -380,7 +383,9 @@ static void wait_or_refuse(struct lock_sm *sm, const struct lock_op *op, struct 
     const char *limit = acquire_limit(sm, rs, op, &most);
     struct holder *own = op->n == 1 ? holder_of(rs[0], o) : NULL;
     if (own != NULL) {
-        lock_wait(sm, op, o, own->session, rs, own);
+        struct lock_op upgrade = *op;
+        upgrade.ttl_ms = reentry_ttl_ms(sm, own, op->ttl_ms, s);
+        lock_wait(sm, &upgrade, o, own->session, rs, own);
         return;
     }
     if (limit != NULL) {
@@ -431,7 +436,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         rs[i] = resource_get(sm, op->resources[i]);
     }
     o->n_holds++; /* keeps it while the operation runs */
-    struct resource *blocked = first_blocked(rs, op->n, (uint8_t)op->mode, o);
+    struct resource *blocked = first_blocked(rs, op->n, (uint8_t)op->mode, op->permits, o);
     const struct resource *has = op->once ? owner_has(o, rs, op->n) : NULL;
     if (has != NULL) {
         reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,

@@ -126,6 +126,7 @@ static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, s
         .until_ms = op->wait_ms == LOCK_WAIT_FOREVER ? UINT64_MAX : sm->time_ms + op->wait_ms,
         .ttl_ms = (uint32_t)op->ttl_ms,
         .maxhold_ms = (uint32_t)op->maxhold_ms,
+        .permits = op->permits,
         .mode = (uint8_t)op->mode,
         .meta = lock_bytes_new(op->meta),
         .idem = lock_bytes_new(op->idem),
@@ -279,7 +280,7 @@ bool waiter_grantable(struct waiter *w)
         if (own != NULL && own->mode >= w->mode) {
             continue;
         }
-        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->owner)) {
+        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->permits, w->owner)) {
             return false;
         }
     }
@@ -292,6 +293,7 @@ static void waiter_grant(struct lock_sm *sm, struct waiter *w)
     syn_assert(w->session == NULL || !w->session->ended || MUTANT("S43")); /* K4 */
     if (w->converts != NULL) {
         granted[0] = w->converts;
+        holder_lengthen(sm, w->converts, w->ttl_ms);
         if (w->converts->mode != LOCK_EXCLUSIVE) {
             lock_upgrade(sm, w->converts);
         }
