@@ -267,6 +267,12 @@ static enum synaxis_status configure_tls(struct synaxis *client, const char *nod
     return status;
 }
 
+static bool copy_login(struct synaxis *client, const char *user, const char *password)
+{
+    return (user == NULL || (client->login.user = strdup(user)) != NULL) &&
+           (password == NULL || (client->login.password = strdup(password)) != NULL);
+}
+
 static enum synaxis_status configure(struct synaxis *client, const char *nodes, const struct synaxis_options *o)
 {
     char why[300];
@@ -298,11 +304,34 @@ static enum synaxis_status configure(struct synaxis *client, const char *nodes, 
     const char *user = or_variable(o->user, "SYNAXIS_USER"), *password = or_variable(o->password, "SYNAXIS_PASSWORD");
     /* A user without a password still has to log in, or the commands would run as the default user. */
     password = password == NULL && user != NULL ? "" : password;
-    if ((user != NULL && (client->login.user = strdup(user)) == NULL) ||
-        (password != NULL && (client->login.password = strdup(password)) == NULL)) {
-        return client_out_of_memory();
+    return copy_login(client, user, password) ? configure_tls(client, nodes, o) : client_out_of_memory();
+}
+
+static struct synaxis *client_new(void)
+{
+    struct synaxis *client = calloc(1, sizeof *client);
+    if (client != NULL) {
+        client->pid = getpid();
+        client->references = 1;
+        pthread_mutex_init(&client->mutex, NULL);
     }
-    return configure_tls(client, nodes, o);
+    return client;
+}
+
+struct synaxis *client_like(const struct resp_client *model, uint64_t timeout_ms)
+{
+    struct synaxis *client = client_new();
+    if (client == NULL || !copy_login(client, model->login.user, model->login.password)) {
+        synaxis_close(client);
+        return NULL;
+    }
+    memcpy(client->endpoints, model->endpoints, sizeof client->endpoints);
+    client->n_endpoints = model->n_endpoints;
+    client->preferred = model->at;
+    client->has_replied = model->has_replied;
+    client->login.database = model->login.database;
+    client->timeout_ms = timeout_ms;
+    return client;
 }
 
 enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_options *options, struct synaxis **client)
@@ -311,13 +340,10 @@ enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_opti
         return client_fail(SYNAXIS_INVALID, "the pointer for the client is NULL");
     }
     *client = NULL;
-    struct synaxis *made = calloc(1, sizeof *made);
+    struct synaxis *made = client_new();
     if (made == NULL) {
         return client_out_of_memory();
     }
-    made->pid = getpid();
-    made->references = 1;
-    pthread_mutex_init(&made->mutex, NULL);
     enum synaxis_status status =
         configure(made, or_variable(nodes, "SYNAXIS_NODES"), options != NULL ? options : &(struct synaxis_options){0});
     if (status == SYNAXIS_OK) { /* Unlike PING, HELLO needs no permission. */

@@ -9,7 +9,7 @@
 
 #include <pthread.h>
 
-enum { CLIENT_IDLE_MAX = 64 };
+enum { CLIENT_IDLE_MAX = 64, VISIBILITY_MS_MIN = 100 };
 
 struct synaxis {
     /* These do not change after synaxis_connect. */
@@ -67,6 +67,9 @@ bool client_failed_with(const char *code);
  * `name` is. */
 enum synaxis_status client_check(const struct synaxis *client, const char *name, const char *what);
 
+/* Returns a client with the addresses and login of `model`, for the command line. Returns NULL without memory. */
+struct synaxis *client_like(const struct resp_client *model, uint64_t timeout_ms);
+
 /* Adds a reference, which synaxis_close drops. */
 void client_retain(struct synaxis *client);
 
@@ -95,5 +98,20 @@ struct synaxis_reply *reply_parse(slice_t bytes);
 
 /* Appends the option FENCE if `lock` is not NULL (lock.c). Returns SYNAXIS_LOCK_LOST if the lock may be lost. */
 enum synaxis_status lock_add_fence(struct words *w, struct synaxis_lock *lock);
+
+/* What `synaxis queue work` needs beyond synaxis_work_options. A limit of UINT64_MAX means none. */
+struct worker_extras {
+    uint64_t count;   /* The worker stops after this many deliveries. */
+    uint64_t idle_ms; /* It stops when it has had no message for this long, with an error if the cluster is down. */
+    /* If not NULL, this receives the handler's argument after a failure that the worker outlasts, on any thread. */
+    void (*on_failure)(void *arg);
+};
+
+/* Implements synaxis_queue_work (worker.c). */
+enum synaxis_status worker_run(struct synaxis *client, const char *topic, synaxis_handler *handler, void *arg,
+                               const struct synaxis_work_options *options, const struct worker_extras *extras);
+
+/* Stops the worker from within a handler, whose SYNAXIS_RETRY then does not count as a failed delivery. */
+void worker_give_up(struct synaxis_message *message);
 
 #endif

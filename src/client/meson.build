@@ -1,5 +1,6 @@
-# Connections, failover and the renewal of locks, which libsynaxis and the command line share.
-client_files = files('alarm_fd.c', 'channel.c', 'node_watch.c', 'words.c', '../cli/lock_keeper.c', '../cli/resp_client.c')
+# Connections, failover, the queue worker and the renewal of locks, which libsynaxis and the command line share.
+client_files = files('alarm_fd.c', 'channel.c', 'client.c', 'command.c', 'node_watch.c', 'words.c', 'worker.c',
+  '../cli/lock_keeper.c', '../cli/resp_client.c')
 client_deps = [communication_dep, dns_dep, tls_dep, threads_dep]
 client_lib = static_library('client', client_files, include_directories : src_inc, dependencies : client_deps)
 client_dep = declare_dependency(link_with : client_lib, include_directories : src_inc, dependencies : client_deps)
@@ -12,7 +13,7 @@ endif
 # libsynaxis has its own build of what it needs from other folders: with hidden symbols, and without link-time
 # optimisation, so that any compiler can link the static library.
 libsynaxis_files = client_files + files(
-  'cache.c', 'client.c', 'command.c', 'guarded_write.c', 'lock.c', 'publish.c', 'worker.c',
+  'cache.c', 'guarded_write.c', 'lock.c', 'publish.c',
   '../communication/resp_read.c', '../communication/resp_write.c',
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',

@@ -12,8 +12,8 @@
 enum {
     CONCURRENCY_MAX = 1024,
     DEFAULT_VISIBILITY_MS = 30000,
-    VISIBILITY_MS_MIN = 100,
     BLOCK_MS = 20000,
+    BLOCK_MS_MIN = 200,    /* keeps idle consumers from polling while others are busy */
     LEAVE_MS = 3000,       /* how long a worker that stops keeps trying to leave */
     EXTEND_MS = 3000,      /* how long one extension may hold up the others */
     FIRST_EXTEND_MS = 500, /* how long a handler runs before a delivery of unknown age is extended */
@@ -29,6 +29,8 @@ struct consumer {
     struct connection *connection;
     char name[UNIQUE_NAME_BYTES];
     uint64_t asked_ms; /* when the latest QUEUE.CONSUME was sent */
+    bool received;     /* That request has returned a message. */
+    bool gave_up;      /* See worker_give_up. */
 
     /* The worker's mutex guards these. */
     char receipt[RECEIPT_BYTES]; /* empty while there is no delivery */
@@ -43,11 +45,15 @@ struct worker {
     synaxis_handler *handler;
     void *arg;
     uint64_t visibility_ms;
+    struct worker_extras extras;
     volatile sig_atomic_t stopping; /* accessed atomically */
     const volatile sig_atomic_t *stop;
 
     pthread_mutex_t mutex; /* Guards the fields below. */
     uint32_t running;      /* the number of consumers whose thread has not ended */
+    uint64_t reserved;     /* the number of deliveries so far, plus the requests that may yield one */
+    uint32_t handling;     /* the number of consumers that have a delivery */
+    uint64_t active_ms;    /* when the worker started, or a delivery last began or ended */
     enum synaxis_status status;
     struct failure failure; /* of `status` */
 
@@ -61,20 +67,9 @@ static bool is_stopping(const struct worker *w)
            (w->stop != NULL && __atomic_load_n(w->stop, __ATOMIC_RELAXED) != 0);
 }
 
-/* Stops the worker if `status`, this thread's latest result, is an error that retrying cannot cure. */
-static void stop_if_fatal(struct worker *w, enum synaxis_status status)
+/* Stops the worker with `status`, which is this thread's latest result. */
+static void stop_with(struct worker *w, enum synaxis_status status)
 {
-    /* A deleted topic or consumer group is created again by the next QUEUE.CONSUME. */
-    static const char *const passing[] = {"STALERECEIPT", "UNBLOCKED", "NOTOPIC", "NOGROUP", "FULL", "OOM"};
-    if (status == SYNAXIS_OK || status == SYNAXIS_UNAVAILABLE || status == SYNAXIS_UNKNOWN ||
-        status == SYNAXIS_STOPPED) {
-        return;
-    }
-    for (size_t i = 0; i < sizeof passing / sizeof *passing; i++) {
-        if (client_failed_with(passing[i])) {
-            return;
-        }
-    }
     pthread_mutex_lock(&w->mutex);
     if (w->status == SYNAXIS_OK) {
         w->status = status;
@@ -82,6 +77,25 @@ static void stop_if_fatal(struct worker *w, enum synaxis_status status)
     }
     pthread_mutex_unlock(&w->mutex);
     __atomic_store_n(&w->stopping, 1, __ATOMIC_RELAXED);
+}
+
+/* Stops the worker if `status` is an error that retrying cannot cure. */
+static void stop_if_fatal(struct worker *w, enum synaxis_status status)
+{
+    /* A deleted topic or consumer group is created again by the next QUEUE.CONSUME. */
+    static const char *const passing[] = {"STALERECEIPT", "UNBLOCKED", "NOTOPIC", "NOGROUP", "FULL", "OOM"};
+    if (status == SYNAXIS_OK || status == SYNAXIS_STOPPED) {
+        return;
+    }
+    bool passes = status == SYNAXIS_UNAVAILABLE || status == SYNAXIS_UNKNOWN;
+    for (size_t i = 0; i < sizeof passing / sizeof *passing; i++) {
+        passes = passes || client_failed_with(passing[i]);
+    }
+    if (!passes) {
+        stop_with(w, status);
+    } else if (w->extras.on_failure != NULL) {
+        w->extras.on_failure(w->arg);
+    }
 }
 
 static void words_begin(struct words *command, const char *name, const struct worker *w)
@@ -138,12 +152,13 @@ static void set_delivery(struct consumer *c, const char *receipt)
 {
     pthread_mutex_lock(&c->worker->mutex);
     memcpy(c->receipt, receipt, strlen(receipt) + 1);
-    c->extended_ms = now_ms();
+    c->extended_ms = c->worker->active_ms = now_ms();
     /* A long command can hold up the reply, so the delivery may be as old as the request. */
     uint64_t third_ms = c->worker->visibility_ms / 3;
     uint64_t earliest_ms = c->extended_ms + (third_ms < FIRST_EXTEND_MS ? third_ms : FIRST_EXTEND_MS);
     c->extend_at_ms = c->asked_ms + third_ms > earliest_ms ? c->asked_ms + third_ms : earliest_ms;
     c->stale = false;
+    c->worker->handling = receipt[0] != '\0' ? c->worker->handling + 1 : c->worker->handling - 1;
     pthread_mutex_unlock(&c->worker->mutex);
 }
 
@@ -157,6 +172,7 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
     }
     const char *receipt = field_text(fields, "receipt");
     void *headers = (void *)c->message.headers;
+    c->received = true;
     set_delivery(c, receipt);
     enum synaxis_outcome outcome = w->handler(&c->message, w->arg);
     free(headers);
@@ -167,7 +183,7 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
     words_add(&command, receipt);
     if (outcome != SYNAXIS_DONE) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
-        words_add(&command, outcome == SYNAXIS_FATAL ? "FATAL" : "FAIL");
+        words_add(&command, outcome == SYNAXIS_FATAL ? "FATAL" : c->gave_up ? "SILENT" : "FAIL");
         words_add(&command, "REASON");
         words_bytes(&command, reason.len > 0 ? reason : SLICE_LIT("the handler failed"));
     }
@@ -201,14 +217,17 @@ static enum synaxis_status consume(struct consumer *c)
     words_add(&command, "CONSUMER");
     words_add(&command, c->name);
     words_add(&command, "BLOCK");
-    words_number(&command, BLOCK_MS);
+    uint64_t block_ms = w->extras.idle_ms < BLOCK_MS_MIN ? BLOCK_MS_MIN
+                        : w->extras.idle_ms < BLOCK_MS   ? w->extras.idle_ms
+                                                         : BLOCK_MS;
+    words_number(&command, block_ms);
     words_add(&command, "VISIBILITY");
     words_number(&command, w->visibility_ms);
     words_add(&command, "SHARED");
     c->asked_ms = now_ms();
     c->connection->resp.stop = &w->stopping;
     enum synaxis_status status =
-        connection_request(c->connection, REQUEST_ONCE, BLOCK_MS + w->client->timeout_ms, command.v, command.n, &bytes);
+        connection_request(c->connection, REQUEST_ONCE, block_ms + w->client->timeout_ms, command.v, command.n, &bytes);
     if (status == SYNAXIS_UNKNOWN) {
         leave(c, w->client->timeout_ms);
     }
@@ -225,14 +244,40 @@ static enum synaxis_status consume(struct consumer *c)
     return status;
 }
 
+/* Returns false if another request could exceed worker_extras.count. */
+static bool reserve_delivery(struct worker *w)
+{
+    pthread_mutex_lock(&w->mutex);
+    bool allowed = w->reserved < w->extras.count;
+    w->reserved += allowed;
+    pthread_mutex_unlock(&w->mutex);
+    return allowed;
+}
+
+/* Returns true if no handler has run since the consumer's latest request, nor within worker_extras.idle_ms. */
+static bool is_idle(const struct consumer *c)
+{
+    struct worker *w = c->worker;
+    pthread_mutex_lock(&w->mutex);
+    bool idle = w->handling == 0 && w->active_ms <= c->asked_ms && now_ms() - w->active_ms >= w->extras.idle_ms;
+    pthread_mutex_unlock(&w->mutex);
+    return idle;
+}
+
 static void *run_consumer(void *arg)
 {
     struct consumer *c = arg;
     struct worker *w = c->worker;
     unique_name("c", c->name);
-    while (!is_stopping(w)) {
+    for (bool reserved = reserve_delivery(w); reserved && !is_stopping(w);
+         reserved = !c->received || reserve_delivery(w)) {
+        c->received = false;
         enum synaxis_status status = consume(c);
-        stop_if_fatal(w, status);
+        if (!c->received && status != SYNAXIS_STOPPED && is_idle(c)) {
+            stop_with(w, status);
+        } else {
+            stop_if_fatal(w, status);
+        }
         if (status != SYNAXIS_OK && !is_stopping(w)) {
             poll(NULL, 0, RETRY_PAUSE_MS);
         }
@@ -242,6 +287,13 @@ static void *run_consumer(void *arg)
     w->running--;
     pthread_mutex_unlock(&w->mutex);
     return NULL;
+}
+
+void worker_give_up(struct synaxis_message *message)
+{
+    struct consumer *c = (struct consumer *)message;
+    c->gave_up = true;
+    stop_with(c->worker, SYNAXIS_OK);
 }
 
 bool synaxis_message_lost(const struct synaxis_message *message)
@@ -343,6 +395,13 @@ static enum synaxis_status run_worker(struct worker *w, uint32_t concurrency)
 enum synaxis_status synaxis_queue_work(struct synaxis *client, const char *topic, synaxis_handler *handler, void *arg,
                                        const struct synaxis_work_options *options)
 {
+    return worker_run(client, topic, handler, arg, options,
+                      &(struct worker_extras){.count = UINT64_MAX, .idle_ms = UINT64_MAX});
+}
+
+enum synaxis_status worker_run(struct synaxis *client, const char *topic, synaxis_handler *handler, void *arg,
+                               const struct synaxis_work_options *options, const struct worker_extras *extras)
+{
     const struct synaxis_work_options *o = options != NULL ? options : &(struct synaxis_work_options){0};
     enum synaxis_status status = client_check(client, topic, "topic");
     if (status != SYNAXIS_OK) {
@@ -368,6 +427,8 @@ enum synaxis_status synaxis_queue_work(struct synaxis *client, const char *topic
     w->arg = arg;
     w->visibility_ms = visibility_ms;
     w->stop = o->stop;
+    w->extras = *extras;
+    w->active_ms = now_ms();
     pthread_mutex_init(&w->mutex, NULL);
     status = run_worker(w, concurrency);
     pthread_mutex_destroy(&w->mutex);
