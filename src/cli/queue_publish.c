@@ -11,6 +11,7 @@
 #include "cli/commands.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
+#include "utils/limits.h"
 #include "utils/text/text.h"
 
 #include <errno.h>
@@ -41,6 +42,8 @@ struct publisher {
     uint64_t number, published, bytes_done, bytes_all; /* bytes_all: of a regular file, else 0 */
     uint64_t begun_ms, bar_ms;
     bool single, bar;
+    bool warned_empty, warned_ids;
+    uint64_t first_sent_ms; /* 0 before the first batch */
     int code;
     struct buf error;
 };
@@ -179,8 +182,17 @@ static void publish_batch(struct publisher *p)
     uint64_t wait_ms = p->c->opt.timeout_ms, deadline, unreachable = 0;
     uint32_t left = p->n, before;
     bool nobody = false; /* has ever answered */
-    if (p->lines[0].number == 1 && (p->code = queue_warn_if_new(p->c, &p->client, p->c->argv[0], QUEUE_CREATES_TOPIC)) != CLI_OK) {
+    if (p->first_sent_ms == 0 && (p->code = queue_warn_if_new(p->c, &p->client, p->c->argv[0], QUEUE_CREATES_TOPIC)) != CLI_OK) {
         return;
+    }
+    p->first_sent_ms = p->first_sent_ms != 0 ? p->first_sent_ms : now_ms();
+    for (uint32_t i = 0; i < p->n && !p->warned_empty && !p->c->opt.quiet; i++) {
+        p->warned_empty = p->lines[i].text.len == 0;
+        if (p->warned_empty && p->single) {
+            fputs("synaxis: queue publish: the message is empty\n", p->c->err);
+        } else if (p->warned_empty) {
+            fprintf(p->c->err, "synaxis: queue publish: line %" PRIu64 " is blank; each blank line becomes an empty message\n", p->lines[i].number);
+        }
     }
     deadline = now_ms() + wait_ms;
     buf_clear(&p->error);
@@ -199,6 +211,12 @@ static void publish_batch(struct publisher *p)
     } while (left > 0 && p->code == CLI_OK && now_ms() < deadline && !nobody);
     if (left > 0 && p->code == CLI_OK) {
         p->code = p->error.len > 0 ? cli_refused(p->c, buf_slice(&p->error)) : cli_no_answer(p->c, &p->client, status, wait_ms);
+    }
+    bool forgotten = p->published > LIMIT_IDEM_ENTRIES || now_ms() - p->first_sent_ms > LIMIT_IDEM_MS;
+    if (forgotten && p->c->opt.id_prefix != NULL && !p->warned_ids) { /* Even --quiet shows this, because the option has failed its purpose. */
+        p->warned_ids = true;
+        fprintf(p->c->err, "synaxis: queue publish: --id-prefix cannot cover the whole input, so a rerun may publish duplicates\n"
+                           "  A Raft group remembers at most %d IDs, for %d minutes.\n", LIMIT_IDEM_ENTRIES, LIMIT_IDEM_MS / 60000);
     }
 }
 
@@ -221,12 +239,19 @@ static void publish_lines(struct publisher *p, bool end)
             bool windows = newline != NULL && len > 0 && line[len - 1] == '\r';
             p->lines[p->n++] = (struct line){.text = slice_of(line, len - windows), .number = ++p->number};
             at += len + (newline != NULL);
+            size_t spaces = 0;
+            while (spaces < len && (line[spaces] == ' ' || line[spaces] == '\t' || line[spaces] == '\r')) {
+                spaces++;
+            }
+            p->n -= p->key_sep.len > 0 && spaces == len && memmem(line, len, p->key_sep.ptr, p->key_sep.len) == NULL; /* A blank line is skipped. */
         }
-        if (p->n == 0) {
+        if (at == from) {
             break;
         }
         p->bytes_done += at - from;
-        publish_batch(p);
+        if (p->n > 0) {
+            publish_batch(p);
+        }
     }
     buf_consume(&p->in, at);
 }
@@ -307,7 +332,7 @@ static void summary(struct publisher *p)
         fprintf(c->err, "%" PRIu64 " messages published in %.1f s\n", p->published, (double)(now_ms() - p->begun_ms) / 1e3);
     }
     if (!p->single && p->code != CLI_OK && c->opt.id_prefix == NULL && p->published > 0) {
-        fputs("  With --id-prefix the same input can be published again, and nothing twice.\n", c->err);
+        fputs("  With --id-prefix a prompt rerun of a short input publishes nothing twice; see synaxis queue publish --help.\n", c->err);
     }
 }
 
