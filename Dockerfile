@@ -18,9 +18,9 @@ RUN meson setup build --buildtype=release -Dtests=disabled \
 
 FROM ${BASE}
 COPY --from=build /out/packages /tmp/
-# The Helm chart's upgrade job calls Kubernetes with curl and jq.
+# The Helm chart's upgrade job calls Kubernetes with curl and jq. Schedules need tzdata.
 RUN apt-get update \
-    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends curl jq </tmp/packages \
+    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends curl jq tzdata </tmp/packages \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /tmp/packages \
     && useradd --system --uid 10001 --user-group --no-create-home --home-dir /var/lib/synaxis synaxis \
     && install -d -m 750 -o synaxis -g synaxis /var/lib/synaxis

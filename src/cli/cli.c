@@ -68,12 +68,24 @@ const struct cli_command CLI_COMMANDS[] = {
     {"queue publish", cmd_queue_publish, "TOPIC [PAYLOAD|-]", 1, 2, false, "key key-sep id id-prefix delay priority header file quiet",
      "Publishes one message, or each line of standard input (-) or a file. Retries after a lost reply create no duplicates.",
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
-     "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again\n"
+     "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again for 2 minutes\n"
      "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d"},
+    {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit grace count block visibility quiet",
+     "Runs a command for each message, with the payload on standard input. Exit code 0 acknowledges the message, and any other has it retried.",
+     "synaxis queue work orders -- ./bill   # in the shared consumer group 'workers'\n"
+     "synaxis queue work mail --group senders --concurrency 8 --time-limit 5m -- ./send\n"
+     "synaxis queue work orders --block 0 -- sh -c 'cat >$SYNAXIS_MESSAGE_ID'   # until none is waiting"},
     {"queue consume", cmd_queue_consume, "TOPIC", 1, 1, false, "group consumer shared count block visibility no-ack quiet",
-     "Writes a consumer group's messages to standard output, one per line, and acknowledges each after writing it.",
-     "synaxis queue consume orders --group billing | ./bill\nsynaxis queue consume orders --group billing --block 0 --json   # only what is waiting now\n"
+     "Prints and acknowledges messages, one per line. They are lost if a pipe's reader fails, so use queue work to process them.",
+     "synaxis queue consume orders --group archive >>orders.log\nsynaxis queue consume orders --group billing --block 0 --json   # only what is waiting now\n"
      "synaxis queue consume mail --group senders --shared   # any idle consumer gets the next message"},
+    {"queue schedule", cmd_queue_schedule, "TOPIC NAME [PAYLOAD]", 2, 3, false, "every cron tz priority header interval quiet",
+     "Publishes a recurring message for as long as it runs. Any number of copies may run, and no occurrence is published twice.",
+     "synaxis queue schedule reports daily --cron '0 6 * * mon-fri' --tz Europe/Berlin   # the payload is the name\n"
+     "synaxis queue schedule jobs cleanup 'delete old carts' --every 5m"},
+    {"queue schedules", cmd_queue_schedules, "[TOPIC]", 0, 1, false, "", "Lists the schedules, with their last and next occurrences.", "synaxis queue schedules"},
+    {"queue unschedule", cmd_queue_unschedule, "TOPIC NAME", 2, 2, false, "", "Removes a schedule, and stops the processes that run it.",
+     "synaxis queue unschedule reports daily"},
     {"queue tail", cmd_queue_tail, "TOPIC", 1, 1, false, "follow count interval",
      "Shows the last messages of each partition without consuming them. With --follow it polls for new ones every --interval.",
      "synaxis queue tail orders\nsynaxis queue tail orders -f --count 1 --json"},

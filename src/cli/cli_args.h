@@ -21,6 +21,8 @@ struct cli_options {
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered;
+    const char *cron, *tz;
+    uint64_t every_ms, concurrency, time_limit_ms;
     struct cli_list headers; /* NAME=VALUE each */
     uint64_t partitions, replicas, max_deliver, visibility_ms, retention, max_age_ms, backoff_ms, backoff_max_ms, delay_ms, block_ms, count;
     uint64_t batch, bytes, fill, consumers, priority;

@@ -1,7 +1,7 @@
 /* synaxis queue consume: a member of a consumer group whose messages become lines on standard output.
  *
- * I1: a message is acknowledged after its line was written and flushed; so one that was not seen is delivered again, and after a crash some
- * are seen twice. Nothing polls: the server holds the question until there is a message.
+ * I1: a message is acknowledged after its line was written and flushed; whether the reader has processed it is unknown
+ * (queues/queue_work.c knows). Nothing polls: the server holds the question until there is a message.
  * SIGINT and SIGTERM end it in order: the claim under way is withdrawn by closing its connection, and the consumer leaves its group, so
  * that another member gets its partitions at once.
  * Nodes that restart, and elections, do not end it: it asks the next node, or the same one again. */

@@ -36,8 +36,8 @@ void queue_put_message(struct cli *c, slice_t message)
 
 static void on_signal(int number)
 {
-    (void)number;
-    queue_stop = 1;
+    sig_atomic_t before = __atomic_load_n(&queue_stop, __ATOMIC_RELAXED);
+    __atomic_store_n(&queue_stop, before == 0 ? 1 : number == SIGINT ? QUEUE_STOP_NOW : before, __ATOMIC_RELAXED);
 }
 
 void queue_catch_signals(struct queue_signals *before)

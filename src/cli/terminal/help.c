@@ -8,11 +8,11 @@
 
 #include <string.h>
 
-enum { COLUMNS = 80, OVERVIEW_INDENT = 11 };
+enum { COLUMNS = 80, OVERVIEW_INDENT = 11, SUMMARIES_MAX = 15 };
 
 static const char TITLE[] = "synaxis: exclusive locks, queues that lose nothing, a cache that is never stale\n\n";
 static const char EXAMPLES[] = "  synaxis lock run nightly -- ./backup.sh   hold a lock while a command runs\n"
-                               "  synaxis queue consume orders -g billing   print and acknowledge messages\n"
+                               "  synaxis queue work orders -- ./bill       run a command for each message\n"
                                "  synaxis status                            show the cluster's health\n\n";
 
 /* Prints words, and continues on an indented line when a line is full. */
@@ -110,12 +110,17 @@ static bool print_group(FILE *f, const char *group)
         return false;
     }
     fprintf(f, "usage: synaxis %s COMMAND [options] ...\n\n", group);
-    for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
+    struct paragraph more = {.f = f, .indent = 2};
+    for (uint32_t i = 0, shown = 0; i < CLI_COMMAND_COUNT; i++) {
         const char *name = name_in_group(&CLI_COMMANDS[i], group), *summary = CLI_COMMANDS[i].summary;
-        if (name != NULL) {
+        if (name != NULL && shown++ < SUMMARIES_MAX) {
             fprintf(f, "  %-*s  %.*s\n", width, name, brief_length(summary, COLUMNS - width - 4), summary);
+        } else if (name != NULL) {
+            more.column = more.column > 0 ? more.column : fprintf(f, "More commands:");
+            put_word(&more, "", name);
         }
     }
+    fputs(more.column > 0 ? "\n" : "", f);
     struct paragraph p = {.f = f, .indent = 2, .column = fprintf(f, "\nCommon options:") - 1};
     for (uint32_t i = 0; i < CLI_OPTION_COUNT; i++) {
         if (is_common_in_group(&CLI_OPTIONS[i], group)) {

@@ -92,6 +92,7 @@ static const struct ignored {
     {"status,cluster status", "interval", without_watch, "it applies only to --watch"},
     {"lock run", "grace", with_warn, "with --warn, the command receives no signal"},
     {"lock graph", "json", with_dot, "--dot selects another format"},
+    {"queue work", "json", NULL, "the command has no JSON output"},
     {"queue tail", "interval", without_follow, "it applies only to --follow"},
     {"keygen", "days", without_tls, "only the certificates of --tls expire"},
     {"export", "yes", with_check, "--check changes nothing"},

@@ -1,0 +1,302 @@
+/* Implements `synaxis queue work` as a handler for the library's worker (client/worker.c), which receives, extends and
+ * acknowledges the messages. Each command leads a process group, so Ctrl-C lets it finish, and a time limit also
+ * terminates its children. */
+#include "cli/cli.h"
+#include "cli/cli_ask.h"
+#include "cli/cli_output.h"
+#include "cli/commands.h"
+#include "cli/queue_output.h"
+#include "client/client.h"
+#include "utils/array.h"
+#include "utils/limits.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { TICK_MS = 20, REPORT_MS = 5000, REQUEST_MS = 30000, VARIABLE_BYTES_MAX = 16 * 1024 };
+#define VARIABLE_PREFIX "SYNAXIS_MESSAGE_"
+
+struct work {
+    struct cli *c;
+    _Atomic int code;              /* the exit code, once a command could not be started */
+    _Atomic uint64_t report_at_ms; /* Failed requests are not reported before this time. */
+};
+
+/* An environment that owns its strings. */
+struct environment {
+    char **v;
+    uint32_t n, cap;
+};
+
+static void add_entry(struct environment *e, const char *text)
+{
+    *array_push(e->v, e->n, e->cap) = memcpy(xcalloc(1, strlen(text) + 1), text, strlen(text));
+}
+
+/* Omits a variable that is so long that it might keep the command from starting. */
+static void add_variable(struct environment *e, const char *prefix, const char *name, const char *value)
+{
+    char text[VARIABLE_BYTES_MAX];
+    size_t len = (size_t)snprintf(text, sizeof text, VARIABLE_PREFIX "%s%s=%s", prefix, name, value);
+    if (len < sizeof text) {
+        for (size_t i = 0, name_len = len - strlen(value) - 1; i < name_len; i++) {
+            text[i] = (char)(isalnum((unsigned char)text[i]) ? toupper((unsigned char)text[i]) : '_');
+        }
+        add_entry(e, text);
+    }
+}
+
+static struct environment environment_for(const char *topic, const struct synaxis_message *m)
+{
+    struct environment e = {0};
+    char deliveries[24];
+    for (char **entry = environ; *entry != NULL; entry++) {
+        if (strncmp(*entry, VARIABLE_PREFIX, strlen(VARIABLE_PREFIX)) != 0) {
+            add_entry(&e, *entry);
+        }
+    }
+    snprintf(deliveries, sizeof deliveries, "%" PRIu64, m->deliveries);
+    add_variable(&e, "", "TOPIC", topic);
+    add_variable(&e, "", "ID", m->id);
+    add_variable(&e, "", "KEY", m->key != NULL ? m->key : "");
+    add_variable(&e, "", "DELIVERIES", deliveries);
+    for (size_t i = 0; i < m->header_count && i < LIMIT_MESSAGE_HEADERS; i++) {
+        add_variable(&e, "HEADER_", m->headers[i].name, m->headers[i].value);
+    }
+    *array_push(e.v, e.n, e.cap) = NULL;
+    return e;
+}
+
+/* Runs in the child, where it must not allocate. It writes errno to `errors` if the command cannot be executed. */
+static _Noreturn void execute(char **argv, char **environment, const struct synaxis_message *m, pid_t parent,
+                              int errors)
+{
+    setpgid(0, 0);
+    signal(SIGTERM, SIG_DFL);
+    signal(SIGPIPE, SIG_DFL);
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    /* Unlike a pipe, a file in memory cannot be cut short by the worker's death, and need not be read. */
+    int input = memfd_create("payload", 0);
+    if (input >= 0 && pwrite(input, m->payload, m->len, 0) == (ssize_t)m->len && getppid() == parent &&
+        (input == STDIN_FILENO || (dup2(input, STDIN_FILENO) >= 0 && close(input) == 0))) {
+        execvpe(argv[0], argv, environment);
+    }
+    int error = errno != 0 ? errno : EIO;
+    _exit(write(errors, &error, sizeof error) < 0 ? CLI_FAILED : CLI_CANNOT_EXECUTE);
+}
+
+/* Starts the command. Returns 0 or an errno. */
+static int start(const struct cli *c, const struct synaxis_message *m, pid_t *child)
+{
+    int errors[2];
+    if (pipe2(errors, O_CLOEXEC) != 0) {
+        return errno;
+    }
+    struct environment e = environment_for(c->argv[0], m);
+    pid_t parent = getpid();
+    *child = fork();
+    if (*child == 0) {
+        execute(c->argv + 1, e.v, m, parent, errors[1]);
+    }
+    int error = *child < 0 ? errno : 0;
+    close(errors[1]);
+    if (TEMP_FAILURE_RETRY(read(errors[0], &error, sizeof error)) > 0) {
+        waitpid(*child, NULL, 0);
+    }
+    close(errors[0]);
+    while (e.n > 0) {
+        free(e.v[--e.n]);
+    }
+    free(e.v);
+    return error;
+}
+
+/* Sends SIGTERM to the command's process group, and SIGKILL to whatever is left of it after the grace period. */
+static void terminate(pid_t child, uint64_t grace_ms)
+{
+    uint64_t deadline_ms = now_ms() + grace_ms;
+    kill(-child, SIGTERM);
+    while (now_ms() < deadline_ms) {
+        poll(NULL, 0, TICK_MS);
+        waitpid(-child, NULL, WNOHANG);
+        if (kill(-child, 0) != 0) {
+            return;
+        }
+    }
+    kill(-child, SIGKILL);
+    while (waitpid(-child, NULL, 0) > 0 || errno == EINTR) {
+    }
+}
+
+/* Waits until the command has ended, and sets m->reason unless it has succeeded. */
+static void supervise(const struct cli_options *o, struct synaxis_message *m, pid_t child)
+{
+    /* Where the kernel has no pidfd, poll ignores the descriptor and only pauses. */
+    struct pollfd exited = {.fd = (int)syscall(SYS_pidfd_open, child, 0), .events = POLLIN};
+    uint64_t began_ms = now_ms();
+    int status = 0;
+    while (m->reason[0] == '\0' && waitpid(child, &status, WNOHANG) != child) {
+        if (o->time_limit_ms > 0 && now_ms() - began_ms >= o->time_limit_ms) {
+            snprintf(m->reason, sizeof m->reason, "the command exceeded the time limit of %" PRIu64 " ms",
+                     o->time_limit_ms);
+        } else if (synaxis_message_lost(m)) {
+            snprintf(m->reason, sizeof m->reason, "the delivery was lost, so the command was terminated");
+        } else if (__atomic_load_n(&queue_stop, __ATOMIC_RELAXED) == QUEUE_STOP_NOW) {
+            snprintf(m->reason, sizeof m->reason, "the command was interrupted");
+            worker_give_up(m);
+        } else {
+            poll(&exited, 1, TICK_MS);
+        }
+    }
+    if (m->reason[0] != '\0') {
+        terminate(child, o->grace_ms);
+    } else if (WIFSIGNALED(status)) {
+        snprintf(m->reason, sizeof m->reason, "the command was killed by signal %d", WTERMSIG(status));
+    } else if (WEXITSTATUS(status) != 0) {
+        snprintf(m->reason, sizeof m->reason, "the command exited with %d", WEXITSTATUS(status));
+    }
+    if (exited.fd >= 0) {
+        close(exited.fd);
+    }
+}
+
+/* Prints one line, from any thread. */
+static void report(const struct cli *c, const char *subject, const char *text)
+{
+    flockfile(c->err);
+    fputs("synaxis: queue work: ", c->err);
+    output_text(c->err, slice_str(subject));
+    fputs(": ", c->err);
+    output_text(c->err, slice_str(text));
+    fputc('\n', c->err);
+    funlockfile(c->err);
+}
+
+static int cannot_start(const struct cli *c, int error)
+{
+    report(c, c->argv[1], strerror(error));
+    return error == ENOENT ? CLI_NOT_FOUND : CLI_CANNOT_EXECUTE;
+}
+
+static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
+{
+    struct work *w = arg;
+    pid_t child = -1;
+    int error = start(w->c, m, &child);
+    if (error != 0) { /* Continuing would turn every message into a dead letter. */
+        w->code = cannot_start(w->c, error);
+        worker_give_up(m);
+        return SYNAXIS_RETRY;
+    }
+    supervise(&w->c->opt, m, child);
+    if (m->reason[0] == '\0') {
+        return SYNAXIS_DONE;
+    }
+    report(w->c, m->id, m->reason);
+    return SYNAXIS_RETRY;
+}
+
+static void on_failure(void *arg)
+{
+    struct work *w = arg;
+    if (!w->c->opt.quiet && now_ms() >= w->report_at_ms) {
+        w->report_at_ms = now_ms() + REPORT_MS;
+        report(w->c, "continuing after an error", synaxis_error());
+    }
+}
+
+/* Returns 0 if the program seems to exist, and otherwise an errno, so that a mistake shows before the first message. */
+static int check_program(const char *name)
+{
+    const char *path = strchr(name, '/') != NULL ? "" : getenv("PATH");
+    int error = ENOENT;
+    for (const char *at = path != NULL ? path : "/bin:/usr/bin";; at++) {
+        char file[PATH_MAX];
+        struct stat st;
+        int len = (int)strcspn(at, ":");
+        snprintf(file, sizeof file, "%.*s%s%s", len, at, len > 0 ? "/" : "", name);
+        if (stat(file, &st) == 0) {
+            error = S_ISREG(st.st_mode) && access(file, X_OK) == 0 ? 0 : EACCES;
+        }
+        at += len;
+        if (error == 0 || *at == '\0') {
+            return error;
+        }
+    }
+}
+
+/* Checks that the cluster answers, and chooses the visibility timeout. That stays 0, the library's default, if the
+ * topic does not exist yet or the user may not ask. */
+static int prepare(struct cli *c, struct resp_client *client, uint64_t *visibility_ms)
+{
+    const slice_t info[] = {SLICE_LIT("QUEUE.INFO"), slice_str(c->argv[0])};
+    struct resp_value v;
+    slice_t reply;
+    enum call_status status = resp_call(client, now_ms() + c->opt.timeout_ms, info, 2, &reply);
+    if (status != CALL_OK) {
+        return cli_no_answer(c, client, status, c->opt.timeout_ms);
+    }
+    if (!client->was_asked || resp_worth_retrying(reply)) {
+        return cli_refused(c, reply);
+    }
+    if (c->opt.visibility_ms != CLI_UNSET) {
+        *visibility_ms = c->opt.visibility_ms;
+    } else if (resp_map_get(reply, "visibility_ms", &v) && v.type == RT_INT) {
+        *visibility_ms = v.num < VISIBILITY_MS_MIN ? VISIBILITY_MS_MIN : (uint64_t)v.num;
+    }
+    return queue_warn_if_new(c, client, c->argv[0], QUEUE_CREATES_TOPIC);
+}
+
+static int run(struct cli *c, const struct resp_client *model, uint64_t visibility_ms)
+{
+    struct work w = {.c = c};
+    struct queue_signals before;
+    const struct synaxis_work_options options = {.group = c->opt.group,
+                                                 .concurrency = (uint32_t)c->opt.concurrency,
+                                                 .visibility_ms = visibility_ms,
+                                                 .stop = &queue_stop};
+    const struct worker_extras extras = {.count = c->opt.count, .idle_ms = c->opt.block_ms, .on_failure = on_failure};
+    struct synaxis *client = client_like(model, c->opt.timeout_given ? c->opt.timeout_ms : REQUEST_MS);
+    signal(SIGCHLD, SIG_DFL); /* If it were ignored, the commands' exit codes would be lost. */
+    queue_catch_signals(&before);
+    enum synaxis_status status =
+        client != NULL ? worker_run(client, c->argv[0], handle, &w, &options, &extras) : client_out_of_memory();
+    queue_restore_signals(&before);
+    synaxis_close(client);
+    if (status != SYNAXIS_OK) {
+        report(c, c->argv[0], synaxis_error());
+        return status == SYNAXIS_UNAVAILABLE || status == SYNAXIS_UNKNOWN ? CLI_NO_QUORUM : CLI_FAILED;
+    }
+    return w.code;
+}
+
+int cmd_queue_work(struct cli *c)
+{
+    struct resp_client client;
+    uint64_t visibility_ms = 0;
+    if (c->opt.visibility_ms < VISIBILITY_MS_MIN) {
+        fprintf(c->err, "synaxis: queue work: --visibility must be at least %dms\n", VISIBILITY_MS_MIN);
+        return CLI_USAGE;
+    }
+    int error = check_program(c->argv[1]);
+    int code = error != 0 ? cannot_start(c, error) : cli_client(c, &client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    client.stays = false;
+    code = prepare(c, &client, &visibility_ms);
+    resp_client_close(&client);
+    code = code == CLI_OK ? run(c, &client, visibility_ms) : code;
+    resp_client_fini(&client);
+    return code;
+}
