@@ -43,7 +43,7 @@ static struct topic_config config_of(uint64_t topic)
 {
     struct topic_config c = {.partitions = PARTS, .max_deliver = 3, .visibility_ms = 200, .backoff_ms = 20, .backoff_ms_max = 100};
     c.ordered = topic == 2 || (topic == 3 && work_queues);
-    c.max_age_ms = topic == 3 ? 1500 : 0;
+    c.max_age_ms = topic != 3 ? 0 : work_queues ? below(3) * 750 : 1500;
     c.retention_bytes = topic == 3 && below(2) == 0 ? 3000 : 0;
     if (topic == 4) {
         c = (struct topic_config){.partitions = 1, .stream = 1, .visibility_ms = below(2) * 300};

@@ -284,6 +284,53 @@ static void test_full_memory_refuses_work_and_lets_consumers_drain(void **state)
     assert_int_equal(claim("g", 1000), 43);
 }
 
+static void test_retention_counts_from_the_due_time(void **state)
+{
+    (void)state;
+    open_topic((struct topic_config){.retention_bytes = 100, .ordered = 1});
+    claim("idle", 1);
+    for (int i = 0; i < 200; i++) {
+        publish(20, "key", 1 + i / 2);
+        world_tick(&w, 1);
+    }
+    assert_in_range(world_part(&w, 0).start, 170, 180);
+}
+
+static void test_changes_of_maxage_apply_to_delayed_messages(void **state)
+{
+    (void)state;
+    open_topic((struct topic_config){.max_age_ms = 500});
+    publish(2500, NULL, 0);
+    world_tick(&w, 1000);
+    world_open(&w, 2, &(struct topic_config){0}, 1);
+    world_tick(&w, 2000);
+    world_open(&w, 3, &(struct topic_config){.max_age_ms = 501}, 1);
+    world_restore(&w, 100);
+    assert_int_equal(world_part(&w, 0).start, 0);
+    world_open(&w, 4, &(struct topic_config){.max_age_ms = 500}, 1);
+    assert_int_equal(world_part(&w, 0).start, 1);
+}
+
+static void test_maxage_waits_for_memory_instead_of_exceeding_it(void **state)
+{
+    (void)state;
+    open_topic((struct topic_config){.max_age_ms = 500, .ordered = 1});
+    claim("idle", 1);
+    for (int i = 0; i < 10; i++) {
+        publish(9000, "key", 1);
+    }
+    set_memory(QUEUE_MEMORY_SCARCE);
+    world_tick(&w, 1000);
+    assert_int_equal(world_group(&w, 0, "idle").waiting, 1);
+    assert_true(queue_sm_next_due_ms(w.sm) > w.time_ms);
+    set_memory(QUEUE_MEMORY_AMPLE);
+    world_tick(&w, 1000);
+    assert_int_equal(world_group(&w, 0, "idle").waiting, 10);
+    world_tick(&w, 7500);
+    assert_int_equal(world_part(&w, 0).expired, 10);
+    assert_int_equal(claim("idle", 1), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -299,6 +346,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cancel_removes_all_but_messages_in_flight, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_paused_consumer_group_gets_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_full_memory_refuses_work_and_lets_consumers_drain, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_retention_counts_from_the_due_time, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_changes_of_maxage_apply_to_delayed_messages, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_maxage_waits_for_memory_instead_of_exceeding_it, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ static struct reply_format operation_format(slice_t request)
         [QUEUE_OP_SETTLE] = "b{[=b]}",
         [QUEUE_OP_RELEASE] = "b",
         [QUEUE_OP_GROUP] = "b{q}*",
-        [QUEUE_OP_SEEK] = "b{q}",
+        [QUEUE_OP_SEEK] = "b{q}*",
         [QUEUE_OP_REDRIVE] = "b{q}",
         [QUEUE_OP_TRIM] = "b{q}",
         [QUEUE_OP_ERASE] = "b{q}*",

@@ -144,8 +144,7 @@ void position_adopt_delayed(struct queue_sm *sm, struct position *pos)
         if (d->offset >= p->floor && p->lanes == NULL) {
             break;
         }
-        bool is_stored = topic_is_log(p->topic) ? d->is_spared && timer_armed(&d->due.timer)
-                                                : delayed_holds(d) && part_has_passed(p, d->offset);
+        bool is_stored = topic_is_log(p->topic) ? d->is_spared : delayed_holds(d) && part_has_passed(p, d->offset);
         if (!is_stored || delayed_has_slot(d, pos->slot) || pend_find(pos, d->offset) != NULL) {
             continue;
         }

@@ -152,6 +152,20 @@ struct delayed *delay_tree_first(struct delayed *root, uint32_t slot)
     return NULL;
 }
 
+struct delayed *delay_tree_oldest(struct delayed *root)
+{
+    while (root != NULL) {
+        if (root->left != NULL && root->left->earliest_ms == root->earliest_ms) {
+            root = root->left;
+        } else if (root->due_ms == root->earliest_ms) {
+            break;
+        } else {
+            root = root->right;
+        }
+    }
+    return root;
+}
+
 uint64_t delay_tree_earliest(const struct delayed *root, uint32_t slot, uint64_t from, uint64_t limit_ms)
 {
     if (root == NULL || root->earliest_ms >= limit_ms || (from == UINT64_MAX && !bits_of(root, slot).subtree)) {

@@ -7,9 +7,10 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 struct delayed {
-    struct queue_due due; /* is armed for due_ms, and afterwards for the end of its MAXAGE if it has its own */
+    struct queue_due due; /* is armed until it is due */
     struct partition *part;
     uint64_t offset, due_ms;
+    uint64_t due_bytes;  /* partition.bytes_total when it became due, from which RETENTION counts */
     struct stream_id id; /* This and the key are set only in an upgraded partition. */
     struct message_key key;
     struct map_node by_key; /* in delay_index.by_key while it has a key and n_deferring is not 0 */
@@ -29,7 +30,7 @@ struct delayed {
     uint8_t priority;
     bool is_due : 1;
     bool has_own_age : 1; /* The age of its mark does not cover its delay. */
-    bool is_spared : 1;   /* Retention has passed it, and keeps it while its timer is armed. */
+    bool is_spared : 1;   /* The floor has passed it before it expired. */
     bool gone : 1;        /* It is in no tree, and waits to be removed from partition.delayed. */
 };
 
@@ -46,6 +47,9 @@ uint32_t delay_tree_count(const struct delayed *root, uint64_t from);
 
 /* Returns the first due record that has a slot's bit, or NULL. */
 struct delayed *delay_tree_first(struct delayed *root, uint32_t slot);
+
+/* Returns the first of the records that became due earliest, or NULL if the tree is empty. */
+struct delayed *delay_tree_oldest(struct delayed *root);
 
 /* Returns the lowest due_ms of the due records that have a slot's bit or are not below the offset `from`, but at most
  * `limit_ms`. */

@@ -3,12 +3,14 @@
 
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 #include "utils/alloc.h"
 #include <stdlib.h>
 
-/* A due message that nobody has deferred needs its record only for the age that QUEUE.LAG reports. Beyond this many
- * due records in a partition, its age counts from its publication instead. */
-enum { DUE_RECORDS_KEPT = 65536, ALLOCATION_OVERHEAD = 16 };
+/* A due message that nobody has deferred keeps its record for the age that QUEUE.LAG reports, and for replays. Beyond
+ * these numbers of due records in a partition, its age counts from its publication for these purposes. */
+enum { KEPT_FOR_LAG = 65536, KEPT_FOR_REPLAY = 4096 };
+enum { ALLOCATION_OVERHEAD = 16, SPARED_PENDS_PER_ENTRY = 4096, SCARCE_RETRY_MS = 1000 };
 
 static struct delayed *delayed_at(const struct partition *p, size_t i)
 {
@@ -107,7 +109,7 @@ uint64_t delays_bytes(const struct partition *p)
 
 /* --- Adding and removing */
 
-struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields, uint64_t timer_ms)
+struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields)
 {
     if (p->delays == NULL) {
         p->delays = xcalloc(1, sizeof *p->delays);
@@ -119,8 +121,8 @@ struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const stru
     d->due.kind = QDUE_DELAYED;
     d->in_snapshot = sm->snap_writer.generation; /* No view has it, so it needs no copy. */
     timer_init(&d->due.timer);
-    if (!d->is_due || timer_ms != UINT64_MAX) {
-        wheel_set(&sm->wheel, &d->due.timer, timer_ms);
+    if (!d->is_due) {
+        wheel_set(&sm->wheel, &d->due.timer, d->due_ms);
     }
     *(struct delayed **)vec_push(&p->delayed, sizeof d) = d;
     p->n_delayed += !d->is_due;
@@ -130,7 +132,7 @@ struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const stru
 
 void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t due_ms)
 {
-    delayed_add(sm, p, &(struct delayed){.offset = offset, .due_ms = due_ms}, due_ms);
+    delayed_add(sm, p, &(struct delayed){.offset = offset, .due_ms = due_ms});
 }
 
 void delays_find_priorities(struct partition *p)
@@ -195,26 +197,47 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d)
     part_delayed_tidy(p);
 }
 
-static bool all_have_taken(const struct partition *p, uint64_t offset)
+static struct pend *undelivered_pend(const struct position *pos, uint64_t offset)
 {
-    list_each (it, &p->positions_all) {
-        if (!position_has_taken(CONTAINER_OF(it, struct position, all), offset)) {
-            return false;
-        }
-    }
-    return p->n_positions > 0;
+    struct pend *r = pend_find(pos, offset);
+    return r != NULL && r->delivery == 0 ? r : NULL;
 }
 
-void delayed_release(struct queue_sm *sm, struct delayed *d)
+/* Returns true if the first consumer group, or one that has not deferred the message, has yet to receive it. */
+static bool is_awaited(const struct delayed *d)
+{
+    list_each (it, &d->part->positions_all) {
+        const struct position *pos = CONTAINER_OF(it, struct position, all);
+        const struct pend *r =
+            d->key.hash != 0 && topic_is_log(d->part->topic) ? undelivered_pend(pos, d->offset) : NULL;
+        if (!position_has_taken(pos, d->offset) || r != NULL) {
+            return true;
+        }
+    }
+    return d->part->n_positions == 0;
+}
+
+static bool is_needed(const struct delayed *d)
 {
     const struct partition *p = d->part;
-    bool is_in_backlog = d->offset >= p->floor;
-    bool is_needed = d->n_deferring > 0 || (timer_armed(&d->due.timer) && (is_in_backlog || d->is_spared)) ||
-                     (p->is_upgraded && is_in_backlog && !all_have_taken(p, d->offset) &&
-                      delays_count(p, true, 0) <= DUE_RECORDS_KEPT);
-    if (!is_needed) {
+    if (d->n_deferring > 0 || (d->offset < p->floor && !d->is_spared)) {
+        return d->n_deferring > 0;
+    }
+    if (!d->is_due || !p->is_upgraded) {
+        return !d->is_due;
+    }
+    uint64_t due = delays_count(p, true, 0);
+    return is_awaited(d) ? d->is_spared || (d->has_own_age && p->topic->config.max_age_ms > 0) || due <= KEPT_FOR_LAG
+                         : topic_is_log(p->topic) && due <= KEPT_FOR_REPLAY;
+}
+
+bool delayed_release(struct queue_sm *sm, struct delayed *d)
+{
+    bool is_released = !is_needed(d);
+    if (is_released) {
         delayed_remove(sm, d);
     }
+    return is_released;
 }
 
 void delays_free(struct queue_sm *sm, struct partition *p)
@@ -252,11 +275,12 @@ void part_upgrade(struct queue_sm *sm, struct partition *p)
 
 /* --- Time */
 
-static void become_due(struct queue_sm *sm, struct delayed *d)
+void delayed_on_timer(struct queue_sm *sm, struct delayed *d)
 {
     struct partition *p = d->part;
     delay_tree_remove(tree_of(d), d);
     d->is_due = true;
+    d->due_bytes = p->bytes_total;
     p->n_delayed--;
     delay_tree_add(tree_of(d), d);
     list_each (it, &p->positions_all) {
@@ -268,66 +292,98 @@ static void become_due(struct queue_sm *sm, struct delayed *d)
         }
     }
     queue_emit_woken(sm, p);
-}
-
-static void count_expired(struct queue_sm *sm, struct partition *p, uint64_t count)
-{
-    p->expired += count;
-    sm->stats.expired += count;
-}
-
-void delayed_on_timer(struct queue_sm *sm, struct delayed *d)
-{
-    struct partition *p = d->part;
-    uint64_t max_age_ms = p->topic->config.max_age_ms, expiry_ms = add_sat(d->due_ms, max_age_ms);
-    bool ages = p->is_upgraded && max_age_ms > 0 && (d->has_own_age || d->is_spared), was_due = d->is_due;
-    if (!was_due) {
-        become_due(sm, d);
-    }
-    if (ages && expiry_ms != UINT64_MAX && (!was_due || expiry_ms > sm->time_ms)) {
-        wheel_set(&sm->wheel, &d->due.timer, expiry_ms);
-        delayed_release(sm, d);
-    } else if (d->offset < p->floor && ((ages && was_due) || p->n_positions == 0)) {
-        count_expired(sm, p, d->n_deferring > 0 || p->n_positions == 0);
-        delayed_remove(sm, d);
-    } else {
-        delayed_release(sm, d);
+    if (!delayed_release(sm, d)) {
+        part_dirty(sm, p);
     }
 }
 
-/* Lets the floor pass the message at it, which every position takes first. */
-static void spare(struct queue_sm *sm, struct delayed *d)
+static struct delayed *oldest_due(const struct partition *p)
+{
+    struct delayed *oldest = NULL;
+    for (unsigned priority = 0; priority < PRIORITIES; priority++) {
+        struct delayed *d = delay_tree_oldest(p->delays->trees[true][priority]);
+        oldest = d != NULL && (oldest == NULL || d->due_ms < oldest->due_ms) ? d : oldest;
+    }
+    return oldest;
+}
+
+static void expire(struct queue_sm *sm, struct delayed *d)
 {
     struct partition *p = d->part;
-    uint64_t expired = p->expired;
-    d->is_spared = true;
+    uint64_t offset = d->offset;
+    /* If the floor has yet to take it from some position, part_raise() counts it. */
+    bool counts = (d->n_deferring > 0 || is_awaited(d)) &&
+                  (offset < p->floor || (p->n_positions > 0 && offset < part_min_next(p)));
+    p->expired += counts;
+    sm->stats.expired += counts;
+    delayed_remove(sm, d);
     list_each (it, &p->positions_all) {
-        struct position *pos = CONTAINER_OF(it, struct position, all);
-        if (!position_has_taken(pos, d->offset)) {
-            pos->next++;
-            position_take_delayed(sm, pos, d);
+        struct pend *r = undelivered_pend(CONTAINER_OF(it, struct position, all), offset);
+        if (r != NULL) {
+            pend_done(sm, r);
         }
     }
+}
+
+/* Returns the log time at which the next due message expires, or UINT64_MAX. */
+static uint64_t expire_due(struct queue_sm *sm, struct partition *p)
+{
+    const struct topic_config *c = &p->topic->config;
+    for (uint32_t i = 0; i < LIMIT_DUE_PER_ENTRY; i++) {
+        struct delayed *d = oldest_due(p);
+        if (d == NULL) {
+            return UINT64_MAX;
+        }
+        uint64_t expiry_ms = c->max_age_ms > 0 ? add_sat(d->due_ms, c->max_age_ms) : UINT64_MAX;
+        if (expiry_ms <= sm->time_ms ||
+            (c->retention_bytes > 0 && p->bytes_total - d->due_bytes > c->retention_bytes)) {
+            expire(sm, d);
+        } else if (!delayed_release(sm, d)) {
+            return expiry_ms;
+        }
+    }
+    return sm->time_ms;
+}
+
+/* Lets the floor pass the message at it, which every position takes first. Returns false if that needs more than
+ * *pends_left pends. */
+static bool spare(struct queue_sm *sm, struct delayed *d, uint32_t *pends_left)
+{
+    struct partition *p = d->part;
+    list_each (it, &p->positions_all) {
+        struct position *pos = CONTAINER_OF(it, struct position, all);
+        if (position_has_taken(pos, d->offset)) {
+            continue;
+        }
+        if (!position_can_defer(sm, pos, d) && (*pends_left)-- == 0) {
+            return false;
+        }
+        pos->next++;
+        position_take_delayed(sm, pos, d);
+    }
+    uint64_t expired = p->expired;
+    queue_snap_delayed(sm, d);
+    d->is_spared = true;
     part_raise(sm, p, d->offset + 1);
     sm->stats.expired -= p->expired - expired;
     p->expired = expired;
+    return true;
 }
 
-void part_expire(struct queue_sm *sm, struct partition *p, uint64_t to, bool by_age)
+uint64_t part_expire(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
-    delayed_each (d, p, p->is_upgraded && to > p->floor ? p->floor : p->end) {
+    bool has_records = p->is_upgraded && p->delayed.len > 0, is_scarce = sm->memory_level >= QUEUE_MEMORY_SCARCE;
+    uint64_t again_ms = has_records ? expire_due(sm, p) : UINT64_MAX;
+    uint32_t pends_left = is_scarce ? 0 : SPARED_PENDS_PER_ENTRY;
+    delayed_each (d, p, has_records && topic_is_log(p->topic) ? p->floor : p->end) {
         if (d->offset >= to) {
             break;
         }
-        queue_snap_delayed(sm, d);
-        if (!d->is_due || (by_age && timer_armed(&d->due.timer))) {
-            part_raise(sm, p, d->offset);
-            spare(sm, d);
-        } else if (by_age) {
-            /* If some position has not taken it, part_raise() counts it. */
-            count_expired(sm, p, d->n_deferring > 0 && all_have_taken(p, d->offset));
-            delayed_remove(sm, d);
+        part_raise(sm, p, d->offset);
+        if (!spare(sm, d, &pends_left)) {
+            return sm->time_ms + (is_scarce ? SCARCE_RETRY_MS : 0);
         }
     }
     part_raise(sm, p, to);
+    return again_ms;
 }

@@ -31,8 +31,8 @@ struct delayed *delayed_next(const struct partition *p, struct delayed_cursor *c
 /* Returns the record of a message, which may be due, or NULL. */
 struct delayed *part_delayed(const struct partition *p, uint64_t offset);
 
-/* Adds a copy of `fields` after all other records, and arms its timer unless timer_ms is UINT64_MAX and it is due. */
-struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields, uint64_t timer_ms);
+/* Adds a copy of `fields` after all other records, and arms its timer unless it is due. */
+struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields);
 
 /* Adds a record to a partition that is not upgraded. Call delays_find_priorities() once it has its lanes. */
 void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t due_ms);
@@ -41,10 +41,10 @@ void delays_find_priorities(struct partition *p);
 /* Removes a record, and takes the message from the positions that have deferred it. */
 void delayed_remove(struct queue_sm *sm, struct delayed *d);
 
-/* Removes a record if nothing needs it any more. */
-void delayed_release(struct queue_sm *sm, struct delayed *d);
+/* Removes a record if nothing needs it any more, and then returns true. */
+bool delayed_release(struct queue_sm *sm, struct delayed *d);
 
-/* Handles the timer of a record. */
+/* Makes a message due. */
 void delayed_on_timer(struct queue_sm *sm, struct delayed *d);
 
 /* Frees the removed records if they are many, unless a snapshot still reads them. */
@@ -76,9 +76,10 @@ uint64_t delays_bytes(const struct partition *p);
 /* Switches a topic's partition to the rules of FEATURE_QUEUE_CONTROL. */
 void part_upgrade(struct queue_sm *sm, struct partition *p);
 
-/* Raises the floor as MAXAGE allows, or RETENTION if `by_age` is false, but spares the messages whose time has not run
- * out because of their delay. */
-void part_expire(struct queue_sm *sm, struct partition *p, uint64_t to, bool by_age);
+/* Applies MAXAGE and RETENTION, which count from the moment that a message is due. It deletes the delayed messages that
+ * have expired, and raises the floor to `to` while it spares the others. Returns the log time at which it must be
+ * called again, or UINT64_MAX. The floor may stay below `to` until then. */
+uint64_t part_expire(struct queue_sm *sm, struct partition *p, uint64_t to);
 
 /* Copies a record for the active snapshot, before it changes (queue_snapshot_write.c). */
 void queue_snap_delayed(struct queue_sm *sm, struct delayed *d);

@@ -4,21 +4,19 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include <stdlib.h>
 
-/* The flags share a byte with the priority. Each of the last two announces further fields. */
-enum { PRIORITY_MASK = 3, IS_DUE = 4, HAS_OWN_AGE = 8, IS_SPARED = 16, HAS_EXPIRY = 32, HAS_KEY = 64 };
+/* The flags share a byte with the priority. IS_DUE and HAS_KEY announce further fields. */
+enum { PRIORITY_MASK = 3, IS_DUE = 4, HAS_OWN_AGE = 8, IS_SPARED = 16, HAS_KEY = 32 };
 _Static_assert((int)LIMIT_PRIORITY == (int)PRIORITY_MASK, "a priority has two bits");
 
 void delayed_put(const struct delayed *d, struct buf *out)
 {
-    bool has_expiry = d->is_due && timer_armed(&d->due.timer);
     buf_put_u64(out, d->offset);
     buf_put_u64(out, d->due_ms);
     stream_id_write(out, d->id);
     buf_put_u8(out, (uint8_t)(d->priority | (d->is_due ? IS_DUE : 0) | (d->has_own_age ? HAS_OWN_AGE : 0) |
-                              (d->is_spared ? IS_SPARED : 0) | (has_expiry ? HAS_EXPIRY : 0) |
-                              (d->key.hash != 0 ? HAS_KEY : 0)));
-    if (has_expiry) {
-        buf_put_u64(out, d->due.timer.at_ms);
+                              (d->is_spared ? IS_SPARED : 0) | (d->key.hash != 0 ? HAS_KEY : 0)));
+    if (d->is_due) {
+        buf_put_u64(out, d->due_bytes);
     }
     if (d->key.hash != 0) {
         buf_put_u32(out, d->key.hash);
@@ -44,7 +42,7 @@ bool delayed_load(struct queue_sm *sm, struct partition *p, struct reader *r)
     d.is_due = flags & IS_DUE;
     d.has_own_age = flags & HAS_OWN_AGE;
     d.is_spared = flags & IS_SPARED;
-    uint64_t timer_ms = flags & HAS_EXPIRY ? reader_u64(r) : d.is_due ? UINT64_MAX : d.due_ms;
+    d.due_bytes = d.is_due ? reader_u64(r) : 0;
     if (flags & HAS_KEY) {
         d.key.hash = reader_u32(r);
         d.key.digest = reader_u64(r);
@@ -61,7 +59,7 @@ bool delayed_load(struct queue_sm *sm, struct partition *p, struct reader *r)
         free(d.bits);
         return false;
     }
-    struct delayed *added = delayed_add(sm, p, &d, timer_ms);
+    struct delayed *added = delayed_add(sm, p, &d);
     if (is_listed) {
         map_insert(&p->delays->by_key, &added->by_key, key_map_hash(sm, d.key));
     }
@@ -73,7 +71,7 @@ static bool fits_partition(const struct delayed *d, struct id_cursor *ids)
 {
     const struct partition *p = d->part;
     if (d->offset < p->floor) {
-        return d->offset >= p->start && (d->n_deferring > 0 || (d->is_spared && timer_armed(&d->due.timer))) &&
+        return d->offset >= p->start && (d->n_deferring > 0 || d->is_spared) &&
                (d->priority == 0 || p->lanes != NULL) && (d->key.hash == 0 || p->topic->config.ordered);
     }
     return d->offset < p->end && part_skip_gap(p, d->offset) == d->offset && !d->is_spared &&

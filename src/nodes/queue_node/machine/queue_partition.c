@@ -164,8 +164,8 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     return n;
 }
 
-/* How far RETENTION lets the floor rise, together with MAXAGE if `by_age` is set. */
-static uint64_t retention_floor(const struct queue_sm *sm, const struct partition *p, bool by_age)
+/* How far RETENTION and MAXAGE let the floor rise. */
+static uint64_t retention_floor(const struct queue_sm *sm, const struct partition *p)
 {
     const struct topic_config *c = &p->topic->config;
     uint64_t floor = p->floor;
@@ -173,7 +173,7 @@ static uint64_t retention_floor(const struct queue_sm *sm, const struct partitio
         const struct mark *m = mark_at(p, i);
         bool last = i + 1 == p->marks.len;
         bool big = c->retention_bytes > 0 && !last && p->bytes_total - m->bytes > c->retention_bytes;
-        bool old = by_age && c->max_age_ms > 0 && sm->age_ms >= add_sat(m->last_ms, c->max_age_ms);
+        bool old = c->max_age_ms > 0 && sm->age_ms >= add_sat(m->last_ms, c->max_age_ms);
         if (!big && !old) {
             break;
         }
@@ -217,16 +217,15 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
     const struct topic_config *c = &p->topic->config;
     if (!c->stream) {
         uint64_t next = part_min_next(p);
-        if (topic_is_log(p->topic)) {
-            part_expire(sm, p, p->is_upgraded ? retention_floor(sm, p, false) : p->floor, false);
-            part_expire(sm, p, retention_floor(sm, p, true), true);
-        } else {
-            part_raise(sm, p, next == UINT64_MAX ? p->floor : next);
-        }
+        uint64_t to = topic_is_log(p->topic) ? retention_floor(sm, p) : next == UINT64_MAX ? p->floor : next;
+        uint64_t again_ms = part_expire(sm, p, to);
         for (uint8_t priority = 1; p->lanes != NULL && !topic_is_log(p->topic) && priority < PRIORITIES; priority++) {
             p->lanes->floor[priority] = lane_lowest_cursor(p, priority);
         }
         age_arm(sm, p);
+        if (again_ms != UINT64_MAX && (p->floor < to || !timer_armed(&p->age.timer) || again_ms < p->age.timer.at_ms)) {
+            wheel_set(&sm->wheel, &p->age.timer, again_ms);
+        }
     }
     size_t front; /* erased ones at the front go with it */
     do { /* The floor may jump over a gap that a restore left, and land on another erased message. */
@@ -338,7 +337,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     }
     if (it->delay_ms > 0) {
         uint64_t due_ms = add_sat(sm->time_ms, it->delay_ms);
-        delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age}, due_ms);
+        delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age});
     } else {
         queue_emit_woken(sm, p);
     }

@@ -76,8 +76,8 @@ static struct topic_size size_of(const struct partition *p)
     struct topic_size s = {
         .messages = part_depth(p), .backlog = backlog_of(p), .bytes = part_bytes(p), .published = p->published};
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
-               p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
-               p->digests.cap * sizeof(uint64_t) + delays_bytes(p) + p->n_positions * sizeof(struct position) +
+               p->marks.len * sizeof(struct mark) + p->keys.len * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
+               p->digests.len * sizeof(uint64_t) + delays_bytes(p) + p->n_positions * sizeof(struct position) +
                lanes_length(p) * lane_item_bytes(p);
     s.budgeted = sizeof *p + s.memory + (p->lanes != NULL ? p->lanes->newest.count * INDEXED_KEY_BYTES : 0);
     list_each (it, (struct list *)&p->positions_all) {

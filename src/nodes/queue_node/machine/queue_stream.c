@@ -202,6 +202,10 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     struct position *pos = position_find(sm, p, o.group);
     bool make = pos == NULL && !p->topic->config.stream && part_refuses_position(sm, p) == NULL;
     pos = make ? position_new(sm, p, o.group) : pos;
+    if (pos == NULL && p->is_upgraded && sm->memory_level >= QUEUE_MEMORY_SCARCE) {
+        queue_reply_limit(sm, part_refuses_position(sm, p));
+        return;
+    }
     if (pos == NULL) {
         queue_reply(sm, QUEUE_NO_GROUP);
         return;
