@@ -51,6 +51,10 @@ int cmd_queue_peek(struct cli *c);
 int cmd_queue_seek(struct cli *c);
 int cmd_queue_dlq(struct cli *c);
 int cmd_queue_redrive(struct cli *c);
+int cmd_queue_cancel(struct cli *c);
+int cmd_queue_discard(struct cli *c);
+int cmd_queue_pause(struct cli *c);
+int cmd_queue_resume(struct cli *c);
 int cmd_queue_forget(struct cli *c);
 int cmd_cache_get(struct cli *c);
 int cmd_cache_set(struct cli *c);
@@ -90,6 +94,9 @@ int status_check_failed(struct cli *c, const char *why);
 
 /* True when --group was given; otherwise says on c->err that it is needed. */
 bool queue_needs_group(struct cli *c);
+
+/* Sends `command` with the topic, --group and any --count, and shows the reply. Returns an exit code. */
+int queue_ask_group(struct cli *c, const char *command);
 
 /* What a command creates by using it. One that creates its topic creates its consumer group too. */
 enum queue_use { QUEUE_CREATES_NOTHING, QUEUE_CREATES_GROUP, QUEUE_CREATES_TOPIC };

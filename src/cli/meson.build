@@ -72,6 +72,7 @@ cli_files = files(
   'queue_output.c',
   'queue_publish.c',
   'queue_tail.c',
+  'queues/queue_control.c',
   'queues/queue_groups.c',
   'queues/queue_list.c',
   'queues/queue_notice.c',

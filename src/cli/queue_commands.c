@@ -1,4 +1,4 @@
-/* synaxis queue create, alter, delete, purge, lag, info, peek, seek, dlq, redrive, forget: one question each.
+/* synaxis queue create, alter, delete, purge, lag, info, peek, seek, dlq, forget: one question each.
  *
  * Not here: groups (queue_groups.c), list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
  * none carries an id of its own: a topic made twice with the same settings is one topic, a position is set, not moved. */
@@ -174,9 +174,9 @@ int cmd_queue_dlq(struct cli *c)
     return of_group(c, "QUEUE.DLQ", NULL, QUEUE_CREATES_NOTHING);
 }
 
-int cmd_queue_redrive(struct cli *c)
+int queue_ask_group(struct cli *c, const char *command)
 {
-    return of_group(c, "QUEUE.REDRIVE", NULL, QUEUE_CREATES_NOTHING);
+    return of_group(c, command, NULL, QUEUE_CREATES_NOTHING);
 }
 
 int cmd_queue_forget(struct cli *c)

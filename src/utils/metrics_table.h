@@ -49,7 +49,7 @@
     X(QUEUE_TOPIC_PUBLISHED_TOTAL, COUNTER, "synaxis_queue_topic_published_total", TOPIC,                              \
       "Messages published to each of the 100 largest topics.")                                                         \
     X(QUEUE_GROUP_LAG, GAUGE, "synaxis_queue_group_lag", CONSUMER_GROUP,                                               \
-      "Messages not yet delivered to a consumer group, for the 100 consumer groups that are furthest behind.")         \
+      "Messages not yet delivered to a consumer group, for the 100 consumer groups with the most ready messages.")     \
     X(QUEUE_GROUP_READY, GAUGE, "synaxis_queue_group_ready", CONSUMER_GROUP,                                           \
       "Messages that a consumer group could receive now, including due, retried and redriven ones.")                   \
     X(QUEUE_GROUP_DELAYED, GAUGE, "synaxis_queue_group_delayed", CONSUMER_GROUP,                                       \

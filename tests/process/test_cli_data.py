@@ -75,7 +75,7 @@ def test_queues_are_listed_and_purged():
         assert figures(cluster) == {'orders': [11, 2, 9, 5, 1], 'audit': [10, 0, None, 0, 0], 'log': [1, 0, None, 0, 0]}
         assert as_map(client.cmd('QUEUE.LAG', 'orders', 'GROUP', 'slow'))['lag'] == 9
         assert as_map(client.cmd('QUEUE.LIST')[0]).items() <= json.loads(output(cluster, 'queue', 'list', '--json'))[0].items()
-        assert output(cluster, 'queue', 'list').splitlines()[1].split() == 'orders queue 3 11 2 9 5 1'.split()
+        assert output(cluster, 'queue', 'list').splitlines()[1].split()[:10] == 'orders queue 3 11 2 9 5 1 8 1'.split()
         info, peeked = output(cluster, 'queue', 'info', 'orders'), output(cluster, 'queue', 'peek', 'orders', *fast[0]['id'].split(':')[1:])
         assert '{' not in info + peeked and 'REDELIVERED' in info and ' slow ' in info and 'kind=test' in peeked, info + peeked
 
@@ -83,7 +83,7 @@ def test_queues_are_listed_and_purged():
         login = ['--user', 'ann', '--password', 'any']
         assert figures(cluster, *login)['orders'] == [None] * 5 and figures(cluster, *login)['audit'][0] == 10
         done = synaxis(cluster, *login, 'queue', 'list')
-        assert done.stdout.splitlines()[1].split()[3:] == ['unknown'] * 5 and 'NOPERM' in done.stderr, done
+        assert done.stdout.splitlines()[1].split()[3:] == ['unknown'] * 9 and 'NOPERM' in done.stderr, done
 
         assert synaxis(cluster, 'queue', 'purge', 'orders').returncode == 2 and figures(cluster)['orders'][0] == 11
         expect_error('WRONGTYPE', client.cmd, 'QUEUE.PURGE', 'log')

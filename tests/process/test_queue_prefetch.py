@@ -4,8 +4,8 @@ They are dropped if they no longer belong to the consumer.
 """
 import time
 
-from harness import HEAVY, SLOW, Cluster, blocked, expect_error, retry, wait_for, wait_raised
-from queue_help import ack, consume, message, publish, take
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
+from queue_help import ack, consume, lag, message, publish, take
 from resp import encode
 
 GROUPS, PARTITIONS, MESSAGES = 6, 12, 48
@@ -73,6 +73,39 @@ def test_what_a_seek_has_passed_is_not_delivered_any_more():
             assert consume(consumer, 't', count=100) == []
             assert time.monotonic() - begun < SLOW, 'it waited for something'
             expect_error('STALERECEIPT', ack, consumer, 't', got)
+
+
+def test_nothing_is_delivered_after_a_pause():
+    needs_one_program('it cannot pause')
+    with Cluster(3) as cluster:
+        publisher, consumer = begin(cluster)
+        for _ in range(3):
+            got = first_of_many(cluster, publisher, consumer)
+            retry(publisher.cmd, 'QUEUE.PAUSE', 't', 'GROUP', 'g')
+            assert consume(consumer, 't', count=100) == []
+            ack(consumer, 't', got)
+            retry(publisher.cmd, 'QUEUE.RESUME', 't', 'GROUP', 'g')
+            assert all(m['deliveries'] == 1 for m in take(consumer, 't', MESSAGES - len(got)))
+
+
+def test_last_redeliveries_of_several_groups_are_not_combined():
+    needs_one_program('it delivers them together')
+    with Cluster(3) as cluster:
+        publisher, consumer = begin(cluster)
+        retry(publisher.cmd, 'QUEUE.ALTER', 't', 'MAXDELIVER', 2)
+        got = first_of_many(cluster, publisher, consumer)
+        while len(got) < MESSAGES:
+            got += consume(consumer, 't', count=100, block=20000)
+        retry(publisher.cmd, 'QUEUE.PAUSE', 't', 'GROUP', 'g')
+        for m in got:
+            retry(publisher.cmd, 'QUEUE.NACK', 't', 'GROUP', 'g', m['receipt'], 'DELAY', 0)
+        assert lag(publisher, 't')['ready'] == MESSAGES
+        consumer.send(encode('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 100, 'BLOCK', 20000))
+        wait_for('the consumer waits at every group', lambda: blocked(cluster.nodes[1]) == GROUPS)
+        retry(publisher.cmd, 'QUEUE.RESUME', 't', 'GROUP', 'g')
+        assert len(consumer.cmd_reply()) == 1
+        for _ in range(MESSAGES - 1):
+            assert len(consume(consumer, 't', count=100, block=20000)) == 1
 
 
 def test_an_answer_of_several_groups_is_no_larger_than_that_of_one():

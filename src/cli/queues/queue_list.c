@@ -14,14 +14,17 @@
 enum { BATCH_TOPICS = 64 };
 
 /* DEPTH counts the stored messages, and GROUPS the consumer groups. LAG counts the messages that the slowest group has
- * not received yet. IN_FLIGHT and DEAD are sums over all groups. */
-enum figure { DEPTH, GROUPS, LAG, IN_FLIGHT, DEAD, FIGURE_COUNT };
-static const char *const FIGURE_NAMES[FIGURE_COUNT] = {"depth", "groups", "lag", "in_flight", "dead"};
+ * not received yet. IN_FLIGHT and DEAD are sums over all groups. READY, DELAYED and OLDEST_READY are the largest of any
+ * group, and PAUSED counts groups. */
+enum figure { DEPTH, GROUPS, LAG, IN_FLIGHT, DEAD, READY, DELAYED, OLDEST_READY, PAUSED, FIGURE_COUNT };
+static const char *const FIGURE_NAMES[FIGURE_COUNT] = {
+    "depth", "groups", "lag", "in_flight", "dead", "ready", "delayed", "oldest_ready_ms", "paused"};
 
 struct topic {
     slice_t row; /* its map in the reply to QUEUE.LIST */
     enum { TOPIC_UNKNOWN, TOPIC_KNOWN, TOPIC_DELETED } state;
     int64_t figures[FIGURE_COUNT];
+    bool has_readiness; /* It has a consumer group, and the cluster reports the figures from READY on. */
 };
 
 struct listing {
@@ -35,6 +38,8 @@ struct listing {
 struct group {
     slice_t name;
     int64_t received;
+    int64_t ready, delayed; /* These are relative to a consumer group without positions. */
+    bool is_paused;
 };
 
 struct groups {
@@ -70,28 +75,43 @@ static struct group *find_or_add_group(struct groups *groups, slice_t name)
     return group;
 }
 
+static void raise_figure(struct topic *t, enum figure figure, int64_t value)
+{
+    t->figures[figure] = value > t->figures[figure] ? value : t->figures[figure];
+}
+
 /* Sums up a reply to QUEUE.INFO. As in QUEUE.LAG, a group that has no position in a partition lags by all of its
  * messages. */
 static void sum_up(struct topic *t, slice_t info)
 {
     struct groups groups = {0};
     struct reader partitions, positions;
+    int64_t all_delayed = 0;
     for (uint32_t i = array_in(info, "partition_list", &partitions); i > 0; i--) {
         slice_t partition = queue_next_message(&partitions);
-        int64_t messages = number_in(partition, "messages");
+        int64_t messages = number_in(partition, "messages"), delayed = number_in(partition, "delayed");
+        all_delayed += delayed;
         for (uint32_t k = array_in(partition, "groups", &positions); k > 0; k--) {
             slice_t position = queue_next_message(&positions);
             struct group *group = find_or_add_group(&groups, resp_field_text(position, "group"));
             group->received += messages - number_in(position, "lag");
             t->figures[IN_FLIGHT] += number_in(position, "in_flight");
             t->figures[DEAD] += number_in(position, "dead");
+            struct resp_value paused = {0};
+            t->has_readiness = resp_map_get(position, "paused", &paused);
+            group->is_paused |= paused.num != 0;
+            group->ready += number_in(position, "ready") - (messages - delayed);
+            group->delayed += number_in(position, "delayed") - delayed;
+            raise_figure(t, OLDEST_READY, number_in(position, "oldest_ready_ms"));
         }
     }
     t->figures[DEPTH] = number_in(info, "messages");
     t->figures[GROUPS] = groups.n;
     for (uint32_t i = 0; i < groups.n; i++) {
-        int64_t lag = t->figures[DEPTH] - groups.items[i].received;
-        t->figures[LAG] = lag > t->figures[LAG] ? lag : t->figures[LAG];
+        raise_figure(t, LAG, t->figures[DEPTH] - groups.items[i].received);
+        raise_figure(t, READY, t->figures[DEPTH] - all_delayed + groups.items[i].ready);
+        raise_figure(t, DELAYED, all_delayed + groups.items[i].delayed);
+        t->figures[PAUSED] += groups.items[i].is_paused;
     }
     free(groups.items);
 }
@@ -160,7 +180,8 @@ static void put_row(const struct cli *c, const struct topic *t, struct buf *out)
         resp_bulk_str(out, FIGURE_NAMES[i]);
         if (t->state != TOPIC_KNOWN && !c->opt.json) {
             resp_bulk_str(out, "unknown");
-        } else if (t->state != TOPIC_KNOWN || (i == LAG && t->figures[GROUPS] == 0)) {
+        } else if (t->state != TOPIC_KNOWN || (i == LAG && t->figures[GROUPS] == 0) ||
+                   (i >= READY && !t->has_readiness)) {
             resp_null(out);
         } else {
             resp_int(out, t->figures[i]);

@@ -107,6 +107,7 @@ static const struct {
     /* SESSION.END is dangerous because it can end any client's session, and so release all of its locks. */
     {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)},
     {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
+    {"QUEUE.DISCARD", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
     {"QUEUE.PURGE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
 };
 

@@ -63,6 +63,8 @@ struct rows {
     slice_t only;     /* INFO: this consumer group alone. PENDING: this consumer */
     uint32_t max;
     uint64_t now;
+    bool has_readiness; /* INFO: it has READINESS_ROWs. */
+    uint32_t partition; /* INFO: the one that is being written */
 };
 
 static struct rows rows_begin(struct buf *out)
@@ -112,6 +114,14 @@ static void put_member(void *arg, const struct topic_member_info *m)
     rows->count++;
 }
 
+static void put_readiness(const struct rows *rows, slice_t group)
+{
+    if (rows->has_readiness) {
+        struct queue_readiness row = queue_sm_readiness(rows->q->sm, rows->topic, rows->partition, group, rows->now, rows->q->n->wall_ms);
+        readiness_row_put(rows->out, &row);
+    }
+}
+
 static void put_group(void *arg, const struct group_info *g)
 {
     struct rows *rows = arg;
@@ -121,6 +131,7 @@ static void put_group(void *arg, const struct group_info *g)
     struct group_info row = *g;
     row.oldest_ms = g->oldest_ms > 0 && rows->now > g->oldest_ms ? rows->now - g->oldest_ms : 0;
     position_row_put(rows->out, &row);
+    put_readiness(rows, g->name);
     rows->count++;
 }
 
@@ -132,9 +143,11 @@ static void put_partition(void *arg, uint32_t partition)
         return;
     }
     partition_row_put(rows->out, &row);
-    struct rows groups = rows_begin(rows->out);
-    groups.only = rows->only;
-    groups.now = rows->now;
+    rows->partition = partition;
+    put_readiness(rows, SLICE_NONE);
+    struct rows groups = *rows;
+    groups.count_at = rows_begin(rows->out).count_at;
+    groups.count = 0;
     queue_sm_groups(rows->q->sm, rows->topic, partition, put_group, &groups);
     rows_end(&groups);
     rows->count++;
@@ -210,6 +223,7 @@ static void partition_query(struct node_group *g, const struct queue_query *q, u
     rows.now = now;
     if (q->kind == QQ_INFO) {
         rows.only = q->name;
+        rows.has_readiness = q->by_id;
         queue_sm_partitions(queue_machine(g)->sm, q->topic, put_partition, &rows);
     } else if (q->kind == QQ_PENDING && q->by_id) {
         queue_sm_pending_one(queue_machine(g)->sm, q->topic, q->partition, q->name, now, q->first.ms, put_pending, &rows);
@@ -305,7 +319,7 @@ static void held_query(struct node_group *g, const struct queue_query *q, uint64
         uint32_t partition = reader_u32(&r);
         uint64_t offset = reader_u64(&r), delivery = 0;
         queue_sm_pending_one(queue_machine(g)->sm, q->topic, partition, q->name, now, offset, see_delivery, &delivery);
-        all = delivery == reader_u64(&r) && delivery != 0;
+        all = delivery == reader_u64(&r) && delivery != 0 && !queue_sm_is_paused(queue_machine(g)->sm, q->topic, partition, q->name);
     }
     buf_put_u8(reply, QUEUE_DONE);
     buf_put_u8(reply, all);

@@ -19,6 +19,7 @@
 #define DELIVERY FORMAT(DELIVERY_ROW)
 #define MESSAGE FORMAT(MESSAGE_ROW)
 #define ROW FORMAT(TOPIC_ROW) FORMAT(CONFIG_ROW) "(g)"
+#define INFO(MORE) "b{[" FORMAT(PARTITION_ROW) MORE "[" FORMAT(POSITION_ROW) MORE "]]}"
 #define ASSIGNMENT "q[" FORMAT(ASSIGNMENT_ROW) "]"
 
 static struct reply_format operation_format(slice_t request)
@@ -88,7 +89,7 @@ static struct reply_format query_format(slice_t request)
         [QQ_LIST] = "b{[" ROW "]}",
         [QQ_GROUPS] = "b{[" FORMAT(GROUP_ROW) "]}*",
         [QQ_MEMBERS] = "b{[" FORMAT(MEMBER_ROW) "[w]]}",
-        [QQ_INFO] = "b{[" FORMAT(PARTITION_ROW) "[" FORMAT(POSITION_ROW) "]]}",
+        [QQ_INFO] = INFO(""),
         [QQ_RANGE] = "b{[" MESSAGE "]}",
         [QQ_DEAD] = "b{[" FORMAT(DEAD_ROW) MESSAGE "]}",
         [QQ_SEEK] = "b{q}",
@@ -107,6 +108,9 @@ static struct reply_format query_format(slice_t request)
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);
+    if (ok && q.kind == QQ_INFO && q.by_id) {
+        return (struct reply_format){.text = INFO(FORMAT(READINESS_ROW))};
+    }
     return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
 }
 

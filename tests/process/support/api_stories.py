@@ -71,6 +71,9 @@ def tell_queues(ask):
                            ('/topic/t/dlq?group=g', '/topic/{topic}/dlq'), ('/group?topic=t&group=g', None), ('/group/g?topic=t', '/group/{group}')):
         ask('GET', path, template=template)
     ask('POST', '/redrive', group)
+    ask('POST', '/cancel', {'topic': 't', 'message_ids': [message['message_id']]})
+    for path in ('/discard', '/pause', '/resume'):
+        ask('POST', path, group)
     ask('DELETE', '/topic?topic=t')
     ask('POST', '/topic', {'topic': 't'})
     ask('DELETE', '/topic/t', template='/topic/{topic}')

@@ -3,6 +3,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/doors/readiness_view.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
@@ -89,7 +90,8 @@ static void handle_queue_list(struct call *c)
 /* One question to each group that has partitions of the topic. */
 static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
 {
-    struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group};
+    struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group, .by_id = m->n->cluster_version >= FEATURE_QUEUE_CONTROL};
+    m->want = q.by_id ? READINESS_FIELDS : 0;
     m->missing_ok = true;
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
         if (topic_has_group(t, g)) {
@@ -98,9 +100,9 @@ static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
     }
 }
 
-static void put_group_in_info(struct buf *b, const struct group_info *g)
+static void put_group_in_info(struct buf *b, const struct group_info *g, uint32_t more_fields)
 {
-    resp_map(b, 14);
+    resp_map(b, 14 + more_fields);
     resp_field_bulk(b, "group", g->name);
     resp_field_bulk(b, "consumer", g->owner);
     resp_field_u64(b, "generation", g->generation);
@@ -135,13 +137,15 @@ static void take_info(struct multi *m, uint32_t part, slice_t reply)
         resp_field_u64(&m->out, "published", p.info.published);
         resp_field_u64(&m->out, "expired", p.info.expired);
         resp_bulk_str(&m->out, "groups");
+        readiness_read(m, &r);
         uint32_t groups = reader_u32(&r);
         resp_array(&m->out, groups);
         m->sum += p.info.end - p.info.start - p.info.deleted;
         m->stale += p.info.bytes;
         struct group_info g = {0};
         for (uint32_t k = 0; k < groups && position_row_get(&r, &g); k++) {
-            put_group_in_info(&m->out, &g);
+            put_group_in_info(&m->out, &g, m->want);
+            readiness_put(m, &m->out, readiness_read(m, &r));
         }
         multi_row_end(m);
     }
@@ -169,16 +173,17 @@ static void handle_queue_info(struct call *c)
 }
 
 /* GROUPS: members and generation from group 0, sums over partitions from the others. */
-static void add_lag_row(struct multi *m, uint32_t partition, const struct group_info *g)
+static void add_lag_row(struct multi *m, uint32_t partition, const struct group_info *g, struct queue_readiness readiness)
 {
     m->args[0] += g->lag;
     multi_row_begin(m, partition);
-    resp_map(&m->out, 5);
+    resp_map(&m->out, 5 + m->want);
     resp_field_u64(&m->out, "partition", partition);
     resp_field_u64(&m->out, "lag", g->lag);
     resp_field_u64(&m->out, "in_flight", g->pending);
     resp_field_u64(&m->out, "oldest_ms", g->oldest_ms);
     resp_field_bulk(&m->out, "consumer", g->owner);
+    readiness_put(m, &m->out, readiness);
     multi_row_end(m);
 }
 
@@ -191,6 +196,7 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
     for (uint32_t i = 0; i < n && partition_row_get(&r, &p); i++) {
         struct group_info g = {0};
         bool found = false;
+        struct queue_readiness unread = readiness_read(m, &r);
         for (uint32_t k = reader_u32(&r); k > 0 && position_row_get(&r, &g); k--) {
             found = true;
             m->args[6]++;
@@ -198,17 +204,17 @@ static void take_lag(struct multi *m, uint32_t part, slice_t reply)
             m->args[2] += g.available + g.waiting;
             m->args[3] += g.dead;
             m->sum = g.oldest_ms > m->sum ? g.oldest_ms : m->sum;
-            add_lag_row(m, p.number, &g);
+            add_lag_row(m, p.number, &g, readiness_read(m, &r));
         }
         if (!found) { /* nobody has consumed there yet: all of it is to come */
-            add_lag_row(m, p.number, &(struct group_info){.lag = p.info.end - p.info.start - p.info.deleted, .owner = SLICE_LIT("")});
+            add_lag_row(m, p.number, &(struct group_info){.lag = p.info.end - p.info.start - p.info.deleted, .owner = SLICE_LIT("")}, unread);
         }
     }
 }
 
 static void end_lag(struct multi *m, struct buf *b)
 {
-    resp_map(b, 6);
+    resp_map(b, 6 + m->want);
     resp_field_u64(b, "lag", m->args[0]);
     resp_field_u64(b, "in_flight", m->args[1]);
     resp_field_u64(b, "waiting", m->args[2]);
@@ -216,6 +222,7 @@ static void end_lag(struct multi *m, struct buf *b)
     resp_field_u64(b, "oldest_ms", m->sum);
     resp_bulk_str(b, "partitions");
     multi_put_rows(m, b);
+    readiness_put_total(m, b);
 }
 
 static void handle_queue_lag(struct call *c)
@@ -356,7 +363,7 @@ static void end_group(struct multi *m, struct buf *b)
         topic_code_error(b, TOPIC_NO_GROUP, topic_name(m->topic));
         return;
     }
-    resp_map(b, 11 + shows_mode(m));
+    resp_map(b, 11 + shows_mode(m) + m->want);
     resp_field_bulk(b, "group", buf_slice(&m->name));
     resp_field_bulk(b, "topic", topic_name(m->topic));
     resp_field_u64(b, "generation", m->args[4]);
@@ -372,6 +379,7 @@ static void end_group(struct multi *m, struct buf *b)
     resp_bulk_str(b, "partitions");
     multi_put_rows(m, b);
     put_mode(b, m, m->args[7]);
+    readiness_put_total(m, b);
 }
 
 static void group_info(struct call *c)
@@ -509,7 +517,7 @@ static const struct command ROWS[] = {
     {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics, oldest first. Unless NOSTREAMS is given, the list also has the streams, in no defined position.", "[NOSTREAMS]", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
     {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
      "topic [MEMBERS group]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how far behind a consumer group is, in messages and time.",
+    {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how many messages of a consumer group are ready, delayed, in flight or dead, how long the oldest has been ready, and whether it is paused.",
      "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.INFO", 2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_info, "queue", "Shows a topic, its partitions and the positions of its consumer groups.", "topic",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},

@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "utils/alloc.h"
 
 /* Settling: items of one call, group by group. */
@@ -184,6 +185,10 @@ static void handle_queue_redrive(struct call *c)
     slice_t group, v;
     uint64_t count = LIMIT_CLAIM_MESSAGES;
     if (!arg_group(c, 2, &group)) {
+        return;
+    }
+    if (c->argc > 4 && slice_ieq(c->argv[4], "ID")) {
+        queue_redrive_by_id(c, group);
         return;
     }
     if (c->argc > 4 && (!slice_ieq(c->argv[4], "COUNT") ? !arg_unknown(c, c->argv[4])
@@ -387,8 +392,8 @@ static const struct command ROWS[] = {
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Deletes a consumer group that has no members, with its position and the messages that were kept only for it.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again, oldest first.",
-     "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again: the oldest, or those with the given IDs.",
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PURGE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
      "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
      "Each partition is purged separately, so a message that is published meanwhile may remain.",

@@ -265,16 +265,6 @@ static void http_extend(struct http_call *h)
     http_post(h, "QUEUE.EXTEND", fields, view_extended);
 }
 
-static void http_redrive(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-        {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
-        {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
-        {0}};
-    http_post(h, "QUEUE.REDRIVE", fields, view_redriven);
-}
-
 static void http_topic_create(struct http_call *h)
 {
     static const struct http_field fields[] = {
@@ -359,7 +349,6 @@ static const struct route ROUTES[] = {
     {"/ack", METHOD_POST, http_ack, NULL},
     {"/nack", METHOD_POST, http_nack, NULL},
     {"/extend", METHOD_POST, http_extend, NULL},
-    {"/redrive", METHOD_POST, http_redrive, NULL},
     {"/topics", METHOD_GET, http_topics, NULL},
     {"/topic", METHOD_POST, http_topic_create, NULL},
     {"/topic", METHOD_GET, http_topic_info, "topic"},

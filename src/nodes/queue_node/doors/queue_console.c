@@ -3,8 +3,9 @@
  * A topic has partitions in several consensus groups, and each node reports only the groups that it leads. The node
  * that serves the console adds up the reports (base_node/observability/console_views.h). */
 #include "nodes/base_node/observability/console_views.h"
-#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/readiness_view.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/queue_sizes.h"
 
 #include "communication/json.h"
 #include "communication/json_merge.h"
@@ -16,6 +17,7 @@ enum {
     /* The most partitions and positions that one report visits, over all topics. A position is the progress of one
      * consumer group in one partition. */
     SCAN_MAX = 5000,
+    HELD_STEPS_MAX = 100000, /* the budget of one report for queue_sm_count_held() */
     PARTITIONS_SHOWN = 64,
     MEMBERS_SHOWN = 20
 };
@@ -24,12 +26,14 @@ struct partition_lag {
     slice_t group;
     uint32_t partition;
     uint64_t lag, in_flight, dead;
+    struct queue_readiness readiness;
 };
 
 struct topics_writer {
     struct node *n;
     struct buf *b;
     uint32_t scan_budget; /* how much of SCAN_MAX is left */
+    uint64_t held_budget;
     const struct queue_sm *sm;
     uint64_t topic;
     uint32_t group; /* the consensus group whose partitions are being visited */
@@ -57,7 +61,8 @@ static void put_partition(void *arg, uint32_t number)
 static void collect_lag(void *arg, const struct group_lag *l)
 {
     struct topics_writer *s = arg;
-    s->rows[s->n_rows++] = (struct partition_lag){l->name, l->partition, l->lag, l->in_flight, l->dead};
+    s->rows[s->n_rows++] = (struct partition_lag){
+        l->name, l->partition, l->lag, l->in_flight, l->dead, readiness_now(s->n, s->group, s->topic, l)};
 }
 
 static int by_group(const void *a, const void *b)
@@ -101,16 +106,22 @@ static uint32_t put_group(struct topics_writer *s, const struct partition_lag *r
         sum.lag += rows[n].lag;
         sum.in_flight += rows[n].in_flight;
         sum.dead += rows[n].dead;
+        readiness_add(&sum.readiness, &rows[n].readiness);
     }
     put_name(s->b, "{\"group\":", rows[0].group);
     buf_printf(s->b, ",\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu", (unsigned long long)sum.lag,
                (unsigned long long)sum.in_flight, (unsigned long long)sum.dead);
+    /* The age is in a list, because the numbers of several nodes would be added up. */
+    buf_printf(s->b, ",\"ready\":%llu,\"delayed\":%llu,\"paused\":%d,\"oldest_ready_seconds\":[%llu]",
+               (unsigned long long)sum.readiness.ready, (unsigned long long)sum.readiness.delayed,
+               sum.readiness.is_paused, (unsigned long long)sum.readiness.oldest_ready_ms / 1000);
     put_members(s, rows[0].group);
     buf_append_str(s->b, ",\"partitions\":[");
     for (uint32_t i = 0; i < n && i < PARTITIONS_SHOWN; i++) {
-        buf_printf(s->b, "%s{\"partition\":%u,\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu}", i > 0 ? "," : "",
-                   rows[i].partition, (unsigned long long)rows[i].lag, (unsigned long long)rows[i].in_flight,
-                   (unsigned long long)rows[i].dead);
+        buf_printf(s->b, "%s{\"partition\":%u,\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu,\"ready\":%llu}",
+                   i > 0 ? "," : "", rows[i].partition, (unsigned long long)rows[i].lag,
+                   (unsigned long long)rows[i].in_flight, (unsigned long long)rows[i].dead,
+                   (unsigned long long)rows[i].readiness.ready);
     }
     buf_append_str(s->b, "]}");
     return n;
@@ -120,7 +131,9 @@ static uint32_t put_group(struct topics_writer *s, const struct partition_lag *r
 static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
 {
     uint32_t positions = 0;
-    uint64_t messages = 0;
+    uint64_t messages = 0, held = 0;
+    bool is_exact = true;
+    struct topic_config config = {0};
     s->topic = t->id;
     s->count = s->n_rows = 0;
     struct buf *b = s->b;
@@ -129,10 +142,14 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
         s->sm = views_reports_group(s->n, &s->n->groups[i]) ? queue_machine(&s->n->groups[i])->sm : NULL;
         if (s->sm != NULL && queue_sm_sizes(s->sm, t->id, &here)) {
             messages += here.messages;
+            queue_sm_topic(s->sm, t->id, &config, NULL, NULL);
+            is_exact &= queue_sm_count_held(s->sm, t->id, &s->held_budget, &held);
             positions += queue_sm_positions(s->sm, t->id);
         }
     }
     put_name(b, "{\"topic\":", t->name);
+    buf_append_str(b, config.stream ? ",\"stream\":true" : "");
+    buf_printf(b, ",\"held\":%llu,\"held_reports\":%d,\"ready_reports\":1", (unsigned long long)held, is_exact);
     buf_printf(b, ",\"messages\":%llu,\"reports\":1,\"partitions\":[", (unsigned long long)messages);
     bool in_budget = positions < s->scan_budget;
     s->rows = in_budget ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
@@ -162,11 +179,11 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
 
 static void put_queues(struct node *n, struct buf *b)
 {
-    struct topic_sizes topics[QUEUE_LARGEST_MAX];
+    struct topic_sizes topics[NOTABLE_TOPICS_MAX];
     struct topics_stats all = {0};
-    struct topics_writer s = {.n = n, .b = b, .scan_budget = SCAN_MAX};
+    struct topics_writer s = {.n = n, .b = b, .scan_budget = SCAN_MAX, .held_budget = HELD_STEPS_MAX};
     const struct node_group *directory = &n->groups[topics_group(n)];
-    uint32_t count = queue_largest_topics(n, topics), shown = 0, rows = views_rows(n);
+    uint32_t count = queue_notable_topics(n, topics), shown = 0, rows = views_rows(n);
     buf_append_str(b, "{\"topics\":[");
     for (; shown < count && shown < rows && b->len < VIEW_BYTES; shown++) {
         buf_append_str(b, shown > 0 ? "," : "");
@@ -180,7 +197,7 @@ static void put_queues(struct node *n, struct buf *b)
             views_reports_group(n, &n->groups[i]) ? queue_sm_stream_count(queue_machine(&n->groups[i])->sm) : 0;
     }
     /* Nodes that omit topics may omit different ones. The sums of "reports" show which topics all of them listed. */
-    buf_printf(b, "],\"reports\":1,\"truncated_reports\":%d,", shown < count || count == QUEUE_LARGEST_MAX);
+    buf_printf(b, "],\"reports\":1,\"truncated_reports\":%d,", shown < count || count >= QUEUE_LARGEST_MAX);
     buf_printf(b, "\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
 }
 

@@ -106,7 +106,8 @@ static void check_done(struct node *n, struct request *r, struct reply a)
 }
 
 /* Builds the query that checks whether all messages of `h` are still in flight to this consumer. A SEEK or a visibility
- * timeout may have ended the deliveries. The caller submits the query. */
+ * timeout may have ended the deliveries. The check also fails if the consumer group is paused. The caller submits the
+ * query. */
 static struct request *check_request(struct node *n, struct consume *x, struct prefetch *h)
 {
     struct buf ids = {0};
@@ -141,6 +142,15 @@ static bool fits(const struct prefetch *h, const struct consume_options *o)
     return h->count <= o->count && h->o.visibility_ms == o->visibility_ms;
 }
 
+/* Returns true if `h` may be a last redelivery, which must be alone in its reply. It does not compare with MAXDELIVER,
+ * because this node's copy of the topic's options may be out of date. */
+static bool is_lone_redelivery(const struct prefetch *h)
+{
+    struct reader r = reader_of(buf_slice(&h->reply));
+    struct delivery d;
+    return reply_head_get(&r).count == 1 && queue_get_delivery(&r, &d) && d.deliveries > 1;
+}
+
 bool prefetch_deliver(struct node *n, struct consume *x)
 {
     struct request *checks[CHECKS_MAX];
@@ -151,8 +161,8 @@ bool prefetch_deliver(struct node *n, struct consume *x)
         if (!fits(h, &x->o)) {
             prefetch_give_back(n, h);
         } else if (h->count <= left && n_checks < CHECKS_MAX &&
-                   (bytes == 0 || bytes + h->reply.len <= REPLY_BYTES_MAX)) {
-            left -= h->count;
+                   (bytes == 0 || (bytes + h->reply.len <= REPLY_BYTES_MAX && !is_lone_redelivery(h)))) {
+            left = is_lone_redelivery(h) ? 0 : left - h->count;
             bytes += h->reply.len;
             list_remove(&h->link);
             list_remove(&h->all);

@@ -178,6 +178,7 @@ struct topic_size {
     uint64_t messages, bytes, memory;
     uint64_t budgeted;         /* what counts against QUEUE_MEMORY */
     uint64_t backlog;          /* the messages that wait for a consumer */
+    uint64_t ready;            /* the same, but 0 without a consumer group */
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */
     uint64_t published;        /* of a topic: while this node led */
 };
@@ -236,6 +237,7 @@ struct topic {
     struct partition **parts;  /* by number */
     uint32_t n_parts;
     uint32_t heap_at;          /* in sm.sizes.heap */
+    uint32_t ready_heap_at;    /* in sm.sizes.ready_heap */
     struct topic_size size;
     uint16_t name_len;
     uint8_t *name;             /* owned */
@@ -314,7 +316,7 @@ struct queue_sm {
     struct queue_snap snap;
     struct queue_restore *restore;
     struct queue_sm_stats stats;
-    struct { struct list changed; struct topic **heap /* owned */; uint32_t n, cap; bool ours; struct topic_size sum; } sizes; /* queue_sizes.c */
+    struct { struct list changed; struct topic **heap, **ready_heap /* owned */; uint32_t n, cap, ready_n, ready_cap; bool ours; struct topic_size sum; } sizes; /* queue_sizes.c */
 };
 
 static inline slice_t topic_name(const struct topic *t) { return slice_of(t->name, t->name_len); }

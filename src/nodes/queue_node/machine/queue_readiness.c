@@ -61,6 +61,19 @@ static uint64_t first_due_ms(const struct position *pos)
     return first;
 }
 
+bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
+{
+    const struct topic *t = topic_live(sm, topic);
+    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
+    const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
+    return pos != NULL && pos->is_paused;
+}
+
+uint64_t position_count_ready(const struct position *pos)
+{
+    return pos->n_available + less(position_lag(pos), records_ahead(pos, false, pos->next));
+}
+
 struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
                                           uint64_t log_ms, uint64_t wall_ms)
 {
@@ -77,7 +90,7 @@ struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t to
         pos = &newcomer;
     }
     uint64_t not_due = records_ahead(pos, false, pos->next);
-    return (struct queue_readiness){.ready = pos->n_available + less(position_lag(pos), not_due),
+    return (struct queue_readiness){.ready = position_count_ready(pos),
                                     .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
                                     .oldest_ready_ms =
                                         later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),

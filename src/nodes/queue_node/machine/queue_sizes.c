@@ -1,9 +1,12 @@
 /* Tracks the sizes of partitions and topics for /metrics and INFO, which are polled every few seconds. Only partitions
- * that have changed since the last poll are measured again, and a heap keeps the largest topics on top. A publish costs
- * no more than adding its partition to a list.
+ * that have changed since the last poll are measured again, and two heaps rank the topics by size and by ready
+ * messages. A publish costs no more than adding its partition to a list.
  *
  * These sizes are not replicated state, so they are not part of snapshots or digests. */
+#include "nodes/queue_node/machine/queue_sizes.h"
+
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_readiness.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 
 #include "utils/array.h"
@@ -18,6 +21,7 @@ void queue_sizes_fini(struct queue_sm *sm)
 {
     syn_assert(sm->sizes.n == 0);
     free(sm->sizes.heap);
+    free(sm->sizes.ready_heap);
 }
 
 /* --- The heap of topics */
@@ -44,27 +48,45 @@ static void topic_moved(void *item, uint32_t index)
 
 static const struct heap_type TOPIC_HEAP = {sizeof(struct topic *), topic_before, topic_moved};
 
+static bool readier_before(const void *a, const void *b)
+{
+    const struct topic *x = *(struct topic *const *)a, *y = *(struct topic *const *)b;
+    return x->size.ready != y->size.ready ? x->size.ready > y->size.ready : topic_root(x->id) < topic_root(y->id);
+}
+
+static void readier_moved(void *item, uint32_t index)
+{
+    (*(struct topic **)item)->ready_heap_at = index;
+}
+
+static const struct heap_type READY_HEAP = {sizeof(struct topic *), readier_before, readier_moved};
+
 void queue_sizes_add(struct queue_sm *sm, struct topic *t)
 {
     *array_push(sm->sizes.heap, sm->sizes.n, sm->sizes.cap) = t;
     heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, sm->sizes.n - 1);
+    *array_push(sm->sizes.ready_heap, sm->sizes.ready_n, sm->sizes.ready_cap) = t;
+    heap_fix(&READY_HEAP, sm->sizes.ready_heap, sm->sizes.ready_n, sm->sizes.ready_n - 1);
 }
 
 void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 {
     heap_remove(&TOPIC_HEAP, sm->sizes.heap, &sm->sizes.n, t->heap_at);
+    heap_remove(&READY_HEAP, sm->sizes.ready_heap, &sm->sizes.ready_n, t->ready_heap_at);
 }
 
 /* --- sums */
 
-/* Returns the number of messages that the slowest consumer group has not received. Without a consumer group, the
+/* Returns the number of messages that the slowest consumer group could receive now. Without a consumer group, the
  * messages of a topic wait for the first one, whereas a stream is a log that nobody has to read. */
 static uint64_t backlog_of(const struct partition *p)
 {
     uint64_t backlog = p->n_positions == 0 && !p->topic->config.stream ? part_depth(p) : 0;
+    uint64_t not_due = backlog > 0 ? delays_count(p, false, p->floor) : 0;
+    backlog -= not_due < backlog ? not_due : backlog;
     list_each (it, (struct list *)&p->positions_all) {
-        uint64_t lag = position_lag(CONTAINER_OF(it, struct position, all));
-        backlog = lag > backlog ? lag : backlog;
+        uint64_t ready = position_count_ready(CONTAINER_OF(it, struct position, all));
+        backlog = ready > backlog ? ready : backlog;
     }
     return backlog;
 }
@@ -75,6 +97,7 @@ static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {
         .messages = part_depth(p), .backlog = backlog_of(p), .bytes = part_bytes(p), .published = p->published};
+    s.ready = p->n_positions > 0 ? s.backlog : 0;
     s.memory = p->small.len + p->ids.blocks.len * (sizeof(struct id_block) + ID_BLOCK_BYTES) +
                p->marks.len * sizeof(struct mark) + p->keys.len * sizeof(uint32_t) + p->erased.len * sizeof(uint64_t) +
                p->digests.len * sizeof(uint64_t) + delays_bytes(p) + p->n_positions * sizeof(struct position) +
@@ -97,6 +120,7 @@ static void update_sum(struct topic_size *sum, const struct topic_size *was, con
 {
     sum->messages += now->messages - was->messages;
     sum->backlog += now->backlog - was->backlog;
+    sum->ready += now->ready - was->ready;
     sum->unsettled += now->unsettled - was->unsettled;
     sum->bytes += now->bytes - was->bytes;
     sum->memory += now->memory - was->memory;
@@ -130,6 +154,7 @@ void queue_sm_measure(struct queue_sm *sm)
         p->topic->size.published += sm->sizes.ours ? now.published - p->size.published : 0;
         p->size = now;
         heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, p->topic->heap_at);
+        heap_fix(&READY_HEAP, sm->sizes.ready_heap, sm->sizes.ready_n, p->topic->ready_heap_at);
         queue_keys_count(sm, p->topic);
     }
 }
@@ -160,27 +185,68 @@ bool queue_sm_sizes(const struct queue_sm *sm, uint64_t topic, struct topic_size
     return t != NULL;
 }
 
-/* Walks the heap in descending order without changing it. The next largest topic is always a child of one that was
+/* Walks a heap in descending order without changing it. The next largest topic is always a child of one that was
  * already returned. `frontier` holds the heap indexes of those children, sorted with the largest last. */
-uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
+static uint32_t first_of_heap(const struct queue_sm *sm, bool by_ready, uint32_t max, struct topic_sizes *out)
 {
-    struct topic *const *heap = sm->sizes.heap;
+    struct topic *const *heap = by_ready ? sm->sizes.ready_heap : sm->sizes.heap;
+    bool (*before)(const void *, const void *) = by_ready ? readier_before : topic_before;
     uint32_t frontier[QUEUE_LARGEST_MAX * (HEAP_CHILDREN - 1) + 1], n_frontier = sm->sizes.n > 0, n = 0;
     syn_assert(max <= QUEUE_LARGEST_MAX);
     frontier[0] = 0;
     while (n < max && n_frontier > 0) {
         uint32_t at = frontier[--n_frontier];
-        out[n++] = sizes_of(heap[at]);
+        out[n] = sizes_of(heap[at]);
+        out[n++].messages = by_ready ? heap[at]->size.ready : heap[at]->size.messages;
         uint64_t first = heap_first_child(at);
         for (uint64_t child = first; child < first + HEAP_CHILDREN && child < sm->sizes.n; child++) {
             uint32_t i = n_frontier++;
-            for (; i > 0 && larger(heap[frontier[i - 1]], heap[child]); i--) {
+            for (; i > 0 && before(&heap[frontier[i - 1]], &heap[child]); i--) {
                 frontier[i] = frontier[i - 1];
             }
             frontier[i] = (uint32_t)child;
         }
     }
     return n;
+}
+
+uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
+{
+    return first_of_heap(sm, false, max, out);
+}
+
+uint32_t queue_sm_readiest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
+{
+    return first_of_heap(sm, true, max, out);
+}
+
+static bool count_held(const struct partition *p, uint64_t *budget, uint64_t *held)
+{
+    if (p->n_positions > *budget) {
+        return false;
+    }
+    *budget -= p->n_positions;
+    uint64_t depth = part_depth(p), stored = depth, steps = p->lanes != NULL ? p->delayed.len : 0;
+    list_each (it, &p->positions_all) {
+        const struct position *pos = CONTAINER_OF(it, struct position, all);
+        uint64_t unfinished = position_lag(pos) + position_unsettled(pos) + pos->n_dead;
+        stored = unfinished > stored ? unfinished : stored;
+        steps += (uint64_t)pos->pends_by_offset.count * p->n_positions;
+    }
+    bool is_affordable = steps <= *budget;
+    *budget -= is_affordable ? steps : 0;
+    *held += is_affordable ? part_held(p) : stored - depth;
+    return is_affordable;
+}
+
+bool queue_sm_count_held(const struct queue_sm *sm, uint64_t topic, uint64_t *budget, uint64_t *held)
+{
+    const struct topic *t = topic_find(sm, topic);
+    bool is_exact = true;
+    for (uint32_t i = 0; t != NULL && !t->config.stream && i < t->n_parts; i++) {
+        is_exact &= count_held(t->parts[i], budget, held);
+    }
+    return is_exact;
 }
 
 uint64_t position_lag_from(const struct position *pos, uint64_t from)
@@ -237,11 +303,13 @@ void queue_sizes_check(const struct queue_sm *sm)
         const struct topic *t = sm->sizes.heap[i];
         struct topic_size topic_sum = {0};
         syn_assert(t->heap_at == i && (i == 0 || !larger(t, sm->sizes.heap[heap_parent(i)])));
+        syn_assert(sm->sizes.ready_heap[t->ready_heap_at] == t);
         for (uint32_t k = 0; k < t->n_parts; k++) {
             const struct partition *p = t->parts[k];
             struct topic_size now = list_empty(&p->changed) ? size_of(p) : p->size;
             syn_assert(now.messages == p->size.messages && now.unsettled == p->size.unsettled &&
-                       now.bytes == p->size.bytes && now.published == p->size.published);
+                       now.bytes == p->size.bytes && now.backlog == p->size.backlog &&
+                       now.published == p->size.published);
             update_sum(&topic_sum, &none, &p->size);
         }
         syn_assert(topic_sum.messages == t->size.messages && topic_sum.unsettled == t->size.unsettled &&

@@ -8,6 +8,7 @@
 #define SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
 
 #include "nodes/queue_node/log/queue_log.h"
+#include "nodes/queue_node/machine/queue_readiness.h"
 #include "nodes/queue_node/machine/topics.h"
 
 /* These are the values of F. ROW_PUT appends to a buffer named `out`, and ROW_GET reads from a reader named `r`. */
@@ -82,6 +83,11 @@ ROW_CODEC(partition_row_put, partition_row_get, partition_row, PARTITION_ROW)
     F(u64, g->redelivered) F(u64, g->acked) F(u64, g->dead_lettered) F(u64, g->redriven) F(u64, g->oldest_ms) \
     ID_FIELDS(F, g->last_id) F(u64, g->consumers)
 ROW_CODEC(position_row_put, position_row_get, group_info, POSITION_ROW)
+
+/* If QQ_INFO has by_id, which needs FEATURE_QUEUE_CONTROL, this row follows each POSITION_ROW. It also follows each
+ * PARTITION_ROW, where it describes a consumer group that has no position. */
+#define READINESS_ROW(F, g) F(u64, g->ready) F(u64, g->delayed) F(u64, g->oldest_ready_ms) F(u8, g->is_paused)
+ROW_CODEC(readiness_row_put, readiness_row_get, queue_readiness, READINESS_ROW)
 
 /* A message in flight, in QQ_PENDING. */
 #define PENDING_ROW(F, p) \

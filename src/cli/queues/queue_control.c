@@ -1,0 +1,70 @@
+/* Implements `synaxis queue cancel`, `redrive`, `discard`, `pause` and `resume`. */
+#include "cli/cli.h"
+#include "cli/cli_ask.h"
+#include "cli/commands.h"
+#include "cli/terminal/prompt.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+/* Sends the `n_head` arguments in `head`, followed by the message IDs of the command line, and shows the reply. */
+static int send_with_ids(struct cli *c, const char *const *head, uint32_t n_head)
+{
+    struct resp_client client;
+    int code = cli_client(c, &client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    uint32_t argc = n_head + (uint32_t)c->argc - 1;
+    slice_t reply = SLICE_NONE, *argv = xcalloc(argc, sizeof *argv);
+    for (uint32_t i = 0; i < argc; i++) {
+        argv[i] = slice_str(i < n_head ? head[i] : c->argv[i - n_head + 1]);
+    }
+    code = cli_ask_on(c, &client, argv, argc, 0, 0, &reply);
+    if (code == CLI_OK) {
+        cli_show(c, reply);
+    }
+    free(argv);
+    resp_client_fini(&client);
+    return code;
+}
+
+int cmd_queue_cancel(struct cli *c)
+{
+    const char *head[] = {"QUEUE.CANCEL", c->argv[0]};
+    return send_with_ids(c, head, sizeof head / sizeof *head);
+}
+
+int cmd_queue_redrive(struct cli *c)
+{
+    if (c->argc == 1) {
+        return queue_ask_group(c, "QUEUE.REDRIVE");
+    }
+    if (c->opt.count != CLI_UNSET) {
+        fputs("synaxis: queue redrive: give either message IDs or --count\n", c->err);
+        return CLI_USAGE;
+    }
+    const char *head[] = {"QUEUE.REDRIVE", c->argv[0], "GROUP", c->opt.group, "ID"};
+    return queue_needs_group(c) ? send_with_ids(c, head, sizeof head / sizeof *head) : CLI_USAGE;
+}
+
+int cmd_queue_discard(struct cli *c)
+{
+    enum { QUESTION_BYTES = 512 };
+    char question[QUESTION_BYTES];
+    if (!queue_needs_group(c)) {
+        return CLI_USAGE;
+    }
+    snprintf(question, sizeof question, "Delete all dead letters of '%.200s' in '%.200s'?", c->opt.group, c->argv[0]);
+    return prompt_confirm(c, question) ? queue_ask_group(c, "QUEUE.DISCARD") : CLI_USAGE;
+}
+
+int cmd_queue_pause(struct cli *c)
+{
+    return queue_ask_group(c, "QUEUE.PAUSE");
+}
+
+int cmd_queue_resume(struct cli *c)
+{
+    return queue_ask_group(c, "QUEUE.RESUME");
+}

@@ -1,0 +1,283 @@
+/* Implements QUEUE.CANCEL, QUEUE.DISCARD, QUEUE.PAUSE, QUEUE.RESUME and the ID option of QUEUE.REDRIVE. Each sends
+ * QUEUE_OP_CONTROL to the Raft groups that it concerns, and adds up their counts. */
+#include "nodes/queue_node/doors/cmd_queue_control.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/reply_rows.h"
+#include "utils/alloc.h"
+#include "utils/database.h"
+
+#include <stdlib.h>
+
+/* The options of these commands follow "topic GROUP group". */
+enum { ARG_OPTION = 4, ARG_VALUE = 5 };
+
+/* Returns true if the topic's row is recent enough to justify a refusal. Otherwise the call runs again with a new row,
+ * because the topic may have been replaced. */
+static bool may_refuse(struct call *c)
+{
+    return call_topic(c, c->argv[1], WANT_FRESH) != NULL;
+}
+
+/* Returns the call's topic, or NULL if the call was refused or deferred. */
+static struct topic_ref *control_topic(struct call *c, const char *feature)
+{
+    struct topic_ref *t =
+        arg_needs_version(c, feature, FEATURE_QUEUE_CONTROL) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
+    if (t != NULL && t->config.stream) {
+        if (may_refuse(c)) {
+            call_error(c, "WRONGTYPE", "this is a stream, and %s needs a topic: use the stream commands", feature);
+        }
+        return NULL;
+    }
+    return t;
+}
+
+/* Sends an operation for the consumer group in m->name. */
+static void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
+{
+    struct request *r = multi_op(m, raft_group, QUEUE_OP_CONTROL, raft_group);
+    o.topic = m->topic_id;
+    o.group = buf_slice(&m->name);
+    queue_put_control(&r->payload, &o);
+    request_submit(m->n, r);
+}
+
+/* Adds a Raft group's count to m->sum. m->rows counts the Raft groups that know the consumer group. */
+static void take_count(struct multi *m, uint32_t raft_group, slice_t reply)
+{
+    (void)raft_group;
+    struct reader r = reader_of(reply);
+    uint8_t code = reader_u8(&r);
+    if (code == QUEUE_DONE) {
+        m->sum += reader_u64(&r);
+        m->rows++;
+        m->row_is_new |= m->sum > 0; /* The topic's ID is evidently current, and a second run would lose the count. */
+    } else if (code != QUEUE_NO_GROUP) {
+        struct buf error = {0};
+        queue_limit_error(&error, slice_of(r.p, reader_left(&r)));
+        multi_fail(m, buf_slice(&error));
+        buf_fini(&error);
+    }
+}
+
+static void reply_count(struct multi *m, struct buf *reply)
+{
+    if (m->rows == 0) {
+        topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
+    } else {
+        multi_reply_sum(m, reply);
+    }
+}
+
+/* --- Single messages */
+
+/* Appends each message ID from argv[first] on to the list of its Raft group. Returns false if one does not
+ * belong to the topic. The call has then been refused or deferred. */
+static bool parse_ids(struct call *c, const struct topic_ref *t, uint32_t first, struct buf *lists)
+{
+    for (const slice_t *id = c->argv + first; id < c->argv + c->argc; id++) {
+        slice_t name;
+        uint32_t partition;
+        uint64_t offset;
+        if (!get_message_id(*id, &name, &partition, &offset) || partition >= t->config.partitions ||
+            !(slice_eq(name, topic_name(t)) || slice_eq(name, database_name(topic_name(t))))) {
+            if (may_refuse(c)) {
+                call_error(c, "ERR",
+                           "'%.*s' is not a message ID of topic '%.*s': nothing was done, use the "
+                           "topic:partition:offset that QUEUE.PUBLISH returned",
+                           shown_length(*id), (const char *)id->ptr, shown_length(topic_name(t)), t->name);
+            }
+            return false;
+        }
+        buf_put_u32(&lists[t->groups[partition]], partition);
+        buf_put_u64(&lists[t->groups[partition]], offset);
+    }
+    return true;
+}
+
+static void control_messages(struct call *c, enum control_action action, slice_t group, uint32_t first)
+{
+    if (c->argc - first > CONTROL_MESSAGES_MAX) {
+        call_error(c, "LIMIT", "a command takes at most %d message IDs: send several", CONTROL_MESSAGES_MAX);
+        return;
+    }
+    struct topic_ref *t = control_topic(c, action == CONTROL_CANCEL ? "QUEUE.CANCEL" : "QUEUE.REDRIVE with ID");
+    if (t == NULL) {
+        return;
+    }
+    struct buf *lists = xcalloc(c->n->opt.groups, sizeof *lists);
+    if (parse_ids(c, t, first, lists)) {
+        struct multi *m = multi_new(c, t, take_count, reply_count);
+        m->missing_ok = true;
+        buf_append_slice(&m->name, group);
+        for (uint32_t g = 0; g < c->n->opt.groups; g++) {
+            if (lists[g].len > 0) {
+                send_control(m, g, (struct queue_control){.action = action, .messages = buf_slice(&lists[g])});
+            }
+        }
+        multi_begin(m);
+    }
+    for (uint32_t g = 0; g < c->n->opt.groups; g++) {
+        buf_fini(&lists[g]);
+    }
+    free(lists);
+}
+
+static void handle_queue_cancel(struct call *c)
+{
+    control_messages(c, CONTROL_CANCEL, SLICE_NONE, 2);
+}
+
+void queue_redrive_by_id(struct call *c, slice_t group)
+{
+    slice_t first_id;
+    if (arg_option(c, ARG_OPTION, &first_id)) {
+        control_messages(c, CONTROL_REDRIVE, group, ARG_VALUE);
+    }
+}
+
+/* --- Dead letters */
+
+/* Sends the next batch to the topic's first Raft group from `raft_group` on. Only one batch is in flight at a time, so
+ * that m->want bounds the total. */
+static void discard_from(struct multi *m, uint32_t raft_group)
+{
+    while (raft_group < m->n->opt.groups && !topic_has_group(m->topic, raft_group)) {
+        raft_group++;
+    }
+    if (raft_group < m->n->opt.groups && m->sum < m->want) {
+        uint32_t left = m->want - (uint32_t)m->sum, count = left < CONTROL_MESSAGES_MAX ? left : CONTROL_MESSAGES_MAX;
+        send_control(m, raft_group, (struct queue_control){.action = CONTROL_DISCARD, .count = count});
+    }
+}
+
+static void take_discarded(struct multi *m, uint32_t raft_group, slice_t reply)
+{
+    uint64_t before = m->sum;
+    take_count(m, raft_group, reply);
+    discard_from(m, m->sum - before == CONTROL_MESSAGES_MAX ? raft_group : raft_group + 1);
+}
+
+static void handle_queue_discard(struct call *c)
+{
+    slice_t group;
+    uint64_t count = UINT32_MAX;
+    bool has_count = c->argc == ARG_VALUE + 1 && slice_ieq(c->argv[ARG_OPTION], "COUNT");
+    if (c->argc > ARG_OPTION && !has_count) {
+        call_error(c, "ERR", "syntax error: QUEUE.DISCARD topic GROUP group [COUNT count]");
+        return;
+    }
+    bool valid =
+        arg_group(c, 2, &group) && (!has_count || arg_u64(c, c->argv[ARG_VALUE], "COUNT", 1, UINT32_MAX, &count));
+    struct topic_ref *t = valid ? control_topic(c, c->cmd->name) : NULL;
+    if (t != NULL) {
+        struct multi *m = multi_new(c, t, take_discarded, reply_count);
+        m->missing_ok = true;
+        m->want = (uint32_t)count;
+        buf_append_slice(&m->name, group);
+        discard_from(m, 0);
+        multi_begin(m);
+    }
+}
+
+/* --- Pausing */
+
+static void send_everywhere(struct multi *m, enum control_action action)
+{
+    for (uint32_t g = 0; g < m->n->opt.groups; g++) {
+        if (topic_has_group(m->topic, g)) {
+            send_control(m, g, (struct queue_control){.action = action});
+        }
+    }
+}
+
+/* Counts the consumer group's positions in m->stale, and pauses it once all m->want partitions have shown one. A
+ * position that was created later would not be paused. */
+static void take_positions(struct multi *m, uint32_t raft_group, slice_t reply)
+{
+    (void)raft_group;
+    struct reader r = reader_of(reply);
+    struct partition_row partition;
+    struct group_info position;
+    for (uint32_t left = reply_head_get(&r).count; left > 0 && partition_row_get(&r, &partition); left--) {
+        m->stale += reader_u32(&r) == 1 && position_row_get(&r, &position);
+    }
+    if (m->stale == m->want) {
+        m->part = take_count;
+        send_everywhere(m, CONTROL_PAUSE);
+    }
+}
+
+static void reply_paused_or_resumed(struct multi *m, struct buf *reply)
+{
+    if (m->rows > 0) {
+        resp_simple(reply, "OK");
+    } else if (m->stale > 0 && m->stale < m->want) {
+        resp_error(reply, "NOGROUP",
+                   "the consumer group exists at only some partitions: nothing was done, "
+                   "complete it with QUEUE.JOIN");
+    } else {
+        topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
+    }
+}
+
+/* Begins QUEUE.PAUSE or QUEUE.RESUME. Returns NULL if the call was refused or deferred. */
+static struct multi *pause_or_resume(struct call *c, multi_part_fn take)
+{
+    slice_t group;
+    struct topic_ref *t = arg_group(c, 2, &group) ? control_topic(c, c->cmd->name) : NULL;
+    if (t == NULL) {
+        return NULL;
+    }
+    struct multi *m = multi_new(c, t, take, reply_paused_or_resumed);
+    m->want = t->config.partitions;
+    buf_append_slice(&m->name, group);
+    return m;
+}
+
+static void handle_queue_pause(struct call *c)
+{
+    struct multi *m = pause_or_resume(c, take_positions);
+    if (m == NULL) {
+        return;
+    }
+    struct queue_query q = {.kind = QQ_INFO, .topic = m->topic_id, .name = buf_slice(&m->name)};
+    for (uint32_t g = 0; g < c->n->opt.groups; g++) {
+        if (topic_has_group(m->topic, g)) {
+            request_submit(c->n, multi_query(m, g, g, &q));
+        }
+    }
+    multi_begin(m);
+}
+
+static void handle_queue_resume(struct call *c)
+{
+    struct multi *m = pause_or_resume(c, take_count);
+    if (m != NULL) {
+        send_everywhere(m, CONTROL_RESUME);
+        multi_begin(m);
+    }
+}
+
+static const struct command ROWS[] = {
+    {"QUEUE.CANCEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_cancel, "queue",
+     "Deletes delayed, waiting or dead messages for all consumer groups, and returns how many. It skips those in "
+     "flight. "
+     "After an error, some may have been deleted.",
+     "topic id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_discard, "queue",
+     "Deletes the dead letters of a consumer group, or at most COUNT of them, and returns how many. "
+     "After an error, some may have been deleted.",
+     "topic GROUP group [COUNT count]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.PAUSE", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
+     "Stops deliveries to a consumer group. Messages in flight can still be acknowledged. "
+     "After an error, some partitions may be paused.",
+     "topic GROUP group", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.RESUME", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_resume, "queue",
+     "Resumes deliveries to a paused consumer group.", "topic GROUP group", "0.8.0",
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+};
+const struct command_table cmd_queue_control_rows = COMMAND_TABLE(ROWS);

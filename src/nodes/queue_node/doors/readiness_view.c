@@ -1,0 +1,58 @@
+/* Implements readiness_view.h. */
+#include "nodes/queue_node/doors/readiness_view.h"
+
+#include "communication/resp_fields.h"
+#include "nodes/queue_node/machine/reply_rows.h"
+
+struct queue_readiness readiness_now(const struct node *n, uint32_t raft_group, uint64_t topic,
+                                     const struct group_lag *at)
+{
+    const struct node_group *g = &n->groups[raft_group];
+    return queue_sm_readiness(queue_machine(g)->sm, topic, at->partition, at->name, group_log_now(n, g), n->wall_ms);
+}
+
+void readiness_add(struct queue_readiness *sum, const struct queue_readiness *part)
+{
+    sum->ready += part->ready;
+    sum->delayed += part->delayed;
+    sum->oldest_ready_ms = part->oldest_ready_ms > sum->oldest_ready_ms ? part->oldest_ready_ms : sum->oldest_ready_ms;
+    sum->is_paused |= part->is_paused;
+}
+
+struct queue_readiness readiness_read(const struct multi *m, struct reader *r)
+{
+    struct queue_readiness readiness = {0};
+    if (m->want == READINESS_FIELDS) {
+        readiness_row_get(r, &readiness);
+    }
+    return readiness;
+}
+
+void readiness_put(const struct multi *m, struct buf *out, struct queue_readiness readiness)
+{
+    if (m->want == READINESS_FIELDS) {
+        resp_field_u64(out, "ready", readiness.ready);
+        resp_field_u64(out, "delayed", readiness.delayed);
+        resp_field_u64(out, "oldest_ready_ms", readiness.oldest_ready_ms);
+        resp_bulk_str(out, "paused");
+        resp_bool(out, readiness.is_paused);
+    }
+}
+
+static uint64_t number_in(slice_t map, const char *name)
+{
+    struct resp_value v = {0};
+    return resp_map_get(map, name, &v) ? (uint64_t)v.num : 0;
+}
+
+void readiness_put_total(const struct multi *m, struct buf *out)
+{
+    struct queue_readiness sum = {0};
+    for (uint32_t i = 0; i < m->n_order; i++) {
+        slice_t row = slice_of(m->out.ptr + m->order[i].off, m->order[i].len);
+        readiness_add(&sum,
+                      &(struct queue_readiness){number_in(row, "ready"), number_in(row, "delayed"),
+                                                number_in(row, "oldest_ready_ms"), number_in(row, "paused") != 0});
+    }
+    readiness_put(m, out, sum);
+}
