@@ -27,7 +27,7 @@ SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
          'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
-         'Nodes not reporting', 'Unreachable peers')
+         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups')
 
 
 def queries():
@@ -69,11 +69,12 @@ def use_locks(nodes):
 
 def use_queues(nodes):
     with nodes[0].client() as client, nodes[1].client() as waits:
-        retry(client.cmd, 'QUEUE.CREATE', 'mail', 'PARTITIONS', 3, 'MAXDELIVER', 2)
+        retry(client.cmd, 'QUEUE.CREATE', 'mail', 'PARTITIONS', 3, 'MAXDELIVER', 2, 'VISIBILITY', 600000)
         retry(client.cmd, 'QUEUE.CREATE', 'log', 'PARTITIONS', 1, 'RETENTION', 2000)
         for i in range(60):
             publish(client, 'mail', f'm{i}', 'ID', str(i // 2))
             publish(client, 'log', 'x' * 200)
+        publish(client, 'mail', 'later', 'DELAY', 3600000)
         got = []
         while len(got) < 20:
             got += consume(client, 'mail', count=20 - len(got), block=2000)

@@ -110,6 +110,9 @@ COVERAGE = Panel('Metrics coverage',
                  words={'0': ('All nodes report', 'green'), '1+': ('Nodes are missing', 'red')})
 # During an upgrade, the nodes of an older release export only the number of stored messages.
 BACKLOG = f'sum(synaxis_queue_backlog{{@}} or on ({CLUSTER}, instance) synaxis_queue_size{{@}})'
+READY_MESSAGES = 'synaxis_queue_group_ready{@} or synaxis_queue_group_lag{@}'  # An older release exports only the lag.
+CONSUMER_GROUP = f'{CLUSTER}, topic, consumer_group'
+GROUP_LEGEND = '{{topic}} / {{consumer_group}}'
 HIT_RATIO = f'{rate("synaxis_cache_hits_total")} / ({rate("synaxis_cache_hits_total")} + {rate("synaxis_cache_misses_total")})'
 HEALTH = {'0': ('Healthy', 'green'), '1+': ('Unhealthy', 'red')}
 READY = {'0': ('not ready', 'red'), '1': ('ready', 'green')}
@@ -263,7 +266,7 @@ LOCKS: list[Panel | Row] = [
 QUEUES: list[Panel | Row] = [
     COVERAGE,
     number('Waiting',
-           'Messages that some consumer group has not received yet. Entries of a stream without consumer groups do not '
+           'Messages that some consumer group could receive now. Entries of a stream without consumer groups do not '
            'count, and neither do the jobs of libraries such as BullMQ.',
            BACKLOG, ALL_LEADERS),
     number('In flight',
@@ -287,10 +290,17 @@ QUEUES: list[Panel | Row] = [
           ((rate('synaxis_queue_published_total'), 'published'),
            (rate('synaxis_queue_deliveries_total'), 'delivered'),
            (rate('synaxis_queue_acked_total'), 'acknowledged')), unit='ops', width=12),
-    Panel('Consumer lag',
-          'Messages not yet delivered, for the ten consumer groups with the most. If the lag rises, add consumers or '
-          'use a topic with more partitions.',
-          ((largest('synaxis_queue_group_lag', 'topic, consumer_group'), '{{topic}} / {{consumer_group}}'),), width=12),
+    Panel('Ready messages',
+          'Messages that could be delivered now, for the ten consumer groups with the most. If their number rises, add '
+          'consumers.',
+          ((when(ALL_LEADERS, f'topk(10, sum by ({CONSUMER_GROUP}) ({READY_MESSAGES}))'), GROUP_LEGEND),), width=12),
+    Panel('Oldest ready message',
+          'For how long it has waited for a consumer, by consumer group.',
+          ((when(ALL_LEADERS, f'topk(10, max by ({CONSUMER_GROUP}) (synaxis_queue_group_oldest_ready_seconds{{@}}))'), GROUP_LEGEND),),
+          unit='s', width=12),
+    Panel('Delayed messages',
+          'Messages that wait for their delay or backoff, by consumer group.',
+          ((largest('synaxis_queue_group_delayed', 'topic, consumer_group'), GROUP_LEGEND),), width=12),
     Panel('Largest topics',
           'By stored messages. The series without a name is the sum of all topics beyond the hundred largest.',
           ((largest('synaxis_queue_size', 'topic'), '{{topic}}'),), width=12),
@@ -324,6 +334,12 @@ QUEUES: list[Panel | Row] = [
     Panel('Stored bytes',
           'The size of the stored messages, which every replica keeps on disk.',
           ((held('synaxis_queue_bytes'), 'messages'),), unit='bytes'),
+    Panel('Paused consumer groups',
+          'The value is 1 from QUEUE.PAUSE until QUEUE.RESUME.',
+          ((when(ALL_LEADERS, f'topk(10, max by ({CONSUMER_GROUP}) (synaxis_queue_group_paused{{@}}))'), GROUP_LEGEND),), width=12),
+    Panel('Queue memory',
+          'The share of QUEUE_MEMORY that each node uses. When it is full, publishes fail.',
+          (('synaxis_queue_memory_bytes{@} / synaxis_queue_memory_bound_bytes{@}', '{{instance}}'),), unit='percentunit', width=12),
 ]
 
 CACHE: list[Panel | Row] = [

@@ -347,15 +347,37 @@ groups:
           runbook_url: *runbook
 
       # A partition's count moves to another node's series when its leader changes, so the trend is taken from the sum.
+      # Nodes of an older release export only the lag.
       - alert: SynaxisConsumersBehind
         expr: |
-          sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_lag) > 1e5
-            and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_lag)[15m:1m]) > 0
+          sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag) > 1e5
+            and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag)[15m:1m]) > 0
+            unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_paused) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.consumer_group }} is {{ $value | humanize }} messages behind in {{ $labels.topic }}, and falls further behind'
           description: Start more consumers; a topic with more partitions takes more. QUEUE.LAG says which partition it is.
+          runbook_url: *runbook
+
+      - alert: SynaxisMessagesWait
+        expr: |
+          max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_oldest_ready_seconds) > 3600
+            unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a message in {{ $labels.topic }} has been ready for {{ $labels.consumer_group }} for {{ $value | humanizeDuration }}'
+          description: Start consumers, or remove an unused consumer group with QUEUE.FORGET.
+          runbook_url: *runbook
+
+      - alert: SynaxisQueuesFillMemory
+        expr: synaxis_queue_memory_bytes > 0.8 * (synaxis_queue_memory_bound_bytes > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has used more than 80 % of QUEUE_MEMORY'
+          description: Publishes will fail with -OOM. Discard dead letters, cancel delayed messages, or raise QUEUE_MEMORY.
           runbook_url: *runbook
 
       - alert: SynaxisQueueGrows

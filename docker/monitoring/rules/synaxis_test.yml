@@ -248,6 +248,30 @@ tests:
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing"}', eval_time: 46m, exp_samples: [{labels: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing",cluster="a",severity="warning"}', value: 1}]}
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters"}', eval_time: 58m, exp_samples: []}
 
+  - name: ready messages count, unless their consumer group is paused
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="t",consumer_group="due"}', values: 0+0x30}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="due"}', values: 200000+100x30}
+      - {series: 'synaxis_queue_group_oldest_ready_seconds{cluster="a",instance="n1",topic="t",consumer_group="due"}', values: 3600+60x30}
+      - {series: 'synaxis_queue_group_paused{cluster="a",instance="n1",topic="t",consumer_group="due"}', values: 0+0x30}
+      - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="t",consumer_group="later"}', values: 200000+100x30}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="later"}', values: 0+0x30}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 200000+100x30}
+      - {series: 'synaxis_queue_group_oldest_ready_seconds{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 3600+60x30}
+      - {series: 'synaxis_queue_group_paused{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 1+0x30}
+      - {series: 'synaxis_queue_memory_bytes{cluster="a",instance="n1"}', values: 81+0x30}
+      - {series: 'synaxis_queue_memory_bytes{cluster="a",instance="n2"}', values: 79+0x30}
+      - {series: 'synaxis_queue_memory_bound_bytes{cluster="a",instance="n1"}', values: 100+0x30}
+      - {series: 'synaxis_queue_memory_bound_bytes{cluster="a",instance="n2"}', values: 100+0x30}
+    promql_expr_test:
+      - expr: count by (alertname, consumer_group) (ALERTS{alertstate="firing",cluster="a"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SynaxisConsumersBehind",consumer_group="due"}', value: 1}
+          - {labels: '{alertname="SynaxisMessagesWait",consumer_group="due"}', value: 1}
+          - {labels: '{alertname="SynaxisQueuesFillMemory"}', value: 1}
+
   - name: all nodes of one cluster are down, while a cluster in another job and one in another namespace are healthy
     interval: 1m
     input_series:
