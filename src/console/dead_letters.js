@@ -1,8 +1,9 @@
-/** Lists the dead letters of a consumer group, and lets the user redeliver them. */
+/** Lists the dead letters of a consumer group, and lets the user redeliver or delete them. */
 import { act, on } from './actions.js';
 import { confirmAction, sendAndNotify, notify } from './dialogs.js';
 import { h } from './dom.js';
 import { clock, nameOf, plural, textOf, visibleLines } from './format.js';
+import { cancelMessage } from './message_peek.js';
 import { inPath, problemOf, send } from './request.js';
 
 /** @typedef {import('./types').Name} Name */
@@ -55,27 +56,58 @@ on('redrive', async (topic, group) => {
   }
 });
 
-/** @param {Letter} letter */
-const row = ({ message_id: id, key, payload, reason, deliveries, timestamp }) =>
+on('discard', async (topic, group) => {
+  const [from, to] = /** @type {[Name, Name]} */ ([topic, group]);
+  const sure = await confirmAction({
+    title: 'Discard the dead letters?',
+    text: [h('span', null, 'All dead letters of ', nameOf(to), ' in ', nameOf(from), ' will be deleted, including any that are not listed. This cannot be undone.')],
+    button: 'Discard',
+  });
+  if (sure !== null) {
+    await sendAndNotify({ method: 'POST', path: '/discard', body: { topic, consumer_group: group } }, ({ discarded }) => `${plural(Number(discarded), 'dead letter')} discarded.`);
+    forgetLetters();
+  }
+});
+
+on('retry-letter', async (topic, group, id) => {
+  await sendAndNotify({ method: 'POST', path: '/redrive', body: { topic, consumer_group: group, message_ids: [id] } }, ({ redriven }) => (redriven ? 'It will be delivered again.' : 'It is no longer a dead letter.'));
+  await read(/** @type {Name} */ (topic), /** @type {Name} */ (group));
+});
+
+on('cancel-letter', async (topic, group, id) => {
+  await cancelMessage(topic, id);
+  await read(/** @type {Name} */ (topic), /** @type {Name} */ (group));
+});
+
+/**
+ * @param {Name} topic
+ * @param {Name} group
+ * @param {Letter} letter
+ */
+const row = (topic, group, { message_id: id, key, payload, reason, deliveries, timestamp }) =>
   h(
     'li',
     { 'data-key': id },
     h('p', null, h('code', null, id), ' ', textOf(key) && ['key ', nameOf(key), ' '], h('small', null, `${clock(timestamp)}, delivered ${plural(deliveries, 'time')}`)),
     h('p', { class: 'reason' }, textOf(reason) ? nameOf(reason) : 'no reason was given'),
     h('pre', { tabindex: 0, 'aria-label': 'Payload' }, visibleLines(textOf(payload))),
+    h('p', { class: 'buttons' },
+      h('button', { type: 'button', class: 'small', 'aria-label': `Retry ${textOf(id)}`, ...act('retry-letter', topic, group, id) }, 'Retry'),
+      h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete message ${textOf(id)}`, ...act('cancel-letter', topic, group, id) }, 'Delete…')),
   );
 
 /**
  * Renders the consumer group's dead letters, or returns false if its list is not open.
  * @param {Name} topic
  * @param {Name} group
- * @param {boolean} counted whether the number of dead letters is known; redelivery is offered only then
+ * @param {boolean} counted whether the number of dead letters is known; actions on all of them are offered only then
  */
 export const deadLetters = (topic, group, counted) =>
   open?.of === keyOf(topic, group) &&
   h(
     'div',
     { class: 'letters', 'data-key': 'letters' },
-    h('p', { class: 'buttons' }, counted && h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Redrive…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
-    h('ul', null, open.letters.map(row)),
+    h('p', { class: 'buttons' }, counted && h('button', { type: 'button', class: 'danger', ...act('redrive', topic, group) }, 'Redrive…'),
+      counted && h('button', { type: 'button', class: 'danger', ...act('discard', topic, group) }, 'Discard…'), h('button', { type: 'button', ...act('close-letters') }, 'Close')),
+    h('ul', null, open.letters.map((letter) => row(topic, group, letter))),
   );

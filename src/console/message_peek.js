@@ -1,7 +1,8 @@
-/** The Messages tab: shows the stored messages of a partition. It only reads, so it consumes and creates nothing. */
-import { on } from './actions.js';
+/** The Messages tab: shows the stored messages of a partition without consuming them, and can delete one. */
+import { act, on } from './actions.js';
+import { confirmAction, sendAndNotify } from './dialogs.js';
 import { h } from './dom.js';
-import { figure, plural, textOf } from './format.js';
+import { figure, nameOf, plural, textOf } from './format.js';
 import { emptyNote, fetchBody, fields, form, isClusterInDoubt, menuField, Pager, table, textField, whileDisconnected } from './pager.js';
 import { inPath } from './request.js';
 import { fieldList, fieldsOf, valueCell, valueOf } from './values.js';
@@ -9,7 +10,7 @@ import { fieldList, fieldsOf, valueCell, valueOf } from './values.js';
 /** @typedef {import('./types').Name} Name */
 /** @typedef {import('./values.js').Stored} Stored */
 /** @typedef {{partition: number, start: string, end: string, messages: number}} Partition */
-/** @typedef {{offset: string, key: Stored | null, payload: string | Stored[], encoding?: 'base64', headers: Record<string, Stored>, timestamp: number}} Message */
+/** @typedef {{message_id: Name, offset: string, key: Stored | null, payload: string | Stored[], encoding?: 'base64', headers: Record<string, Stored>, timestamp: number}} Message */
 
 /**
  * Where a page begins. A null partition means the first that has messages, and a negative offset counts from the end.
@@ -25,7 +26,8 @@ const PAGE_MESSAGES = 20;
 let shown = null;
 
 /** @param {Message} message */
-const prepare = ({ offset, key, payload, encoding, headers, timestamp }) => ({
+const prepare = ({ message_id: id, offset, key, payload, encoding, headers, timestamp }) => ({
+  id,
   offset,
   time: new Date(timestamp).toLocaleString('sv-SE'), // This locale has the ISO order of year, month and day.
   key: key === null ? null : valueOf(key),
@@ -35,7 +37,8 @@ const prepare = ({ offset, key, payload, encoding, headers, timestamp }) => ({
 
 const pager = new Pager('messages', async (/** @type {Position} */ position, isWanted) => {
   const topic = inPath(position.topic);
-  const partitions = /** @type {Partition[]} */ ((await fetchBody({ method: 'GET', path: `/topic?topic=${topic}` })).partition_list);
+  const info = await fetchBody({ method: 'GET', path: `/topic?topic=${topic}` });
+  const partitions = /** @type {Partition[]} */ (info.partition_list);
   const number = position.partition ?? partitions.find(({ messages }) => messages > 0)?.partition ?? 0;
   const partition = partitions.find((one) => one.partition === number);
   const end = BigInt(partition?.end ?? 0);
@@ -47,7 +50,7 @@ const pager = new Pager('messages', async (/** @type {Position} */ position, isW
   }
   const messages = /** @type {Message[]} */ ((await fetchBody({ method: 'GET', path: `/peek?topic=${topic}&partition=${number}&offset=${offset}&count=${PAGE_MESSAGES}` })).messages);
   const after = messages.length > 0 ? BigInt(messages[messages.length - 1].offset) + 1n : end;
-  return { content: { partition, messages: messages.map(prepare) }, next: after < end ? { topic: position.topic, partition: number, offset: String(after) } : null };
+  return { content: { topic: position.topic, isQueue: info.kind === 'queue', partition, messages: messages.map(prepare) }, next: after < end ? { topic: position.topic, partition: number, offset: String(after) } : null };
 });
 
 /**
@@ -73,15 +76,38 @@ on('peek-typed', () => {
   return pager.start({ topic: fields.topic, partition: null, offset: fields.offset || '0' });
 });
 
-/** @param {{partition?: Partition, messages: ReturnType<typeof prepare>[]}} content */
-function messageList({ partition, messages }) {
+/**
+ * Deletes one message, if the user confirms that.
+ * @param {unknown} topic
+ * @param {unknown} id
+ */
+export async function cancelMessage(topic, id) {
+  const sure = await confirmAction({
+    title: 'Delete this message?',
+    text: [h('span', null, nameOf(/** @type {Name} */ (id)), ' will be deleted for all consumer groups. This cannot be undone.')],
+    button: 'Delete message',
+  });
+  if (sure !== null) {
+    await sendAndNotify({ method: 'POST', path: '/cancel', body: { topic, message_ids: [id] } }, ({ cancelled }) => (cancelled ? 'Message deleted.' : 'Not deleted: it is in flight, or already gone.'));
+  }
+}
+
+on('cancel-message', async (topic, id) => {
+  await cancelMessage(topic, id);
+  pager.keepFresh(0);
+});
+
+/** @param {{topic: Name, isQueue: boolean, partition?: Partition, messages: ReturnType<typeof prepare>[]}} content */
+function messageList({ topic, isQueue, partition, messages }) {
   if (!partition || messages.length === 0) {
     return emptyNote(partition?.messages === 0 ? 'This partition has no messages.' : `There are no messages from this offset on. The next one will have offset ${partition?.end}.`);
   }
-  const rows = messages.map(({ offset, time, key, headers, payload }) => [offset, time, key && valueCell(key), fieldList(headers), 'pairs' in payload ? fieldList(payload) : valueCell(payload)]);
+  /** @param {Name} id */
+  const actions = (id) => (isQueue ? [h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete message ${textOf(id)}`, ...act('cancel-message', topic, id) }, 'Delete…')] : []);
+  const rows = messages.map(({ id, offset, time, key, headers, payload }) => [offset, time, key && valueCell(key), fieldList(headers), 'pairs' in payload ? fieldList(payload) : valueCell(payload), ...actions(id)]);
   return [
     h('dl', { class: 'figures' }, figure('stored messages', partition.messages), figure('first offset', partition.start), figure('next offset', partition.end)),
-    table('Messages', ['Offset', 'Published', 'Key', 'Headers', 'Payload'], rows),
+    table('Messages', ['Offset', 'Published', 'Key', 'Headers', 'Payload', ...(isQueue ? ['Action'] : [])], rows),
   ];
 }
 

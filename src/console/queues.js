@@ -1,10 +1,10 @@
-/** The Queues tab: the job queues, and each topic's depth, its consumer groups' lag and their dead letters. */
+/** The Queues tab: the job queues, and each topic's depth, its consumer groups' ready messages and their dead letters. */
 import { act, on } from './actions.js';
 import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf, totalOf } from './charts.js';
 import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h } from './dom.js';
-import { count, figure, levelBar, nameOf, partialCount, plural, textOf, unknown } from './format.js';
+import { count, duration, figure, levelBar, nameOf, partialCount, plural, textOf, unknown } from './format.js';
 import { views } from './event_stream.js';
 import { isLibraryStream, jobQueues } from './job_queues.js';
 import { inPath } from './request.js';
@@ -41,8 +41,22 @@ on('delete-topic', async (topic) => {
   }
 });
 
+on('pause-group', async (topic, group) => {
+  const [from, to] = /** @type {import('./types').Name[]} */ ([topic, group]);
+  const sure = await confirmAction({
+    title: 'Pause this consumer group?',
+    text: [h('span', null, nameOf(to), ' will receive no messages from ', nameOf(from), ' until it is resumed. Messages in flight can still be acknowledged.')],
+    button: 'Pause',
+  });
+  if (sure !== null) {
+    await sendAndNotify({ method: 'POST', path: '/pause', body: { topic, consumer_group: group } }, () => 'Paused.');
+  }
+});
+
+on('resume-group', (topic, group) => sendAndNotify({ method: 'POST', path: '/resume', body: { topic, consumer_group: group } }, () => 'Resumed.'));
+
 /**
- * Renders a topic's table of partitions, with each consumer group's lag and messages in flight.
+ * Renders a topic's table of partitions, with each consumer group's ready messages and messages in flight.
  * @param {Topic} topic
  */
 function partitions({ topic, partitions: parts, groups }) {
@@ -54,7 +68,7 @@ function partitions({ topic, partitions: parts, groups }) {
     h(
       'table',
       { class: 'partitions' },
-      h('thead', null, h('tr', null, h('th', null, 'Partition'), h('th', null, 'Depth'), groups.map(({ group }) => h('th', null, nameOf(group), h('small', null, ' lag / in flight'))))),
+      h('thead', null, h('tr', null, h('th', null, 'Partition'), h('th', null, 'Depth'), groups.map(({ group }) => h('th', null, nameOf(group), h('small', null, ' ready / in flight'))))),
       h(
         'tbody',
         null,
@@ -66,7 +80,7 @@ function partitions({ topic, partitions: parts, groups }) {
             h('td', { class: 'depth' }, h('b', null, count(depth)), levelBar(depth, most)),
             groups.map((group) => {
               const at = group.partitions.find((one) => one.partition === partition);
-              return h('td', null, at ? `${count(at.lag)} / ${count(at.in_flight)}` : '-');
+              return h('td', null, at ? `${at.ready === undefined ? 'unknown' : count(at.ready)} / ${count(at.in_flight)}` : '-');
             }),
           ),
         ),
@@ -80,25 +94,33 @@ function partitions({ topic, partitions: parts, groups }) {
  * @param {Topic} topic
  * @param {import('./types').ConsumerGroup} group
  */
-function consumers(topic, { group, lag, in_flight: flying, dead, members }) {
+function consumers(topic, { group, ready = 0, delayed = 0, paused = 0, oldest_ready_seconds: ages = [], in_flight: flying, dead, members }) {
   const complete = isComplete(topic);
+  const allReady = complete && topic.ready_reports === topic.reports;
+  const oldest = Math.max(0, ...ages);
+  const toggle = paused ? 'Resume' : 'Pause';
   return h(
     'li',
     { 'data-key': textOf(group) },
-    h('div', { class: 'group' }, h('strong', null, nameOf(group)), h('span', null, 'lag ', h('b', null, partialCount(lag, complete))), h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead letters ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
-      dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters')),
+    h('div', { class: 'group' }, h('strong', null, nameOf(group)), paused > 0 && h('span', { class: 'tag warn' }, 'paused'),
+      h('span', null, 'ready ', h('b', null, partialCount(ready, allReady)), oldest > 0 && `, oldest ${allReady ? '' : 'at least '}${duration(oldest * 1000)}`),
+      h('span', null, 'delayed ', h('b', null, partialCount(delayed, allReady))),
+      h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead letters ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
+      dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters'),
+      !topic.stream && h('button', { type: 'button', class: 'small', 'data-key': 'pause', 'aria-label': `${toggle} ${textOf(group)} in ${textOf(topic.topic)}`, ...act(paused ? 'resume-group' : 'pause-group', topic.topic, group) }, toggle, !paused && '…')),
     h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumers.' : ['Consumers: ', unknown()]),
     deadLetters(topic.topic, group, complete),
   );
 }
 
 /**
- * Renders a topic. It can be deleted only while its number of messages is known.
+ * Renders a topic. It can be deleted only while all its partitions are reported.
  * @param {Topic} topic
  */
 function card(topic) {
   const [counted, complete] = [isCounted(topic), isComplete(topic)];
-  const messages = counted || topic.messages > 0 ? [h('b', null, partialCount(topic.messages, counted)), topic.messages === 1 ? ' message' : ' messages'] : ['messages: ', unknown()];
+  const [stored, exact] = [topic.messages + (topic.held ?? 0), counted && topic.held_reports === topic.reports];
+  const messages = exact || stored > 0 ? [h('b', null, partialCount(stored, exact)), stored === 1 ? ' message' : ' messages'] : ['messages: ', unknown()];
   const noGroups = complete ? 'No consumer group has read from it.' : ['Consumer groups: ', unknown()];
   const open = topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS;
   return h(
@@ -141,7 +163,7 @@ function topics({ queues: view, jobs }) {
     h('div', { class: 'cards' }, listed.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),
     ...(view.more ? [h('p', { class: 'hint' }, `${count(view.more)} smaller topics are not shown. GET /topics lists all.`)] : []),
     h('h2', null, 'Recent activity'),
-    chartsOf('queues', ['Message rates', 'Consumer lag', 'Failed deliveries']),
+    chartsOf('queues', ['Message rates', 'Ready messages', 'Failed deliveries']),
   ];
 }
 

@@ -96,13 +96,24 @@ export interface ConsumerGroup {
   lag: number;
   in_flight: number;
   dead: number;
+  /** Nodes of an older release omit these four. `paused` counts nodes, and each node adds one age. */
+  ready?: number;
+  delayed?: number;
+  paused?: number;
+  oldest_ready_seconds?: number[];
   members: Name[];
-  partitions: { partition: number; lag: number; in_flight: number }[];
+  partitions: { partition: number; lag: number; ready?: number; in_flight: number }[];
 }
 
 export interface Topic {
   topic: Name;
   messages: number;
+  /** The stored messages that `messages` leaves out, such as delayed and dead ones. */
+  held?: number;
+  stream?: boolean;
+  /** The numbers of nodes that counted `held` exactly, and that counted the ready messages. */
+  held_reports?: number;
+  ready_reports?: number;
   partitions: { partition: number; group: number; depth: number }[];
   groups: ConsumerGroup[];
   /** True if partitions or consumer groups were left out to bound the view. */

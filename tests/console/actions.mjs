@@ -46,6 +46,43 @@ async function redrive() {
   assert.match(await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000'), /to nowhere/);
 }
 
+/** Presses a button of the page, and then the confirming button of its dialog. */
+async function confirm(name, confirming) {
+  await panel.getByRole('button', { name }).click();
+  await dialog.getByRole('button', { name: confirming }).click();
+}
+
+async function control() {
+  const group = ['jobs', 'GROUP', 'workers'];
+  const card = panel.locator('.topic', { hasText: 'workers' });
+  await redis(one, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', '1');
+  await redis(one, 'QUEUE.PUBLISH', 'jobs', 'tomorrow', 'DELAY', '86400000');
+  for (const payload of ['a', 'b', 'c']) {
+    await redis(one, 'QUEUE.PUBLISH', 'jobs', payload);
+    const message = await redis(one, 'QUEUE.CONSUME', ...group, 'CONSUMER', 'w', 'BLOCK', '0');
+    await redis(one, 'QUEUE.NACK', ...group, message.split('\n').at(-1), 'FATAL');
+  }
+  for (const text of ['dead letters 3', '4 messages', 'delayed 1', 'ready 0']) {
+    await card.getByText(text, { exact: true }).waitFor();
+  }
+  await confirm('Pause workers', 'Pause');
+  await card.getByText('paused', { exact: true }).waitFor();
+  await card.getByRole('button', { name: 'Resume workers' }).click();
+  await card.getByRole('button', { name: 'Pause workers' }).waitFor();
+  await card.getByRole('button', { name: 'Read dead letters' }).click();
+  await card.getByRole('button', { name: 'Retry jobs:0:2' }).click();
+  await card.getByText('ready 1, oldest').waitFor();
+  await confirm('Delete message jobs:0:1', 'Delete message');
+  await card.getByText('dead letters 1').waitFor();
+  await confirm('Discard', 'Discard');
+  await page.getByText('1 dead letter discarded.').waitFor();
+  await card.getByRole('button', { name: 'Peek' }).click();
+  await confirm('Delete message jobs:0:0', 'Delete message');
+  await panel.getByText('tomorrow').waitFor({ state: 'detached' });
+  await page.getByRole('tab', { name: 'Queues' }).click();
+  await card.getByText('1 message', { exact: true }).waitFor();
+}
+
 async function remove() {
   await panel.getByRole('button', { name: 'Delete mail' }).click();
   assert.match(await dialog.innerText(), /mail will be deleted with all its messages, consumer groups and dead letters/);
@@ -79,6 +116,7 @@ await test(async () => {
   await force();
   await redrive();
   await remove();
+  await control();
   await tryIt();
   assert.deepEqual(errors, []);
 });

@@ -61,7 +61,7 @@ async function queues() {
   await topic.getByText('3 messages').waitFor();
   const message = await redis(one, 'QUEUE.CONSUME', NAMES.topic, 'GROUP', NAMES.group, 'CONSUMER', NAMES.consumer, 'BLOCK', '5000');
   await topic.getByText('in flight 1').waitFor();
-  await topic.getByText('lag 2').waitFor();
+  await topic.getByText('ready 2').waitFor();
   const busy = topic.locator('tbody tr', { hasText: '2 / 1' }); // the partition that the key maps to
   await busy.waitFor();
   assert.equal(await busy.count(), 1);
