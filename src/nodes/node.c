@@ -432,7 +432,7 @@ static void stop_unreadable(struct node *n)
 {
     effects_clear(n->fx);
     node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, n->unreadable->id),
-             "group %u: stopping, because a command needs stream entries that cannot be read from this node's disk; if this "
+             "group %u: stopping, because a log entry needs messages or stream entries that cannot be read from this node's disk; if this "
              "happens again, move the data directory away and let the node rejoin", n->unreadable->id);
     effects_add(n->fx, EF_STOP)->value = NODE_EXIT_UNREADABLE;
 }

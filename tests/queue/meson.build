@@ -5,6 +5,7 @@ test('queue_log_files', executable('test_queue_log_files', 'test_queue_log_files
 test('queue_log_model', executable('test_queue_log_model', 'test_queue_log_model.c', dependencies : fake_backlog_dep), suite : 'queue', timeout : 300)
 test('queue_log_bft', executable('test_queue_log_bft', 'test_queue_log_bft.c', dependencies : fake_backlog_dep), suite : 'queue', timeout : 300)
 test('queue_log_merge', executable('test_queue_log_merge', 'test_queue_log_merge.c', dependencies : fake_backlog_dep), suite : 'queue', timeout : 120)
+test('queue_log_compaction', executable('test_queue_log_compaction', 'test_queue_log_compaction.c', dependencies : fake_backlog_dep), suite : 'queue', timeout : 120)
 test('message', executable('test_message', 'test_message.c', dependencies : [queue_log_dep, cmocka_dep]), suite : 'queue')
 queue_world = static_library('queue_world', 'queue_world.c', dependencies : [queue_dep])
 queue_world_dep = declare_dependency(link_with : queue_world, dependencies : [queue_dep])

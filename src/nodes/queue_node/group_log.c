@@ -3,6 +3,7 @@
  * Not responsible for what is kept where (queue_log.c) nor for files (storage/embedded/backlog.c). A backlog file is removed only when neither this
  * node's queue_log nor the newest durable snapshot of the group names it. */
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
 
 #include "storage/store_job.h"
@@ -65,6 +66,7 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
         .needed = on_needed,
         .digest = consensus_is_bft(n->opt.protocol) ? chunks_digest : NULL,
     };
+    compaction_configure(n, &o);
     return queue_log_new(&o);
 }
 
@@ -90,6 +92,7 @@ void queue_on_disk(struct node *n, struct node_group *g, const struct event *ev)
         replies_go_on(n, g);
         chunks_loaded(n, g, ev);
     }
+    compaction_continue(n, g);
 }
 
 void queue_keep_files(struct node *n, struct node_group *g)

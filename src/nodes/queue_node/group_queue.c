@@ -11,6 +11,7 @@
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
@@ -171,6 +172,8 @@ void queue_apply(struct node *n, struct node_group *g, const struct applied_op *
     g->changes++;
     if (directory_streams_own_entry(g, e)) {
         directory_streams_apply(n, g, e);
+    } else if (compaction_owns_entry(g, e)) {
+        compaction_apply(n, g, e);
     } else if (e->id == SERVICE_QUEUE) {
         apply_queue(n, g, e);
     } else if (e->id == SERVICE_TOPICS && queue_machine(g)->topics != NULL) {
@@ -271,6 +274,9 @@ void queue_deliver(struct node *n, struct node_group *g)
     leader_entry_applied(g, &group_queue(g)->memory);
     leader_entry_applied(g, &group_queue(g)->adoption);
     leader_entry_applied(g, &group_queue(g)->topics_due);
+    if (group_queue(g)->rewrites.index != 0) {
+        compaction_continue(n, g);
+    }
 }
 
 uint64_t queue_next_due_ms(const struct node_group *g)

@@ -37,6 +37,8 @@ struct group_queue {
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
     uint64_t tidy_ms;
+    uint64_t tidied_index;      /* what was applied at the last compaction_tick */
+    struct leader_entry rewrites; /* queue_compaction.c */
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
     struct map parked_by_req, parked_by_requester, parked_at;
     struct list queues_to_check; /* wait queues whose first claim may have something to take */

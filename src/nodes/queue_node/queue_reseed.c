@@ -217,11 +217,17 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
 {
     const struct chunk_salvage *l = arg;
     struct buf op = {0}, offsets = {0};
-    for (uint64_t offset = first; offset <= last; offset++) {
-        buf_put_u64(&offsets, offset);
+    /* A rewritten chunk may span millions of finished messages, which are skipped in growing steps. */
+    for (uint64_t offset = first, step = 1; offset <= last;) {
+        bool is_needed = queue_sm_needs(queue_machine(l->r->g)->sm, topic, partition, offset, offset + step - 1);
+        if (is_needed && step == 1) {
+            buf_put_u64(&offsets, offset);
+        }
+        offset += is_needed && step > 1 ? 0 : step;
+        step = is_needed ? 1 : 2 * step;
     }
     struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition,
-                            (uint32_t)(last - first + 1), buf_slice(&offsets), false};
+                            (uint32_t)(offsets.len / sizeof first), buf_slice(&offsets), false};
     l->reseed->lost_messages += o.n;
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
     queue_put_erase(&op, &o);

@@ -11,6 +11,7 @@
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
+#include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/queue_memory.h"
 
@@ -162,6 +163,7 @@ void queue_before_install(struct node *n, struct node_group *g)
 {
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, false);
+    group_queue(g)->rewrites = (struct leader_entry){0};
 }
 
 static void leader_changed(struct node *n, struct node_group *g)
@@ -170,6 +172,7 @@ static void leader_changed(struct node *n, struct node_group *g)
         (struct leader_entry){0};
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, true);
+    group_queue(g)->rewrites = (struct leader_entry){0};
 }
 
 static void cron(struct node *n, struct node_group *g)
@@ -184,7 +187,7 @@ static void cron(struct node *n, struct node_group *g)
     }
     if (n->now_ms >= group_queue(g)->tidy_ms) {
         group_queue(g)->tidy_ms = n->now_ms + TIDY_MS;
-        queue_log_tidy(queue_machine(g)->log);
+        compaction_tick(n, g);
         if (!list_empty(&group_queue(g)->message_replies)) {
             replies_go_on(n, g);
         }
@@ -350,7 +353,8 @@ struct reply_format queue_reply_format(bool query, slice_t asked)
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     return e->id == SERVICE_QUEUE
-               ? directory_streams_own_entry(g, e) || queue_authorize(queue_machine(g)->sm, e->op, e->origin)
+               ? directory_streams_own_entry(g, e) || compaction_owns_entry(g, e) ||
+                     queue_authorize(queue_machine(g)->sm, e->op, e->origin)
                : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester, g->cluster_version);
 }
 

@@ -110,7 +110,7 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     free(upto);
     if (r->st != STORE_OK && !r->n->version_too_old) {
         buf_printf(r->error, "the log entries after the snapshots cannot be replayed: %s",
-                   r->n->unreadable != NULL ? "stream entries that they need are missing or damaged"
+                   r->n->unreadable != NULL ? "messages or stream entries that they need are missing or damaged"
                                             : store_error(r->s, STORE_UPKEEP));
     }
 }

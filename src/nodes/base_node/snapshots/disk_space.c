@@ -25,8 +25,8 @@ enum {
     CHECK_INTERVAL_MS = 1000,
     LOW_RETRY_MS = 250,
     FAILED_RETRY_MS = 1000,
-    /* Unneeded files of queue messages are deleted only once they add up to this many bytes, unless space is low,
-     * because deleting them requires a directory scan. */
+    /* Unneeded files of queue messages are deleted only once they add up to their group's share of this, unless space
+     * is low, because deleting them requires a directory scan. */
     RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
     /* The store counts the disk as full when less than this is free beside its reserve (storage/embedded/free_space.c).
      */
@@ -245,8 +245,12 @@ void space_duty(struct node *n, struct node_group *g)
         s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
         queue_reclaimable_bytes(g, &reclaimable, &pinned, &all);
         set_files(n, g, all);
+        /* The policy's minimum applies to each group, which would let a node with many groups keep too much. */
+        if (pinned >= s->state_bytes + 2 * RECLAIM_BYTES_MIN / n->opt.groups && pinned < RECLAIM_BYTES_MIN) {
+            pinned = RECLAIM_BYTES_MIN;
+        }
         s->dead_bytes = pinned + shrunk_bytes(s, space_estimate_state(g));
-        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
+        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN / n->opt.groups)) {
             queue_keep_files(n, g);
         }
     }

@@ -333,16 +333,20 @@ static void load_step(struct node *n, struct node_group *g)
 
 /* --- The turn */
 
-/* Starts from the beginning of the leader's stream. The messages that were collected so far are kept. */
-static void start_over(const struct node *n, struct node_group *g, uint64_t index, uint64_t term)
+/* Starts from the beginning of the leader's stream. The messages that were collected so far are kept, unless they
+ * are from a later snapshot, whose chunks may lack messages that this one still needs. */
+static void start_over(struct node *n, struct node_group *g, uint64_t index, uint64_t term)
 {
+    if (g->receiver != NULL && g->receiver->decoder.index > index) {
+        snapshot_install_reset(n, g);
+    }
     snapshot_receiver_free(g);
     g->receiver = xcalloc(1, sizeof *g->receiver);
     g->receiver->decoder = (struct snapshot_decoder){.group = g->id, .index = index, .term = term};
     g->receiver->heard_ms = n->now_ms;
 }
 
-static void take_chunk(const struct node *n, struct node_group *g, const struct consensus_install *chunk)
+static void take_chunk(struct node *n, struct node_group *g, const struct consensus_install *chunk)
 {
     if (chunk->offset == 0) {
         start_over(n, g, chunk->index, chunk->term);

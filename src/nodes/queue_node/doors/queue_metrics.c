@@ -3,6 +3,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_memory.h"
+#include "nodes/queue_node/queue_compaction.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/state_machine/counts.h"
 
@@ -108,6 +109,7 @@ void queue_metrics(struct node *n, struct buf *out)
     metrics_set(m, METRIC_QUEUE_MEMBERS, t.members);
     put_counted(m, &queue_here(n)->counted, &queue_here(n)->topics_counted);
     queue_topic_metrics(n, s.messages);
+    compaction_metrics(n);
 }
 
 void queue_info(struct node *n, struct buf *b)

@@ -2,7 +2,7 @@
  *
  * docs/internals/queue.md, "The log is the queue". Messages come in as they are applied and go as soon as nobody needs them; most are
  * never written by this store. Chunks and partitions: queue_log_part.c; bytes of a chunk: queue_log_chunk.c; files and writing:
- * queue_log_write.c; reading and the cache: queue_log_read.c; emptying files that are mostly dead: queue_log_tidy.c; snapshots:
+ * queue_log_write.c; reading and the cache: queue_log_read.c; compaction: queue_log_sweep.c; snapshots:
  * queue_log_save.c; chunks that all replicas have alike: queue_log_bft.c; the proof of the invariants L1 to L5 (queue_log_internal.h): queue_log_check.c. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 #include "utils/alloc.h"
@@ -34,7 +34,7 @@ struct queue_log *queue_log_new(const struct queue_log_options *o)
     map_init(&q->files_by_number);
     map_init(&q->writes_by_place);
     map_init(&q->loads_by_place);
-    struct list *lists[] = {&q->parts, &q->open, &q->closed, &q->files, &q->writes, &q->loads, &q->cache, &q->moves};
+    struct list *lists[] = {&q->parts, &q->open, &q->closed, &q->files, &q->writes, &q->loads, &q->cache, &q->moves, &q->rewrites.all};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
@@ -43,6 +43,7 @@ struct queue_log *queue_log_new(const struct queue_log_options *o)
 
 void log_clear(struct queue_log *q)
 {
+    rewrites_clear(q);
     while (!list_empty(&q->parts)) {
         part_free(q, CONTAINER_OF(q->parts.next, struct part, all));
     }

@@ -22,9 +22,13 @@ struct queue_log_options {
     /* At the end of the file so far, whole sectors of 512 bytes; answered by queue_log_written. After a failure the file is left alone: a new one is begun. */
     void (*write)(void *arg, uint64_t file, uint64_t offset, struct buf *take_data);
     void (*read)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes);         /* answered by queue_log_loaded */
-    /* Reads at once, into the empty buffer `out`. Returns false if it cannot. Only a blocking message_reader uses it. */
+    /* Reads at once, into the empty buffer `out`. Returns false if it cannot. */
     bool (*read_now)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out);
     bool (*needed)(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to); /* queue_sm_needs */
+    /* Returns true if chunks may be rewritten, and get an index. If it is NULL, the next two fields are unused. */
+    bool (*compacts)(void *arg);
+    uint64_t (*count_needed)(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to, uint64_t *work); /* queue_sm_count_needed */
+    uint64_t slack_bytes;       /* Files may exceed one and a half times their living chunks by so much. */
     /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_bft_snapshot of queue_log_bft.h takes the place of queue_log_snapshot. */
     void (*digest)(void *arg, slice_t bytes, uint8_t *out);
 };
@@ -83,8 +87,8 @@ void queue_log_files(struct queue_log *q, struct buf *out);
 /* pinned: bytes of files in which nothing lives, that only the newest snapshot names. gone: of files that queue_log_files no longer named. all: of all its files. */
 struct queue_log_reclaimable { uint64_t pinned, gone, all; };
 void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimable *out);
-/* Called now and then, looks at a few hundred chunks: those not needed go, wherever they are; those in files less than a quarter alive are
- * read and written anew; those that could not be read may be tried again, and so may writes. */
+/* Call it once a second. It begins a round of the sweep, which drops, rewrites and moves chunks (queue_log_compaction.h), and lets
+ * failed reads and writes be tried again. */
 void queue_log_tidy(struct queue_log *q);
 /* Asserts every invariant (queue_log_internal.h); O(everything). */
 void queue_log_check(const struct queue_log *q);

@@ -1,10 +1,10 @@
 /* One chunk as bytes: encoding, and believing nothing that was read back.
  *
- * A chunk is a header and `count` records, all fields little-endian and of fixed size (queue_log_internal.h). While it is young it is kept
+ * A chunk is a header, an optional index (queue_log_index.h) and `count` records, all fields little-endian and of fixed size (queue_log_internal.h). While it is young it is kept
  * in the form in which it is written, with the position of each record beside it, so that a message is found without decoding its neighbours.
  * What comes from a disk is checked here once and completely: checksum, header against the descriptor that asked for it, each record's
  * place and length, first and last id. After that its positions are as good as our own. */
-#include "nodes/queue_node/log/queue_log_internal.h"
+#include "nodes/queue_node/log/queue_log_index.h"
 
 #include "utils/array.h"
 #include "utils/crc32c.h"
@@ -92,7 +92,7 @@ static bool header_is(slice_t bytes, uint64_t topic, uint32_t partition, const s
 static bool index_records(struct chunk_data *d, const struct chunk *c)
 {
     struct reader r = reader_of(buf_slice(&d->bytes));
-    reader_take(&r, CHUNK_HEAD_BYTES);
+    reader_take(&r, CHUNK_HEAD_BYTES + index_bytes(buf_slice(&d->bytes)));
     uint32_t last = 0;
     for (d->n = 0; d->n < c->count; d->n++) {
         d->at[d->n] = (uint32_t)(r.p - d->bytes.ptr);
@@ -138,6 +138,7 @@ bool chunk_describe(slice_t bytes, uint64_t *topic, uint32_t *partition, struct 
         return false;
     }
     c->bytes = (uint32_t)bytes.len & 0x3ffffff;
+    reader_take(&r, index_bytes(bytes));
     for (uint32_t i = 0; i < c->count && r.ok; i++) {
         c->span = reader_u32(&r);
         c->last_id = stream_id_read(&r);

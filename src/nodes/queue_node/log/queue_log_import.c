@@ -37,9 +37,10 @@ struct chunk *chunk_insert_stored(struct queue_log *q, struct part *p, const str
         return NULL;
     }
     c.moving = 0;
+    c.notes = NULL;
     struct log_file *f = file_find(q, other->file->number);
     f = f != NULL ? f : file_new(q, other->file->number);
-    f->live += c.bytes;
+    file_gain(f, c.bytes);
     f->extent = (uint64_t)c.at + c.bytes > f->extent ? (uint64_t)c.at + c.bytes : f->extent;
     c.file = f;
     struct chunk *to = part_insert(p, i);

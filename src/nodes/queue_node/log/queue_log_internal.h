@@ -1,4 +1,4 @@
-/* Inside the message store of a group (queue_log.h): its records, shared by queue_log*.c. Nothing else includes this.
+/* Inside the message store of a group (queue_log.h): its records, shared by queue_log*.c. Only the simulator's checks include it too.
  *
  * A partition has chunks by ascending offsets. A chunk is OPEN (the last one, still growing), CLOSED (complete, in memory), WRITING (handed
  * to options.write, still in memory) or STORED (in a file; perhaps a copy in the cache). Invariants, kept by all of these files and proved
@@ -12,6 +12,7 @@
 #define SYN_NODES_QUEUE_QUEUE_LOG_INTERNAL_H
 
 #include "nodes/queue_node/log/queue_log_bft.h"
+#include "nodes/queue_node/log/queue_log_compaction.h"
 #include "utils/assert.h"
 #include "utils/list.h"
 #include "utils/map.h"
@@ -24,8 +25,8 @@ enum {
     FILE_BYTES_MAX = 1024 * 1024 * 1024,
     SECTOR_BYTES = 512,                /* chunks begin at multiples of it in their files, as the store wants it */
     LOADS_MAX = 32,                    /* reads on their way; more are asked for when those are answered */
-    SWEEP_CHUNKS = 256,                /* looked at by one queue_log_tidy: 40,000 of them in under three minutes at one call a second */
-    MOVES_MAX = 4,                     /* chunks of mostly dead files on their way to a new place */
+    SWEEP_CHUNKS = 256,                /* visited by one queue_log_tidy while nothing changes */
+    MOVES_MAX = 16,                    /* chunks of mostly dead files on their way to a new place */
     TRIM_LOOKS = 16,                   /* chunks below an earlier start that one trim looks at again; the others wait for the sweep */
 };
 
@@ -48,14 +49,16 @@ struct chunk {
     uint32_t damaged : 1;              /* STORED: reading it failed; tried again after the next sweep */
     uint32_t moving : 1;               /* STORED: a struct move is about it */
     uint32_t restored : 1;             /* from a table: not believed against what is appended */
+    uint32_t wants_index : 1;          /* CLOSED: it gets an index when it is written (queue_log_index.h) */
     uint32_t at;                       /* STORED: where in its file */
     struct stream_id first_id, last_id;
     union {
         struct young *young;           /* not STORED; owned */
         struct log_file *file;         /* STORED */
     };
+    struct chunk_notes *notes;         /* STORED; owned, or NULL */
 };
-_Static_assert(sizeof(struct chunk) <= 64, "a backlog of 10 GB must be described in less than 3 MB");
+_Static_assert(sizeof(struct chunk) <= 72, "a backlog of 10 GB must be described in less than 3 MB");
 
 struct part {
     struct map_node by_id;
@@ -84,9 +87,11 @@ struct log_file {
     struct list all;
     uint64_t number;
     uint64_t live;                     /* bytes of living chunks (L3) */
+    uint64_t padding;                  /* what fills up their last sectors */
     uint64_t extent;                   /* end of the last chunk that was written to it, or named in the table */
     uint64_t need;                     /* of the snapshot being made: bytes of it that must be durable */
     uint32_t writes;                   /* on their way, living or not */
+    bool is_own;                       /* This queue_log has written all of it. */
     bool pinned;                       /* named by the newest snapshot, made or restored */
 };
 
@@ -107,6 +112,9 @@ struct load {
     struct list link;                  /* ready: queue_log.cache, last used first; else queue_log.loads */
     uint64_t file;
     uint32_t at;
+    uint32_t within;                   /* where it begins in its chunk; 0 unless it is the index or a block */
+    uint32_t crc;                      /* of a block */
+    bool is_block, has_served;
     uint64_t topic, base;
     uint32_t partition;
     struct chunk_data data;            /* ready */
@@ -120,6 +128,28 @@ struct move {
     struct part *part;
     uint64_t base;
     bool writing;                      /* else it waits to be read */
+};
+
+/* The state of queue_log_sweep.c. */
+struct sweep {
+    struct compaction_conditions conditions;
+    struct part *part;                 /* where it continues; NULL: at the first partition */
+    uint64_t offset;
+    uint64_t round;
+    size_t parts_left;                 /* in this round, like the next three */
+    int64_t credit;
+    uint64_t written_bytes;
+    bool empties_files;
+    uint32_t calm_passes;              /* passes over all partitions since there was a change or work to do */
+    uint64_t focus;                    /* the first file with work to do in this pass, or 0 */
+};
+
+/* The rewrites in progress (queue_log_rewrite.c). The byte counts are those of the chunks to be replaced. */
+struct rewrites {
+    struct list all;
+    uint32_t count;
+    uint64_t bytes, proposal_bytes;
+    struct buf proposal;               /* for queue_log_take_rewrites */
 };
 
 struct queue_log {
@@ -147,14 +177,19 @@ struct queue_log {
     bool has_blocked;                  /* There has been a blocking read since the last queue_log_tidy. */
     struct list moves;
     uint32_t n_moves;
-    struct part *sweep_part;           /* where the next sweep goes on; NULL: from the first partition */
-    uint64_t sweep_offset;
+    uint64_t read_credit;              /* the bytes of whole chunks that readers have earned (queue_log_index.c) */
+    struct sweep sweep;
+    struct rewrites rewrites;
 };
 
 static inline struct chunk *part_chunk(const struct part *p, uint32_t i) { return &p->chunks[p->head + i]; }
 static inline uint8_t *part_digest(const struct part *p, const struct chunk *c) { return p->digests[c - p->chunks]; }
 static inline uint64_t chunk_last(const struct chunk *c) { return c->base + c->span; }
 static inline bool id_equal(struct stream_id a, struct stream_id b) { return a.ms == b.ms && a.seq == b.seq; }
+static inline bool log_compacts(const struct queue_log *q) { return q->o.compacts != NULL && q->o.compacts(q->o.arg); }
+static inline uint32_t padding_of(uint32_t bytes) { return (SECTOR_BYTES - bytes % SECTOR_BYTES) % SECTOR_BYTES; }
+static inline void file_gain(struct log_file *f, uint32_t bytes) { f->live += bytes; f->padding += padding_of(bytes); }
+static inline void file_lose(struct log_file *f, uint32_t bytes) { f->live -= bytes; f->padding -= padding_of(bytes); }
 
 /* queue_log_chunk.c: one chunk's bytes. */
 bool chunk_is_magic(const uint8_t *head);
@@ -171,6 +206,8 @@ bool chunk_describe(slice_t bytes, uint64_t *topic, uint32_t *partition, struct 
 struct queue_message chunk_data_message(const struct chunk_data *d, uint64_t base, uint32_t i);
 uint32_t chunk_data_find(const struct chunk_data *d, uint32_t delta);           /* the first record at or behind it; n: none */
 static inline uint64_t chunk_data_memory(const struct chunk_data *d) { return d->bytes.len + (uint64_t)d->n * sizeof *d->at; }
+static inline uint32_t record_bytes(const struct chunk_data *d, uint32_t i) { return (i + 1 < d->n ? d->at[i + 1] : (uint32_t)d->bytes.len) - d->at[i]; }
+static inline size_t records_bytes(const struct chunk_data *d) { return d->bytes.len - d->at[0]; }
 
 /* queue_log_part.c: partitions and their chunks. */
 struct part *part_find(struct queue_log *q, uint64_t topic, uint32_t partition);
@@ -198,7 +235,26 @@ void move_write(struct queue_log *q, struct part *p, const struct chunk *c, cons
 void write_forget(struct write *w); /* its chunk is gone: what it wrote is dead */
 struct write *write_find(struct queue_log *q, uint64_t file, uint64_t at);
 
+/* queue_log_sweep.c */
+/* Counts the needed messages of a chunk. Without compaction, all of them count if one is needed. */
+uint64_t chunk_count_needed(const struct queue_log *q, const struct part *p, const struct chunk *c, uint64_t *work);
+uint64_t file_size(const struct queue_log *q, const struct log_file *f); /* an upper bound */
+void sweep_skip_partition(struct queue_log *q);
+
+/* queue_log_rewrite.c */
+static inline uint64_t rewrite_bytes_max(const struct queue_log *q) { return (uint64_t)q->o.chunk_bytes * 16; }
+bool rewrites_have_room(const struct queue_log *q);
+/* Queues a rewrite of the STORED chunks in [from, to], which have `bytes`. Only rewrites_continue reads and replaces chunks. */
+void rewrite_begin(struct queue_log *q, const struct part *p, uint64_t from, uint64_t to, uint64_t bytes);
+void rewrites_continue(struct queue_log *q);
+void rewrites_clear(struct queue_log *q);
+/* Works like young_write, but under Raft it leaves out the finished messages if they are the majority. It may free `y`. */
+void young_write_needed(struct queue_log *q, struct young *y);
+/* Returns a chunk's data without using the cache, or NULL if it cannot be read. The caller frees `space`, which starts zeroed. */
+const struct chunk_data *chunk_read_now(const struct queue_log *q, const struct part *p, const struct chunk *c, struct chunk_data *space);
+
 /* queue_log_tidy.c: chunks that are MOVING. */
+void move_begin(struct queue_log *q, struct part *p, struct chunk *c);
 void move_forget(struct queue_log *q, struct part *p, struct chunk *c);
 void move_loaded(struct queue_log *q, struct part *p, struct chunk *c, const struct chunk_data *d);
 void move_written(struct queue_log *q, struct part *p, struct chunk *c, const struct write *w, bool ok);
@@ -209,9 +265,10 @@ static inline uint64_t cache_limit(const struct queue_log *q) { return q->o.cach
 void cache_evict(struct queue_log *q);
 uint64_t place_hash(uint64_t file, uint64_t at);
 struct load *load_find(struct queue_log *q, uint64_t file, uint64_t at);
+struct load *load_new(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t within); /* The caller starts the read. */
 bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max); /* false: so many are on their way */
 void load_free(struct queue_log *q, struct load *l);
-void cache_forget(struct queue_log *q, const struct chunk *c); /* STORED: it is gone, or moved */
+void cache_forget(struct queue_log *q, struct chunk *c); /* STORED: it is gone, or moved */
 enum queue_log_got record_get(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset, bool blocks, struct queue_message *out);
 
 /* The two halves of queue_log_trim: for one partition (queue_log.c), and for its fragments (queue_log_fragments.c). */

@@ -1,7 +1,8 @@
 /* Merges a follower's own chunks with those of its leader's snapshot (queue_log_merge.h).
  *
- * A chunk has every message that was appended between its first and last offset. Ranges of offsets therefore suffice to
- * tell which messages a replica has, and none of its chunks needs to be read. */
+ * A chunk has every message between its first and last offset that was needed when it was made, and a finished message
+ * is never needed again. Ranges of offsets therefore suffice to tell which messages of a later state a replica has, and
+ * none of its chunks needs to be read. */
 #include "nodes/queue_node/log/queue_log_merge.h"
 
 #include "nodes/queue_node/log/queue_log_internal.h"
@@ -35,7 +36,7 @@ static void add_missing_messages(struct queue_log *q, struct part *p, const stru
         }
         uint32_t next = part_search(p, m.offset);
         uint64_t gap_end = next < p->n ? part_chunk(p, next)->base : UINT64_MAX;
-        struct chunk c = {.base = m.offset, .first_id = m.id};
+        struct chunk c = {.base = m.offset, .first_id = m.id, .wants_index = log_compacts(q)};
         struct chunk_data run;
         chunk_data_begin(&run);
         for (; i < d->n && (m = chunk_data_message(d, base, i)).offset < gap_end; i++) {

@@ -14,7 +14,7 @@
 bool queue_log_has(struct queue_log *q, uint64_t topic, uint32_t partition, uint64_t offset);
 
 /* Adds to `q` the wanted messages that `from` has. A chunk that is already in a file is not copied, so the caller must
- * delete no file that either queue_log lists as needed. */
+ * delete no file that either queue_log lists as needed. `from` must not stem from a later state than `wanted`. */
 void queue_log_merge_own(struct queue_log *q, struct queue_log *wanted, struct queue_log *from);
 
 /* Appends the location of each wanted chunk that has a message which `q` may lack: u64 file, u32 offset and u32 bytes.

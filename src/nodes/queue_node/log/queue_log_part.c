@@ -46,9 +46,8 @@ void part_free(struct queue_log *q, struct part *p)
     for (uint32_t i = 0; i < p->n; i++) {
         chunk_release(q, p, part_chunk(p, i));
     }
-    if (q->sweep_part == p) {
-        q->sweep_part = p->all.next != &q->parts ? CONTAINER_OF(p->all.next, struct part, all) : NULL;
-        q->sweep_offset = 0;
+    if (q->sweep.part == p) {
+        sweep_skip_partition(q);
     }
     map_remove(&q->parts_by_id, &p->by_id);
     list_remove(&p->all);
@@ -128,7 +127,7 @@ static void stored_release(struct queue_log *q, struct part *p, struct chunk *c)
     }
     cache_forget(q, c);
     syn_assert(c->file->live >= c->bytes);
-    c->file->live -= c->bytes;
+    file_lose(c->file, c->bytes);
     file_rest(q, c->file);
 }
 

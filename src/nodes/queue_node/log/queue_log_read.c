@@ -3,8 +3,8 @@
  * A chunk that is not in memory is asked for once; whoever wants it is told LOADING until it came. Nothing is freed while a message is
  * looked for, so that what queue_log_get hands out is good until the next call: the cache makes room when a chunk comes in.
  * A reader that enters a chunk at its beginning, or coming from the one before, is taken for a sequential one: the next chunk is asked for
- * ahead of it. */
-#include "nodes/queue_node/log/queue_log_internal.h"
+ * ahead of it. A reader without the credit for whole chunks gets single blocks (queue_log_index.c). */
+#include "nodes/queue_node/log/queue_log_index.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -30,17 +30,19 @@ struct load *load_find(struct queue_log *q, uint64_t file, uint64_t at)
     return n != NULL ? CONTAINER_OF(n, struct load, by_place) : NULL;
 }
 
-static void load_new(struct queue_log *q, const struct part *p, const struct chunk *c)
+struct load *load_new(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t within)
 {
     struct load *l = xcalloc(1, sizeof *l);
     l->file = c->file->number;
-    l->at = c->at;
+    l->at = c->at + within;
+    l->within = within;
     l->topic = p->topic;
     l->partition = p->partition;
     l->base = c->base;
     list_push_back(&q->loads, &l->link);
     map_insert(&q->loads_by_place, &l->by_place, place_hash(l->file, l->at));
     q->n_loads++;
+    return l;
 }
 
 bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, uint32_t max)
@@ -52,7 +54,7 @@ bool load_ask(struct queue_log *q, const struct part *p, const struct chunk *c, 
     if (q->n_loads >= max) {
         return false;
     }
-    load_new(q, p, c);
+    load_new(q, p, c, 0);
     q->o.read(q->o.arg, c->file->number, c->at, c->bytes);
     return true;
 }
@@ -71,8 +73,9 @@ void load_free(struct queue_log *q, struct load *l)
 }
 
 /* One that is on its way stays until the answer, which then finds no chunk. */
-void cache_forget(struct queue_log *q, const struct chunk *c)
+void cache_forget(struct queue_log *q, struct chunk *c)
 {
+    index_forget(q, c);
     struct load *l = load_find(q, c->file->number, c->at);
     if (l != NULL && l->ready) {
         load_free(q, l);
@@ -84,7 +87,7 @@ static struct chunk *load_chunk(struct queue_log *q, const struct load *l, struc
 {
     *p = part_find(q, l->topic, l->partition);
     struct chunk *c = *p != NULL ? part_at(*p, l->base) : NULL;
-    return c != NULL && c->state == CHUNK_STORED && c->file->number == l->file && c->at == l->at ? c : NULL;
+    return c != NULL && c->state == CHUNK_STORED && c->file->number == l->file && c->at + l->within == l->at ? c : NULL;
 }
 
 void cache_evict(struct queue_log *q)
@@ -102,11 +105,11 @@ void queue_log_loaded(struct queue_log *q, uint64_t file, uint64_t offset, slice
     }
     struct part *p;
     struct chunk *c = load_chunk(q, l, &p);
-    if (c == NULL) {
+    if (c == NULL || (l->within > 0 && !index_on_loaded(p, c, l, ok ? data : SLICE_NONE))) {
         load_free(q, l);
         return;
     }
-    if (!ok || !chunk_data_load(&l->data, data, l->topic, l->partition, c)) {
+    if (l->within == 0 && (!ok || !chunk_data_load(&l->data, data, l->topic, l->partition, c))) {
         c->damaged = 1;
         load_free(q, l);
         if (c->moving) {
@@ -119,7 +122,10 @@ void queue_log_loaded(struct queue_log *q, uint64_t file, uint64_t offset, slice
     q->cache_used += chunk_data_memory(&l->data);
     list_remove(&l->link);
     list_push_front(&q->cache, &l->link);
-    if (c->moving) {
+    if (l->within == 0) {
+        index_on_whole(q, c, &l->data);
+    }
+    if (l->within == 0 && c->moving) {
         move_loaded(q, p, c, &l->data);
     }
     cache_evict(q);
@@ -139,7 +145,8 @@ static void read_ahead(struct queue_log *q, const struct part *p, uint32_t i, ui
         return;
     }
     const struct chunk *next = part_chunk(p, i + 1);
-    if (next->state == CHUNK_STORED && !next->damaged) {
+    if (next->state == CHUNK_STORED && !next->damaged && load_find(q, next->file->number, next->at) == NULL && q->n_loads < LOADS_MAX / 2 &&
+        read_credit_spend(q, next)) {
         load_ask(q, p, next, LOADS_MAX / 2);
     }
 }
@@ -149,7 +156,7 @@ static void load_now(struct queue_log *q, const struct part *p, struct chunk *c)
 {
     struct buf bytes = {0};
     if (load_find(q, c->file->number, c->at) == NULL) {
-        load_new(q, p, c);
+        load_new(q, p, c, 0);
     }
     c->damaged = 0;
     q->has_blocked = true;
@@ -173,15 +180,20 @@ static enum queue_log_got chunk_access(struct queue_log *q, const struct part *p
         return QUEUE_LOG_DAMAGED;
     }
     struct load *l = load_find(q, c->file->number, c->at);
-    if (l == NULL) {
+    bool whole = true;
+    if (l == NULL && index_applies(q, c)) {
+        l = block_access(q, p, c, offset, &whole);
+    }
+    if (l == NULL && whole) {
         load_ask(q, p, c, LOADS_MAX);
         read_ahead(q, p, i, offset);
         return QUEUE_LOG_LOADING;
     }
-    if (!l->ready) {
+    if (l == NULL || !l->ready) {
         return QUEUE_LOG_LOADING;
     }
-    if (!l->ahead && !blocks) {
+    l->has_served = true;
+    if (whole && !l->ahead && !blocks) {
         l->ahead = true;
         read_ahead(q, p, i, offset);
     }
@@ -209,9 +221,13 @@ enum queue_log_got record_get(struct queue_log *q, uint64_t topic, uint32_t part
     if (got != QUEUE_LOG_OK) {
         return got;
     }
-    struct queue_message m = chunk_data_message(d, base, chunk_data_find(d, (uint32_t)(offset - base)));
+    uint32_t found = chunk_data_find(d, (uint32_t)(offset - base));
+    struct queue_message m = chunk_data_message(d, base, found < d->n ? found : 0);
     if (m.offset != offset) {
         return QUEUE_LOG_GONE;
+    }
+    if (part_chunk(p, i)->state == CHUNK_STORED) {
+        read_credit_earn(q, m.body.len);
     }
     *out = m;
     return QUEUE_LOG_OK;

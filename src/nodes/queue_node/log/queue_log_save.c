@@ -20,7 +20,7 @@ static void write_all(struct queue_log *q)
     while (!list_empty(&q->closed)) {
         struct young *y = CONTAINER_OF(q->closed.next, struct young, link);
         if (chunk_needed(q, y->part, part_at(y->part, y->base))) {
-            young_write(q, y);
+            young_write_needed(q, y);
         } else {
             chunk_drop(q, y->part, y->base);
         }
@@ -131,7 +131,7 @@ void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimab
     list_each(it, (struct list *)&q->files) {
         const struct log_file *f = CONTAINER_OF(it, struct log_file, all);
         out->all += f->extent;
-        out->pinned += f->live == 0 && f->writes == 0 ? f->extent : 0;
+        out->pinned += f->live == 0 && f->writes == 0 ? file_size(q, f) : 0;
     }
 }
 
@@ -156,7 +156,7 @@ bool chunk_restore(struct queue_log *q, struct part *p, struct chunk c, uint64_t
     c.bytes = bytes & 0x3ffffff;
     c.file = file_find(q, number);
     c.file = c.file != NULL ? c.file : file_new(q, number);
-    c.file->live += bytes;
+    file_gain(c.file, bytes);
     c.file->pinned = true; /* the table is the newest snapshot's */
     c.file->extent = (uint64_t)c.at + bytes > c.file->extent ? (uint64_t)c.at + bytes : c.file->extent;
     *part_push(p) = c;

@@ -4,7 +4,7 @@
  * messages beyond young_bytes are written oldest first, unless nobody needs them any more; what was handed to write stays in memory
  * until the answer, and no more than young_bytes is on its way at a time (only a snapshot hands out everything). While writes fail one
  * chunk is tried whenever another one is full, so that a disk that is full for an hour is asked seldom and does not make small chunks. */
-#include "nodes/queue_node/log/queue_log_internal.h"
+#include "nodes/queue_node/log/queue_log_index.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -65,6 +65,7 @@ static struct log_file *place_take(struct queue_log *q, uint32_t bytes, uint32_t
             q->next_file++;
         }
         q->current = file_new(q, q->next_file++);
+        q->current->is_own = true;
         q->current_at = 0;
     }
     *at = (uint32_t)q->current_at;
@@ -93,8 +94,10 @@ static struct write *write_begin(struct queue_log *q, struct part *p, uint64_t b
     struct write *w = xmalloc(sizeof *w);
     *w = (struct write){.bytes = (uint32_t)bytes.len, .part = p, .base = base, .move = move};
     w->file = place_take(q, w->bytes, &w->at);
-    w->file->live += w->bytes;
+    file_gain(w->file, w->bytes);
     w->file->writes++;
+    q->sweep.written_bytes += w->bytes;
+    q->sweep.calm_passes = 0;
     w->file->extent = (uint64_t)w->at + w->bytes;
     list_push_back(&q->writes, &w->all);
     map_insert(&q->writes_by_place, &w->by_place, place_hash(w->file->number, w->at));
@@ -115,7 +118,7 @@ static void write_issue(struct queue_log *q, const struct write *w, slice_t byte
 void write_forget(struct write *w)
 {
     syn_assert(w != NULL && w->part != NULL && w->file->live >= w->bytes);
-    w->file->live -= w->bytes;
+    file_lose(w->file, w->bytes);
     w->part = NULL;
 }
 
@@ -124,6 +127,7 @@ void young_close(struct queue_log *q, struct young *y)
     struct chunk *c = part_at(y->part, y->base);
     syn_assert(c != NULL && c->state == CHUNK_OPEN && c->young == y);
     c->state = CHUNK_CLOSED;
+    c->wants_index = log_compacts(q); /* PBFT replicas close a chunk at the same entry, but write it at any time. */
     q->open_bytes -= c->bytes;
     chunk_data_fit(&y->data);
     list_remove(&y->link);
@@ -138,6 +142,12 @@ void young_write(struct queue_log *q, struct young *y)
 {
     struct chunk *c = part_at(y->part, y->base);
     syn_assert(c != NULL && c->state == CHUNK_CLOSED && c->young == y);
+    if (c->wants_index) {
+        index_insert(q, y->part, c, &y->data);
+        q->young_bytes += y->data.bytes.len - c->bytes;
+        c->bytes = (uint32_t)y->data.bytes.len & 0x3ffffff;
+        c->wants_index = 0;
+    }
     chunk_data_seal(&y->data, y->part->topic, y->part->partition, y->base);
     if (y->part->equal) {
         q->o.digest(q->o.arg, buf_slice(&y->data.bytes), part_digest(y->part, c));
@@ -174,7 +184,7 @@ void log_spill(struct queue_log *q)
             chunk_drop(q, y->part, y->base);
             continue;
         }
-        young_write(q, y);
+        young_write_needed(q, y);
         q->may_retry = false;
     }
 }
@@ -186,7 +196,7 @@ static void young_written(struct queue_log *q, const struct write *w, bool ok)
     struct young *y = c->young;
     q->writing_bytes -= c->bytes;
     if (!ok) {
-        w->file->live -= w->bytes;
+        file_lose(w->file, w->bytes);
         c->state = CHUNK_CLOSED;
         y->file = NULL;
         struct list *it = q->closed.next; /* those that are older failed before it */

@@ -216,6 +216,16 @@ uint64_t lanes_count_below(const struct partition *p, const uint64_t cursors[PRI
     return count;
 }
 
+uint64_t lanes_count_passed(const struct partition *p, uint64_t from, uint64_t end)
+{
+    uint64_t count = 0;
+    for (uint8_t priority = 1; p->lanes != NULL && priority <= LIMIT_PRIORITY; priority++) {
+        uint64_t until = p->lanes->floor[priority] < end ? p->lanes->floor[priority] : end;
+        count += until > from ? lane_rank(p, priority, until) - lane_rank(p, priority, from) : 0;
+    }
+    return count;
+}
+
 bool lane_load_item(struct partition *p, uint8_t priority, struct reader *r)
 {
     if (p->lanes == NULL) {

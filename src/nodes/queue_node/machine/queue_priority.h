@@ -54,6 +54,9 @@ uint64_t lanes_length(const struct partition *p);
 /* Counts the messages from `from` on that are below the cursor of their lane, and are not erased. */
 uint64_t lanes_count_below(const struct partition *p, const uint64_t cursors[PRIORITIES], uint64_t from);
 
+/* Counts the messages in [from, end) that are below the floor of their lane, including erased ones. */
+uint64_t lanes_count_passed(const struct partition *p, uint64_t from, uint64_t end);
+
 /* Appends an item from a snapshot. Returns false if it is malformed. */
 bool lane_load_item(struct partition *p, uint8_t priority, struct reader *r);
 

@@ -2,6 +2,9 @@
  * resized moves a bucket when it is searched, and that is all). */
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_retained.h"
+
+enum { PROBED_OFFSETS_MAX = 8192 }; /* A rewritten chunk can span millions. */
 
 static const struct partition *part_find(const struct queue_sm *sm, uint64_t topic, uint32_t number)
 {
@@ -273,7 +276,7 @@ static bool pends_within(const struct partition *p, uint64_t from, uint64_t to)
     }
     list_each(it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
-        if (to - from < pos->pends_by_offset.count) {
+        if (to - from < pos->pends_by_offset.count && to - from < PROBED_OFFSETS_MAX) {
             for (uint64_t offset = from; offset <= to; offset++) {
                 if (pend_find(pos, offset) != NULL) {
                     return true;
@@ -338,6 +341,9 @@ bool queue_sm_needs(const struct queue_sm *sm, uint64_t topic, uint32_t partitio
     to = to < p->end ? to : p->end - 1;
     if (from > to || to < p->start) {
         return false;
+    }
+    if (to >= p->floor && p->lanes != NULL && queue_sm_allows_rewrites(sm)) {
+        return lanes_need(p, from, to);
     }
     if (to >= p->floor) {
         uint64_t low = from > p->floor ? from : p->floor;

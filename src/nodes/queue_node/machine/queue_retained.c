@@ -1,0 +1,110 @@
+/* Implements queue_retained.h. A message is retained until the floor of its partition or lane has passed it, and then
+ * for as long as a pend or the record of its delay holds it. */
+#include "nodes/queue_node/machine/queue_retained.h"
+
+#include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_priority.h"
+#include "utils/array.h"
+
+bool queue_sm_allows_rewrites(const struct queue_sm *sm)
+{
+    return sm->cluster_version >= FEATURE_CHUNK_REWRITES;
+}
+
+/* Counts the messages in [from, to] that are not erased, and that no floor has passed. */
+static uint64_t count_unpassed(const struct partition *p, uint64_t from, uint64_t to)
+{
+    from = from > p->floor ? from : p->floor;
+    if (from > to) {
+        return 0;
+    }
+    size_t first_erased = part_erased_from(p, from), end_erased = part_erased_from(p, to + 1);
+    uint64_t passed = lanes_count_passed(p, from, to + 1);
+    for (size_t i = first_erased; i < end_erased && passed > 0; i++) {
+        passed -= part_has_passed(p, offset_set_at(&p->erased, i));
+    }
+    return to + 1 - from - part_gaps(p, from, to + 1) - (end_erased - first_erased) - passed;
+}
+
+/* A list of offsets, which may repeat. */
+struct holds {
+    uint64_t *offsets;
+    uint32_t n, cap;
+    uint64_t visited;
+};
+
+static void add_hold(struct holds *h, const struct partition *p, uint64_t offset, bool is_held)
+{
+    h->visited++;
+    if (is_held && (offset < p->floor || !part_erased(p, offset))) {
+        *array_push(h->offsets, h->n, h->cap) = offset;
+    }
+}
+
+/* Collects up to `most` holds on the passed messages in [from, to]. The caller frees the offsets. */
+static struct holds find_holds(const struct partition *p, uint64_t from, uint64_t to, uint32_t most)
+{
+    struct holds h = {.visited = p->n_positions};
+    delayed_each (d, p, from) {
+        if (d->offset > to || h.n == most) {
+            break;
+        }
+        add_hold(&h, p, d->offset, delayed_holds(d) && part_has_passed(p, d->offset));
+    }
+    list_each (it, (struct list *)&p->positions_all) {
+        const struct position *pos = CONTAINER_OF(it, struct position, all);
+        const struct pend *r = h.n < most ? position_seek(pos, from, (struct stream_id){0, 0}) : NULL;
+        for (; r != NULL && r->offset <= to && h.n < most; r = pend_next(r)) {
+            add_hold(&h, p, r->offset, pend_has_passed(r));
+        }
+    }
+    return h;
+}
+
+bool lanes_need(const struct partition *p, uint64_t from, uint64_t to)
+{
+    if (count_unpassed(p, from, to) > 0) {
+        return true;
+    }
+    struct holds h = find_holds(p, from, to, 1);
+    free(h.offsets);
+    return h.n > 0;
+}
+
+static int by_offset(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return x < y ? -1 : x > y;
+}
+
+static uint32_t count_rising(const struct holds *h)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < h->n; i++) {
+        count += i == 0 || h->offsets[i] > h->offsets[i - 1];
+    }
+    return count;
+}
+
+uint64_t queue_sm_count_needed(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t from,
+                               uint64_t to, uint64_t *work)
+{
+    const struct topic *t = topic_find_root(sm, topic);
+    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
+    if (p == NULL || from >= p->end || to < p->start) {
+        return 0;
+    }
+    to = to < p->end ? to : p->end - 1;
+    uint64_t count = count_unpassed(p, from, to);
+    if (t->config.stream || count == to + 1 - from) {
+        return count;
+    }
+    struct holds h = find_holds(p, from, to, UINT32_MAX);
+    if (count_rising(&h) < h.n) {
+        qsort(h.offsets, h.n, sizeof *h.offsets, by_offset);
+    }
+    count += count_rising(&h);
+    *work += h.visited;
+    free(h.offsets);
+    return count;
+}

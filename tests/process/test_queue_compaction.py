@@ -1,0 +1,54 @@
+"""Messages that stay for long do not keep the finished ones around them on disk."""
+import contextlib
+import os
+import shutil
+
+from harness import Cluster, retry, wait_for
+from queue_help import ack, consume, dead, message, publish
+from test_queue_disk import backlog_files, payload_of
+
+ROUNDS, JOB_BYTES, MIB = 400, 200_000, 1 << 20
+
+
+def stored_bytes(node):
+    total = 0
+    for name in backlog_files(node):
+        with contextlib.suppress(FileNotFoundError):
+            total += os.path.getsize(name)
+    return total
+
+
+def test_delayed_dead_and_starved_messages_keep_only_their_own_bytes():
+    with Cluster(3, env={'GROUPS': '1'}) as cluster:
+        client, kept = cluster.nodes[0].client(timeout=60), {}
+        retry(client.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', 1)
+        kinds = [('dead', 'PRIORITY', 1), ('delayed', 'DELAY', 86_400_000), ('starved',), ('starved',)]
+        for i in range(ROUNDS):
+            kind, *options = kinds[i % len(kinds)]
+            kept[publish(client, 't', f'{kind} {i}', *options)] = f'{kind} {i}'
+            publish(client, 't', payload_of(i, JOB_BYTES), 'PRIORITY', 1)
+        metric = 'synaxis_queue_topic_disk_bytes{'
+        wait_for('the metric to show the backlog', lambda: cluster.nodes[0].metric(metric) > 64 * MIB)
+
+        for _ in range(ROUNDS // len(kinds)):
+            poison, *jobs = consume(client, 't', count=1 + len(kinds), block=20_000)
+            retry(client.cmd, 'QUEUE.NACK', 't', 'GROUP', 'g', poison['receipt'], 'FATAL')
+            assert ack(client, 't', jobs) == len(kinds)
+        cluster.nodes[1].kill()
+        cluster.nodes[1].start()
+        for node in cluster.nodes:
+            wait_for(f'{node.name} to free its disk', lambda node=node: stored_bytes(node) <= 48 * MIB, 60)
+
+        cluster.nodes[2].kill()
+        shutil.rmtree(cluster.nodes[2].data)
+        cluster.nodes[2].start()
+        cluster.wait_ready()
+        for node in cluster.nodes:
+            node.kill()
+        cluster.start()
+        for node in cluster.nodes:
+            client = node.client(timeout=60)
+            found = map(message, retry(client.cmd, 'QUEUE.PEEK', 't', 0, 0, 'COUNT', ROUNDS))
+            assert {m['id']: m['payload'] for m in found} == kept
+            assert len(dead(client, 't')) == ROUNDS // len(kinds)
+            assert 'differs from the state' not in node.log()
