@@ -4,6 +4,7 @@
  * whose flush is over. Entries are known by a hash chain H(i) = h(H(i-1), term, type, payload), so that logs are compared without
  * comparing them. One canonical history per group holds what was applied first at each index. */
 #include "checks/check_lost_messages.h"
+#include "checks/check_queue_disk.h"
 #include "sim_cache.h"
 
 #include "communication/peer_codec.h"
@@ -373,6 +374,7 @@ void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group)
     }
     keyspace_count_restore(s, group, index);
     queue_check_stored(s, n, group);
+    queue_check_chunks(s, n, group);
     if (index > c->count) {
         sim_fail(s, "R13: n%u group %u restored a snapshot at index %llu, nobody applied more than %llu", n->index + 1, group,
                  (unsigned long long)index, (unsigned long long)c->count);

@@ -19,6 +19,7 @@ sim_files = files(
   'checks/check_divergence.c',
   'checks/check_keyspace.c',
   'checks/check_lost_messages.c',
+  'checks/check_queue_disk.c',
   'checks/check_messages.c',
   'checks/check_placement.c',
   'checks/check_sessions.c',

@@ -1,4 +1,5 @@
 /* One seed from start to end: the calendar's loop, phase one, phase two, the verdict (docs/internals/simulator.md, "A run"). */
+#include "checks/check_queue_disk.h"
 #include "checks/check_placement.h"
 #include "scenarios/gateways_scenario.h"
 #include "faults/operators.h"
@@ -295,7 +296,8 @@ static void phase_two(struct sim *s)
         if (pending > 0) {
             snprintf(why, sizeof why, "%u requests have no answer", pending);
         } else if (agreement_settled(s, why, sizeof why) && operators_settled(s, why, sizeof why) && sessions_settled(s, why, sizeof why) && cache_settled(s, why, sizeof why) &&
-                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why) && gateways_settled(s, why, sizeof why)) {
+                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why) && gateways_settled(s, why, sizeof why) &&
+                   queue_disk_settled(s, why, sizeof why)) {
             return;
         }
     }

@@ -1,0 +1,13 @@
+/* Checks the contents and the size of the message stores (docs/internals/queue.md, Q17 and "Compaction"). */
+#ifndef SYN_SIM_CHECKS_CHECK_QUEUE_DISK_H
+#define SYN_SIM_CHECKS_CHECK_QUEUE_DISK_H
+
+#include "sim_internal.h"
+
+/* Fails the run if a readable chunk of the replica lacks a needed message between its first and its last. */
+void queue_check_chunks(struct sim *s, const struct sim_node *n, uint32_t group);
+
+/* Does that for all replicas. Returns false, with the reason, while one of them exceeds the bound on disk use. */
+bool queue_disk_settled(struct sim *s, char *why, size_t size);
+
+#endif
