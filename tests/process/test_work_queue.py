@@ -272,3 +272,12 @@ def test_over_http_and_on_the_command_line():
         assert http.request('POST', '/nack', {**group, 'receipt': message['receipt'], 'mode': 'fatal', 'reason': 'x' * 9000})[0] == 200
         assert http.request('POST', '/consume', {**group, 'consumer_id': 'b'})[0] == 409
         assert cli('consume', 'jobs', '--group', 'g', '--shared', '--count', '2').split() == ['middle', 'low']
+
+
+def test_a_topic_delivers_with_noack():
+    with topic('PARTITIONS', 1, nodes=1) as (_, client):
+        for payload in ('first', 'second'):
+            retry(client.cmd, 'QUEUE.PUBLISH', 'jobs', payload)
+        [[_, entries]] = retry(client.cmd, 'XREADGROUP', 'GROUP', 'g', 'c', 'NOACK', 'STREAMS', 'jobs', '>')
+        assert [as_map(fields)['payload'] for _, fields in entries] == ['first', 'second']
+        wait_for('the acknowledgements', lambda: client.cmd('XPENDING', 'jobs', 'g')[0] == 0)

@@ -76,6 +76,7 @@ static void put_claimed(struct node *n, struct consume *x, const struct claimed 
 {
     struct reader r = reader_of(c->reply);
     uint32_t count = reply_head_get(&r).count;
+    struct buf acks = {0};
     for (uint32_t i = 0; i < count; i++) {
         struct delivery d;
         struct queue_message m;
@@ -85,6 +86,14 @@ static void put_claimed(struct node *n, struct consume *x, const struct claimed 
             put_stream_entry(b, &m);
         } else {
             put_message(b, x->topic, &d, d.receipt.partition, &m);
+        }
+        /* A topic would delete a message that is claimed with NOACK before the reply is built, so this node acknowledges it. */
+        if (x->o.no_ack && !x->topic->config.stream) {
+            queue_put_settle_item(&acks, &(struct settle_item){.kind = SETTLE_ACK, .receipt = d.receipt});
+            if (i + 1 == count || (i + 1) % LIMIT_CLAIM_MESSAGES == 0) {
+                queue_give_back(n, c->group, x->topic_id, buf_slice(&x->group), i % LIMIT_CLAIM_MESSAGES + 1, buf_slice(&acks));
+                buf_fini(&acks);
+            }
         }
     }
     uint32_t rest = reader_u32(&r);
@@ -165,7 +174,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
     r->arg2 = n->groups[group].hosted ? n->groups[group].applied_time : 0; /* for claim_is_late() */
     struct buf parts = {0};
     struct queue_claim c = {.topic = m->topic_id, .group = local_member_group(m), .consumer = local_member_consumer(m), .count = o->count,
-                            .visibility_ms = o->visibility_ms, .rotate = m->shared ? (uint32_t)hash_u64(r->seq) >> 1 : m->rotate, .no_ack = o->no_ack, .shared = m->shared, .max_bytes = o->max_bytes};
+                            .visibility_ms = o->visibility_ms, .rotate = m->shared ? (uint32_t)hash_u64(r->seq) >> 1 : m->rotate, .no_ack = o->no_ack && m->topic->config.stream, .shared = m->shared, .max_bytes = o->max_bytes};
     c.keeps_consumer = o->view == VIEW_STREAM && m->topic->config.stream && n->cluster_version >= FEATURE_REDIS_7_4;
     for (uint32_t i = first; i < m->n_parts && m->parts[i].group == group; i++) {
         buf_put_u32(&parts, m->parts[i].partition);
