@@ -9,12 +9,17 @@ cd "$(dirname "$0")/.." || exit 1
 case "${1:-}" in -h | --help) bench_times --help ;; esac
 messages=${1:-1000000} groups=${2:-100}
 
-report() { awk -v when="$1" '/^VmHWM/ { printf "%s: at most %d MB\n", when, $2 * 1024 / 1e6 }' "/proc/${sx_pid[1]}/status"; }
+report() {
+    awk -v when="$1 ($SECONDS s)" '{ mb[$1] = $2 * 1024 / 1e6 } END { printf "%s: %d MB, at most %d MB\n", when, mb["VmRSS:"], mb["VmHWM:"] }' \
+        "/proc/${sx_pid[1]}/status"
+}
 
 bench_need_synaxis
 bench_begin
 sx_start
-seq "$messages" | "$bin" queue publish reminders - --delay 30d --nodes "$sx_nodes" >/dev/null || die "publishing failed"
+redis-cli -p "${sx_resp[1]}" QUEUE.CREATE reminders >/dev/null
+seq -f "QUEUE.PUBLISH reminders %.0f DELAY $((30 * 24 * 3600 * 1000))" "$messages" |
+    redis-cli -p "${sx_resp[1]}" --pipe >/dev/null || die "publishing failed"
 report "$messages delayed messages"
 for group in $(seq "$groups"); do
     reply=$(redis-cli -p "${sx_resp[1]}" QUEUE.CONSUME reminders GROUP "g$group" CONSUMER worker SHARED)

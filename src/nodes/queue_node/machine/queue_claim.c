@@ -207,7 +207,9 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
             claim_again(sm, cl, r);
         } else {
             uint64_t offset = pos->next++;
+            uint32_t deferred = pos->n_deferred;
             claim_message(sm, cl, offset, part_priority(p, offset));
+            cl->steps -= pos->n_deferred > deferred ? position_defer_run(sm, pos, cl->steps - 1) : 0;
         }
     }
     if (pos->next != before) {

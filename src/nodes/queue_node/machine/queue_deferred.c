@@ -106,6 +106,21 @@ void position_take_delayed(struct queue_sm *sm, struct position *pos, struct del
     }
 }
 
+uint64_t position_defer_run(struct queue_sm *sm, struct position *pos, uint64_t most)
+{
+    uint64_t count = 0, room = bound_of(sm->opt.bounds, BOUND_DELAYED) * LIMIT_DELAYED_FACTOR;
+    delayed_each (d, pos->part, pos->next) {
+        if (count == most || pos->n_delayed >= room || d->offset != pos->next || d->is_due || d->priority > 0 ||
+            !position_can_defer(sm, pos, d)) {
+            break;
+        }
+        pos->next++;
+        position_set_deferred(sm, pos, d, true);
+        count++;
+    }
+    return count;
+}
+
 void position_undefer_key(struct queue_sm *sm, struct position *pos, struct message_key key)
 {
     struct delayed *d = pos->n_deferred > 0 ? part_deferred_of_key(sm, pos->part, key) : NULL;

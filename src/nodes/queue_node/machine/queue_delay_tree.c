@@ -53,7 +53,9 @@ static void include(struct delayed *d, const struct delayed *child)
 static struct delayed *summarise(struct delayed *d)
 {
     d->subtree_size = 1;
-    d->earliest_ms = d->due_ms;
+    if (d->is_due) {
+        d->earliest_ms = d->due_ms;
+    }
     for (uint32_t i = 0; d->is_due && i < d->n_words; i++) {
         d->bits[i].subtree = d->bits[i].own;
     }

@@ -7,16 +7,20 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 struct delayed {
-    struct queue_due due; /* is armed until it is due */
+    union {
+        struct queue_due due; /* until it is due */
+        struct {
+            uint64_t due_bytes;   /* partition.bytes_total when it became due, from which RETENTION counts */
+            uint64_t earliest_ms; /* the lowest due_ms of its subtree */
+        };
+    };
     struct partition *part;
     uint64_t offset, due_ms;
-    uint64_t due_bytes;  /* partition.bytes_total when it became due, from which RETENTION counts */
     struct stream_id id; /* This and the key are set only in an upgraded partition. */
     struct message_key key;
     struct map_node by_key; /* in delay_index.by_key while it has a key and n_deferring is not 0 */
 
     struct delayed *left, *right;
-    uint64_t earliest_ms; /* the lowest due_ms of its subtree */
     /* One bit for each position that has deferred the message, and the union over its subtree, which only a tree of
      * due messages maintains. The array is owned. */
     struct slot_bits {

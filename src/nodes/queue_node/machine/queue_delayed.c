@@ -118,10 +118,10 @@ struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const stru
     struct delayed *d = xmalloc(sizeof *d);
     *d = *fields;
     d->part = p;
-    d->due.kind = QDUE_DELAYED;
     d->in_snapshot = sm->snap_writer.generation; /* No view has it, so it needs no copy. */
-    timer_init(&d->due.timer);
     if (!d->is_due) {
+        d->due.kind = QDUE_DELAYED;
+        timer_init(&d->due.timer);
         wheel_set(&sm->wheel, &d->due.timer, d->due_ms);
     }
     *(struct delayed **)vec_push(&p->delayed, sizeof d) = d;
@@ -183,8 +183,10 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d)
             position_set_deferred(sm, pos, d, false);
         }
     }
-    wheel_cancel(&sm->wheel, &d->due.timer);
-    p->n_delayed -= !d->is_due;
+    if (!d->is_due) {
+        wheel_cancel(&sm->wheel, &d->due.timer);
+        p->n_delayed--;
+    }
     if (p->is_upgraded) {
         part_dirty(sm, p);
     }
@@ -245,7 +247,9 @@ void delays_free(struct queue_sm *sm, struct partition *p)
     for (size_t at = 0; p->delays != NULL && map_take(&p->delays->by_key, &at) != NULL;) {
     }
     for (size_t i = 0; i < p->delayed.len; i++) {
-        wheel_cancel(&sm->wheel, &delayed_at(p, i)->due.timer);
+        if (!delayed_at(p, i)->is_due) {
+            wheel_cancel(&sm->wheel, &delayed_at(p, i)->due.timer);
+        }
         delayed_free(delayed_at(p, i));
     }
     if (p->delays != NULL) {

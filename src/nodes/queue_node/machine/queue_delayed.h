@@ -98,6 +98,10 @@ bool position_can_defer(const struct queue_sm *sm, const struct position *pos, c
 /* Sets aside a message that the position has just taken, with a bit or a pend. */
 void position_take_delayed(struct queue_sm *sm, struct position *pos, struct delayed *d);
 
+/* Defers the messages from the position's `next` on for as long as they are not due, but at most `most`, and returns
+ * their number. It is a shortcut for a claim, which a million delayed messages would otherwise keep busy. */
+uint64_t position_defer_run(struct queue_sm *sm, struct position *pos, uint64_t most);
+
 /* Returns the message with this key that some position has deferred, or NULL. */
 struct delayed *part_deferred_of_key(const struct queue_sm *sm, const struct partition *p, struct message_key key);
 
