@@ -167,7 +167,7 @@ void services_replica_removed(struct node *n, struct node_group *g)
 
 void services_before_install(struct node *n, struct node_group *g)
 {
-    doors_group_ended(n, g);
+    watches_report_gap(n, g);
     queue_before_install(n, g);
     waiters_recheck(n);
     cache_end_memory(n, g);

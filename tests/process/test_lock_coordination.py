@@ -142,6 +142,8 @@ def test_unblocking_and_revoked_rights():
         expect_error('NOPERM', client.cmd_reply)
         admin.cmd('ACL', 'SETUSER', 'ann', '%R~r')
         assert client.read_push(30) == MOVED
+        admin.cmd('LOCK.FORCE', 'r', 'REASON', 'test')
+        assert client.read_push(30)[2] == 'forced'
 
 
 def test_a_node_without_a_quorum_tells_its_watchers_and_observers():
@@ -155,7 +157,7 @@ def test_a_node_without_a_quorum_tells_its_watchers_and_observers():
             assert isinstance(observer.read(30), RespError)
 
 
-def test_a_snapshot_ends_a_watch_and_wakes_an_observer():
+def test_a_snapshot_tells_a_watcher_and_wakes_an_observer():
     needs_raft('it looks for a Raft follower')
     with started(3, GROUPS='1', REQUEST_TIMEOUT='60s') as cluster:
         leader = cluster.preferred_leader()

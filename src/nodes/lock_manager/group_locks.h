@@ -134,5 +134,7 @@ bool doors_want_events(const struct node *n);
 /* Cancels the subscriptions to resources of `g`, whose events this node may miss, and pushes "moved" to their
  * clients. */
 void doors_group_ended(struct node *n, struct node_group *g);
+/* Tells the group's watchers that they may have missed events. Their subscriptions stay. */
+void watches_report_gap(struct node *n, const struct node_group *g);
 
 #endif

@@ -151,7 +151,7 @@ static const struct command ROWS[] = {
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
      "[DOT] [GROUP group]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",
-     "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. The event moved ends the subscription, because events may be missing: watch again, at another node if this one refuses, and then read LOCK.INFO.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+     "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. After the event moved, some may be missing: watch again, at another node if this one refuses, and then read LOCK.INFO.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Cancels LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", NO_NAMES},
 };

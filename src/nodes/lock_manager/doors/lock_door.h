@@ -107,8 +107,8 @@ void watch_add(struct node *n, struct conn *c, slice_t name);
 bool watch_remove(struct node *n, struct conn *c, slice_t name);
 /* Cancels all LOCK.WATCH subscriptions of the connection. */
 void watch_drop_all(struct node *n, struct conn *c);
-/* Pushes "moved" to the subscription's connection `c`, and frees the subscription. */
-void watch_end(struct node *n, struct conn *c, struct watch *take_w);
+/* Pushes "moved" to the subscription's connection `c`. */
+void watch_report_gap(struct node *n, struct conn *c, struct watch *w);
 
 /* watch_gaps.c */
 /* Checks once a second whether subscriptions may have missed events, and ends those. */

@@ -169,12 +169,12 @@ void doors_lock_events(struct node *n, struct node_group *g, const struct lock_o
     buf_fini(&event);
 }
 
-void watch_end(struct node *n, struct conn *c, struct watch *take_w)
+void watch_report_gap(struct node *n, struct conn *c, struct watch *w)
 {
     struct buf push = {0};
-    put_push(&push, name_strip_db_prefix(c, slice_of(take_w->name, take_w->name_len)), "moved", 0, SLICE_NONE);
+    put_push(&push, name_strip_db_prefix(c, slice_of(w->name, w->name_len)), "moved", 0, SLICE_NONE);
     conn_push(n, c, buf_slice(&push));
-    watch_free(lock_doors(n), take_w);
+    w->missed = false;
     buf_fini(&push);
 }
 
@@ -188,7 +188,8 @@ void doors_group_ended(struct node *n, struct node_group *g)
         list_each_safe(of_conn, &lock_conn(c)->watches) {
             struct watch *w = CONTAINER_OF(of_conn, struct watch, of_conn);
             if (lock_home(n, slice_of(w->name, w->name_len)) == g->id) {
-                watch_end(n, c, w);
+                watch_report_gap(n, c, w);
+                watch_free(lock_doors(n), w);
             }
         }
     }

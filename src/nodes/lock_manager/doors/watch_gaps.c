@@ -1,16 +1,32 @@
-/* Ends the LOCK.WATCH subscriptions that may have missed events. To its watchers, a node that is cut off looks like an
- * idle lock. The node therefore probes each watched group with a linearizable read, which needs a quorum. */
+/* Tells the LOCK.WATCH subscriptions when they may have missed events. To its watchers, a node that is cut off looks
+ * like an idle lock. The node therefore probes each watched group with a linearizable read, which needs a quorum. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "nodes/doors/auth/access_check.h"
 
 enum { CHECK_MS = 1000 };
 
+void watches_report_gap(struct node *n, const struct node_group *g)
+{
+    if (n->doors == NULL) {
+        return;
+    }
+    list_each (it, &n->doors->all) {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        list_each_safe (of_conn, &lock_conn(c)->watches) {
+            struct watch *w = CONTAINER_OF(of_conn, struct watch, of_conn);
+            if (c->proto == 3 && lock_home(n, slice_of(w->name, w->name_len)) == g->id) {
+                watch_report_gap(n, c, w);
+            }
+        }
+    }
+}
+
 static void done_probe(struct node *n, struct request *r, struct reply a)
 {
     group_locks(&n->groups[r->group])->probing = false;
     if (a.kind != REPLY_RESULT) {
-        doors_group_ended(n, &n->groups[r->group]);
+        watches_report_gap(n, &n->groups[r->group]);
     }
 }
 
@@ -34,7 +50,7 @@ static void check_watches(struct node *n, struct conn *c)
         struct watch *w = CONTAINER_OF(it, struct watch, of_conn);
         slice_t stored = slice_of(w->name, w->name_len), name = name_strip_db_prefix(c, stored);
         if (w->missed && c->proto == 3 && access_may_push(n, c, "LOCK.WATCH", &name)) {
-            watch_end(n, c, w);
+            watch_report_gap(n, c, w);
         } else {
             group_locks(&n->groups[lock_home(n, stored)])->watched = true;
         }
