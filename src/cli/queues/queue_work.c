@@ -28,7 +28,7 @@ enum { TICK_MS = 20, REPORT_MS = 5000, REQUEST_MS = 30000, VARIABLE_BYTES_MAX = 
 
 struct work {
     struct cli *c;
-    _Atomic int code;              /* the exit code, once a command could not be started */
+    _Atomic int code;              /* the exit code, once commands cannot work */
     _Atomic uint64_t report_at_ms; /* Failed requests are not reported before this time. */
 };
 
@@ -201,6 +201,12 @@ static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
     supervise(&w->c->opt, m, child);
     if (m->reason[0] == '\0') {
         return SYNAXIS_DONE;
+    }
+    struct pollfd output = {.fd = STDOUT_FILENO};
+    if (poll(&output, 1, 0) > 0 && output.revents & POLLERR) { /* Every further command would fail in the same way. */
+        report(w->c, "stopping", "the reader of standard output has gone");
+        w->code = CLI_FAILED;
+        worker_give_up(m);
     }
     report(w->c, m->id, m->reason);
     return SYNAXIS_RETRY;
