@@ -5,6 +5,8 @@ import shutil
 
 from harness import Cluster, retry, wait_for
 from queue_help import ack, consume, dead, message, publish
+from resp import RespError
+from test_disk import small_tmpfs
 from test_queue_disk import backlog_files, payload_of
 
 ROUNDS, JOB_BYTES, MIB = 400, 200_000, 1 << 20
@@ -52,3 +54,27 @@ def test_delayed_dead_and_starved_messages_keep_only_their_own_bytes():
             assert {m['id']: m['payload'] for m in found} == kept
             assert len(dead(client, 't')) == ROUNDS // len(kinds)
             assert 'differs from the state' not in node.log()
+
+
+def test_compaction_frees_a_full_disk_without_using_up_its_reserve():
+    with small_tmpfs('300m') as place, Cluster(1, env={'GROUPS': '3'}, start=False) as cluster:
+        node = cluster.all[0]
+        node.data = node.env['DATA_DIR'] = os.path.join(place, 'data')
+        cluster.start()
+        client, jobs = node.client(timeout=60), 0
+
+        def accepts(*command):
+            try:
+                return bool(retry(client.cmd, *command))
+            except RespError as error:
+                assert str(error).startswith('FULL'), error
+                return False
+
+        command = ('QUEUE.PUBLISH', 't', payload_of(0, 60_000), 'KEY')
+        while accepts(*command, jobs, 'DELAY', 86_400_000) and accepts(*command, jobs):
+            jobs += 1
+        full = stored_bytes(node)
+        while jobs > 0:
+            jobs -= ack(client, 't', consume(client, 't', count=20, block=20_000))
+        wait_for('the files to shrink', lambda: stored_bytes(node) < 0.75 * full, 120)
+        wait_for('a write', lambda: accepts('SET', 'key', 1), 60)

@@ -86,7 +86,8 @@ static void run_disk(struct fake_backlog *b)
 static void compact(void)
 {
     for (int i = 0; i < ROUNDS; i++) {
-        queue_log_set_conditions(disk.q, &(struct compaction_conditions){.has_changed = i == 0});
+        queue_log_set_conditions(disk.q,
+                                 &(struct compaction_conditions){.has_changed = i == 0, .spare_bytes = UINT64_MAX});
         queue_log_tidy(disk.q);
         run_disk(&disk);
     }

@@ -33,6 +33,8 @@ struct queue_machine {
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
     struct leader_entry due, topics_due; /* TICK */
+    bool has_logged_damage;       /* This and the next belong to queue_compaction.c. */
+    uint64_t tidied_file_bytes;   /* group_space.file_bytes when the group was last idle */
     struct leader_entry memory;   /* QUEUE_OP_MEMORY */
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;

@@ -10,6 +10,8 @@
 enum {
     OP_REWRITES = 160,                   /* It differs from every queue_op_kind, and from the steps of adoption. */
     NODE_SLACK_BYTES = 32 * 1024 * 1024, /* for all groups together */
+    LOG_RESERVE_BYTES = 8 * 1024 * 1024, /* Compaction leaves this much of a nearly full disk to the log. */
+    TIGHT_BYTES = 64 * 1024 * 1024,      /* With less headroom, it treats the disk as nearly full. */
 };
 
 /* A machine that only collects the messages of a Raft leader's snapshot has no version of its own. */
@@ -54,12 +56,15 @@ void compaction_continue(struct node *n, struct node_group *g)
     buf_fini(&op);
 }
 
-/* Emptied files are deleted after the next snapshot, which under Raft needs a newer entry than the last one. In an idle
- * group, an operation that settles nothing provides it. */
-static void enable_snapshot(struct node *n, const struct node_group *g)
+/* Emptied files are deleted after the next snapshot, which under Raft needs a newer entry than the last one. A node
+ * also learns its free space only when it writes to the log. In an idle group, an operation that settles nothing serves
+ * both. */
+static void write_if_needed(struct node *n, const struct node_group *g)
 {
-    if (!consensus_is_bft(n->opt.protocol) && g->applied == g->snapshot_index && g->leader != 0 &&
-        g->receiver == NULL && g->space.dead_bytes > 0 && space_wants_snapshot(n, g)) {
+    bool awaits_snapshot = g->applied == g->snapshot_index && g->space.dead_bytes > 0 && space_wants_snapshot(n, g);
+    bool has_copied = g->space.file_bytes != group_queue(g)->tidied_file_bytes && compacts(queue_machine(g));
+    if (!consensus_is_bft(n->opt.protocol) && g->leader != 0 && g->receiver == NULL &&
+        (awaits_snapshot || has_copied)) {
         struct request *r = request_new(n, g->id, REQUEST_WRITE, false, request_done_ignore);
         struct queue_head head = {.kind = QUEUE_OP_SETTLE,
                                   .req = request_id_of(n, r),
@@ -72,19 +77,48 @@ static void enable_snapshot(struct node *n, const struct node_group *g)
     }
 }
 
+/* Returns how much a group may copy on a nearly full disk. Only one does at a time, and the largest snapshot must still
+ * fit, because it is what frees the emptied file. */
+static uint64_t spare_bytes(const struct node *n, const struct node_group *g)
+{
+    uint64_t reserve = LOG_RESERVE_BYTES;
+    for (const struct node_group *other = n->groups; other < n->groups + n->opt.groups; other++) {
+        uint64_t needed = LOG_RESERVE_BYTES + other->space.state_bytes + other->space.grown_bytes;
+        reserve = needed > reserve ? needed : reserve;
+        bool precedes = other < g || !queue_log_is_emptying(queue_machine(g)->log);
+        if (precedes && queue_machine(other) != NULL && queue_log_is_emptying(queue_machine(other)->log)) {
+            return 0;
+        }
+    }
+    return n->disk.free_bytes > reserve ? n->disk.free_bytes - reserve : 0;
+}
+
 void compaction_tick(struct node *n, struct node_group *g)
 {
     bool is_bft = consensus_is_bft(n->opt.protocol);
+    uint64_t headroom = space_headroom_bytes(n);
+    bool is_tight = n->disk.low || headroom < TIGHT_BYTES;
     struct compaction_conditions conditions = {.has_changed = g->applied != group_queue(g)->tidied_index,
-                                               .is_space_low = n->disk.low,
+                                               .is_space_low = is_tight,
+                                               .spare_bytes =
+                                                   is_tight ? spare_bytes(n, g) : headroom / 4 / n->opt.groups,
                                                .is_backup = is_bft && g->may.turn > 0,
                                                .chunk_limit = is_bft ? bound_of(n->opt.bounds, BOUND_CHUNKS) : 0};
     group_queue(g)->tidied_index = g->applied;
     queue_log_set_conditions(queue_machine(g)->log, &conditions);
     queue_log_tidy(queue_machine(g)->log);
     compaction_continue(n, g);
+    if (!group_queue(g)->has_logged_damage && queue_log_has_found_damage(queue_machine(g)->log)) {
+        group_queue(g)->has_logged_damage = true;
+        node_log(
+            n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id),
+            "group %u: messages on this node's disk could not be read, so their file is not "
+            "compacted; check the disk, and if they are damaged, move the data directory away and let the node rejoin",
+            g->id);
+    }
     if (!conditions.has_changed) {
-        enable_snapshot(n, g);
+        write_if_needed(n, g);
+        group_queue(g)->tidied_file_bytes = g->space.file_bytes;
     }
 }
 

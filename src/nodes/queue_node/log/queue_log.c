@@ -30,6 +30,7 @@ struct queue_log *queue_log_new(const struct queue_log_options *o)
     q->o.cache_bytes = or_default(o->cache_bytes, CACHE_BYTES_DEFAULT, UINT64_MAX);
     q->o.file_bytes = or_default(o->file_bytes, FILE_BYTES_DEFAULT, FILE_BYTES_MAX);
     q->next_file = o->file_base;
+    q->sweep.conditions.spare_bytes = UINT64_MAX;
     map_init(&q->parts_by_id);
     map_init(&q->files_by_number);
     map_init(&q->writes_by_place);

@@ -9,11 +9,18 @@ struct compaction_conditions {
     bool has_changed;     /* Entries have been applied since the last report. */
     bool is_space_low;    /* The store then empties one file before it begins with the next. */
     bool is_backup;       /* Under PBFT, the primary gets some time to propose a rewrite first. */
+    uint64_t spare_bytes; /* how much it may copy until the next report */
     uint64_t chunk_limit; /* the limit of queue_log_full(), or 0 */
 };
 
 /* Reports the circumstances for the next queue_log_tidy(). */
 void queue_log_set_conditions(struct queue_log *q, const struct compaction_conditions *conditions);
+
+/* Returns true while the store is emptying a file because space is low. */
+bool queue_log_is_emptying(const struct queue_log *q);
+
+/* Returns true if the sweep has ever met a chunk that could not be read. */
+bool queue_log_has_found_damage(const struct queue_log *q);
 
 /* Continues the work that was waiting for the disk, or for queue_log_take_rewrites(). */
 void queue_log_compact(struct queue_log *q);

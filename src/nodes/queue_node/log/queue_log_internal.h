@@ -90,6 +90,7 @@ struct log_file {
     uint64_t padding;                  /* what fills up their last sectors */
     uint64_t extent;                   /* end of the last chunk that was written to it, or named in the table */
     uint64_t need;                     /* of the snapshot being made: bytes of it that must be durable */
+    uint64_t swept;                    /* an estimate of its needed bytes, from the visits of this pass */
     uint32_t writes;                   /* on their way, living or not */
     bool is_own;                       /* This queue_log has written all of it. */
     bool pinned;                       /* named by the newest snapshot, made or restored */
@@ -141,7 +142,8 @@ struct sweep {
     uint64_t written_bytes;
     bool empties_files;
     uint32_t calm_passes;              /* passes over all partitions since there was a change or work to do */
-    uint64_t focus;                    /* the first file with work to do in this pass, or 0 */
+    uint64_t focus, focus_round;       /* while space is low, the file that is being emptied or 0, and since when */
+    bool has_found_damage;
 };
 
 /* The rewrites in progress (queue_log_rewrite.c). The byte counts are those of the chunks to be replaced. */

@@ -11,6 +11,7 @@ enum {
     BYTES_PER_CREDIT = 128, /* Writing or rewriting so many bytes earns one unit. */
     CALM_PASSES = 3,        /* After so many passes without a change, a round visits only SWEEP_CHUNKS. */
     BACKUP_WAIT_ROUNDS = 8,
+    FOCUS_ROUNDS_MAX = 30, /* A file that cannot be emptied holds up the others for this long. */
     JOIN_CHUNKS_MIN = 8,
     PLAN_CHUNKS_MAX = 64,
 };
@@ -61,20 +62,49 @@ static void begin_round(struct queue_log *q)
     if (s->empties_files && q->current != NULL && is_worth_emptying(q, q->current)) {
         current_leave(q);
     }
+    const struct log_file *focus = file_find(q, s->focus);
+    if (!s->conditions.is_space_low || focus == NULL || focus->live == 0 ||
+        s->round > s->focus_round + FOCUS_ROUNDS_MAX) {
+        s->focus = 0;
+    }
     s->calm_passes = s->empties_files ? 0 : s->calm_passes;
     s->parts_left = q->parts_by_id.count;
     s->written_bytes = 0;
     s->round++;
 }
 
-/* Returns true if the chunk may be copied now. Space is gained only once a file is empty, so a pass keeps to one file
- * while space is low. */
+/* Space is gained only once a file is empty. While it is low, the sweep therefore keeps to one file: that with the
+ * smallest share of needed bytes, provided that they fit. This is called at the end of a pass. */
+static void choose_focus(struct queue_log *q)
+{
+    struct sweep *s = &q->sweep;
+    const struct log_file *best = NULL;
+    list_each (it, &q->files) {
+        const struct log_file *f = CONTAINER_OF(it, struct log_file, all);
+        bool pays = f->swept > 0 && f->swept < s->conditions.spare_bytes && 5 * f->swept < 3 * f->extent;
+        best = pays && (best == NULL || f->swept * best->extent < best->swept * f->extent) ? f : best;
+    }
+    if (best != NULL && s->focus == 0 && s->conditions.is_space_low) {
+        s->focus = best->number;
+        s->focus_round = s->round;
+        s->calm_passes = 0;
+        if (best == q->current) {
+            current_leave(q);
+        }
+    }
+    list_each (it, &q->files) {
+        CONTAINER_OF(it, struct log_file, all)->swept = 0;
+    }
+}
+
+/* Returns true if the chunk may be copied now. Its whole size counts, because the estimate may be too low. */
 static bool may_copy(struct queue_log *q, const struct chunk *c)
 {
     struct sweep *s = &q->sweep;
+    bool may = (!s->conditions.is_space_low || s->focus == c->file->number) && c->bytes <= s->conditions.spare_bytes;
+    s->conditions.spare_bytes -= may ? c->bytes : 0;
     s->calm_passes = 0;
-    s->focus = s->focus != 0 ? s->focus : c->file->number;
-    return !s->conditions.is_space_low || s->focus == c->file->number;
+    return may;
 }
 
 static bool is_near_chunk_limit(const struct queue_log *q)
@@ -134,7 +164,7 @@ static bool plan_rewrite(struct queue_log *q, const struct part *p, uint32_t i, 
     struct chunk *c = part_chunk(p, i);
     bool is_wasteful = may_be_wasteful(q, p, c, needed);
     bool is_wanted = is_wasteful || (!q->sweep.conditions.is_space_low && is_small(q, p, i));
-    bool joins = is_wanted && has_waited(&q->sweep, c) && (!is_wasteful || may_copy(q, c));
+    bool joins = is_wanted && has_waited(&q->sweep, c) && may_copy(q, c);
     if (!is_wanted && c->notes != NULL) {
         c->notes->wanted_in = 0;
     }
@@ -163,6 +193,10 @@ static void visit(struct queue_log *q, struct part *p, uint32_t i, struct plan *
         chunk_release(q, p, c);
         return;
     }
+    if (c->state == CHUNK_STORED) {
+        c->file->swept += c->bytes * (needed < c->count ? needed : c->count) / c->count + padding_of(c->bytes);
+    }
+    q->sweep.has_found_damage |= c->damaged;
     c->damaged = 0; /* The disk may work again. */
     if (c->state != CHUNK_STORED || q->failing) {
         submit(q, p, plan);
@@ -170,7 +204,7 @@ static void visit(struct queue_log *q, struct part *p, uint32_t i, struct plan *
     }
     bool is_rewritten = log_compacts(q) && plan_rewrite(q, p, i, needed, plan);
     if (!is_rewritten && !c->moving && q->n_moves < MOVES_MAX && c->file != q->current && c->file->writes == 0 &&
-        is_worth_emptying(q, c->file) && may_copy(q, c)) {
+        (c->file->number == q->sweep.focus || is_worth_emptying(q, c->file)) && may_copy(q, c)) {
         move_begin(q, p, c);
     }
 }
@@ -206,7 +240,7 @@ void sweep_skip_partition(struct queue_log *q)
     s->offset = 0;
     if (s->part == NULL) {
         s->calm_passes += s->calm_passes < CALM_PASSES;
-        s->focus = 0;
+        choose_focus(q);
     }
 }
 
@@ -235,6 +269,16 @@ void queue_log_set_conditions(struct queue_log *q, const struct compaction_condi
 {
     q->sweep.conditions = *conditions;
     q->sweep.calm_passes = conditions->has_changed ? 0 : q->sweep.calm_passes;
+}
+
+bool queue_log_is_emptying(const struct queue_log *q)
+{
+    return q->sweep.focus != 0;
+}
+
+bool queue_log_has_found_damage(const struct queue_log *q)
+{
+    return q->sweep.has_found_damage;
 }
 
 void queue_log_tidy(struct queue_log *q)
