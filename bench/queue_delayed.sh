@@ -26,7 +26,7 @@ for group in $(seq "$groups"); do
     [ -z "$reply" ] || die "a consumer got '$reply'"
 done
 report "with $groups consumer groups"
-kill -9 "${sx_pid[1]}" && wait "${sx_pid[1]}" 2>/dev/null
+quit KILL "${sx_pid[1]}"
 sx_start_node 1
 sx_wait_ready 1
 report "after a restart"
