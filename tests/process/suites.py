@@ -55,6 +55,7 @@ FULL_ONLY = [
     'test_unwell_node',
     'test_full_disks',
     'test_gateway_input',
+    'test_queue_compaction.test_compaction_frees_a_full_disk_without_using_up_its_reserve',
     'test_gateway_job_queues',
     'test_gateway_deployment.test_compose_merges_the_example',
     'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',

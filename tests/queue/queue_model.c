@@ -53,6 +53,10 @@ void model_time(struct model *m, uint64_t now)
 {
     m->now = now;
     for (int k = 0; k < MODEL_PARTS; k++) {
+        struct model_part *p = &m->parts[k];
+        for (uint64_t i = 0; i < p->end; i++) {
+            p->end_when_due[i] = p->end_when_due[i] == 0 && p->not_before[i] <= now ? p->end : p->end_when_due[i];
+        }
         for (int n = 0; n < MODEL_GROUPS; n++) {
             struct model_group *g = &m->parts[k].groups[n];
             for (uint64_t i = 0; i < g->next; i++) {
@@ -73,6 +77,7 @@ void model_publish(struct model *m, uint32_t part, uint32_t key, uint64_t delay)
     syn_assert(p->end < MODEL_MESSAGES);
     p->key[p->end] = m->config.ordered ? key : 0;
     p->not_before[p->end] = delay ? m->now + delay : 0;
+    p->is_kept[p->end] = delay > 0 && m->config.retention_bytes > 0 && test_cluster_version() >= FEATURE_QUEUE_CONTROL;
     p->end++;
 }
 
@@ -87,6 +92,50 @@ static void deliver(struct model *m, struct model_group *g, uint64_t offset, uin
     *d = (struct delivery){{part, g->generation, offset, 0}, c->deliveries, {0, 0}};
 }
 
+static void set_aside(struct model *m, struct model_part *p, struct model_group *g, uint64_t offset)
+{
+    g->copy[offset].state = M_BLOCKED;
+    if (!key_busy(p, g, offset)) {
+        ready(m, &g->copy[offset], p->not_before[offset]);
+    }
+}
+
+static void expire(struct model *m, struct model_part *p, uint64_t offset)
+{
+    bool has_group = false, is_lost = false;
+    for (struct model_group *g = p->groups; g < p->groups + MODEL_GROUPS; g++) {
+        has_group |= g->made;
+        if (offset < g->next && g->copy[offset].state != M_DONE && g->copy[offset].delivery == 0) {
+            g->copy[offset].state = M_DONE;
+            unblock(m, p, g);
+            is_lost = true;
+        }
+    }
+    p->is_kept[offset] = false;
+    p->expired += (is_lost || !has_group) && (offset < p->floor || model_consumed(p, offset));
+}
+
+void model_retain(struct model *m, uint32_t part, uint64_t most, uint64_t floor)
+{
+    struct model_part *p = &m->parts[part];
+    for (uint64_t i = 0; i < p->end; i++) {
+        if (p->is_kept[i] && p->end_when_due[i] != 0 && p->end - p->end_when_due[i] > most) {
+            expire(m, p, i);
+        }
+    }
+    for (; p->floor < floor; p->floor++) {
+        p->expired += !p->is_kept[p->floor] && !model_consumed(p, p->floor);
+        for (struct model_group *g = p->groups; g < p->groups + MODEL_GROUPS; g++) {
+            if (g->made && g->next == p->floor) {
+                g->copy[g->next++].state = M_DONE;
+                if (p->is_kept[p->floor]) {
+                    set_aside(m, p, g, p->floor);
+                }
+            }
+        }
+    }
+}
+
 /* It begins at the partition's start: with what others still have. */
 static void group_make(struct model *m, struct model_part *p, struct model_group *g)
 {
@@ -95,6 +144,9 @@ static void group_make(struct model *m, struct model_part *p, struct model_group
     g->next = p->floor;
     for (uint64_t i = 0; i < p->floor; i++) {
         g->copy[i].state = M_DONE;
+        if (p->is_kept[i]) {
+            set_aside(m, p, g, i);
+        }
     }
     for (uint64_t i = 0; i < p->floor && m->config.retention_bytes == 0; i++) {
         for (int n = 0; n < MODEL_GROUPS; n++) {
@@ -222,7 +274,7 @@ void model_floor(struct model *m, uint32_t part)
 bool model_there(const struct model *m, uint32_t part, uint64_t offset)
 {
     const struct model_part *p = &m->parts[part];
-    bool held = offset >= p->floor && offset < p->end;
+    bool held = (offset >= p->floor && offset < p->end) || p->is_kept[offset];
     for (int n = 0; n < MODEL_GROUPS; n++) {
         enum model_state s = p->groups[n].copy[offset].state;
         held = held || (p->groups[n].made && s != M_DONE && s != M_BACKLOG);

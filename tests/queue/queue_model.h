@@ -24,6 +24,9 @@ struct model_part {
     uint64_t floor, end, expired;
     uint32_t key[MODEL_MESSAGES];
     uint64_t not_before[MODEL_MESSAGES];
+    /* RETENTION counts from when a delayed message is due. Until then and that long, it is kept whatever the floor. */
+    bool is_kept[MODEL_MESSAGES];
+    uint64_t end_when_due[MODEL_MESSAGES]; /* 0 until it is due */
     struct model_group groups[MODEL_GROUPS];
 };
 struct model {
@@ -40,6 +43,8 @@ bool model_settle(struct model *m, uint32_t part, int group, const struct settle
 void model_release(struct model *m, int group, int consumer);
 uint32_t model_redrive(struct model *m, int group, uint32_t count);
 void model_floor(struct model *m, uint32_t part);              /* after each of the above */
+/* Deletes the delayed messages that `most` others have followed since they were due, and raises the floor. */
+void model_retain(struct model *m, uint32_t part, uint64_t most, uint64_t floor);
 uint64_t model_start(const struct model *m, uint32_t part);
 bool model_there(const struct model *m, uint32_t part, uint64_t offset); /* somebody may still get it */
 bool model_consumed(const struct model_part *p, uint64_t offset);       /* every group took it up */

@@ -60,16 +60,7 @@ static void follow_retention(uint32_t part)
     uint64_t floor = p->end - bytes / BODY;
     syn_assert(bytes % BODY == 0 && floor >= p->floor && bytes <= bound + bound / 8 + BODY);
     syn_assert(floor == p->floor || bytes + bound / 8 + BODY >= bound);
-    for (uint64_t i = p->floor; i < floor; i++) {
-        p->expired += !model_consumed(p, i);
-    }
-    for (int n = 0; n < MODEL_GROUPS; n++) {
-        struct model_group *g = &p->groups[n];
-        for (; g->made && g->next < floor; g->next++) {
-            g->copy[g->next].state = M_DONE;
-        }
-    }
-    p->floor = floor;
+    model_retain(&run.m, part, bound / BODY, floor);
 }
 
 static void compare(uint32_t part)
