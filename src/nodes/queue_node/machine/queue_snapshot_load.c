@@ -258,7 +258,7 @@ static bool pend_fits(const struct position *pos, uint64_t offset, struct stream
 static bool load_pend(struct queue_sm *sm, struct reader *in)
 {
     struct position *pos = sm->restore->pos;
-    uint8_t first = reader_u8(in), priority = (first & ~PEND_IS_LONG) >> PEND_PRIORITY_SHIFT,
+    uint8_t first = reader_u8(in), priority = (uint8_t)((first & ~PEND_IS_LONG) >> PEND_PRIORITY_SHIFT),
             state = first & ((1 << PEND_PRIORITY_SHIFT) - 1);
     uint64_t offset = reader_u64(in);
     struct stream_id id = stream_id_read(in);
