@@ -13,9 +13,9 @@
  * synaxis_lock_release(), and values and replies by free(). An output pointer is NULL after a failure.
  *
  * The process. The library prints nothing, installs no signal handler and raises no SIGPIPE. Its descriptors are closed
- * on exec. Clients and locks belong to the process that created them: in the child of a fork(), calls on them fail with
- * SYNAXIS_INVALID, and locks count as lost. The child may reconnect. A value or reply that does not fit into memory
- * is an error, but the failure of a small internal allocation aborts the process. */
+ * on exec, and its connections also in the child of a fork(). There, calls on the parent's objects fail with
+ * SYNAXIS_INVALID, and locks and messages count as lost. The child may reconnect. A value or reply that does not fit
+ * into memory is an error, but the failure of a small internal allocation aborts the process. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H
 
@@ -34,7 +34,7 @@ extern "C" {
 /* The result of a call. Unless it is SYNAXIS_OK, synaxis_error() describes it. */
 enum synaxis_status {
     SYNAXIS_OK = 0,
-    SYNAXIS_NOT_FOUND = 1,    /* The key does not exist. */
+    SYNAXIS_NOT_FOUND = 1,    /* The key, leader or schedule does not exist. */
     SYNAXIS_LOCKED = 2,       /* The lock was not granted within the wait. */
     SYNAXIS_LOCK_LOST = 3,    /* The lock may have another holder. A fenced write was not done. */
     SYNAXIS_UNAVAILABLE = 4,  /* No node could serve the request in time. It was not executed. */
@@ -61,10 +61,11 @@ const char *synaxis_version(void);
 
 /* A pool of connections to one cluster. */
 struct synaxis;
+struct synaxis_reply;
 
 struct synaxis_options {
-    const char *user;     /* default: $SYNAXIS_USER, or else the user `default` */
-    const char *password; /* default: $SYNAXIS_PASSWORD */
+    const char *user;     /* default: that of the addresses, $SYNAXIS_USER, or else the user `default` */
+    const char *password; /* default: that of the addresses, or else $SYNAXIS_PASSWORD */
     /* A CA, a client certificate or an address that begins with rediss:// also turns TLS on. */
     bool tls;
     const char *tls_ca;   /* a PEM file; default: $SYNAXIS_TLS_CA, or else the system's authorities */
@@ -74,14 +75,19 @@ struct synaxis_options {
     /* How long a call keeps trying, apart from the time that it is asked to wait. The default is 30 s. The maximum is
      * 100 s, because the server recognises a repeated request for two minutes. */
     uint64_t timeout_ms;
-    uint64_t reserved[8];
+    const char *client_name; /* what CLIENT LIST shows for the connections; printable ASCII without spaces */
+    /* The name that the nodes' certificates must have, for use through a tunnel. Giving it turns TLS on. The default is
+     * $SYNAXIS_TLS_SERVER_NAME, or else each address's host. */
+    const char *tls_server_name;
+    uint64_t reserved[6];
 };
 
 /* Connects to the first node that answers, and logs in. `nodes` is "host[:port],host[:port],...", where the port is
- * 7379 by default; NULL stands for $SYNAXIS_NODES. List every node, because only those listed are used. */
+ * 7379 by default; NULL stands for $SYNAXIS_NODES. List every node, because only those listed are used.
+ * In the form "redis://[user]:password@n1,n2,n3[/database]", the login is percent-decoded and applies to all nodes. */
 enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_options *options, struct synaxis **client);
 
-/* Closes the connections and frees the client, which may be NULL. Locks that are still held remain valid. */
+/* Closes the connections and frees the client, which may be NULL. Its locks and schedules remain valid. */
 void synaxis_close(struct synaxis *client);
 
 /* --- Locks */
@@ -107,9 +113,13 @@ struct synaxis_lock_options {
 };
 
 /* Acquires the lock `name`. Waiters are served in the order of arrival, but a failover may cost one its place. After
- * SYNAXIS_UNKNOWN or SYNAXIS_STOPPED, a grant that the caller has not seen expires with its TTL. */
+ * SYNAXIS_UNKNOWN or SYNAXIS_STOPPED, an unseen grant has been released if possible, or else expires with its TTL. */
 enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *name,
                                          const struct synaxis_lock_options *options, struct synaxis_lock **lock);
+
+/* Acquires `name` as a shared lock, once it has fewer than `permits` holders. `permits` is at least 1. */
+enum synaxis_status synaxis_semaphore_acquire(struct synaxis *client, const char *name, uint32_t permits,
+                                              const struct synaxis_lock_options *options, struct synaxis_lock **lock);
 
 /* Returns the fencing token, which is greater than that of every earlier grant of the lock. */
 uint64_t synaxis_lock_token(const struct synaxis_lock *lock);
@@ -130,6 +140,29 @@ int synaxis_lock_fd(const struct synaxis_lock *lock);
  * before this call. A lock that could not be released expires with its TTL. */
 enum synaxis_status synaxis_lock_release(struct synaxis_lock *lock);
 
+/* --- Elections */
+
+/* Waits to become the leader of `name`, and announces `value`, such as an address. The caller leads while it holds
+ * *lock, and resigns by releasing it. The option `shared` is invalid. */
+enum synaxis_status synaxis_election_campaign(struct synaxis *client, const char *name, const char *value,
+                                              const struct synaxis_lock_options *options, struct synaxis_lock **lock);
+
+/* The leader of an election. It is one allocation, which the caller frees. */
+struct synaxis_leader {
+    uint64_t token;
+    const char *owner;
+    const char *value; /* followed by a NUL that `len` does not count */
+    size_t len;
+};
+
+/* Reads the current leader, or returns SYNAXIS_NOT_FOUND. */
+enum synaxis_status synaxis_election_leader(struct synaxis *client, const char *name, struct synaxis_leader **leader);
+
+/* Waits until the leader's token differs from `token`, where 0 stands for no leader, and then does the same as
+ * synaxis_election_leader(). It outlasts any outage. The wait ends once *stop is set; `stop` may be NULL. */
+enum synaxis_status synaxis_election_observe(struct synaxis *client, const char *name, uint64_t token,
+                                             const volatile sig_atomic_t *stop, struct synaxis_leader **leader);
+
 /* --- The cache */
 
 struct synaxis_set_options {
@@ -138,7 +171,7 @@ struct synaxis_set_options {
     uint64_t reserved[8];
 };
 
-/* Stores `len` bytes under `key`. After SYNAXIS_OK, no attempt that a failover left behind can undo a later write. */
+/* Stores `len` bytes under `key`. The write takes effect at most once, so a lost reply gives SYNAXIS_UNKNOWN. */
 enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, const void *value, size_t len,
                                       const struct synaxis_set_options *options);
 
@@ -146,7 +179,7 @@ enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, c
  * count. `len` may be NULL. */
 enum synaxis_status synaxis_cache_get(struct synaxis *client, const char *key, char **value, size_t *len);
 
-/* Deletes `key` if it exists. A fill that is under way is then not stored. */
+/* Deletes `key` if it exists, at most once like a write. A fill that is under way is then not stored. */
 enum synaxis_status synaxis_cache_delete(struct synaxis *client, const char *key);
 
 /* Loads a missing value. Returns memory from malloc(), which the library frees, or NULL on failure. It sets *len unless
@@ -160,6 +193,21 @@ enum synaxis_status synaxis_cache_get_or_fill(struct synaxis *client, const char
                                               synaxis_loader *load, void *arg, char **value, size_t *len);
 
 /* --- Queues */
+
+/* The options of QUEUE.CREATE (docs/queues.md). The defaults are the server's. */
+struct synaxis_topic_options {
+    uint32_t partitions;
+    bool ordered; /* One message of a key is delivered at a time. */
+    uint64_t visibility_ms;
+    uint32_t max_deliveries;
+    uint64_t backoff_ms, backoff_max_ms; /* SYNAXIS_NO_WAIT stands for no pause. */
+    uint64_t max_age_ms, retention_bytes;
+    uint64_t reserved[8];
+};
+
+/* Creates a topic. If it exists with other options, the result is SYNAXIS_REFUSED with the code TOPICEXISTS. */
+enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *topic,
+                                         const struct synaxis_topic_options *options);
 
 struct synaxis_header {
     const char *name, *value;
@@ -181,6 +229,36 @@ struct synaxis_publish_options {
 enum synaxis_status synaxis_queue_publish(struct synaxis *client, const char *topic, const void *payload, size_t len,
                                           const struct synaxis_publish_options *options);
 
+/* Does the same, and returns the message's ID, which the caller frees. `id` may be NULL. */
+enum synaxis_status synaxis_queue_publish_id(struct synaxis *client, const char *topic, const void *payload, size_t len,
+                                             const struct synaxis_publish_options *options, char **id);
+
+/* Publishes `count` messages with the same options. `lens` has the length of each payload, or is NULL if all are C
+ * strings. *ids is an array of the messages' IDs, which the caller frees; `ids` may be NULL. A batch is not atomic:
+ * after SYNAXIS_UNKNOWN any part may be stored, and repeating the call with the same `id` adds only the rest. */
+enum synaxis_status synaxis_queue_publish_batch(struct synaxis *client, const char *topic, size_t count,
+                                                const char *const *payloads, const size_t *lens,
+                                                const struct synaxis_publish_options *options,
+                                                struct synaxis_reply **ids);
+
+/* Deletes the messages with these IDs, except those in flight. `cancelled` receives their number, and may be NULL. */
+enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *topic, size_t count,
+                                         const char *const *ids, uint64_t *cancelled);
+
+/* Lists up to `count` dead letters (0: the server's default) of `group` (NULL: "workers"). *letters, which the caller
+ * frees, is an array of maps with the fields id, key, payload, reason and deliveries. */
+enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const char *topic, const char *group,
+                                               uint32_t count, struct synaxis_reply **letters);
+
+/* Delivers dead letters again: all if `ids` is NULL and `count` is 0, or else those with the IDs. `redriven` receives
+ * their number, and may be NULL. */
+enum synaxis_status synaxis_queue_redrive(struct synaxis *client, const char *topic, const char *group, size_t count,
+                                          const char *const *ids, uint64_t *redriven);
+
+/* Deletes all dead letters of the group. `discarded` receives their number, and may be NULL. */
+enum synaxis_status synaxis_queue_discard_dead_letters(struct synaxis *client, const char *topic, const char *group,
+                                                       uint64_t *discarded);
+
 /* One delivery of a message. It belongs to the library, and is valid until the handler returns. */
 struct synaxis_message {
     const char *id;      /* topic:partition:offset */
@@ -191,6 +269,8 @@ struct synaxis_message {
     size_t header_count;
     uint64_t deliveries; /* 1 the first time */
     char reason[256];    /* A handler that fails may write why, which is kept with a dead letter. */
+    /* A handler that returns SYNAXIS_RETRY may replace the topic's backoff with this delay, or with SYNAXIS_NO_WAIT. */
+    uint64_t retry_delay_ms;
 };
 
 /* What a handler has done with its message. */
@@ -200,28 +280,91 @@ enum synaxis_outcome {
     SYNAXIS_FATAL = 2, /* It becomes a dead letter at once. */
 };
 
-/* Processes a message. Delivery is at least once, so the work must be safe to repeat. A handler may use the client. */
+/* Processes a message. Delivery is at least once, so the work must be safe to repeat. A handler may use the client.
+ * If it ends its thread or returns an invalid outcome, the delivery has failed, and the worker continues. */
 typedef enum synaxis_outcome synaxis_handler(struct synaxis_message *message, void *arg);
 
 struct synaxis_work_options {
     const char *group;    /* the shared consumer group; default: "workers" */
     uint32_t concurrency; /* the number of threads that run the handler, at most 1024; default: 1 */
-    /* How soon a message is delivered again if this process dies: 100 ms to 24 hours; default: 30 s. It is extended for
-     * as long as the handler runs. */
+    /* How soon a message is delivered again if this process dies: 100 ms to 24 hours; default: the topic's. It is
+     * extended for as long as the handler runs. */
     uint64_t visibility_ms;
     const volatile sig_atomic_t *stop; /* Set this to 1, from a signal handler or any thread, to stop. */
-    uint64_t reserved[8];
+    /* After a handler has run for this long, its delivery has failed whatever it returns: it is no longer extended, and
+     * synaxis_message_lost() is true. If the handler still runs when the delivery expires, a new thread takes its
+     * place, for up to 64 such handlers. No thread is killed. The default is no limit. */
+    uint64_t time_limit_ms;
+    uint64_t reserved[7];
 };
 
 /* Runs `handler` for the messages of `topic`, on new threads that inherit the caller's signal mask. It outlasts any
  * outage of the cluster. Once *stop is set, it lets the running handlers finish, leaves the consumer group and returns
- * SYNAXIS_OK. An error that retrying cannot cure, such as a missing permission, ends it in the same way. */
+ * SYNAXIS_OK. An error that retrying cannot cure, such as a missing permission, ends it in the same way. It never
+ * returns while a handler runs, not even one that has exceeded its time limit. */
 enum synaxis_status synaxis_queue_work(struct synaxis *client, const char *topic, synaxis_handler *handler, void *arg,
                                        const struct synaxis_work_options *options);
 
-/* Returns true if the delivery could not be extended, so that another worker may have the message. A long handler can
- * check this to give up early. */
+/* Returns true if the time limit has passed or the delivery could not be extended, so that another worker may get the
+ * message. A long handler should check this, and give up. */
 bool synaxis_message_lost(const struct synaxis_message *message);
+
+/* Waits until the message may be lost, for at most timeout_ms. Returns synaxis_message_lost(). */
+bool synaxis_message_wait_lost(const struct synaxis_message *message, uint64_t timeout_ms);
+
+/* One command of a transaction, with arguments as for synaxis_command(). */
+struct synaxis_statement {
+    size_t argc;
+    const char *const *argv;
+    const size_t *lens;
+};
+
+/* Runs `count` commands and acknowledges the message in one transaction, so that they take effect once however often it
+ * is delivered. A handler may call this once. After SYNAXIS_OK its outcome is ignored, and after any other result
+ * SYNAXIS_DONE counts as SYNAXIS_RETRY. A lost delivery gives SYNAXIS_REFUSED with the code STALERECEIPT.
+ * *replies, which the caller frees, has an element for each command; `replies` may be NULL. As in Redis, a command that
+ * fails has an error as its element, and does not undo the others. */
+enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,
+                                           const struct synaxis_statement *commands, struct synaxis_reply **replies);
+
+/* --- Schedules */
+
+/* A recurring message, which a thread of the library publishes. */
+struct synaxis_schedule;
+
+/* Exactly one of `cron` and `every_ms` is required. */
+struct synaxis_schedule_options {
+    const char *cron;    /* such as "0 6 * * *" */
+    const char *tz;      /* the zone of `cron`, such as "Europe/Berlin"; default: UTC */
+    uint64_t every_ms;   /* 100 ms to 366 days */
+    const void *payload; /* default: the schedule's name */
+    size_t len;          /* of `payload` */
+    uint32_t priority;
+    const struct synaxis_header *headers;
+    size_t header_count;
+    /* Called on the schedule's thread when publishing begins to fail; synaxis_error() says why. The schedule keeps
+     * trying. The callback must not stop it. */
+    void (*on_failure)(void *arg);
+    void *arg;
+    uint64_t reserved[8];
+};
+
+/* Defines the schedule `name`, and publishes its occurrences in the background until it is stopped or removed. Any
+ * number of processes may run one schedule, and no occurrence is published twice. */
+enum synaxis_status synaxis_queue_schedule(struct synaxis *client, const char *topic, const char *name,
+                                           const struct synaxis_schedule_options *options,
+                                           struct synaxis_schedule **schedule);
+
+/* Stops publishing from this process, and frees the schedule, which may be NULL. Its definition remains. */
+void synaxis_schedule_stop(struct synaxis_schedule *schedule);
+
+/* Removes a definition, so that all processes stop publishing it, or returns SYNAXIS_NOT_FOUND. */
+enum synaxis_status synaxis_queue_unschedule(struct synaxis *client, const char *topic, const char *name);
+
+/* Lists the topic's schedules. *schedules, which the caller frees, is an array of maps with the fields name, cron, tz,
+ * every_ms, payload, priority, last_ms and next_ms. */
+enum synaxis_status synaxis_queue_schedules(struct synaxis *client, const char *topic,
+                                            struct synaxis_reply **schedules);
 
 /* --- Other commands */
 
