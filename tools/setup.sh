@@ -11,6 +11,7 @@
 #     drivers     Node.js and Celery
 #     more-drivers  Go, and further libraries written for Redis
 #     job-queues  RQ, Sidekiq, Symfony and Laravel, with Ruby and PHP (BullMQ and Celery come with drivers)
+#     frameworks  FastAPI, uvicorn, gunicorn, gevent and pytest, in which the Python library is tested
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
@@ -48,7 +49,8 @@ toolchain="gcc meson ninja-build pkg-config python3"
 run_packages="$toolchain $libraries curl"
 test_libraries="libcmocka-dev libmsgpack-dev"
 lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy librabbitmq-dev" # clang-tidy needs the headers that bench/ includes.
-process_packages="redis-tools ca-certificates curl git python3-redis python3-jsonschema iproute2 util-linux procps"
+process_packages="redis-tools ca-certificates curl git python3-redis python3-jsonschema iproute2 util-linux procps tzdata"
+go_packages="golang-go golang-github-gomodule-redigo-dev"
 libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
 job_queue_libraries="python3-rq ruby-sidekiq php-cli php-redis php-symfony-lock php-symfony-messenger php-symfony-redis-messenger
 php-illuminate-queue php-illuminate-redis php-illuminate-events php-illuminate-bus"
@@ -358,10 +360,11 @@ packages_of() {
     test-libraries) echo "$test_libraries" ;;
     cross) echo "$toolchain qemu-user $(cross_compiler)" ;;
     unit) echo "$run_packages $test_libraries" ;;
-    lint) echo "$lint_packages nodejs npm ca-certificates" ;;
+    lint) echo "$lint_packages $go_packages nodejs npm ca-certificates" ;;
     process) echo "$process_packages" ;;
     drivers) echo "python3-celery nodejs npm ca-certificates" ;;
-    more-drivers) echo "golang-github-gomodule-redigo-dev golang-go" ;;
+    more-drivers) echo "$go_packages" ;;
+    frameworks) echo python3-fastapi python3-uvicorn python3-gunicorn python3-gevent python3-pytest ;;
     job-queues | prometheus | helm) ;;
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
@@ -402,7 +405,7 @@ dry=no list=no
 [ $# -gt 0 ] || usage
 steps="" packages="" from_dpkg=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues prometheus browser helm site wheel package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks prometheus browser helm site wheel package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

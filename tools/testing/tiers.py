@@ -110,7 +110,7 @@ DEFAULT: list[Step] = [
 EXTENDED: list[Step] = [
     Unit('unit', in_slow_suite=True),
     *simulator('extended'),
-    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'job-queues', 'prometheus', 'helm', 'site', 'wheel')),
+    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'job-queues', 'frameworks', 'prometheus', 'helm', 'site', 'wheel')),
     Processes('process-pbft', '--tier extended --consensus pbft', needs=('drivers',)),
 ]
 
