@@ -110,6 +110,7 @@ enum {
     LIMIT_MEMBERS_PER_GROUP = 10 * 1000,           /* each is renewed three times per TTL */
     LIMIT_CONSUMER_BYTES = 128,                    /* names of consumer groups and consumers */
     LIMIT_BATCH_MESSAGES = 1024,                   /* of one PUBLISHBATCH */
+    LIMIT_BATCH_ID_BYTES = LIMIT_IDEM_BYTES - 8,   /* leaves room for a slash and an index */
     LIMIT_CLAIM_MESSAGES = 10 * 1000,              /* deliveries of one claim: 450 KB of reply, under 2 ms of applying */
     LIMIT_PENDING_PER_POSITION = 100 * 1000,       /* in flight, and as many that wait for their key; 25 MB each; beyond, nothing new is taken */
     LIMIT_DEAD_PER_POSITION = 1000 * 1000,         /* 250 MB: a consumer that refuses everything is held up, not the node */

@@ -22,7 +22,7 @@ BAD = [
     ('QUEUE.PUBLISH', 't', 'x', 'HEADER', 'name'), ('QUEUE.PUBLISH', 't', 'x', 'HEADER', '', 'v'), ('QUEUE.PUBLISH', 't', 'x', 'what'),
     ('QUEUE.PUBLISH', 't', 'x', *['HEADER', 'a', 'b'] * 65), ('QUEUE.PUBLISH', '', 'x'), ('QUEUE.PUBLISH', 'n' * 1025, 'x'),
     ('QUEUE.PUBLISHBATCH', 't', 0, 'x'), ('QUEUE.PUBLISHBATCH', 't', 2, 'x'), ('QUEUE.PUBLISHBATCH', 't', 'two', 'x'),
-    ('QUEUE.PUBLISHBATCH', 't', 1, 'x', 'ID', 'i'), ('QUEUE.PUBLISHBATCH', 't', 1, 'x', 'y'),
+    ('QUEUE.PUBLISHBATCH', 't', 1, 'x', 'ID', 'i' * 121), ('QUEUE.PUBLISHBATCH', 't', 1, 'x', 'y'),
     ('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', ''), ('QUEUE.CONSUME', 't', 'GROUP', '', 'CONSUMER', 'c'),
     ('QUEUE.CONSUME', 't', 'GROUP', 'g' * 129, 'CONSUMER', 'c'), ('QUEUE.CONSUME', 't', 'GROUP', 'g', 'COUNT', '1'),
     ('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 0), ('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 10001),

@@ -409,8 +409,8 @@ static void handle_queue_publishbatch(struct call *c)
     if (!publish_options(c, 3 + (uint32_t)count, &o)) {
         return;
     }
-    if (o.id.len > 0) {
-        call_error(c, "ERR", "ID names one message: a batch takes KEY, DELAY, PRIORITY, HEADER and FENCE");
+    slice_t batch_id = o.id;
+    if (batch_id.len > 0 && !arg_name(c, batch_id, "the ID of a batch", LIMIT_BATCH_ID_BYTES)) {
         return;
     }
     struct topic_ref *t = publish_headers_fit(c, o.headers, o.n_headers, count) ? call_topic(c, c->argv[1], WANT_OR_CREATE) : NULL;
@@ -419,6 +419,11 @@ static void handle_queue_publishbatch(struct call *c)
     }
     struct gather *all = publish_array_new(c, (uint32_t)count);
     for (uint32_t i = 0; i < count; i++) {
+        char id[LIMIT_IDEM_BYTES];
+        if (batch_id.len > 0) {
+            memcpy(id, batch_id.ptr, batch_id.len);
+            o.id = slice_of(id, batch_id.len + (size_t)snprintf(id + batch_id.len, sizeof id - batch_id.len, "/%u", i));
+        }
         publish_one(c, t, c->argv[3 + i], &o, all, i);
     }
     gather_go(c->n, all);
@@ -626,8 +631,8 @@ static const struct command ROWS[] = {
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist.",
      "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
-    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each.",
-     "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
+    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each. With ID, the messages get the IDs id/0, id/1 and so on, so that the command is safe to repeat.",
+     "topic numpayloads payload [payload ...] [KEY key] [ID id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
      "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
