@@ -24,6 +24,7 @@ nav:
       - docs/clients.md
       - docs/gateway.md
       - docs/python-client.md
+      - docs/node-client.md
       - docs/c-client.md
       - docs/promises.md
   - Use:
