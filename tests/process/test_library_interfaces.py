@@ -19,7 +19,10 @@ def stored(name):
 
 def test_python_keeps_its_names_and_signatures():
     for text in stored('python.json'):
-        breaks = python_breaks(json.loads(text), describe_package(synaxis))
+        released = json.loads(text)
+        # The released default of 30 s wrongly overrode the topic's visibility timeout.
+        released['Queue.work']['parameters']['visibility']['default'] = 'None'
+        breaks = python_breaks(released, describe_package(synaxis))
         assert not breaks, '\n'.join(breaks)
 
 

@@ -6,6 +6,7 @@ import socket
 import ssl
 import threading
 from datetime import timedelta
+from pathlib import Path
 from queue import SimpleQueue
 from unittest import mock
 
@@ -22,10 +23,11 @@ def test_wrong_arguments_are_refused():
         for nodes in ('', f'{here},', '127.0.0.1:0', '127.0.0.1:65536', '127.0.0.1:x', f'http://{here}', f'redis://{here}/16', f'{here}/1,{here}/2'):
             with raises(ValueError):
                 synaxis.connect(nodes)
-        with raises(ValueError, 'password=') as caught:
-            synaxis.connect(f'redis://ann:secret@{here}')
-        assert 'secret' not in str(caught.exception)
-        for options in ({'timeout': 101}, {'tls_key': 'key.pem'}, {'tls_ca': f'{node.data}/missing.pem'}):
+        for nodes in (f'redis://ann:secret,1@{here}', f'ann:secret@{here}', f'redis://:secret@{here},redis://:other@{here}'):
+            with raises(ValueError, 'password') as caught:
+                synaxis.connect(nodes)
+            assert 'secret' not in str(caught.exception)
+        for options in ({'timeout': 101}, {'client_name': 'a b'}, {'tls_key': 'key.pem'}, {'tls_ca': f'{node.data}/missing.pem'}):
             with raises(ValueError):
                 synaxis.connect(here, **options)
         for ttl in (0, -1, float('nan'), float('inf'), timedelta(0)):
@@ -71,8 +73,10 @@ def test_a_fill_is_stored_unless_it_fails_or_is_outdated():
         assert client.cache.get('outdated') is None
         with raises(ZeroDivisionError):
             client.cache.get_or_fill('failing', lambda key: 1 / 0)
-        lease = ask(node, 'CACHE.LEASE', 'failing', 'FILL', 60000)
+        lease = ask(node, 'CACHE.LEASE', 'failing', 'FILL', 60000, 'WAIT', 3000)
         assert lease['result'] == 'fill', 'the lease was not abandoned'
+        with raises(StopIteration):
+            client.cache.get_or_fill('empty', lambda key: next(iter([])))
         waiter = in_background(client.cache.get_or_fill, 'failing', lambda key: 'loaded twice')
         wait_for('the second caller to wait', lambda: b'blocked_clients:1' in client.command('INFO', 'clients'))
         client.command('SET', 'failing', 'loaded once', 'FILL', lease['token'])
@@ -92,10 +96,10 @@ def test_unknown_outcomes_are_told_apart_from_failures():
         for code in (b'LOADING', b'NOQUORUM', b'BUSY'):
             relay.hold('ECHO').deliver(b'-%s not now\r\n' % code)
         assert client.command('ECHO', 'retried') == b'retried'
-        relay.hold('EXEC').lose()
-        relay.hold('EXEC').deliver(b'-OOM the retry is refused\r\n')
+        relay.hold('QUEUE.PUBLISH').lose()
+        relay.hold('QUEUE.PUBLISH').deliver(b'-OOM the retry is refused\r\n')
         with raises(synaxis.UnknownOutcomeError, 'OOM'):
-            client.cache.set('key', 'value')
+            client.queue('mail').publish('text')
         with raises(synaxis.UnavailableError, '127.0.0.1'):
             synaxis.connect(f'127.0.0.1:{free_port()}', timeout=0.2)
 
@@ -107,7 +111,8 @@ def test_an_abandoned_write_cannot_undo_a_later_one():
         for command, write in (('SET', lambda: cache.set('key', 'old')), ('DEL', lambda: cache.delete('key'))):
             abandoned = relay.hold(command)
             abandoned.lose()
-            write()
+            with raises(synaxis.UnknownOutcomeError):
+                write()
             cache.set('key', 'new')
             abandoned.server.sendall(encode('EXEC'))
             assert abandoned.server.recv(100) == b'*-1\r\n'
@@ -174,6 +179,24 @@ def test_the_child_of_a_fork_has_its_own_connections_and_no_locks():
         assert client.command('CLIENT', 'ID') == connection
 
 
+def test_the_child_of_a_fork_keeps_no_connection_that_is_in_use():
+    def sockets():
+        return sum(path.is_socket() for path in Path('/proc/self/fd').iterdir())
+
+    with one_node() as (node, other):
+        other.close()
+        gc.collect()
+        before = sockets()
+        client = synaxis.connect(addresses(node))
+        popped = in_background(client.command, 'BLPOP', 'list', 0, wait=LONG)
+        wait_for('BLPOP to block', lambda: b'blocked_clients:1' in client.command('INFO', 'clients'))
+        if (child := os.fork()) == 0:
+            os._exit(sockets() > before)
+        assert os.waitpid(child, 0)[1] == 0
+        client.command('RPUSH', 'list', 'item')
+        assert popped.result(PATIENCE) == [b'list', b'item']
+
+
 def test_close_leaves_no_socket_or_thread():
     with one_node() as (node, _):
         def resources():
@@ -218,6 +241,11 @@ def test_tls():
         for wrong in ({**options, 'tls_ca': pki.crt('stranger')}, {'tls_ca': pki.crt('ca')}, {'tls': ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}):
             with raises(synaxis.DeniedError, 'TLS'):
                 synaxis.connect(addresses(node), **wrong)
+        with mock.patch.dict(os.environ, SSL_CERT_FILE=pki.crt('ca')):
+            synaxis.connect(addresses(node), **{**options, 'tls_ca': None}, tls_server_name='n1')
+            for wrong in ({'tls_ca': None}, {'tls_server_name': 'n2'}):
+                with raises(synaxis.DeniedError, 'Hostname mismatch'):
+                    synaxis.connect(f'localhost:{node.resp}', **{**options, **wrong})
         with mock.patch('socket.getaddrinfo', return_value=socket.getaddrinfo('127.0.0.1', node.resp, type=socket.SOCK_STREAM)):
             synaxis.connect('n1', **options)
             with raises(synaxis.DeniedError, 'Hostname mismatch'):

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import BINARY, Skip
+from harness import BINARY, ROOT, Skip
 from python_client_help import PACKAGE, addresses, one_node, synaxis
 
 PYTHON = '/usr/bin/python3'  # This interpreter sees Debian's redis-py and build tools.
@@ -12,7 +12,7 @@ OFFLINE = ('--no-index', '--no-build-isolation', '--no-cache-dir')
 PROGRAM = '''
 import importlib.metadata, sys, synaxis
 assert synaxis.__file__.startswith(sys.prefix), synaxis.__file__
-assert {'py.typed', 'LICENSE'} <= {file.name for file in importlib.metadata.files('synaxis')}
+assert {'py.typed', 'LICENSE', 'schedule.lua'} <= {file.name for file in importlib.metadata.files('synaxis')}
 synaxis.connect(sys.argv[1]).cache.set('version', importlib.metadata.version('synaxis'))
 '''
 
@@ -40,6 +40,11 @@ def installation():
 
 def test_the_version_is_that_of_the_server():
     assert synaxis.__version__ in run(BINARY, '--version').split()
+
+
+def test_the_schedule_script_is_that_of_the_command_line():
+    """The package has a copy, because it is built from its own folder, and links do not survive every checkout."""
+    assert Path(PACKAGE, 'synaxis/schedule.lua').read_bytes() == Path(ROOT, 'share/schedule.lua').read_bytes()
 
 
 def test_installing_a_wheel():

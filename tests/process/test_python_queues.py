@@ -1,13 +1,15 @@
 """Tests the Python library's producers and workers."""
 import os
+import pickle
 import signal
+import subprocess
 import sys
 import threading
 from datetime import timedelta
 from queue import SimpleQueue
 from unittest import mock
 
-from harness import blocked, wait_for
+from harness import BINARY, blocked, wait_for
 from python_client_help import LONG, PATIENCE, Relay, addresses, in_background, one_node, raises, synaxis, working
 from resp import as_map
 
@@ -110,16 +112,60 @@ def test_a_signal_lets_the_running_handler_finish():
         assert finished == [b'text'] and remaining(client, 'mail') == []
 
 
-def test_a_process_that_a_handler_forks_can_be_terminated():
+def test_a_process_that_a_handler_forks_can_be_terminated_or_exit():
     def handler(message):
-        if (child := os.fork()) == 0:
-            signal.raise_signal(signal.SIGTERM)
-            os._exit(0)
-        sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+        for end in (lambda: signal.raise_signal(signal.SIGTERM), lambda: sys.exit(7), lambda: None):
+            if (child := os.fork()) == 0:
+                return end()
+            codes.append(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+        codes.append(pickle.loads(pickle.dumps(message)) == message)
+        return client.close()
 
-    with one_node() as (_, client), raises(SystemExit, f'^{-signal.SIGTERM}$'):
+    with one_node() as (_, client):
+        codes = []
         client.queue('mail').publish('text')
         client.queue('mail').work(handler)
+        assert codes == [-signal.SIGTERM, 7, 0, True]
+
+
+def test_abandoned_handlers_are_bounded():
+    with one_node() as (_, client), mock.patch('synaxis._worker.ABANDONED_MAX', 2):
+        mail, started, finish = client.queue('mail'), [], threading.Semaphore(0)
+        mail.create(max_deliveries=1)
+        mail.publish_batch(range(4))
+        with working(mail, lambda message: (started.append(message), finish.acquire()), visibility=0.1, time_limit=0.01):
+            wait_for('three expired deliveries', lambda: len(started) >= 3 and len(mail.dead_letters()) >= 3)
+            assert len(started) == 3
+            finish.release()
+            wait_for('the fourth handler', lambda: len(started) == 4)
+
+
+def test_a_batch_of_any_size_can_be_repeated():
+    with one_node() as (_, client):
+        mail = client.queue('mail')
+        for batch_id, payloads in (('many', range(2500)), ('large', [b'x' * 400000, b'y' * (1 << 20), b'z']), ('empty', [])):
+            ids = mail.publish_batch(payloads, id=batch_id)
+            assert len(set(ids)) == len(payloads) and mail.publish_batch(payloads, id=batch_id) == ids
+            assert mail.cancel(*ids) == len(ids)
+        for options in ({}, {'payloads': 'text'}, {'json': {'to': 'ann'}}, {'payloads': [], 'json': []}):
+            with raises(TypeError):
+                mail.publish_batch(**options)
+
+
+def test_schedules_follow_their_zone_and_are_shared_with_the_command_line():
+    with one_node() as (node, client):
+        for topic in ('reports', '{shop}reports', 'stray}brace', 'empty{}tag'):
+            queue = client.queue(topic)
+            schedules = [queue.schedule(f'month{month}', json=None, cron=f'0 6 15 {month} *', tz='Europe/Berlin') for month in (1, 7)]
+            wait_for('the next occurrences', lambda: all(row.next for row in queue.schedules()))
+            assert [(row.payload, row.next.hour) for row in queue.schedules()] == [(b'null', 5), (b'null', 4)]
+            subprocess.run([BINARY, 'queue', 'unschedule', topic, 'month1', '--nodes', addresses(node)], check=True, capture_output=True)
+            assert [queue.unschedule(schedule.name) for schedule in schedules] == [False, True]
+            for schedule in schedules:
+                schedule.stop()
+        for options in ({'cron': 'daily at six'}, {'cron': '0 6 * * *', 'tz': 'Europe/Nowhere'}, {'every': 0}):
+            with raises(ValueError):
+                queue.schedule('wrong', **options)
 
 
 def test_a_worker_outlasts_a_restart_and_stops_when_its_client_is_closed():
@@ -148,8 +194,8 @@ def test_errors_that_retrying_cannot_cure_end_the_worker():
             in_background(synaxis.connect(addresses(node), user='ann').queue('mail').work, print).result(PATIENCE)
         mail, received = client.queue('mail'), SimpleQueue()
         mail.publish('text')
-        for kind, handler in ((TypeError, asynchronous), (TypeError, lambda message: asynchronous(message)), (SystemExit, sys.exit)):
-            with raises(kind):
+        for handler in (asynchronous, lambda message: asynchronous(message)):
+            with raises(TypeError):
                 in_background(mail.work, handler, visibility=LONG).result(PATIENCE)
         with working(mail, received.put):
             assert received.get(timeout=PATIENCE).payload == b'text'

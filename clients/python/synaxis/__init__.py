@@ -7,17 +7,31 @@
     client.queue('mail').work(send, concurrency=8)
 
 Durations are seconds or timedeltas. Values are sent as bytes or UTF-8 text, and returned as bytes. Every call blocks
-its caller, and threads may share every object. The manual's page is docs/python-client.md.
+its caller, and threads may share every object. synaxis.asyncio has the same API for asyncio, and synaxis.testing starts
+a server for tests. The manual's page is docs/python-client.md.
 """
-from ._cache import Cache
-from ._client import Client, connect
+import importlib
+from typing import TYPE_CHECKING
+
+from ._blocking import Cache, Client, Election, Lock, Message, Queue, Schedule, connect
+from ._election import Leader
 from ._errors import (DeniedError, Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError,
                       UnknownOutcomeError)
-from ._lock import Lock
-from ._queue import Queue
+from ._message import DeadMessage
+from ._outcome import DeadLetter, Retry
+from ._schedule import ScheduleInfo
 from ._time import Duration
-from ._worker import DeadLetter, Message
 
 __version__ = '0.8.0'
-__all__ = ['Cache', 'Client', 'DeadLetter', 'DeniedError', 'Duration', 'Error', 'Lock', 'LockLostError', 'LockedError',
-           'Message', 'Queue', 'RefusedError', 'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
+__all__ = ['Cache', 'Client', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration', 'Election', 'Error', 'Leader',
+           'Lock', 'LockLostError', 'LockedError', 'Message', 'Queue', 'RefusedError', 'Retry', 'Schedule',
+           'ScheduleInfo', 'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
+
+if TYPE_CHECKING:
+    from . import asyncio as asyncio, testing as testing  # noqa: F401
+else:
+    def __getattr__(name: str) -> object:
+        """Imports a submodule at its first use, because most programs need neither."""
+        if name in ('asyncio', 'testing'):
+            return importlib.import_module(f'{__name__}.{name}')
+        raise AttributeError(f'module {__name__!r} has no attribute {name!r}')

@@ -1,18 +1,21 @@
 """Reads, writes and fills keys."""
 import contextlib
+import inspect
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from typing import Any
 
-from ._channel import Kind, request
+from ._channel import Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import TRANSIENT, Error, RefusedError
-from ._lock import Lock, fence_option
+from ._lock import BaseLock, fence_option
 from ._protocol import Command, Value, as_dict, encode
 from ._time import Duration, milliseconds, seconds
 
 log = logging.getLogger('synaxis')
 
 ABANDON_TIMEOUT = 2.0
+_FULL_CODES = ('OOM', 'FULL')
 
 
 def _ttl_option(ttl: Duration | None) -> Command:
@@ -25,24 +28,25 @@ class Cache:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    def get(self, key: str) -> bytes | None:
+    async def get(self, key: str) -> bytes | None:
         """Returns the value of `key`, or None if it does not exist."""
-        value: bytes | None = request(self._cluster, Kind.READ, ['GET', key])
+        value: bytes | None = await request(self._cluster, Kind.READ, ['GET', key])
         return value
 
-    def set(self, key: str, value: Value, *, ttl: Duration | None = None, fence: Lock | None = None) -> None:
+    async def set(self, key: str, value: Value, *, ttl: Duration | None = None, fence: BaseLock | None = None) -> None:
         """Stores `value` for `ttl`, by default without limit.
 
         With `fence`, it raises LockLostError if that lock is lost, or if a later holder has written the key.
-        Once it has returned, no attempt that a failover left behind can undo a later write.
+        The write takes effect at most once, so a lost reply raises UnknownOutcomeError.
         """
-        request(self._cluster, Kind.GUARDED, ['SET', key, value, *_ttl_option(ttl), *fence_option(fence)])
+        await request(self._cluster, Kind.GUARDED, ['SET', key, value, *_ttl_option(ttl), *fence_option(fence)])
 
-    def delete(self, key: str) -> None:
-        """Deletes `key` if it exists. A fill that is under way is then not stored."""
-        request(self._cluster, Kind.GUARDED, ['DEL', key])
+    async def delete(self, key: str) -> None:
+        """Deletes `key` if it exists. A fill that is under way is then not stored. A lost reply is as for set()."""
+        await request(self._cluster, Kind.GUARDED, ['DEL', key])
 
-    def get_or_fill(self, key: str, load: Callable[[str], Value], *, ttl: Duration | None = None) -> bytes:
+    async def get_or_fill(self, key: str, load: Callable[[str], Value | Awaitable[Value]], *,
+                          ttl: Duration | None = None) -> bytes:
         """Returns the value of `key`. If it is missing, one caller in the cluster stores `load(key)` for `ttl`.
 
         The other callers wait for that value. If `load` raises, the exception propagates and the next caller loads. A
@@ -50,45 +54,55 @@ class Cache:
         or has become unavailable.
         """
         expiry = _ttl_option(ttl)
-        value, token = self._lease(key)
+        value, token = await self._lease(key)
         if value is not None:
             return value
         if token is None:
-            return encode(load(key))
+            return await self._load(load, key)
         try:
-            value = encode(load(key))
-        except BaseException:
-            self._abandon(key, token)
+            value = await self._load(load, key)
+        except GeneratorExit:
             raise
-        self._fill(key, value, expiry, token)
+        except BaseException:
+            await self._cluster.runtime.clean_up(self._abandon(key, token))
+            raise
+        await self._fill(key, value, expiry, token)
         return value
 
-    def _lease(self, key: str) -> tuple[bytes | None, int | None]:
-        """Returns the value or a fill token, or neither if others have held the lease for the whole timeout."""
-        timeout = self._cluster.timeout
+    async def _load(self, load: Callable[[str], Any], key: str) -> bytes:
+        value = load(key)
+        return encode(await value if inspect.isawaitable(value) and not self._cluster.runtime.is_blocking else value)
+
+    async def _lease(self, key: str) -> tuple[bytes | None, int | None]:
+        """Returns the value or a fill token, or neither if the cache is full or others have kept the lease too long."""
+        cluster, command = self._cluster, ['CACHE.LEASE', key]
         try:
-            reply = request(self._cluster, Kind.READ, ['CACHE.LEASE', key, 'WAIT', milliseconds(timeout)], 2 * timeout)
+            fields = as_dict(await request(cluster, Kind.READ, command))
+            if fields['result'] == b'wait':
+                fields = as_dict(await request(cluster, Kind.READ, [*command, 'WAIT', milliseconds(cluster.timeout)],
+                                               timeout=2 * cluster.timeout, lane=Lane.WAITING))
         except RefusedError as error:
-            if error.code != 'LIMIT':
+            # Only GET returns a value of more than 1 MiB, and it needs no space for a lease.
+            if error.code not in ('LIMIT', *_FULL_CODES):
                 raise
-            return self.get(key), None  # Only GET returns a value of more than 1 MiB.
-        fields = as_dict(reply)
+            return await self.get(key), None
         return fields.get('value'), fields.get('token')
 
-    def _fill(self, key: str, value: bytes, expiry: Command, token: int) -> None:
+    async def _fill(self, key: str, value: bytes, expiry: Command, token: int) -> None:
         """Stores a loaded value. It raises only what the application must correct, such as a missing permission."""
         try:
-            request(self._cluster, Kind.IDEMPOTENT, ['SET', key, value, *expiry, 'FILL', token])
+            await request(self._cluster, Kind.IDEMPOTENT, ['SET', key, value, *expiry, 'FILL', token])
         except Error as error:
             if error.code == 'STALEFILL':
                 return
             if not isinstance(error, TRANSIENT):
-                self._abandon(key, token)
-                if error.code not in ('OOM', 'FULL'):
+                await self._abandon(key, token)
+                if error.code not in _FULL_CODES:
                     raise
             log.warning('caching the key %r failed: %s', key, error)
 
-    def _abandon(self, key: str, token: int) -> None:
+    async def _abandon(self, key: str, token: int) -> None:
         """Gives up a lease, so that the next caller need not wait for it to expire."""
         with contextlib.suppress(Error):
-            request(self._cluster, Kind.IDEMPOTENT, ['CACHE.LEASE', key, 'ABANDON', token], ABANDON_TIMEOUT)
+            await request(self._cluster, Kind.IDEMPOTENT, ['CACHE.LEASE', key, 'ABANDON', token],
+                          timeout=ABANDON_TIMEOUT, lane=Lane.URGENT)

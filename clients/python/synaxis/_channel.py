@@ -1,14 +1,16 @@
 """Sends requests, with retries and failover, and decides what a failure says about the outcome."""
+import contextlib
 import enum
 import itertools
-import threading
-import time
+import os
+from collections.abc import Sequence
 from typing import Any
 
 from ._cluster import Cluster, Node
 from ._connection import Connection, LinkError, OnStall, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, encode
+from ._runtime import Stop
 from ._time import now
 
 RETRY_PAUSE = 0.05
@@ -23,31 +25,46 @@ class Kind(enum.Enum):
     READ = enum.auto()  # It is resent, and whether it was executed does not matter.
     IDEMPOTENT = enum.auto()  # It is resent.
     ONCE = enum.auto()  # It is not resent.
-    GUARDED = enum.auto()  # It writes the key that is its first argument, and is resent if WATCH has guarded it.
+    GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
+    BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
+    TRANSACTION = enum.auto()  # Its commands run in MULTI and include an acknowledgement, so it can be resent.
+
+
+class Lane(enum.Enum):
+    """How a request competes with the client's others for connections."""
+    ORDINARY = enum.auto()
+    URGENT = enum.auto()  # It maintains or ends a lock or a delivery, and is sent even after the client is closed.
+    WAITING = enum.auto()  # It may block at the server, so it must not count towards a limit.
 
 
 class Channel:
-    """Keeps a connection to the client's current node for a series of requests. One thread at a time may use it."""
+    """Keeps a connection to the client's current node for a series of requests. One caller at a time may use it."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        if cluster.closed:
-            raise ValueError('the client is closed')
+    def __init__(self, cluster: Cluster, lane: Lane) -> None:
         self.cluster = cluster
+        self.pid = os.getpid()
+        self._lane = lane
         self._node = cluster.current
         self._connection: Connection | None = None
 
-    def request(self, kind: Kind, command: Command, timeout: float | None = None,
-                stop: threading.Event | None = None) -> Any:
-        """Returns the reply to a command. It keeps trying for `timeout` seconds, by default those of the client."""
-        timeout = self.cluster.timeout if timeout is None else timeout
-        return _Request(self, kind, command, timeout, stop).run()
+    async def request(self, kind: Kind, *commands: Command, timeout: float | None = None,
+                      stop: Stop | None = None) -> Any:
+        """Returns the reply to a request. It keeps trying for `timeout` seconds, by default those of the client."""
+        deadline = now() + (self.cluster.timeout if timeout is None else timeout)
+        attempts = _Request(self, kind, commands, deadline, stop)
+        if self._lane is Lane.WAITING:
+            return await attempts.run()
+        async with self.cluster.runtime.turn(self._lane is Lane.URGENT, deadline):
+            return await attempts.run()
 
-    def connection_to(self, node: Node, deadline: float, on_stall: OnStall) -> Connection:
+    async def connection_to(self, node: Node, deadline: float, on_stall: OnStall) -> Connection:
         if self._connection and not (self._node is node and self._connection.is_usable()):
             self._connection.close()
             self._connection = None
         if not self._connection:
-            self._node, self._connection = node, node.take(deadline, on_stall)
+            # Renewals need a connection even when waiters have used up the file descriptors or the node's clients.
+            reserved = 1 if self.cluster.held_locks and self._lane is not Lane.URGENT else 0
+            self._node, self._connection = node, await node.take(deadline, on_stall, reserved)
         return self._connection
 
     def close(self) -> None:
@@ -57,39 +74,38 @@ class Channel:
             self._node.put(connection)
 
 
-def request(cluster: Cluster, kind: Kind, command: Command, timeout: float | None = None) -> Any:
+async def request(cluster: Cluster, kind: Kind, *commands: Command, timeout: float | None = None,
+                  stop: Stop | None = None, lane: Lane = Lane.ORDINARY) -> Any:
     """Sends a single request, as Channel.request() does, on any connection of the pool."""
-    channel = Channel(cluster)
-    try:
-        return channel.request(kind, command, timeout)
-    finally:
-        channel.close()
+    if lane is not Lane.URGENT:
+        cluster.check_open()
+    with contextlib.closing(Channel(cluster, lane)) as channel:
+        return await channel.request(kind, *commands, timeout=timeout, stop=stop)
 
 
 class _Request:
-    """The attempts to execute one command."""
+    """The attempts to execute one command or transaction."""
 
-    def __init__(self, channel: Channel, kind: Kind, command: Command, timeout: float,
-                 stop: threading.Event | None) -> None:
+    def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], deadline: float,
+                 stop: Stop | None) -> None:
         self._channel = channel
         self._cluster = channel.cluster
         self._kind = kind
-        self._command = [encode(argument) for argument in command]
-        self._size = sum(map(len, self._command))
+        self._commands = [[encode(argument) for argument in command] for command in commands]
+        self._size = sum(len(argument) for command in self._commands for argument in command)
         self._stop = stop
         self._began = now()
-        self._deadline = self._began + timeout
+        self._deadline = deadline
         self._node = self._cluster.current
         self._sent = False  # The latest attempt has got as far as sending the command.
-        self._repeatable = True  # The latest attempt may be repeated even if it was executed.
         self._maybe_executed = False
         self._refusal: Error | None = None  # This explains a failure better than another node that is down.
 
-    def run(self) -> Any:
+    async def run(self) -> Any:
         for attempts in itertools.count(1):
             self._check_stop()
             try:
-                return self._attempt()
+                return await self._attempt()
             except StoppedError:
                 raise
             except Error as error:
@@ -100,51 +116,64 @@ class _Request:
                 if not self._may_retry(error):
                     raise self._outcome(error) from None
                 if tried_all or not isinstance(error, LinkError):
-                    time.sleep(RETRY_PAUSE)
+                    await self._cluster.runtime.sleep(RETRY_PAUSE)
 
-    def _attempt(self) -> Any:
+    async def _attempt(self) -> Any:
         self._node = self._cluster.current
-        if self._kind is Kind.GUARDED and self._size <= GUARDED_BYTES_MAX and (results := self._try_transaction()):
+        if self._kind is Kind.TRANSACTION:
+            return await self._transaction()
+        if self._kind is Kind.GUARDED and self._size <= GUARDED_BYTES_MAX and (results := await self._try_guarded()):
             return checked(results[0])
-        connection = self._connect()
-        self._sent, self._repeatable = True, self._kind in (Kind.READ, Kind.IDEMPOTENT)
-        return connection.call(self._command, self._on_stall)
+        connection = await self._connect()
+        self._sent = True
+        reply = await connection.call(self._commands[0], self._on_stall)
+        if self._kind is Kind.BATCH and (errors := [result for result in reply if isinstance(result, Error)]):
+            if len(errors) < len(reply) or any(map(self._is_unsettled, errors)):
+                self._maybe_executed = True
+            raise errors[0]
+        return reply
 
-    def _connect(self) -> Connection:
+    async def _connect(self) -> Connection:
         self._sent = False
-        return self._channel.connection_to(self._node, self._deadline, self._on_stall)
+        return await self._channel.connection_to(self._node, self._deadline, self._on_stall)
 
-    def _try_transaction(self) -> list[Any] | None:
+    async def _try_guarded(self) -> list[Any] | None:
         """Sends a write in a transaction that watches its key, and returns the reply to EXEC.
 
         SET and DEL have no IDEM id, and a node that was cut off may still execute an attempt that was abandoned. With
         WATCH, that attempt cannot undo a later write. None means that the write must be sent without a guard: the user
         may not use transactions, or the key has other writers, which could starve one.
         """
-        connection = self._connect()
-        is_clean = False  # The connection is neither watching nor inside MULTI.
         try:
-            replies = connection.pipeline([[b'WATCH', self._command[1]], [b'MULTI']], self._on_stall)
-            is_clean = all(isinstance(reply, Error) for reply in replies)
-            for reply in replies:
-                checked(reply)
-            self._sent = self._repeatable = True
-            queued, executed = connection.pipeline([self._command, [b'EXEC']], self._on_stall)
-            checked(queued)
-            results: list[Any] | None = checked(executed)
-            is_clean = True
-            return results
+            return await self._transaction([b'WATCH', self._commands[0][1]])
         except Error as error:
             if error.code in ('NOPERM', 'EXECABORT'):
                 return None
             raise
+
+    async def _transaction(self, *preamble: list[bytes]) -> list[Any] | None:
+        """Returns the reply to EXEC. The commands follow the reply to MULTI, or a refusal would let them run alone."""
+        connection = await self._connect()
+        is_clean = False  # The connection is neither watching nor inside MULTI.
+        try:
+            replies = await connection.pipeline([*preamble, [b'MULTI']], self._on_stall)
+            is_clean = all(isinstance(reply, Error) for reply in replies)
+            for reply in replies:
+                checked(reply)
+            self._sent = True
+            replies = await connection.pipeline([*self._commands, [b'EXEC']], self._on_stall)
+            results: list[Any] | None = [checked(reply) for reply in replies][-1]
+            is_clean = True
+            return results
         finally:
             if not is_clean:
                 connection.close()
 
     def _check_stop(self) -> None:
-        if self._stop and self._stop.is_set():
+        if self._stop and self._stop():
             raise StoppedError('the stop event was set')
+        if self._channel.pid != os.getpid():  # Unlike threads, greenlets and tasks survive a fork.
+            raise StoppedError('the request belongs to the parent process')
 
     def _on_stall(self, since: float) -> None:
         self._check_stop()
@@ -174,7 +203,7 @@ class _Request:
             self._cluster.suspect(self._node, self._began)
 
     def _may_retry(self, error: Error) -> bool:
-        if self._is_unsettled(error) and not self._repeatable:
+        if self._is_unsettled(error) and self._kind in (Kind.ONCE, Kind.GUARDED):
             return False
         return isinstance(error, TRANSIENT) and now() + RETRY_PAUSE < self._deadline
 

@@ -10,7 +10,6 @@ import logging
 import math
 import os
 import threading
-import time
 import weakref
 from collections.abc import Iterable
 
@@ -18,11 +17,13 @@ from ._connection import Connection, LinkError, OnStall
 from ._endpoint import Endpoint
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError
 from ._protocol import as_dict
-from ._time import now
+from ._runtime import Runtime
+from ._sockets import Dialer
+from ._time import Duration, now, seconds
 
 log = logging.getLogger('synaxis')
 
-IDLE_CONNECTIONS_MAX = 64
+TIMEOUT_MAX = 100  # A retry must arrive within the two minutes for which the server remembers its ID.
 CHECK_INTERVAL = 0.2  # how long a request waits before its node is checked, and between checks
 OWN_NODE_TIMEOUT = 0.7  # how long that node may take to answer
 OTHER_NODE_TIMEOUT = 0.5  # how long another node may take
@@ -40,31 +41,34 @@ class Health(enum.Enum):
 class Node:
     """One node and its pool of connections."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: Endpoint, runtime: Runtime) -> None:
         self.endpoint = endpoint
         self.next_check = -math.inf  # This is infinite while a check runs.
         self.failed_at = -math.inf  # This is when a check last found a better node.
         self.connect_time = math.inf  # This is the shortest time that connecting and logging in has taken.
+        self._runtime = runtime
+        self._dialer = Dialer(endpoint.address, runtime)
         self._asks_role = False
         self._mutex = threading.Lock()
         self._idle: list[Connection] = []
         self._closed = False
 
-    def take(self, deadline: float, on_stall: OnStall) -> Connection:
-        """Returns an idle connection, or a new one."""
-        while connection := self._pop():
+    async def take(self, deadline: float, on_stall: OnStall, reserved: int = 0) -> Connection:
+        """Returns an idle connection, or a new one if no more than `reserved` are idle."""
+        while connection := self._pop(reserved):
             if connection.is_usable():
                 return connection
             connection.close()
         began = now()
-        connection = Connection(self.endpoint, deadline, on_stall)
+        connection = Connection(self.endpoint, self._dialer)
+        await connection.open(self._runtime, deadline, on_stall)
         self.connect_time = min(self.connect_time, now() - began)
         return connection
 
     def put(self, connection: Connection) -> None:
         """Takes back a connection, which may be closed."""
         with self._mutex:
-            if not self._closed and len(self._idle) < IDLE_CONNECTIONS_MAX:
+            if not (self._closed or connection.is_closed) and len(self._idle) < self._runtime.idle_connections_max:
                 self._idle.append(connection)
                 return
         connection.close()
@@ -82,7 +86,7 @@ class Node:
         self.next_check = -math.inf
         self.drop_idle()
 
-    def health(self, timeout: float) -> Health:
+    async def health(self, timeout: float) -> Health:
         """Asks the node whether it can serve requests."""
         deadline = now() + timeout
 
@@ -91,9 +95,9 @@ class Node:
                 raise LinkError('no answer in time')
 
         try:
-            connection = self.take(deadline, on_stall)
+            connection = await self.take(deadline, on_stall)
             try:
-                return self._ask(connection, on_stall)
+                return await self._ask(connection, on_stall)
             finally:
                 self.put(connection)
         except LinkError:
@@ -102,28 +106,33 @@ class Node:
             # ERR means that the node has too many clients, which does not affect those that are connected.
             return Health.NOT_READY if isinstance(error, TRANSIENT) and error.code != 'ERR' else Health.REFUSING
 
-    def _ask(self, connection: Connection, on_stall: OnStall) -> Health:
+    async def _ask(self, connection: Connection, on_stall: OnStall) -> Health:
         if not self._asks_role:
             with contextlib.suppress(DeniedError, RefusedError):
-                connection.call([b'SENTINEL', b'CKQUORUM', b'mymaster'], on_stall)
+                await connection.call([b'SENTINEL', b'CKQUORUM', b'mymaster'], on_stall)
                 return Health.READY
             self._asks_role = True
         # Every user may send HELLO, but the role in its reply changes a second later than the reply to CKQUORUM.
-        role = as_dict(connection.call([b'HELLO'], on_stall)).get('role')
+        role = as_dict(await connection.call([b'HELLO'], on_stall)).get('role')
         return Health.READY if role == b'master' else Health.NOT_READY
 
-    def _pop(self) -> Connection | None:
+    def _pop(self, reserved: int = 0) -> Connection | None:
         with self._mutex:
-            return self._idle.pop() if self._idle else None
+            return self._idle.pop() if len(self._idle) > reserved else None
 
 
 class Cluster:
-    """The state that all threads of a client share. New requests go to the node `current`."""
+    """The state that all users of a client share. New requests go to the node `current`.
 
-    def __init__(self, endpoints: Iterable[Endpoint], timeout: float) -> None:
-        self.nodes = [Node(endpoint) for endpoint in endpoints]
+    Nothing waits while it holds a mutex here, because a mutex from before gevent's patches would block every greenlet.
+    """
+
+    def __init__(self, endpoints: Iterable[Endpoint], timeout: Duration, runtime: Runtime) -> None:
+        self.timeout = seconds('timeout', timeout, 0.1, TIMEOUT_MAX)
+        self.runtime = runtime
+        self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]
         self.current = self.nodes[0]
-        self.timeout = timeout
+        self.held_locks: set[object] = set()
         self.closed = False
         self._mutex = threading.Lock()
         _clusters.add(self)
@@ -147,10 +156,14 @@ class Cluster:
             if len(self.nodes) == 1 or now() < max(since + CHECK_INTERVAL, node.next_check):
                 return
             node.next_check = math.inf
-            try:
-                threading.Thread(target=self._check, args=(node,), name='synaxis-check', daemon=True).start()
-            except RuntimeError:  # The process cannot start a thread now, which is no reason to fail the request.
-                node.next_check = now() + CHECK_INTERVAL
+        try:
+            self.runtime.spawn(self._check(node), 'synaxis-check')
+        except RuntimeError:  # The process cannot start a thread now, which is no reason to fail the request.
+            node.next_check = now() + CHECK_INTERVAL
+
+    def check_open(self) -> None:
+        if self.closed:
+            raise ValueError('the client is closed')
 
     def close(self) -> None:
         self.closed = True
@@ -167,23 +180,23 @@ class Cluster:
         index = self.nodes.index(node)
         return self.nodes[index + 1:] + self.nodes[:index]
 
-    def _check(self, node: Node) -> None:
+    async def _check(self, node: Node) -> None:
         try:
-            if better := self._find_better(node):
+            if better := await self._find_better(node):
                 self.leave(node, 'the node is frozen or cut off', better)
                 node.failed_at = now()
         finally:
             node.next_check = now() + CHECK_INTERVAL
 
-    def _find_better(self, node: Node) -> Node | None:
+    async def _find_better(self, node: Node) -> Node | None:
         # A slow link gets more time. The bound is for a login that an election has delayed.
         slack = 2 * min(node.connect_time, OTHER_NODE_TIMEOUT) if node.connect_time < math.inf else 0
-        own = node.health(OWN_NODE_TIMEOUT + slack)
+        own = await node.health(OWN_NODE_TIMEOUT + slack)
         if own in (Health.READY, Health.REFUSING):
             return None
         better = None
         for other in self._others(node):
-            health = other.health(OTHER_NODE_TIMEOUT + slack)
+            health = await other.health(OTHER_NODE_TIMEOUT + slack)
             if health is Health.READY:
                 better = other
                 break
@@ -191,8 +204,8 @@ class Cluster:
             if own is Health.SILENT and health in (Health.NOT_READY, Health.REFUSING):
                 better = better or other
         if better and own is not Health.SILENT:
-            time.sleep(RECHECK_DELAY)
-            if node.health(OWN_NODE_TIMEOUT + slack) is Health.READY:
+            await self.runtime.sleep(RECHECK_DELAY)
+            if await node.health(OWN_NODE_TIMEOUT + slack) is Health.READY:
                 return None
         return better
 

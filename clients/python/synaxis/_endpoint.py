@@ -1,14 +1,18 @@
-"""Parses the addresses of nodes, and prepares their TLS settings."""
+"""Turns the arguments of connect() into the addresses, credentials and TLS settings of the nodes."""
 import ipaddress
 import os
 import re
 import ssl
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeAlias
+from urllib.parse import unquote
 
 FilePath: TypeAlias = str | os.PathLike[str]
 
 DEFAULT_PORT = 7379
+DATABASES = 16
+_CREDENTIALS = re.compile(r'(?P<scheme>rediss?://)(?P<user>[^:]*)(?::(?P<password>.*))?@(?P<rest>[^@]*)')
 _ADDRESS = re.compile(r"""(?: (?P<scheme>rediss?):// )?
                           (?: \[(?P<ipv6>[\w:.%-]+)\] | (?P<host>(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?) )
                           (?: :(?P<port>[0-9]+) )?
@@ -33,8 +37,6 @@ class Address:
 
     @classmethod
     def parse(cls, text: str) -> 'Address':
-        if '@' in text:  # The message must not repeat a password.
-            raise ValueError('an address cannot contain a user or a password: pass them as user= and password=')
         if parse_ip(text):
             return cls(text)
         match = _ADDRESS.fullmatch(text)
@@ -57,16 +59,86 @@ class Endpoint:
     """All that is needed to connect to one node and to log in."""
     address: Address
     tls: ssl.SSLContext | None
+    server_name: str | None
     user: str | None
     password: str | None = field(repr=False)
     database: int
+    client_name: str | None
 
 
-def tls_context(address: Address, ca: FilePath | None, cert: FilePath | None, key: FilePath | None) -> ssl.SSLContext:
+def endpoints(nodes: str | Iterable[str] | None, user: str | None, password: str | None, tls: bool | ssl.SSLContext,
+              ca: FilePath | None, cert: FilePath | None, key: FilePath | None, server_name: str | None,
+              database: int | None, client_name: str | None) -> list[Endpoint]:
+    addresses, url_user, url_password = _parse_nodes(os.environ.get('SYNAXIS_NODES', '') if nodes is None else nodes)
+    database = _choose_database(addresses, database)
+    server_name = server_name or os.environ.get('SYNAXIS_TLS_SERVER_NAME')
+    contexts = _tls_contexts(addresses, tls, ca, cert, key, server_name)
+    if user is None:
+        user = url_user or os.environ.get('SYNAXIS_USER')
+    if password is None:
+        password = url_password or os.environ.get('SYNAXIS_PASSWORD', '')
+    password = password.rstrip('\r\n')  # A password that was read from a file may end with a newline.
+    if client_name and not re.fullmatch('[!-~]+', client_name):
+        raise ValueError('client_name must consist of printable ASCII characters other than the space')
+    return [Endpoint(address, contexts.get(address), server_name, user, password, database, client_name)
+            for address in addresses]
+
+
+def _parse_nodes(nodes: str | Iterable[str]) -> tuple[list[Address], str, str]:
+    """Returns the addresses, and the user and the password that they name."""
+    text = nodes if isinstance(nodes, str) else ','.join(nodes)
+    if not text:
+        raise ValueError('no nodes are given: pass their addresses, or set SYNAXIS_NODES')
+    addresses, credentials = [], set()
+    for part in map(str.strip, text.split(',')):
+        if match := _CREDENTIALS.fullmatch(part):
+            credentials.add((match['user'], match['password'] or ''))
+            part = match['scheme'] + match['rest']
+        try:
+            addresses.append(Address.parse(part))
+        except ValueError:
+            if '@' not in text:
+                raise
+            raise ValueError('the URL is not redis[s]://[user]:password@host[:port],...[/database]; '
+                             'write a comma in the password as %2C') from None  # The part may contain the password.
+    if len(credentials) > 1:
+        raise ValueError('the addresses name different users or passwords')
+    user, password = credentials.pop() if credentials else ('', '')
+    return addresses, unquote(user, errors='surrogateescape'), unquote(password, errors='surrogateescape')
+
+
+def _choose_database(addresses: list[Address], given: int | None) -> int:
+    named = {number for number in (given, *(address.database for address in addresses)) if number is not None}
+    if len(named) > 1:
+        raise ValueError('the addresses and options name different databases')
+    database = named.pop() if named else 0
+    if database not in range(DATABASES):
+        raise ValueError(f'database must be from 0 to {DATABASES - 1}, not {database!r}')
+    return database
+
+
+def _tls_contexts(addresses: list[Address], tls: bool | ssl.SSLContext, ca: FilePath | None, cert: FilePath | None,
+                  key: FilePath | None, server_name: str | None) -> dict[Address, ssl.SSLContext]:
+    """Returns a context for every address, or for none if TLS is off."""
+    if isinstance(tls, ssl.SSLContext):
+        if ca or cert or key:
+            raise ValueError('an SSLContext cannot be combined with tls_ca, tls_cert or tls_key')
+        return dict.fromkeys(addresses, tls)
+    if key and not cert:
+        raise ValueError('tls_key needs tls_cert')
+    ca = ca or os.environ.get('SYNAXIS_TLS_CA')
+    if not (tls or ca or cert or server_name or any(address.wants_tls for address in addresses)):
+        return {}
+    # A private CA's certificates seldom list loopback addresses. A public one signs for anybody, so the name matters.
+    checks_name = {address: bool(server_name or not ca or not address.is_loopback) for address in addresses}
+    contexts = {checks: _tls_context(checks, ca, cert, key) for checks in set(checks_name.values())}
+    return {address: contexts[checks] for address, checks in checks_name.items()}
+
+
+def _tls_context(checks_name: bool, ca: FilePath | None, cert: FilePath | None, key: FilePath | None) -> ssl.SSLContext:
     """Returns a context that verifies the node with `ca`, or else with the system's authorities."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # A local connection cannot be intercepted on the network, and certificates seldom list loopback addresses.
-    context.check_hostname = not address.is_loopback
+    context.check_hostname = checks_name
     try:
         if ca:
             context.load_verify_locations(ca)

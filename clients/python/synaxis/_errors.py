@@ -48,6 +48,13 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
 
 # These failures can pass without any change to the request.
 TRANSIENT = (UnavailableError, UnknownOutcomeError)
+# A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
+_PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM')
+
+
+def may_pass(error: Error) -> bool:
+    """Returns True if work in the background should continue after this error."""
+    return isinstance(error, TRANSIENT) or error.code in _PASSING_CODES
 
 
 def error_from_reply(text: str) -> Error:

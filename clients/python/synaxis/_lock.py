@@ -1,21 +1,24 @@
 """Acquires locks, renews them, and decides when they may be lost.
 
 The server starts a TTL no earlier than the request was sent. A lock is therefore safe for one TTL after its last
-confirmed renewal was sent. The loss is read from the clock, because the renewing thread may be waiting for a reply.
+confirmed renewal was sent. The loss is read from the clock, because the renewal may be waiting for a reply.
 """
 import contextlib
+import inspect
 import logging
 import math
 import os
 import threading
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from typing import Any
 
-from ._channel import RETRY_PAUSE, Channel, Kind
-from ._errors import Error, LockLostError, RefusedError, UnavailableError, UnknownOutcomeError
-from ._protocol import Command, as_dict, random_id, unique_name
-from ._time import TICK, Duration, milliseconds, now, seconds
+from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
+from ._cluster import Cluster
+from ._errors import Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
+from ._protocol import Command, Value, as_dict, check_integer, encode, random_id, unique_name
+from ._runtime import Stop
+from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
 
@@ -24,70 +27,104 @@ RENEW_AFTER = 1 / 4
 RENEWAL_TIMEOUT = 1 / 3
 LOST_AFTER = 4 / 5
 
-GIVE_BACK_TIMEOUT = 0.5
+GIVE_BACK_TIMEOUT = 5.0
+PERMITS_MAX = 2**31 - 1
 _NOT_RENEWED = 'no renewal was confirmed in time'
+
+
+def lock_mode(shared: bool) -> Command:
+    return ['SHARED' if shared else 'EXCLUSIVE']
+
+
+def semaphore_mode(permits: int) -> Command:
+    return ['SHARED', 'PERMITS', check_integer('permits', permits, 1, PERMITS_MAX)]
+
+
+def election_mode(value: Value) -> Command:
+    return ['EXCLUSIVE', 'META', encode(value)]
+
+
+def is_interruption(error: BaseException) -> bool:
+    """Returns True if the application has ended a call, which may still clean up, for example by cancelling it."""
+    return isinstance(error, StoppedError) or not isinstance(error, (Error, GeneratorExit))
 
 
 @dataclass
 class Grant:
     """A lock that the server has granted. Its TTL began at `confirmed_at` or later."""
-    channel: Channel
+    cluster: Cluster
     name: str
     id: bytes
     token: int
     ttl: float
     confirmed_at: float
 
-    def renew(self, timeout: float, stop: threading.Event | None) -> float:
+    async def renew(self, timeout: float, stop: Stop | None) -> float:
         """Restarts the TTL, and returns when the request was sent. A renewal is safe to repeat without an IDEM id."""
         sent_at = now()
         command: Command = ['LOCK.RENEW', self.name, self.id, 'TTL', milliseconds(self.ttl)]
-        self.channel.request(Kind.READ, command, timeout, stop)
+        await request(self.cluster, Kind.READ, command, timeout=timeout, stop=stop, lane=Lane.URGENT)
         return sent_at
 
-    def release(self, timeout: float | None = None) -> None:
-        self.channel.request(Kind.IDEMPOTENT, ['LOCK.RELEASE', self.name, self.id, 'IDEM', random_id()], timeout)
+    async def release(self, timeout: float | None = None) -> None:
+        command: Command = ['LOCK.RELEASE', self.name, self.id, 'IDEM', random_id()]
+        await request(self.cluster, Kind.IDEMPOTENT, command, timeout=timeout, lane=Lane.URGENT)
 
-    def give_back(self) -> None:
-        """Tries briefly to release a lock that is of no use, so that the next holder need not wait for the TTL."""
+    async def give_back(self) -> None:
+        """Tries to release a lock that is of no use, so that the next holder need not wait for the TTL."""
         with contextlib.suppress(Error):
-            self.release(GIVE_BACK_TIMEOUT)
+            await self.release(GIVE_BACK_TIMEOUT)
 
 
-class Acquisition:
-    """One call of Client.lock()."""
+class _Acquisition:
+    """One call that acquires a lock."""
 
-    def __init__(self, channel: Channel, name: str, shared: bool, owner: str | None, ttl: float, wait: float,
-                 stop: threading.Event | None) -> None:
-        self._channel = channel
+    def __init__(self, cluster: Cluster, name: str, mode: Command, owner: str | None, ttl: float, wait: float,
+                 stop: Stop | None) -> None:
+        self._cluster = cluster
         self._name = name
         self._ttl = ttl
         self._stop = stop
         # ONCE forbids reentrant grants. They share one TTL, so a renewal could shorten what another holder counts on.
-        owner_option = ['OWNER', owner, 'ONCE'] if owner else ['OWNER', unique_name()]
-        self._command: Command = ['LOCK.ACQUIRE', name, 'SHARED' if shared else 'EXCLUSIVE', *owner_option,
-                                  'TTL', milliseconds(ttl)]
+        owner_option: Command = ['OWNER', encode(owner), 'ONCE'] if owner else ['OWNER', unique_name()]
+        self._command: Command = ['LOCK.ACQUIRE', encode(name), *mode, *owner_option, 'TTL', milliseconds(ttl)]
         self._wait_until = now() + wait
-        self._deadline = self._wait_until + channel.cluster.timeout
+        self._deadline = self._wait_until + cluster.timeout
 
-    def run(self) -> Grant:
+    async def run(self) -> Grant:
         """Returns a grant that has most of its TTL left."""
+        # A request that waits takes a connection of its own, so tasks, which may be thousands, first try without.
+        may_wait = self._cluster.runtime.is_blocking
         while now() < self._deadline:
-            with contextlib.suppress(LockLostError):  # The grant expired before it could be used.
-                if grant := self._request():
-                    self._confirm(grant)
-                    return grant
+            idem = random_id()
+            try:
+                grant = await self._request(idem, may_wait)
+            except LockedError:
+                if may_wait or now() >= self._wait_until:
+                    raise
+                may_wait = True
+                continue
+            except BaseException as error:
+                if is_interruption(error):
+                    await self._cluster.runtime.clean_up(self._withdraw(idem))
+                raise
+            if grant and await self._confirm(grant):
+                return grant
         raise UnavailableError(f'the lock {self._name!r} was not acquired: each request expired or was withdrawn')
 
-    def _request(self) -> Grant | None:
-        """Repeats a request with one IDEM id, which keeps its place among the waiters. None means it was withdrawn."""
-        idem, first_sent_at = random_id(), now()
+    async def _request(self, idem: str, may_wait: bool) -> Grant | None:
+        """Repeats a request with one IDEM id, which keeps its place among the waiters.
+
+        None means that the request was withdrawn, or that its grant has expired.
+        """
+        first_sent_at = now()
         unsettled: Error | None = None
         while unsettled is None or now() < self._deadline:
-            command = [*self._command, 'IDEM', idem, *self._wait_option()]
             try:
-                reply = as_dict(self._channel.request(Kind.ONCE, command, self._deadline - now(), self._stop))
-                return Grant(self._channel, self._name, reply['lock_id'], reply['token'], self._ttl, first_sent_at)
+                reply = await self._send(Kind.ONCE, idem, may_wait, self._deadline - now(), self._stop)
+                return self._grant(reply, first_sent_at)
+            except LockLostError:
+                return None
             except UnknownOutcomeError as error:
                 unsettled = error
             except UnavailableError:
@@ -101,50 +138,75 @@ class Acquisition:
                 if unsettled and unsettled.code == 'UNBLOCKED':
                     return None
                 unsettled = error
-            time.sleep(RETRY_PAUSE)
+            await self._cluster.runtime.sleep(RETRY_PAUSE)
         raise UnknownOutcomeError(f'the lock {self._name!r} may have been granted, and then expires with its TTL',
                                   unsettled.code) from unsettled
 
-    def _wait_option(self) -> Command:
-        left = self._wait_until - now()
-        if left == math.inf:
-            return ['WAIT', 'FOREVER']
-        return ['WAIT', milliseconds(left)] if left > 0 else []
+    async def _send(self, kind: Kind, idem: str, may_wait: bool, timeout: float, stop: Stop | None) -> Any:
+        command, left = [*self._command, 'IDEM', idem], self._wait_until - now()
+        if may_wait and left > 0:
+            command += ['WAIT', 'FOREVER' if left == math.inf else milliseconds(left)]
+        with contextlib.closing(Channel(self._cluster, Lane.WAITING if may_wait else Lane.ORDINARY)) as channel:
+            return await channel.request(kind, command, timeout=timeout, stop=stop)
 
-    def _confirm(self, grant: Grant) -> None:
-        """Renews a grant after a wait or a failover, during which its TTL may have begun at any time."""
-        deadline = now() + self._channel.cluster.timeout
+    def _grant(self, reply: Any, sent_at: float) -> Grant:
+        fields = as_dict(reply)
+        return Grant(self._cluster, self._name, fields['lock_id'], fields['token'], self._ttl, sent_at)
+
+    async def _withdraw(self, idem: str) -> None:
+        """Repeats an interrupted request to learn whether it was granted, and then releases the lock."""
+        with contextlib.suppress(Error):
+            reply = await self._send(Kind.IDEMPOTENT, idem, False, GIVE_BACK_TIMEOUT, None)
+            await self._grant(reply, now()).give_back()
+
+    async def _confirm(self, grant: Grant) -> bool:
+        """Renews a grant after a wait, during which its TTL may have begun at any time. False means it has expired."""
+        deadline = now() + self._cluster.timeout
         try:
             while now() > grant.confirmed_at + grant.ttl * RENEW_AFTER:
                 if now() >= deadline:
                     raise UnavailableError('renewals take more than a quarter of the TTL: choose a longer one')
-                grant.confirmed_at = grant.renew(deadline - now(), self._stop)
-        except BaseException:
-            grant.give_back()
+                grant.confirmed_at = await grant.renew(deadline - now(), self._stop)
+        except LockLostError:
+            return False
+        except GeneratorExit:
             raise
+        except BaseException:
+            await self._cluster.runtime.clean_up(grant.give_back())
+            raise
+        return True
 
 
-class Lock:
-    """A held lock, which Client.lock() returns. A thread renews it four times per TTL until it is released or lost.
+async def acquire(cluster: Cluster, name: str, mode: Command, ttl: Duration, wait: Duration | None, owner: str | None,
+                  on_lost: object, stop: Stop | None = None) -> Grant:
+    """Checks the arguments of Client.lock(), and acquires the lock."""
+    ttl = seconds('ttl', ttl, 0.1, DAY)
+    wait = math.inf if wait is None else seconds('wait', wait, 0, DAY)
+    if on_lost is not None and not callable(on_lost):
+        raise TypeError(f'on_lost must be a function, not {type(on_lost).__name__}')
+    cluster.check_open()
+    return await _Acquisition(cluster, name, mode, owner, ttl, wait, stop).run()
 
-    Any thread may query or release it. Leaving its `with` block releases it.
-    """
 
-    def __init__(self, grant: Grant, on_lost: Callable[['Lock'], object] | None) -> None:
+class BaseLock:
+    """A held lock of either API. It is renewed four times per TTL until it is released or lost."""
+
+    def __init__(self, grant: Grant, on_lost: Callable[[Any], object] | None) -> None:
         self._grant = grant
+        self._runtime = grant.cluster.runtime
         self._pid = os.getpid()
-        self._ended = threading.Event()  # The lock is lost or released.
+        self._ended = self._runtime.event()  # This wakes those who wait for `lost`, unless the clock tells them.
         self._mutex = threading.RLock()  # It guards the fields below and the grant's `confirmed_at`.
         self._released = False
         self._loss: Error | None = None
         self._last_failure = Error(_NOT_RENEWED)
-        self._renewer = threading.Thread(target=self._keep_renewing, name='synaxis-renew', daemon=True)
+        grant.cluster.held_locks.add(self)
         try:
             if on_lost:
-                threading.Thread(target=self._notify, args=(on_lost,), name='synaxis-on-lost', daemon=True).start()
-            self._renewer.start()
+                self._runtime.spawn(self._notify(on_lost), 'synaxis-on-lost')
+            self._runtime.spawn(self._keep_renewing(), 'synaxis-renew')
         except BaseException:
-            self._ended.set()  # Nobody could release the lock, so it must expire.
+            self._mark_released()  # Nobody could release the lock, so it must expire.
             raise
 
     @property
@@ -169,7 +231,7 @@ class Lock:
         with self._mutex:
             if now() >= self._lost_at():
                 self._lose(self._last_failure)
-            return self._ended.is_set()
+            return self._released or self._loss is not None
 
     def check(self) -> None:
         """Raises LockLostError, with the reason, if `lost` is true."""
@@ -180,68 +242,70 @@ class Lock:
         reason = 'has been released' if self._released else 'belongs to the parent process'
         raise LockLostError(f'the lock {self.name!r} {reason}')
 
-    def wait_lost(self, timeout: Duration | None = None) -> bool:
-        """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
-        return self._wait_until(math.inf if timeout is None else now() + seconds('timeout', timeout))
+    def __repr__(self) -> str:
+        return f'<synaxis.Lock {self.name!r} token={self.token} lost={self.lost}>'
 
-    def release(self) -> None:
-        """Releases the lock. A second call does nothing, and neither does a call in the child of a fork.
+    async def _wait_lost(self, timeout: Duration | None) -> bool:
+        return await self._wait_until(math.inf if timeout is None else now() + seconds('timeout', timeout))
 
-        LockLostError means that the lock was lost before this call. After any error, it expires with its TTL.
-        """
-        if self._pid != os.getpid():
+    async def _release(self) -> None:
+        if not self._mark_released():
             return
-        with self._mutex:
-            if self._released:
-                return
-            was_lost = self.lost
-            self._released = True
-            self._ended.set()
-        self._renewer.join()
-        with contextlib.closing(self._grant.channel):
-            if was_lost:
-                self._grant.give_back()
-                self.check()
-            else:
-                self._grant.release()
-
-    def __enter__(self) -> 'Lock':
-        self.check()
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if self._loss:
+            await self._runtime.clean_up(self._grant.give_back())
+            self.check()
         try:
-            self.release()
+            await self._grant.release()
+        except BaseException as error:
+            if is_interruption(error):
+                await self._runtime.clean_up(self._grant.give_back())
+            raise
+
+    @contextlib.contextmanager
+    def _leaving(self, kind: type[BaseException] | None) -> Iterator[None]:
+        """Gives the exception of a `with` block precedence over a failed release."""
+        try:
+            yield
         except Error as error:
             if kind is None:
                 raise
-            if not issubclass(kind, LockLostError):  # The exception of the block takes precedence.
+            if not issubclass(kind, LockLostError):
                 log.warning('releasing the lock %r failed: %s', self.name, error)
 
-    def __repr__(self) -> str:
-        return f'<synaxis.Lock {self.name!r} token={self.token} lost={self.lost}>'
+    def _mark_released(self) -> bool:
+        """Stops the renewals. Returns False if the lock was released before, or belongs to the parent process."""
+        if self._pid != os.getpid():
+            return False
+        with self._mutex:
+            if self.lost and self._released:  # Reading `lost` records an expiry.
+                return False
+            self._released = True
+        self._end()
+        return True
+
+    def _end(self) -> None:
+        self._grant.cluster.held_locks.discard(self)
+        self._ended.set()
 
     def _lost_at(self) -> float:
         return self._grant.confirmed_at + self._grant.ttl * LOST_AFTER
 
     def _lose(self, reason: Error) -> None:
         with self._mutex:
-            if not self._ended.is_set():
+            if not self._released and self._loss is None:
                 self._loss = reason
-                self._ended.set()
 
-    def _wait_until(self, deadline: float) -> bool:
-        # The timer of an Event stands still while the machine is suspended, so each wait is short.
+    async def _wait_until(self, deadline: float) -> bool:
         while not self.lost and now() < deadline:
-            self._ended.wait(min(deadline - now(), self._lost_at() - now(), TICK))
+            await self._ended.wait(min(deadline - now(), self._lost_at() - now(), self._runtime.clock_interval))
         return self.lost
 
-    def _keep_renewing(self) -> None:
+    async def _keep_renewing(self) -> None:
         grant = self._grant
         due = grant.confirmed_at + grant.ttl * RENEW_AFTER
-        while not self._wait_until(due):
+        while not await self._wait_until(due):
             try:
-                sent_at = grant.renew(grant.ttl * RENEWAL_TIMEOUT, self._ended)
+                sent_at = await grant.renew(grant.ttl * RENEWAL_TIMEOUT, lambda: self.lost)
             except LockLostError as error:
                 self._lose(error)
             except Error as error:
@@ -254,18 +318,21 @@ class Lock:
                         grant.confirmed_at = sent_at
                         self._last_failure = Error(_NOT_RENEWED)
                 due = sent_at + grant.ttl * RENEW_AFTER
+        self._end()
 
-    def _notify(self, on_lost: Callable[['Lock'], object]) -> None:
-        self.wait_lost()
+    async def _notify(self, on_lost: Callable[[Any], object]) -> None:
+        await self._wait_lost(None)
         if self._loss:
-            on_lost(self)
+            result = on_lost(self)
+            if inspect.isawaitable(result) and not self._runtime.is_blocking:
+                await result
 
 
-def fence_option(lock: Lock | None) -> Command:
+def fence_option(lock: BaseLock | None) -> Command:
     """Returns the option FENCE for a write, or raises LockLostError."""
     if lock is None:
         return []
-    if not isinstance(lock, Lock):
+    if not isinstance(lock, BaseLock):
         raise TypeError(f'fence must be a synaxis.Lock, not {type(lock).__name__}')
     lock.check()
     return ['FENCE', lock.name, lock.token]

@@ -1,4 +1,6 @@
 """The arguments of commands, and the forms of their replies."""
+import enum
+import json
 import os
 import secrets
 import socket
@@ -9,6 +11,18 @@ Value: TypeAlias = bytes | bytearray | memoryview | str | int | float
 Command: TypeAlias = Sequence[Value]
 
 ARGUMENT_BYTES_MAX = 512 << 20
+# These commands would affect the later users of a pooled connection.
+_STATEFUL_COMMANDS = frozenset({
+    'AUTH', 'HELLO', 'SELECT', 'RESET', 'QUIT', 'MULTI', 'WATCH', 'MONITOR', 'SUBSCRIBE', 'PSUBSCRIBE', 'SSUBSCRIBE',
+    'UNSUBSCRIBE', 'PUNSUBSCRIBE', 'SUNSUBSCRIBE', 'LOCK.WATCH', 'LOCK.UNWATCH', 'CLIENT REPLY', 'CLIENT TRACKING'})
+
+
+class Omitted(enum.Enum):
+    """The default of an argument for which None is a value."""
+    OMITTED = enum.auto()
+
+
+OMITTED = Omitted.OMITTED
 
 
 def encode(value: Value) -> bytes:
@@ -24,6 +38,36 @@ def encode(value: Value) -> bytes:
     if len(data) > ARGUMENT_BYTES_MAX:
         raise ValueError(f'an argument has {len(data)} bytes, and the limit is {ARGUMENT_BYTES_MAX}')
     return data
+
+
+def encode_json(value: object) -> bytes:
+    """Returns strict JSON, which the consumers in other languages can parse."""
+    return json.dumps(value, separators=(',', ':'), allow_nan=False).encode()
+
+
+def encode_payload(payload: Value | None, json_value: object) -> bytes:
+    """Returns the bytes of a message that was given either as a payload or with json=."""
+    if (payload is None) == (json_value is OMITTED):
+        raise TypeError('give either a payload or json=')
+    return encode_json(json_value) if payload is None else encode(payload)
+
+
+def stateless_command(name: Value, *arguments: Value) -> list[bytes]:
+    """Encodes a command of the application, whose name may include its subcommand."""
+    if not (words := encode(name).split()):
+        raise ValueError('the name of the command is empty')
+    command = [*words, *map(encode, arguments)]
+    head = [decode(word[:16]).upper() for word in command[:2]]
+    if head[0] in _STATEFUL_COMMANDS or ' '.join(head) in _STATEFUL_COMMANDS:
+        raise ValueError(f'{head[0]} would change a shared connection: use redis-py for it')
+    return command
+
+
+def check_integer(name: str, value: int, least: int, most: int) -> int:
+    """Checks the argument `name`, and returns it."""
+    if not isinstance(value, (int, float)) or not least <= value <= most or value % 1:
+        raise ValueError(f'{name} must be from {least} to {most}, not {value!r}')
+    return int(value)
 
 
 def decode(name: bytes) -> str:

@@ -1,31 +1,89 @@
-"""Publishes messages, and starts workers."""
-import inspect
-import threading
-from collections.abc import Callable, Mapping
+"""Publishes to a topic, and manages it."""
+import itertools
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from ._channel import Kind, request
 from ._cluster import Cluster
-from ._lock import Lock, fence_option
-from ._protocol import Value, decode, random_id
-from ._time import DAY, Duration, milliseconds, seconds
-from ._worker import Message, Worker
+from ._errors import Error, RefusedError, UnknownOutcomeError
+from ._lock import BaseLock, fence_option
+from ._message import DeadMessage, dead_message_from_reply
+from ._protocol import (OMITTED, Command, Value, as_dict, check_integer, decode, encode, encode_json, encode_payload,
+                        random_id)
+from ._schedule import Schedule, ScheduleInfo, ScheduleStore, time_zone
+from ._time import Duration, milliseconds, seconds
 
 PRIORITY_MAX = 3
-CONCURRENCY_MAX = 1024
+# A longer list of payloads or IDs is split into several commands.
+BATCH_COUNT_MAX = 1000
+BATCH_BYTES_MAX = 512 << 10
+BATCH_ID_BYTES_MAX = 100
+COUNT_ALL = 2**32 - 1
 
 
-class Queue:
-    """A topic, which Client.queue() returns. The first message or worker creates it."""
+def _publish_options(key: str | None, id: str | None, priority: int, delay: Duration,
+                     headers: Mapping[str, str] | None, fence: BaseLock | None) -> Command:
+    """Checks the arguments of a publish, and returns its options other than ID."""
+    if id is not None and not id:
+        raise ValueError('id must not be empty')
+    options: list[Value] = [] if key is None else ['KEY', key]
+    if priority := check_integer('priority', priority, 0, PRIORITY_MAX):
+        options += ['PRIORITY', priority]
+    if delay_ms := milliseconds(seconds('delay', delay)):
+        options += ['DELAY', delay_ms]
+    for name, value in (headers or {}).items():
+        options += ['HEADER', name, value]
+    return [*options, *fence_option(fence)]
+
+
+def _as_list(name: str, items: Iterable[Any]) -> list[Any]:
+    if isinstance(items, (str, bytes, bytearray, memoryview, Mapping)):
+        raise TypeError(f'{name} must be a list, not {type(items).__name__}')
+    return list(items)
+
+
+def _split(items: Iterable[Value]) -> Iterator[tuple[int, list[bytes]]]:
+    """Yields the parts of a batch, each with the index of its first item."""
+    encoded = [encode(item) for item in items]
+    start = size = 0
+    for index, item in enumerate(encoded):
+        if index > start and (index - start == BATCH_COUNT_MAX or size + len(item) > BATCH_BYTES_MAX):
+            yield start, encoded[start:index]
+            start, size = index, 0
+        size += len(item)
+    if encoded:
+        yield start, encoded[start:]
+
+
+class BaseQueue:
+    """The operations on a topic that both APIs have in the same form."""
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self._cluster = cluster
         self.topic = topic
 
-    def publish(self, payload: Value, *, key: str | None = None, id: str | None = None, priority: int = 0,
-                delay: Duration = 0, headers: Mapping[str, str] | None = None, fence: Lock | None = None) -> str:
+    async def create(self, *, partitions: int | None = None, ordered: bool = False, visibility: Duration | None = None,
+                     max_deliveries: int | None = None, backoff: Duration | None = None,
+                     backoff_max: Duration | None = None, max_age: Duration | None = None,
+                     retention_bytes: int | None = None) -> None:
+        """Creates the topic with the options of QUEUE.CREATE. If it has others, the code TOPICEXISTS is raised."""
+        command: list[Value] = ['QUEUE.CREATE', self.topic, *(['ORDERED', 'key'] if ordered else [])]
+        for option, count in ('PARTITIONS', partitions), ('MAXDELIVER', max_deliveries), ('RETENTION', retention_bytes):
+            if count is not None:
+                command += [option, count]
+        durations = {'visibility': visibility, 'backoff': backoff, 'backoff_max': backoff_max, 'max_age': max_age}
+        for name, duration in durations.items():
+            if duration is not None:
+                command += [name.replace('_', '').upper(), milliseconds(seconds(name, duration))]
+        await request(self._cluster, Kind.IDEMPOTENT, command)
+
+    async def publish(self, payload: Value | None = None, *, json: object = OMITTED, key: str | None = None,
+                      id: str | None = None, priority: int = 0, delay: Duration = 0,
+                      headers: Mapping[str, str] | None = None, fence: BaseLock | None = None) -> str:
         """Publishes a message, and returns its Message.id once it is durable. Retries never add a second message.
 
         Args:
+            json: This is serialised, and sent instead of `payload`.
             key: Messages with the same key go to one partition.
             id: A publish with the same ID within two minutes adds nothing. The default is random; choose one to repeat
                 the call safely after UnknownOutcomeError.
@@ -34,45 +92,92 @@ class Queue:
             headers: The handler receives these with the payload.
             fence: The message is refused with LockLostError if this lock is lost.
         """
-        if id is not None and not id:
-            raise ValueError('id must not be empty')
-        if priority not in range(PRIORITY_MAX + 1):
-            raise ValueError(f'priority must be from 0 to {PRIORITY_MAX}, not {priority!r}')
-        command: list[Value] = ['QUEUE.PUBLISH', self.topic, payload, 'ID', id or random_id()]
-        if key is not None:
-            command += ['KEY', key]
-        if priority:
-            command += ['PRIORITY', priority]
-        if delay_ms := milliseconds(seconds('delay', delay)):
-            command += ['DELAY', delay_ms]
-        for name, value in (headers or {}).items():
-            command += ['HEADER', name, value]
-        return decode(request(self._cluster, Kind.IDEMPOTENT, [*command, *fence_option(fence)]))
+        options = _publish_options(key, id, priority, delay, headers, fence)
+        command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', id or random_id(), *options]
+        return decode(await request(self._cluster, Kind.IDEMPOTENT, command))
 
-    def work(self, handler: Callable[[Message], object], *, group: str = 'workers', concurrency: int = 1,
-             visibility: Duration = 30, stop: threading.Event | None = None) -> None:
-        """Runs `handler` for each message until it is stopped. It outlasts any outage of the cluster.
+    async def publish_batch(self, payloads: Iterable[Value] | None = None, *, json: Iterable[object] | None = None,
+                            key: str | None = None, id: str | None = None, priority: int = 0, delay: Duration = 0,
+                            headers: Mapping[str, str] | None = None, fence: BaseLock | None = None) -> list[str]:
+        """Publishes any number of messages with the options of publish(), and returns their IDs.
 
-        A message is acknowledged when the handler returns, and retried after the topic's backoff when it raises.
-        Delivery is at least once, so the work must be safe to repeat.
-
-        A worker that stops lets the running handlers finish, and leaves the consumer group. An error that retrying
-        cannot cure, such as a missing permission, stops it too, and is then raised.
-
-        Args:
-            group: The shared consumer group.
-            concurrency: The number of threads that run the handler.
-            visibility: How soon a message is delivered again if this process dies. It is extended for as long as the
-                handler runs.
-            stop: The worker stops when this is set. Without it, a worker on the main thread stops at the first SIGINT
-                or SIGTERM, and a second signal has its usual effect.
+        A batch is not atomic. After UnknownOutcomeError, a call with the same `id` and payloads adds the missing ones.
         """
-        if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise TypeError('handler must be a function that is not async')
-        if concurrency not in range(1, CONCURRENCY_MAX + 1):
-            raise ValueError(f'concurrency must be from 1 to {CONCURRENCY_MAX}, not {concurrency!r}')
-        visibility = seconds('visibility', visibility, 0.1, DAY)
-        Worker(self._cluster, self.topic, group, handler, visibility, stop).run(concurrency)
+        if payloads is None and json is not None:
+            payloads = map(encode_json, _as_list('json', json))
+        elif payloads is None or json is not None:
+            raise TypeError('give either payloads or json=')
+        options = _publish_options(key, id, priority, delay, headers, fence)
+        if len(batch_id := encode(id or random_id())) > BATCH_ID_BYTES_MAX:
+            raise ValueError(f'the id of a batch has at most {BATCH_ID_BYTES_MAX} bytes')
+        replies = await self._send_parts(Kind.BATCH, (
+            ['QUEUE.PUBLISHBATCH', self.topic, len(part), *part, 'ID', b'%s/%d' % (batch_id, start), *options]
+            for start, part in _split(_as_list('payloads', payloads))))
+        return [decode(message_id) for reply in replies for message_id in reply]
+
+    async def cancel(self, *ids: str) -> int:
+        """Deletes messages that are not in flight, for all consumer groups, and returns how many."""
+        return sum(await self._send_parts(Kind.ONCE, (['QUEUE.CANCEL', self.topic, *part] for _, part in _split(ids))))
+
+    async def dead_letters(self, *, group: str = 'workers', count: int = 100) -> list[DeadMessage]:
+        """Returns at most `count` dead letters of a consumer group."""
+        reply = await request(self._cluster, Kind.READ, ['QUEUE.DLQ', self.topic, 'GROUP', group, 'COUNT', count])
+        return [dead_message_from_reply(as_dict(fields)) for fields in reply]
+
+    async def redrive(self, ids: Iterable[str] | None = None, *, group: str = 'workers') -> int:
+        """Delivers the dead letters with these IDs again, by default all of them, and returns how many."""
+        command: Command = ['QUEUE.REDRIVE', self.topic, 'GROUP', group]
+        selections: list[Command] = [['COUNT', COUNT_ALL]]
+        if ids is not None:
+            selections = [['ID', *part] for _, part in _split(_as_list('ids', ids))]
+        return sum(await self._send_parts(Kind.ONCE, ([*command, *selection] for selection in selections)))
+
+    async def discard_dead_letters(self, *, group: str = 'workers') -> int:
+        """Deletes the dead letters of a consumer group, and returns how many."""
+        return int(await request(self._cluster, Kind.ONCE, ['QUEUE.DISCARD', self.topic, 'GROUP', group]))
+
+    async def schedule(self, name: str, payload: Value | None = None, *, json: object = OMITTED,
+                       cron: str | None = None, every: Duration | None = None, tz: str = 'UTC', priority: int = 0,
+                       headers: Mapping[str, str] | None = None) -> Schedule:
+        """Defines a recurring message, whose payload is `name` by default, and publishes it in the background.
+
+        Give either a `cron` rule of five fields, in the time zone `tz`, or the interval `every`. Messages are published
+        only while a process that has called this is running, and each only once however many there are.
+        """
+        if (cron is None) == (every is None) or (cron is None and tz != 'UTC'):
+            raise TypeError('give either every=, or cron= with an optional tz=')
+        time_zone(tz)
+        every_ms = 0 if every is None else milliseconds(seconds('every', every, 0.1))
+        data = encode_payload(name if payload is None and json is OMITTED else payload, json)
+        definition: Command = [every_ms, cron or '', tz, data, check_integer('priority', priority, 0, PRIORITY_MAX),
+                               *itertools.chain.from_iterable((headers or {}).items())]
+        store = ScheduleStore(self._cluster, self.topic)
+        try:
+            await store.call('define', name, *definition)
+        except RefusedError as error:
+            if str(error).startswith('ERR invalid schedule'):
+                raise ValueError(str(error).removeprefix('ERR ')) from None
+            raise
+        return Schedule(store, name)
+
+    async def unschedule(self, name: str) -> bool:
+        """Removes a schedule, which stops it in every process, and returns whether it existed."""
+        return await ScheduleStore(self._cluster, self.topic).remove(name)
+
+    async def schedules(self) -> list[ScheduleInfo]:
+        """Returns the topic's schedules, including those that no process is running."""
+        return await ScheduleStore(self._cluster, self.topic).read()
 
     def __repr__(self) -> str:
         return f'<synaxis.Queue {self.topic!r}>'
+
+    async def _send_parts(self, kind: Kind, commands: Iterable[Command]) -> list[Any]:
+        replies = []
+        try:
+            for command in commands:
+                replies.append(await request(self._cluster, kind, command))
+        except Error as error:
+            if replies:
+                raise UnknownOutcomeError(f'a part of the request was executed: {error}', error.code) from None
+            raise
+        return replies

@@ -1,125 +1,147 @@
 """Implements Queue.work().
 
-Each handler thread is a consumer of its own that asks for one message at a time, so no message waits in this process
-while another worker is idle. The calling thread extends the deliveries whose handlers are running.
+A consumer asks for as many messages as it has idle slots, so no message waits in this process while another worker is
+idle. In the blocking API, each thread is a consumer with one slot. The caller of work() extends the deliveries.
 """
 import contextlib
-import inspect
 import logging
 import math
 import os
-import signal
 import threading
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeAlias
 
-from ._channel import RETRY_PAUSE, Channel, Kind
+from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
-from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError
-from ._protocol import Command, Value, as_dict, decode, unique_name
-from ._time import TICK, milliseconds, now
+from ._errors import Error, RefusedError, StoppedError, UnknownOutcomeError, may_pass
+from ._outcome import check_result, exit_child, nack_options
+from ._protocol import Command, Value, as_dict, check_integer, decode, unique_name
+from ._runtime import Stop
+from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
 
+CONCURRENCY_MAX = 1024
+SLOTS_MAX = 64  # the most tasks that share a consumer
+ABANDONED_MAX = 64  # the most handlers that may run beyond `concurrency` because they ignore their time limit
 BLOCK_TIME = 20.0
+JOIN_INTERVAL = 3.0  # how often a busy consumer confirms its membership
 LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
 EXTEND_TIMEOUT = 3.0  # how long one extension may hold up the others
 FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
+VISIBILITY_MIN = 0.1
+VISIBILITY_AGE_MAX = 5.0  # how long a reading of the topic's visibility timeout is used
+FALLBACK_VISIBILITY = 30.0  # the length of extensions if the topic's visibility timeout cannot be read
 PAUSE_MAX = 1.0  # the longest pause between errors
-REASON_LENGTH_MAX = 1024
-# A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
-_PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM')
+
+# This runs the application's handler on the fields of a message, and returns its result and its exception.
+Invoke: TypeAlias = Callable[[dict[str, Any], 'Delivery'], Awaitable[tuple[object, BaseException | None]]]
 
 
-class DeadLetter(Exception):
-    """A handler raises this to make its message a dead letter at once. The exception's text is kept as the reason."""
-
-
-@dataclass
-class _Delivery:
-    """A worker's claim to a message. After its creation, only the thread that extends it changes it."""
+@dataclass(eq=False)
+class Delivery:
+    """A worker's claim to a message. The defaults are for a message that a test has constructed."""
+    worker: 'Worker | None' = None
+    id: str = ''
     receipt: bytes = b''
+    visibility: float = math.inf
     expires_at: float = math.inf
     extend_at: float = math.inf
+    limit_at: float = math.inf
+    cancel: Callable[[], object] | None = None  # This cancels the handler's task.
     stale: bool = False
+    abandoned: bool = False
+    committing: bool = False
+    committed: bool = False
+    commit_failure: BaseException | None = None
 
-
-@dataclass(frozen=True)
-class Message:
-    """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
-    payload: bytes
-    id: str = ''  # topic:partition:offset
-    key: str | None = None
-    headers: Mapping[str, str] = field(default_factory=dict, hash=False)
-    deliveries: int = 1
-    _delivery: _Delivery = field(default_factory=_Delivery, repr=False, compare=False)
+    @property
+    def is_overdue(self) -> bool:
+        return now() >= self.limit_at
 
     @property
     def lost(self) -> bool:
-        """True if the delivery could not be extended, so that another worker may have the message."""
-        return self._delivery.stale or now() >= self._delivery.expires_at
+        return self.is_overdue or (not self.committed and (self.stale or now() >= self.expires_at))
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
+        return {**vars(self), 'worker': None, 'cancel': None}
+
+    def signal_cancellation(self) -> None:
+        cancel, self.cancel = self.cancel, None
+        if cancel:
+            cancel()
+
+    async def commit(self, commands: Sequence[Command]) -> list[Any]:
+        """Executes commands and the acknowledgement in one transaction, and returns the commands' replies."""
+        if not self.worker or self.committed or self.committing:
+            raise ValueError('only a message from a worker can be committed, and only once')
+        self.committing = True
+        try:
+            if self.is_overdue:
+                raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
+            ack = self.worker.command('QUEUE.ACK', self.receipt)
+            with contextlib.closing(Channel(self.worker.cluster, Lane.ORDINARY)) as channel:
+                replies: list[Any] = await channel.request(Kind.TRANSACTION, *commands, ack)
+            self.committed = True
+            return replies[:-1]
+        except BaseException as error:
+            self.commit_failure = error
+            raise
+        finally:
+            self.committing = False
 
 
-@contextlib.contextmanager
-def _set_on_signal(event: threading.Event) -> Iterator[None]:
-    """Sets the event at the first SIGINT or SIGTERM, and then restores the previous signal handlers."""
-    pid = os.getpid()
-    # A handler that was not installed from Python cannot be restored, so it stays.
-    previous = {number: handler for number in (signal.SIGINT, signal.SIGTERM)
-                if (handler := signal.getsignal(number)) is not None}
-
-    def restore() -> None:
-        for number, handler in previous.items():
-            signal.signal(number, handler)
-
-    def on_signal(number: int, frame: object) -> None:
-        restore()
-        if os.getpid() == pid:
-            event.set()
-        else:  # A message handler has forked this process, which has no worker to stop.
-            signal.raise_signal(number)
-
-    try:
-        for number in previous:
-            signal.signal(number, on_signal)
-        yield
-    finally:
-        restore()
+@dataclass(eq=False)
+class _Member:
+    """A name in the consumer group, and the deliveries to that name."""
+    name: str = field(default_factory=unique_name)
+    deliveries: set[Delivery] = field(default_factory=set)
+    join_at: float = math.inf
 
 
 class Worker:
     """One call of Queue.work()."""
 
-    def __init__(self, cluster: Cluster, topic: str, group: str, handler: Callable[[Message], object],
-                 visibility: float, stop: threading.Event | None) -> None:
+    def __init__(self, cluster: Cluster, topic: str, group: str, invoke: Invoke, concurrency: int,
+                 visibility: Duration | None, time_limit: Duration | None, stop: Stop | None) -> None:
+        self._concurrency = check_integer('concurrency', concurrency, 1, CONCURRENCY_MAX)
+        self.given_visibility = None if visibility is None else seconds('visibility', visibility, VISIBILITY_MIN, DAY)
+        self.time_limit = math.inf if time_limit is None else seconds('time_limit', time_limit, 0.001)
+        cluster.check_open()
         self.cluster = cluster
-        self.handler = handler
-        self.visibility = visibility
-        self.stopping = threading.Event()
+        self.invoke = invoke
+        self.pid = os.getpid()
+        self.stopping = cluster.runtime.event()
+        self.is_cancelled = False
+        self.consumers: set[_Consumer] = set()
         self._topic = topic
         self._group = group
-        self._handles_signals = stop is None and threading.current_thread() is threading.main_thread()
-        # This event is only polled. A signal handler that sets an Event deadlocks if it interrupts that Event's wait().
-        self._stop = stop or threading.Event()
-        self._channel = Channel(cluster)
-        self._consumers: list[_Consumer] = []
+        self._stop = stop
+        self._is_stopping = False
         self._failure: BaseException | None = None
+        self._visibility = self.given_visibility
+        self._visibility_read_at = -math.inf if visibility is None else math.inf
 
-    def run(self, concurrency: int) -> None:
-        self._consumers = [_Consumer(self) for _ in range(concurrency)]
-        signals = _set_on_signal(self._stop) if self._handles_signals else contextlib.nullcontext()
-        with signals, contextlib.closing(self._channel):
-            try:
-                for consumer in self._consumers:
-                    consumer.thread.start()
-                self._supervise()
-            except BaseException as error:
-                if self.should_stop():  # A second interruption does not wait for the handlers.
-                    raise
-                self.fail(error)
-                self._supervise()
+    async def run(self) -> None:
+        runtime = self.cluster.runtime
+        try:
+            slots = 1 if runtime.is_blocking else SLOTS_MAX
+            for started in range(0, self._concurrency, slots):
+                self._start_consumer(min(slots, self._concurrency - started))
+            await self._supervise()
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            if not runtime.is_blocking:
+                self._cancel()
+                await runtime.clean_up(self._supervise())
+                raise
+            if self.should_stop():  # A second interruption does not wait for the handlers.
+                raise
+            self.fail(error)
+            await self._supervise()
         if self._failure is not None:
             raise self._failure
 
@@ -128,126 +150,265 @@ class Worker:
 
     def should_stop(self) -> bool:
         """Passes a request to stop on to the waiting consumers, and returns whether the worker is stopping."""
-        if self._stop.is_set() or self.cluster.closed:
-            self.stopping.set()
-        return self.stopping.is_set()
+        if not self._is_stopping and ((self._stop and self._stop()) or self.cluster.closed or self.pid != os.getpid()):
+            self._begin_stopping()
+        return self._is_stopping
 
     def fail(self, error: BaseException) -> None:
         """Stops the worker, which then raises the first such error."""
         if self._failure is None:
             self._failure = error
-        self.stopping.set()
+        self._begin_stopping()
 
     def report(self, error: Error) -> None:
         """Logs an error that will pass, and stops the worker after any other."""
-        if isinstance(error, TRANSIENT) or error.code in _PASSING_CODES:
+        if may_pass(error):
             log.warning('the worker of %r continues after an error: %s', self._topic, error)
         elif not isinstance(error, StoppedError):
             self.fail(error)
 
-    def _supervise(self) -> None:
-        """Extends deliveries until every consumer has ended."""
-        while any(consumer.thread.is_alive() for consumer in self._consumers):
-            for consumer in self._consumers:
-                self.should_stop()
-                self._extend_if_due(consumer.delivery)
-            time.sleep(min(TICK, self.visibility / 10))
+    async def visibility(self, channel: Channel) -> float | None:
+        """Returns the visibility timeout of the deliveries that have just arrived, or None if it is not known."""
+        if now() >= self._visibility_read_at + VISIBILITY_AGE_MAX:
+            timeout = min(self._visibility / 6, PAUSE_MAX) if self._visibility else EXTEND_TIMEOUT
+            try:
+                info = as_dict(await channel.request(Kind.READ, ['QUEUE.INFO', self._topic], timeout=timeout))
+                self._visibility = max(info['visibility_ms'] / 1000, VISIBILITY_MIN) if info['visibility_ms'] else None
+            except Error as error:
+                log.info('the visibility timeout of %r could not be read: %s', self._topic, error)
+            self._visibility_read_at = now()
+        return self._visibility
 
-    def _extend_if_due(self, delivery: _Delivery | None) -> None:
-        sent_at, third = now(), self.visibility / 3
-        if delivery is None or delivery.stale or sent_at < delivery.extend_at:
-            return
-        command = self.command('QUEUE.EXTEND', delivery.receipt, milliseconds(self.visibility))
+    def _begin_stopping(self) -> None:
+        self._is_stopping = True
+        self.stopping.set()
+
+    def _cancel(self) -> None:
+        """Stops the worker and its handlers, as if they had all reached their time limit."""
+        self.is_cancelled = True
+        self._begin_stopping()
+        for consumer in self.consumers:
+            for delivery in consumer.deliveries:
+                delivery.limit_at = -math.inf
+                delivery.signal_cancellation()
+
+    def _start_consumer(self, slots: int) -> None:
+        consumer = _Consumer(self, slots)
+        self.consumers.add(consumer)
         try:
-            self._channel.request(Kind.READ, command, min(third, EXTEND_TIMEOUT))
-            delivery.expires_at, delivery.extend_at = sent_at + self.visibility, sent_at + third
+            self.cluster.runtime.spawn(consumer.run(), 'synaxis-worker')
+        except BaseException:
+            self.consumers.discard(consumer)
+            raise
+
+    async def _supervise(self) -> None:
+        """Maintains deliveries and memberships until only abandoned handlers remain."""
+        runtime = self.cluster.runtime
+        # The sets are copied, because the consumers' threads change them.
+        while self.pid == os.getpid() and any(consumer.slots for consumer in list(self.consumers)):
+            for consumer in list(self.consumers):
+                self.should_stop()
+                for delivery in list(consumer.deliveries):
+                    await self._maintain(consumer, delivery)
+                if now() >= (member := consumer.member).join_at and not self.is_cancelled:
+                    member.join_at = now() + JOIN_INTERVAL
+                    await runtime.dispatch(self._stay_joined(member), 'synaxis-join')
+            await runtime.sleep(min(TICK, self.time_limit, (self._visibility or 5 * VISIBILITY_MIN) / 10))
+
+    async def _maintain(self, consumer: '_Consumer', delivery: Delivery) -> None:
+        if delivery.is_overdue:
+            delivery.signal_cancellation()
+            if not delivery.abandoned and now() >= delivery.expires_at:
+                self._abandon(consumer, delivery)
+        elif delivery.stale:
+            delivery.signal_cancellation()
+        elif now() >= delivery.extend_at and not delivery.committed:
+            delivery.extend_at = math.inf
+            await self.cluster.runtime.dispatch(self._extend(delivery), 'synaxis-extend')
+
+    def _abandon(self, consumer: '_Consumer', delivery: Delivery) -> None:
+        """Moves the slot of a handler that ignores its time limit to a new consumer."""
+        count = sum(other.abandoned for each in list(self.consumers) for other in list(each.deliveries))
+        if (count < ABANDONED_MAX or self._is_stopping) and consumer.give_up_slot(delivery):
+            log.error('the handler of the message %s still runs after its time limit, and is abandoned', delivery.id)
+            if not self._is_stopping:
+                self._start_consumer(1)
+
+    async def _extend(self, delivery: Delivery) -> None:
+        sent_at, third = now(), delivery.visibility / 3
+        command = self.command('QUEUE.EXTEND', delivery.receipt, milliseconds(delivery.visibility))
+        try:
+            await request(self.cluster, Kind.READ, command, timeout=min(third, EXTEND_TIMEOUT), lane=Lane.URGENT)
+            delivery.expires_at, delivery.extend_at = sent_at + delivery.visibility, sent_at + third
         except Error as error:
+            delivery.extend_at = now()
             # The receipt is also stale if the handler has just finished. If it has not, its consumer logs the loss.
-            delivery.stale = error.code in ('STALERECEIPT', 'NOTOPIC', 'NOGROUP')
-            if not delivery.stale:
+            if error.code not in ('STALERECEIPT', 'NOTOPIC', 'NOGROUP'):
                 self.report(error)
+            elif not (delivery.committing or delivery.committed):
+                delivery.stale = True
+
+    async def _stay_joined(self, member: _Member) -> None:
+        """Keeps a busy consumer listed. Its deliveries do not depend on that, so a failure is ignored."""
+        command = self.command('QUEUE.JOIN', 'CONSUMER', member.name, 'SHARED')
+        timeout = min((self._visibility or FALLBACK_VISIBILITY) / 6, PAUSE_MAX)
+        try:
+            await request(self.cluster, Kind.READ, command, timeout=timeout, lane=Lane.URGENT)
+        except Error:
+            for consumer in list(self.consumers):  # More failures in a row would delay the extensions.
+                consumer.member.join_at = max(consumer.member.join_at, now() + JOIN_INTERVAL)
 
 
 class _Consumer:
-    """One handler thread, with its own connection and its own name in the consumer group."""
+    """A connection and a name in the consumer group, which receive the messages for some slots."""
 
-    def __init__(self, worker: Worker) -> None:
-        self.thread = threading.Thread(target=self._run, name='synaxis-worker', daemon=True)
-        self.delivery: _Delivery | None = None
+    def __init__(self, worker: Worker, slots: int) -> None:
+        self.slots = slots
+        self.member = _Member()
+        self.deliveries: set[Delivery] = set()
         self._worker = worker
-        self._channel = Channel(worker.cluster)
-        self._name = unique_name()
+        self._runtime = worker.cluster.runtime
+        self._channel = Channel(worker.cluster, Lane.WAITING)
+        self._mutex = threading.Lock()  # It orders the abandonment of a handler and its end.
+        self._slot_freed = self._runtime.event()
 
-    def _run(self) -> None:
-        pause = RETRY_PAUSE
-        while not self._worker.should_stop():
+    async def run(self) -> None:
+        worker = self._worker
+        try:
+            with contextlib.closing(self._channel):
+                await self._consume()
+                while self._idle_slots() < self.slots and worker.pid == os.getpid():
+                    await self._wait_for_slot()
+                await self._leave(self._channel, self.member, LEAVE_TIMEOUT)
+            while self.deliveries and not worker.should_stop():  # Abandoned handlers count until they end.
+                await self._wait_for_slot()
+        finally:
+            worker.consumers.discard(self)
+
+    def give_up_slot(self, delivery: Delivery) -> bool:
+        """Abandons a handler together with its slot. Returns False if it has just ended."""
+        with self._mutex:
+            if delivery in self.deliveries:
+                delivery.abandoned = True
+                self.slots -= 1
+        return delivery.abandoned
+
+    def _idle_slots(self) -> int:
+        return self.slots - sum(not delivery.abandoned for delivery in self.deliveries)
+
+    async def _wait_for_slot(self) -> None:
+        self._slot_freed = self._runtime.event()
+        await self._slot_freed.wait(TICK)
+
+    async def _consume(self) -> None:
+        worker, pause = self._worker, RETRY_PAUSE
+        while self.slots and not worker.should_stop():
             try:
-                asked_at = now()
-                for fields in self._receive():
-                    self._process(fields, asked_at)
+                if count := self._idle_slots():
+                    await self._receive(count)
+                else:
+                    await self._wait_for_slot()
                 pause = RETRY_PAUSE
             except Error as error:
-                self._worker.report(error)
-                self._worker.stopping.wait(pause)
+                worker.report(error)
+                await worker.stopping.wait(pause)
                 pause = min(2 * pause, PAUSE_MAX)
-            except BaseException as error:
-                self._worker.fail(error)
-        with contextlib.closing(self._channel):
-            self._leave(LEAVE_TIMEOUT)
+            except Exception as error:
+                worker.fail(error)
 
-    def _receive(self) -> list[dict[str, Any]]:
-        """Waits for at most one message."""
-        worker = self._worker
-        command = worker.command('QUEUE.CONSUME', 'CONSUMER', self._name, 'BLOCK', milliseconds(BLOCK_TIME),
-                                 'VISIBILITY', milliseconds(worker.visibility), 'SHARED')
+    async def _receive(self, count: int) -> None:
+        """Waits for at most `count` messages, and starts their handlers."""
+        worker, member, asked_at = self._worker, self.member, now()
+        option: Command = ['VISIBILITY', milliseconds(worker.given_visibility)] if worker.given_visibility else []
+        command = worker.command('QUEUE.CONSUME', 'CONSUMER', member.name, 'COUNT', count,
+                                 'BLOCK', milliseconds(BLOCK_TIME), *option, 'SHARED')
+        member.join_at = math.inf
         try:
-            reply = self._channel.request(Kind.ONCE, command, BLOCK_TIME + worker.cluster.timeout, worker.stopping)
+            reply = await self._channel.request(Kind.ONCE, command, timeout=BLOCK_TIME + worker.cluster.timeout,
+                                                stop=worker.should_stop)
         except UnknownOutcomeError:
-            self._leave(worker.cluster.timeout, worker.stopping)
-            return []
-        return [as_dict(fields) for fields in reply or []]
-
-    def _process(self, fields: dict[str, Any], asked_at: float) -> None:
-        """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
-        # A long command can hold up the reply, so the delivery may be as old as the request.
-        third = self._worker.visibility / 3
-        extend_at = max(asked_at + third, now() + min(third, FIRST_EXTEND_DELAY))
-        delivery = _Delivery(fields['receipt'], now() + self._worker.visibility, extend_at)
-        key = decode(fields['key']) if fields['key'] else None
-        headers = {name: decode(value) for name, value in as_dict(fields['headers']).items()}
-        message = Message(fields['payload'], decode(fields['id']), key, headers, fields['deliveries'], delivery)
-        self.delivery = delivery
-        try:
-            self._channel.request(Kind.IDEMPOTENT, self._handle(message, delivery.receipt))
+            # With a new name, a delayed copy of QUEUE.LEAVE cannot take back a later message.
+            if not member.deliveries:
+                await self._leave(self._channel, member, worker.cluster.timeout, worker.should_stop)
+            self.member = _Member()
+            return
         finally:
-            self.delivery = None
+            if member.deliveries:
+                member.join_at = now() + JOIN_INTERVAL
+        if not reply:
+            return
+        received_at = now()
+        member.join_at = received_at + JOIN_INTERVAL
+        known = await worker.visibility(self._channel)
+        visibility = known or FALLBACK_VISIBILITY
+        # A long command can hold up the reply, so the delivery may be as old as the request.
+        extend_at = max(asked_at + visibility / 3, received_at + min(visibility / 3, FIRST_EXTEND_DELAY))
+        for fields in map(as_dict, [] if worker.is_cancelled else reply):
+            delivery = Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
+                                extend_at if known else received_at, now() + worker.time_limit)
+            self.deliveries.add(delivery)
+            member.deliveries.add(delivery)
+            await self._runtime.dispatch(self._process(member, delivery, fields), 'synaxis-delivery')
 
-    def _handle(self, message: Message, receipt: bytes) -> Command:
-        """Runs the handler, and returns the command that reports its outcome."""
+    async def _process(self, member: _Member, delivery: Delivery, fields: dict[str, Any]) -> None:
+        """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
+        worker = self._worker
         try:
-            result = self._worker.handler(message)
-        except DeadLetter as error:
-            log.warning('the handler made the message %s a dead letter: %s', message.id, error)
-            return self._nack(receipt, 'FATAL', str(error) or 'the handler failed')
+            try:
+                if command := await self._handle(delivery, fields):
+                    timeout = LEAVE_TIMEOUT if worker.is_cancelled else None
+                    with self._side_channel() as channel:
+                        await channel.request(Kind.IDEMPOTENT, command, timeout=timeout)
+            except Error as error:
+                worker.report(error)
+            member.deliveries.remove(delivery)
+            if member is not self.member and not member.deliveries:
+                with self._side_channel() as channel:
+                    await self._leave(channel, member, LEAVE_TIMEOUT)
         except Exception as error:
-            log.exception('the handler failed on delivery %d of the message %s', message.deliveries, message.id)
-            return self._nack(receipt, 'FAIL', f'{type(error).__name__}: {error}')
-        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-            raise TypeError(f'the handler returned {result!r} instead of doing its work')
-        return self._worker.command('QUEUE.ACK', receipt)
+            worker.fail(error)
+        finally:
+            with self._mutex:
+                self.deliveries.remove(delivery)
+            self._slot_freed.set()
 
-    def _nack(self, receipt: bytes, mode: str, reason: str) -> Command:
-        text = reason[:REASON_LENGTH_MAX].encode('utf-8', 'backslashreplace')
-        return self._worker.command('QUEUE.NACK', receipt, mode, 'REASON', text)
+    def _side_channel(self) -> contextlib.AbstractContextManager[Channel]:
+        """Returns a channel for reports. A task cannot use the consumer's own, which may be waiting for messages."""
+        if self._runtime.is_blocking:
+            return contextlib.nullcontext(self._channel)
+        return contextlib.closing(Channel(self._worker.cluster, Lane.ORDINARY))
 
-    def _leave(self, timeout: float, stop: threading.Event | None = None) -> None:
+    async def _handle(self, delivery: Delivery, fields: dict[str, Any]) -> Command | None:
+        """Runs the handler, and returns the command that reports its outcome, if one is needed."""
+        worker = self._worker
+        result, failure = await worker.invoke(fields, delivery)
+        if worker.pid != os.getpid():
+            exit_child(failure)
+        check_result(result)
+        if delivery.committed:
+            if failure is not None:
+                log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
+            return None
+        if worker.is_cancelled:
+            return worker.command('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', 0)
+        if delivery.is_overdue:
+            cause, failure = failure, TimeoutError('the handler exceeded its time limit')
+            failure.__cause__ = cause
+        else:
+            delivery.limit_at = math.inf
+        if failure is None:
+            failure = RuntimeError('the commit was not awaited') if delivery.committing else delivery.commit_failure
+        if failure is None:
+            return worker.command('QUEUE.ACK', delivery.receipt)
+        return worker.command('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, fields['deliveries']))
+
+    async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
         """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""
-        command = self._worker.command('QUEUE.LEAVE', 'CONSUMER', self._name)
+        member.join_at = math.inf
+        command = self._worker.command('QUEUE.LEAVE', 'CONSUMER', member.name)
         try:
-            self._channel.request(Kind.IDEMPOTENT, command, timeout, stop)
-        except StoppedError:
-            return  # The consumer leaves under this name when it ends.
+            await channel.request(Kind.IDEMPOTENT, command, timeout=timeout, stop=stop)
         except Error as error:
-            log.info('the consumer %s could not leave, and will expire: %s', self._name, error)
-        # With a new name, a delayed copy of the command cannot take back a later message.
-        self._name = unique_name()
+            if stop and isinstance(error, StoppedError):
+                raise  # The consumer leaves under this name when it ends.
+            log.info('the consumer %s could not leave, and will expire: %s', member.name, error)

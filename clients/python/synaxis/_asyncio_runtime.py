@@ -1,0 +1,116 @@
+"""The Runtime of the asyncio API. It avoids asyncio.wait_for(), which can swallow a cancellation before Python 3.12."""
+import asyncio
+import collections
+import contextlib
+import socket
+from collections.abc import AsyncIterator
+
+from ._errors import UnavailableError
+from ._runtime import Event, Runtime, Work
+from ._time import DAY, TICK, now
+
+TURNS = 16
+# A request gives up its turn after this long, so that a few stalled ones do not hold up the rest.
+TURN_TIME_MAX = 0.5
+_TIMER_MAX = 365 * DAY  # Not every event loop accepts an infinite delay.
+
+_tasks: set[asyncio.Task[None]] = set()  # An event loop keeps only weak references to its tasks.
+
+
+def _wake(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
+
+
+class _Event(Event):
+    def __init__(self) -> None:
+        self.is_set = False
+        self._waiters: set[asyncio.Future[None]] = set()
+
+    def set(self) -> None:
+        self.is_set = True
+        for waiter in self._waiters:
+            _wake(waiter)
+
+    async def wait(self, timeout: float) -> bool:
+        if not self.is_set:
+            loop = asyncio.get_running_loop()
+            waiter = loop.create_future()
+            timer = loop.call_later(min(timeout, _TIMER_MAX), _wake, waiter)
+            self._waiters.add(waiter)
+            try:
+                await waiter
+            finally:
+                self._waiters.remove(waiter)
+                timer.cancel()
+        return self.is_set
+
+
+class _Turns:
+    """Admits TURNS requests at once, in the order of arrival."""
+
+    def __init__(self) -> None:
+        self._admitted: set[_Event] = set()
+        self._waiting: collections.OrderedDict[_Event, None] = collections.OrderedDict()
+
+    @contextlib.asynccontextmanager
+    async def take(self, deadline: float) -> AsyncIterator[None]:
+        ticket, timer = _Event(), None
+        self._waiting[ticket] = None
+        self._admit()
+        try:
+            if not await ticket.wait(deadline - now()):
+                raise UnavailableError('the request was not sent in time, because too many others were ahead of it')
+            timer = asyncio.get_running_loop().call_later(TURN_TIME_MAX, self._end, ticket)
+            yield
+        finally:
+            if timer:
+                timer.cancel()
+            self._end(ticket)
+
+    def _end(self, ticket: _Event) -> None:
+        self._waiting.pop(ticket, None)
+        self._admitted.discard(ticket)
+        self._admit()
+
+    def _admit(self) -> None:
+        while self._waiting and len(self._admitted) < TURNS:
+            ticket, _ = self._waiting.popitem(last=False)
+            self._admitted.add(ticket)
+            ticket.set()
+
+
+class AsyncioRuntime(Runtime):
+    """Uses the running event loop."""
+    is_blocking = False
+    idle_connections_max = 2 * TURNS
+    clock_interval = 0.5
+
+    def __init__(self) -> None:
+        self._ordinary, self._urgent = _Turns(), _Turns()
+
+    def event(self) -> Event:
+        return _Event()
+
+    async def sleep(self, duration: float) -> None:
+        await asyncio.sleep(duration)
+
+    async def wait_for_socket(self, sock: socket.socket, writing: bool) -> bool:
+        loop, ready, descriptor = asyncio.get_running_loop(), _Event(), sock.fileno()
+        (loop.add_writer if writing else loop.add_reader)(descriptor, ready.set)
+        try:
+            return await ready.wait(TICK)
+        finally:
+            (loop.remove_writer if writing else loop.remove_reader)(descriptor)
+
+    def spawn(self, work: Work, name: str) -> None:
+        try:
+            task = asyncio.create_task(work, name=name)
+        except RuntimeError:
+            work.close()
+            raise
+        _tasks.add(task)
+        task.add_done_callback(_tasks.discard)
+
+    def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
+        return (self._urgent if urgent else self._ordinary).take(deadline)

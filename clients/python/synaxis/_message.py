@@ -1,0 +1,66 @@
+"""The messages that handlers receive, and dead letters."""
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+from ._protocol import Command, as_dict, decode, stateless_command
+from ._worker import Delivery
+
+_M = TypeVar('_M', bound='BaseMessage')
+
+
+@dataclass(frozen=True)
+class BaseMessage:
+    """One delivery of a message, in either API."""
+    payload: bytes
+    id: str = ''  # topic:partition:offset
+    key: str | None = None
+    headers: Mapping[str, str] = field(default_factory=dict, hash=False)
+    deliveries: int = 1
+    _delivery: Delivery = field(default_factory=Delivery, repr=False, compare=False)
+
+    @property
+    def lost(self) -> bool:
+        """True after the time limit, or if the delivery could not be extended. Another worker may get the message."""
+        return self._delivery.lost
+
+    def json(self) -> Any:
+        """Returns the payload, parsed as JSON."""
+        return json.loads(self.payload)
+
+    async def _commit(self, commands: Sequence[Command]) -> list[Any]:
+        if any(isinstance(command, (str, bytes)) for command in commands):
+            raise TypeError("each command must be a sequence, such as ('INCR', 'count')")
+        encoded = [stateless_command(*command) for command in commands]
+        if any(command[0].upper() in (b'EXEC', b'DISCARD') for command in encoded):
+            raise ValueError('commit() begins and ends the transaction itself')
+        return await self._delivery.commit(encoded)
+
+
+def message_from_reply(kind: type[_M], fields: dict[str, Any], delivery: Delivery) -> _M:
+    headers = {name: decode(value) for name, value in as_dict(fields['headers']).items()}
+    return kind(fields['payload'], delivery.id, _key(fields), headers, fields['deliveries'], delivery)
+
+
+@dataclass(frozen=True)
+class DeadMessage:
+    """A dead letter, with the reason of its last failure."""
+    id: str
+    key: str | None
+    payload: bytes
+    reason: str
+    deliveries: int
+
+    def json(self) -> Any:
+        """Returns the payload, parsed as JSON."""
+        return json.loads(self.payload)
+
+
+def dead_message_from_reply(fields: dict[str, Any]) -> DeadMessage:
+    reason = (fields['reason'] or b'').decode('utf-8', 'replace')
+    return DeadMessage(decode(fields['id']), _key(fields), fields['payload'], reason, fields['deliveries'])
+
+
+def _key(fields: dict[str, Any]) -> str | None:
+    return decode(fields['key']) if fields['key'] else None

@@ -1,0 +1,232 @@
+"""The asyncio API. Its arguments and exceptions are those of the blocking API, which describes them.
+
+    client = await synaxis.asyncio.connect('redis://:secret@n1,n2,n3')
+    async with client.lock('nightly') as lock:
+        await client.cache.set('report', text, fence=lock)
+    await client.queue('mail').work(send, concurrency=200, time_limit=60)
+
+Any call may be cancelled. A write may then still take effect. One event loop at a time may use a client.
+"""
+import asyncio
+import inspect
+import signal
+import ssl
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
+from typing import Any, TypeVar
+
+from ._asyncio_runtime import AsyncioRuntime
+from ._cache import Cache
+from ._client import BaseClient, connected
+from ._cluster import Cluster
+from ._election import BaseElection, Leader
+from ._endpoint import FilePath, endpoints
+from ._errors import Error, StoppedError
+from ._lock import BaseLock, Grant, acquire, election_mode, lock_mode, semaphore_mode
+from ._message import BaseMessage, message_from_reply
+from ._protocol import Command, Value
+from ._queue import BaseQueue
+from ._schedule import Schedule
+from ._time import Duration
+from ._worker import Delivery, Worker
+
+__all__ = ['Cache', 'Client', 'Election', 'Lock', 'Message', 'Queue', 'Schedule', 'connect']
+_T = TypeVar('_T', 'Lock', 'Client')
+
+
+class _Opening(Coroutine[Any, Any, _T]):
+    """A coroutine that `async with` also accepts in place of its result."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, _T]) -> None:
+        self._coroutine: Coroutine[Any, Any, _T] = coroutine
+
+    def __await__(self) -> Generator[Any, None, _T]:
+        return self._coroutine.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *exception: Any, **options: Any) -> Any:
+        return self._coroutine.throw(*exception, **options)
+
+    def close(self) -> None:
+        self._coroutine.close()
+
+    async def __aenter__(self) -> _T:
+        self._result: _T = await self._coroutine
+        return await self._result.__aenter__()
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        await self._result.__aexit__(kind)
+
+
+class Lock(BaseLock):
+    """A held lock, which Client.lock() returns. A task renews it four times per TTL until it is released or lost.
+
+    Leaving its `async with` block releases it. Without such a block, it is lost and released if the task that acquired
+    it ends by cancellation.
+    """
+
+    def __init__(self, grant: Grant, on_lost: Callable[['Lock'], object] | None) -> None:
+        self._task = asyncio.current_task()
+        super().__init__(grant, on_lost)
+        if self._task:
+            self._task.add_done_callback(self._on_task_done)
+
+    async def wait_lost(self, timeout: Duration | None = None) -> bool:
+        """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
+        return await self._wait_lost(timeout)
+
+    async def release(self) -> None:
+        """Releases the lock, even if this call is cancelled. LockLostError means that it was lost before."""
+        await self._release()
+
+    async def __aenter__(self) -> 'Lock':
+        self.check()
+        self._leave_task()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not asyncio.CancelledError:
+            with self._leaving(kind):
+                await self.release()
+        elif self._mark_released():  # A cancelled task does not wait through an outage.
+            await self._runtime.clean_up(self._grant.give_back())
+
+    def _end(self) -> None:
+        super()._end()
+        self._leave_task()
+
+    def _leave_task(self) -> None:
+        task, self._task = self._task, None
+        if task:
+            task.remove_done_callback(self._on_task_done)
+
+    def _on_task_done(self, task: 'asyncio.Task[Any]') -> None:
+        if task is self._task and task.cancelled():
+            self._lose(Error('the task that acquired it was cancelled'))
+            self._end()
+            self._runtime.spawn(self._grant.give_back(), 'synaxis-cleanup')
+
+
+async def _lock(cluster: Cluster, name: str, mode: Command, ttl: Duration, wait: Duration | None, owner: str | None,
+                on_lost: Callable[[Lock], object] | None) -> Lock:
+    return Lock(await acquire(cluster, name, mode, ttl, wait, owner, on_lost), on_lost)
+
+
+class Election(BaseElection):
+    """A leader election, which Client.election() returns."""
+
+    def campaign(self, value: Value = '', *, ttl: Duration = 30, wait: Duration | None = None, owner: str | None = None,
+                 on_lost: Callable[[Lock], object] | None = None) -> _Opening[Lock]:
+        """Waits as Client.lock() does. The caller leads while it holds the lock, and observers see `value`."""
+        return _Opening(_lock(self._cluster, self.name, election_mode(value), ttl, wait, owner, on_lost))
+
+    async def leader(self) -> Leader | None:
+        """Returns the current leader, or None if there is none."""
+        return await self._current()
+
+    async def observe(self) -> AsyncIterator[Leader | None]:
+        """Yields leader() and then its changes, until the client is closed. It may skip a leader."""
+        leader = await self.leader()
+        while True:
+            yield leader
+            try:
+                leader = await self._successor(leader)
+            except StoppedError:
+                return
+
+
+class Message(BaseMessage):
+    """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
+
+    async def commit(self, *commands: Command) -> list[Any]:
+        """Executes commands in one transaction with the acknowledgement, as synaxis.Message.commit() does."""
+        return await self._commit(commands)
+
+
+def _may_be_from_keyboard(error: BaseException) -> bool:
+    """Returns True if Ctrl-C may have raised this in a handler. From Python 3.11 on, asyncio.run() prevents that."""
+    return (isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread()
+            and signal.getsignal(signal.SIGINT) is signal.default_int_handler)
+
+
+class Queue(BaseQueue):
+    """A topic, which Client.queue() returns. The first message or worker creates it."""
+
+    async def work(self, handler: Callable[[Message], Awaitable[object]], *, group: str = 'workers',
+                   concurrency: int = 1, visibility: Duration | None = None, time_limit: Duration | None = None,
+                   stop: asyncio.Event | None = None) -> None:
+        """Runs `handler` in a task for each message, as synaxis.Queue.work() does on threads. It handles no signals.
+
+        A handler is cancelled at `time_limit`, or when the server has taken its message back. Setting `stop` lets the
+        running handlers finish. Cancelling this call cancels them, and returns their messages.
+        """
+        if not callable(handler):
+            raise TypeError('handler must be an async function')
+
+        async def call(message: Message) -> tuple[object, BaseException | None]:
+            try:
+                result: object = handler(message)
+                while inspect.isawaitable(result):
+                    result = await result
+                return result, None
+            except BaseException as error:  # SystemExit would otherwise end the event loop.
+                if _may_be_from_keyboard(error):
+                    raise
+                return None, error
+
+        async def invoke(fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
+            task = asyncio.create_task(call(message_from_reply(Message, fields, delivery)), name='synaxis-handler')
+            delivery.cancel = task.cancel
+            try:
+                return await task
+            except asyncio.CancelledError as error:  # The handler was cancelled before it began.
+                return None, error
+
+        await Worker(self._cluster, self.topic, group, invoke, concurrency, visibility, time_limit,
+                     stop.is_set if stop else None).run()
+
+
+class Client(BaseClient):
+    """A pool of connections to one cluster, which connect() returns. Leaving its `async with` block closes it."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        self.cache = Cache(cluster)
+
+    def lock(self, name: str, *, shared: bool = False, ttl: Duration = 30, wait: Duration | None = None,
+             owner: str | None = None, on_lost: Callable[[Lock], object] | None = None) -> _Opening[Lock]:
+        """Acquires a lock with `async with` or `await`, as synaxis.Client.lock() does. `on_lost` may be async."""
+        return _Opening(_lock(self._cluster, name, lock_mode(shared), ttl, wait, owner, on_lost))
+
+    def semaphore(self, name: str, permits: int, *, ttl: Duration = 30, wait: Duration | None = None,
+                  owner: str | None = None, on_lost: Callable[[Lock], object] | None = None) -> _Opening[Lock]:
+        """Acquires the lock `name`, as lock() does, once it has fewer than `permits` holders."""
+        return _Opening(_lock(self._cluster, name, semaphore_mode(permits), ttl, wait, owner, on_lost))
+
+    def election(self, name: str) -> Election:
+        """Returns the election of that name, without contacting the cluster."""
+        return Election(self._cluster, name)
+
+    def queue(self, topic: str) -> Queue:
+        """Returns the queue of that name, without contacting the cluster."""
+        return Queue(self._cluster, topic)
+
+    async def __aenter__(self) -> 'Client':
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+def connect(nodes: str | Iterable[str] | None = None, *, user: str | None = None, password: str | None = None,
+            tls: bool | ssl.SSLContext = False, tls_ca: FilePath | None = None, tls_cert: FilePath | None = None,
+            tls_key: FilePath | None = None, database: int | None = None, timeout: Duration = 30,
+            tls_server_name: str | None = None, client_name: str | None = None) -> _Opening[Client]:
+    """Connects with `await` or `async with`, as synaxis.connect() does."""
+    targets = endpoints(nodes, user, password, tls, tls_ca, tls_cert, tls_key, tls_server_name, database, client_name)
+
+    async def open_client() -> Client:
+        return Client(await connected(Cluster(targets, timeout, AsyncioRuntime())))
+    return _Opening(open_client())

@@ -1,0 +1,251 @@
+-- Recurring messages: their stored form, the calendar and publishing. Every client sends this script unchanged.
+-- docs/internals/schedules.md describes its arguments and replies.
+local store, topic, operation, name = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
+local FORMAT, SCHEDULES_MAX, BYTES_MAX, HEADERS_MAX = 1, 1000, 256 * 1024, 62
+local MINUTE, DAY = 60000, 86400000
+local floor, max = math.floor, math.max
+local time = redis.call('TIME')
+local now = time[1] * 1000 + floor(time[2] / 1000)
+
+-- The calendar. All times are in milliseconds since 1970. A local time is a Unix time plus the zone's offset.
+
+local MACROS = {
+  ['@hourly'] = '0 * * * *', ['@daily'] = '0 0 * * *', ['@midnight'] = '0 0 * * *', ['@weekly'] = '0 0 * * 0',
+  ['@monthly'] = '0 0 1 * *', ['@yearly'] = '0 0 1 1 *', ['@annually'] = '0 0 1 1 *',
+}
+local FIELDS = {
+  {name = 'minute', low = 0, high = 59},
+  {name = 'hour', low = 0, high = 23},
+  {name = 'day', low = 1, high = 31},
+  {name = 'month', low = 1, high = 12, names = 'jan feb mar apr may jun jul aug sep oct nov dec'},
+  {name = 'weekday', low = 0, high = 7, names = 'sun mon tue wed thu fri sat'},
+}
+local MONTH_DAYS = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}
+
+local function parse_value(text, field)
+  local at = field.names and text:match('^%a%a%a$') and field.names:find(text, 1, true)
+  local value = at and field.low + (at - 1) / 4 or text:match('^%d+$') and tonumber(text)
+  return value and value >= field.low and value <= field.high and value
+end
+
+-- Returns the set of values in a list such as "1,10-20/5", or nil if it is invalid.
+local function parse_field(text, field)
+  local set = {starred = text:sub(1, 1) == '*'}
+  for item in (text .. ','):gmatch('(.-),') do
+    local range, step = item:match('^(.*)/(%d+)$')
+    range = range or item
+    local first, last = field.low, field.high
+    if range ~= '*' then
+      local from, to = range:match('^(.*)%-(.*)$')
+      first = parse_value(from or range, field)
+      last = step and not to and field.high or parse_value(to or range, field)
+      if field.name == 'weekday' and last == 0 and first ~= 0 then last = 7 end
+    end
+    step = tonumber(step or 1)
+    if not first or not last or first > last or step < 1 or step > field.high + 1 then return nil end
+    for value = first, last, step do set[value] = true end
+  end
+  return set
+end
+
+-- Returns a rule, or nil and the reason.
+local function parse_cron(text)
+  local rule, parts = {}, {}
+  for part in (MACROS[text:lower()] or text:lower()):gmatch('%S+') do parts[#parts + 1] = part end
+  if #parts ~= #FIELDS then return nil, 'a cron rule has five fields: minute, hour, day, month and weekday' end
+  for i, field in ipairs(FIELDS) do
+    rule[field.name] = parse_field(parts[i], field)
+    if not rule[field.name] then
+      return nil, ('the %s of a cron rule takes *, or values from %d to %d as in 1,3-5 or */2'):format(
+        field.name, field.low, field.high)
+    end
+  end
+  rule.weekday[0] = rule.weekday[0] or rule.weekday[7]
+  for hour = 0, 23 do rule.names_hours = rule.names_hours or not rule.hour[hour] end
+  return rule
+end
+
+-- As in cron, either the day or the weekday suffices if neither begins with a star.
+local function matches_day(rule, day, weekday)
+  if rule.day.starred or rule.weekday.starred then return rule.day[day] and rule.weekday[weekday] end
+  return rule.day[day] or rule.weekday[weekday]
+end
+
+local function first_match_in_month(rule, from, start, days)
+  for day = max(1, floor((from - start) / DAY) + 1), days do
+    local midnight = start + (day - 1) * DAY
+    if matches_day(rule, day, (midnight / DAY + 4) % 7) then
+      for minute = max(0, math.ceil((from - midnight) / MINUTE)), 1439 do
+        if rule.minute[minute % 60] and rule.hour[floor(minute / 60)] then return midnight + minute * MINUTE end
+      end
+    end
+  end
+end
+
+local function year_start(year)
+  local before = year - 1
+  return (before * 365 + floor(before / 4) - floor(before / 100) + floor(before / 400) - 719162) * DAY
+end
+
+-- Returns the first local time from `from` on that matches, or nil. A date and a weekday recur within 40 years.
+local function first_match(rule, from)
+  local first_year = 1970 + floor(from / (366 * DAY))
+  for year = first_year, first_year + 42 do
+    local start = year_start(year)
+    local leap_days = (year_start(year + 1) - start) / DAY - 365
+    for month = 1, 12 do
+      local days = MONTH_DAYS[month] + (month == 2 and leap_days or 0)
+      local match = rule.month[month] and first_match_in_month(rule, from, start, days)
+      if match then return match end
+      start = start + days * DAY
+    end
+  end
+end
+
+-- Returns the Unix time of the first occurrence after `after`, and its local time if the rule names hours.
+-- In `offsets`, the zone's offsets alternate with the times at which they change.
+local function next_occurrence(rule, offsets, after)
+  if rule.every_ms then return (floor(after / rule.every_ms) + 1) * rule.every_ms end
+  for i = 1, #offsets, 2 do
+    local offset, start, finish = offsets[i], offsets[i - 1] or 0, offsets[i + 1] or math.huge
+    if after < finish then
+      -- Named hours continue where the previous offset ended, which includes skipped times and omits repeated ones.
+      local from = start + (rule.names_hours and offsets[i - 2] or offset)
+      local match = first_match(rule, after < start and from or max(from, after + 1 + offset))
+      if match - offset < finish then return max(match - offset, start), rule.names_hours and match or nil end
+    end
+  end
+end
+
+-- Returns the latest occurrence that is due, by bisection. There must be one after `after`.
+local function latest_occurrence(rule, offsets, after)
+  local low, high = next_occurrence(rule, offsets, after) - 1, now
+  while high - low > 1 do
+    local middle = floor((low + high) / 2)
+    if next_occurrence(rule, offsets, middle) <= now then low = middle else high = middle end
+  end
+  return next_occurrence(rule, offsets, low)
+end
+
+-- The store. Its only entry has a field for each schedule, and a header under the empty name.
+
+local entry = redis.call('XREVRANGE', store, '+', '-', 'COUNT', 1)[1]
+local fields = entry and entry[2] or {'', cjson.encode({format = FORMAT, removed_ms = 0})}
+local header = fields[1] == '' and cjson.decode(fields[2])
+if not header or header.format ~= FORMAT then
+  return {err = 'ERR the stored schedules have an unknown format: upgrade this client, or purge ' .. store}
+end
+local place = 3
+while fields[place] and fields[place] ~= name do place = place + 2 end
+local schedule = fields[place] and cjson.decode(fields[place + 1])
+
+-- Returns false if the store does not exist.
+local function save()
+  return redis.call('XADD', store, 'NOMKSTREAM', 'MAXLEN', 1, '*', unpack(fields))
+end
+
+local operations = {}
+
+local function check_definition(every_ms, cron, priority, headers)
+  if #name < 1 or #name > 128 or #cron > 512 then return 'a name has 1 to 128 bytes, and a cron rule at most 512' end
+  if not priority:match('^[0-3]$') or #headers % 2 ~= 0 or #headers > 2 * HEADERS_MAX then
+    return 'a schedule has a priority from 0 to 3, and at most ' .. HEADERS_MAX .. ' headers'
+  end
+  for i = 1, #headers, 2 do
+    if headers[i] == 'schedule' or headers[i] == 'scheduled_ms' then return headers[i] .. ' is a reserved header' end
+  end
+  if every_ms ~= 0 then
+    local valid = cron == '' and every_ms and every_ms % 1 == 0 and every_ms >= 100 and every_ms <= 366 * DAY
+    return not valid and 'a schedule has either a cron rule or an interval from 100 ms to 366 days'
+  end
+  local rule, reason = parse_cron(cron)
+  return reason or not first_match(rule, now) and 'the cron rule matches no date'
+end
+
+function operations.define(every_ms, cron, tz, payload, priority, ...)
+  every_ms = tonumber(every_ms)
+  local reason = check_definition(every_ms, cron, priority, {...})
+  if reason then return {err = 'ERR invalid schedule: ' .. reason} end
+  if redis.acl_check_cmd and not redis.acl_check_cmd('QUEUE.PUBLISH', topic, '') then
+    return {err = "NOPERM this user has no permissions to run the 'queue.publish' command on this topic"}
+  end
+  -- A schedule may be created again at a node whose clock is slightly behind its last occurrence.
+  local s = schedule or {after_ms = header.removed_ms < now + MINUTE and header.removed_ms or 0}
+  if s.every_ms ~= every_ms or s.cron ~= cron or s.tz ~= tz then
+    s.after_ms, s.next_ms, s.local_ms = max(s.after_ms, now), nil, s.tz == tz and s.local_ms or nil
+  end
+  s.every_ms, s.cron, s.tz, s.payload, s.priority, s.headers = every_ms, cron, tz, payload, tonumber(priority), {...}
+  local old_bytes = #(fields[place + 1] or '')
+  fields[place], fields[place + 1] = name, cjson.encode(s)
+  if #fields[place + 1] > old_bytes and (#fields / 2 - 1 > SCHEDULES_MAX or #table.concat(fields) > BYTES_MAX) then
+    return {err = ('LIMIT a topic has at most %d schedules, of %d bytes in total'):format(SCHEDULES_MAX, BYTES_MAX)}
+  end
+  return save() and {ok = 'OK'} or {err = 'NOTOPIC the topic that stores the schedules is missing, or unusable ' ..
+    'because STREAMS_WITH=cache separates streams from the queue nodes'}
+end
+
+local function publish(s)
+  local command = {'QUEUE.PUBLISH', topic, s.payload}
+  local function add(...)
+    for _, argument in ipairs({...}) do command[#command + 1] = argument end
+  end
+  add('HEADER', 'schedule', name, 'HEADER', 'scheduled_ms', s.last_ms)
+  for i = 1, #s.headers, 2 do add('HEADER', s.headers[i], s.headers[i + 1]) end
+  if s.priority > 0 then add('PRIORITY', s.priority) end
+  return redis.pcall(unpack(command))
+end
+
+function operations.tick(tz, zone_ms, offsets)
+  local s = schedule
+  if not s then return {'status', 'removed'} end
+  if tz ~= s.tz or math.abs(now - zone_ms) > DAY then return {'status', 'zone', 'tz', s.tz, 'now_ms', now} end
+  offsets = cjson.decode(offsets)
+  local rule = s.every_ms > 0 and {every_ms = s.every_ms} or parse_cron(s.cron)
+  local before, next_ms, is_new = fields[place + 1], next_occurrence(rule, offsets, s.after_ms), false
+  if next_ms <= now then
+    local due_ms, local_ms = latest_occurrence(rule, offsets, s.after_ms)
+    -- A client with other time zone data may have published the same local time already.
+    is_new = not local_ms or local_ms > (s.local_ms or 0)
+    if is_new then s.last_ms, s.local_ms = due_ms, local_ms end
+    s.after_ms, s.next_ms, next_ms = due_ms, nil, next_occurrence(rule, offsets, due_ms)
+  end
+  if next_ms ~= s.next_ms then
+    s.next_ms = next_ms
+    fields[place + 1] = cjson.encode(s)
+    save()
+  end
+  -- A script that fails keeps its writes. Saving first therefore ensures that no failure repeats an occurrence.
+  local id = is_new and publish(s)
+  if type(id) == 'table' then
+    fields[place + 1] = before
+    save()
+    return id
+  end
+  local status = id and 'published' or 'waiting'
+  return {'status', status, 'id', id, 'now_ms', now, 'after_ms', s.after_ms, 'next_ms', next_ms}
+end
+
+function operations.remove()
+  if not schedule then return 0 end
+  if schedule.after_ms < now + MINUTE then header.removed_ms = max(header.removed_ms, schedule.after_ms) end
+  fields[2] = cjson.encode(header)
+  table.remove(fields, place)
+  table.remove(fields, place)
+  save()
+  return 1
+end
+
+function operations.list()
+  local rows = {}
+  for i = 3, #fields, 2 do
+    local s = cjson.decode(fields[i + 1])
+    rows[#rows + 1] = {map = {
+      topic = topic, name = fields[i], every_ms = s.every_ms > 0 and s.every_ms, cron = s.cron ~= '' and s.cron,
+      tz = s.tz, payload = s.payload, priority = s.priority, last_ms = s.last_ms or false, next_ms = s.next_ms or false,
+      overdue_ms = max(0, now - (s.next_ms or now)),
+    }}
+  end
+  return rows
+end
+
+return operations[operation](unpack(ARGV, 3))
