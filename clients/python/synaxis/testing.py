@@ -1,0 +1,118 @@
+"""Starts a throwaway server for an application's tests.
+
+    with synaxis.testing.Server() as server, synaxis.connect(server.url) as client:
+        ...
+
+Installing the package also gives pytest the fixtures `synaxis_server` and `synaxis_client`, which are new for each test.
+"""
+import atexit
+import contextlib
+import http.client
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from ._blocking import Client
+from ._client import connected
+from ._cluster import Cluster
+from ._endpoint import Address, Endpoint, FilePath
+from ._runtime import BlockingRuntime, run
+from ._time import now
+
+__all__ = ['Server']
+
+HOST = '127.0.0.1'
+START_TIMEOUT = 60.0
+START_ATTEMPTS = 5
+POLL_INTERVAL = 0.02
+LOG_BYTES_SHOWN = 2000
+
+
+def _free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
+    return ports
+
+
+class Server:
+    """One node on free loopback ports, with a temporary data directory. It is ready when the constructor returns.
+
+    Args:
+        binary: The default is $SYNAXIS_BINARY, or else the program `synaxis` on the PATH.
+        settings: These are passed on, such as CACHE_MEMORY='16mb'. Settings in the environment are ignored.
+    """
+
+    def __init__(self, binary: FilePath | None = None, **settings: object) -> None:
+        wanted = os.fspath(binary or os.environ.get('SYNAXIS_BINARY') or 'synaxis')
+        if not (program := shutil.which(wanted)):
+            raise FileNotFoundError(f'the program {wanted!r} was not found: install Synaxis, or set SYNAXIS_BINARY')
+        self._settings = {name.upper(): str(value) for name, value in settings.items()}
+        for _ in range(START_ATTEMPTS):
+            if (log := self._start(os.path.abspath(program))) is None:
+                return
+            if 'in use' not in log:  # Another process may have taken a port before the server could.
+                break
+        raise RuntimeError(f'the server did not start:\n{log}')
+
+    @property
+    def url(self) -> str:
+        """The address for synaxis.connect() or a Redis driver."""
+        return f'redis://{HOST}:{self.port}'
+
+    @property
+    def http_url(self) -> str:
+        """The address of the HTTP API and the console."""
+        return f'http://{HOST}:{self.http_port}'
+
+    def connect(self) -> Client:
+        """Returns a blocking client. It ignores the credentials and TLS settings in the environment."""
+        endpoint = Endpoint(Address(HOST, self.port), None, None, None, self._settings.get('REQUIREPASS'), 0, None)
+        return Client(run(connected(Cluster([endpoint], START_TIMEOUT, BlockingRuntime()))))
+
+    def close(self) -> None:
+        """Ends the server and deletes its data. This also happens when the interpreter exits."""
+        atexit.unregister(self.close)
+        if os.getpid() == self._owner_pid:
+            self._process.kill()
+            self._process.wait()
+            shutil.rmtree(self._folder, ignore_errors=True)
+
+    def __enter__(self) -> 'Server':
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _start(self, program: str) -> str | None:
+        """Starts the server, and returns the end of its log if it does not become ready."""
+        self._folder, self._owner_pid = Path(tempfile.mkdtemp(prefix='synaxis-')), os.getpid()
+        ports = dict(zip(('RESP_PORT', 'NODE_PORT', 'PEER_PORT'), map(str, _free_ports(3))))
+        settings = {'NODE_HOST': HOST, 'DATA_DIR': str(self._folder / 'data'), **ports, **self._settings}
+        self.port, self.http_port = int(settings['RESP_PORT']), int(settings['NODE_PORT'])
+        environment = {f'SYNAXIS_{name}': value for name, value in settings.items()}
+        with open(self._folder / 'log', 'wb') as log:
+            self._process = subprocess.Popen([program, 'server'], env=environment, cwd=self._folder,
+                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        atexit.register(self.close)
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            deadline = now() + START_TIMEOUT
+            while self._process.poll() is None and now() < deadline:
+                if self._is_ready():
+                    on_failure.pop_all()
+                    return None
+                time.sleep(POLL_INTERVAL)
+            text = (self._folder / 'log').read_text('utf-8', 'replace')
+        return text[-LOG_BYTES_SHOWN:]
+
+    def _is_ready(self) -> bool:
+        with contextlib.closing(http.client.HTTPConnection(HOST, self.http_port, timeout=1)) as connection:
+            try:
+                connection.request('GET', '/readyz')
+                return connection.getresponse().status == 200
+            except (OSError, http.client.HTTPException):
+                return False
