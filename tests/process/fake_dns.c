@@ -1,6 +1,7 @@
 /* An LD_PRELOAD mock of getaddrinfo, so that tests need no name server. A name is looked up in the directory of
  * FAKE_DNS: the file of that name lists its numeric addresses. If the file says "hang", the lookup creates NAME.hanging
- * and never returns. A name without a file does not exist. */
+ * and never returns. The word "slow" delays it by 5 s, as a silent first name server does. A name without a file does
+ * not exist. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -31,7 +32,9 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
                 pause();
             }
         }
-        if (real(word, service, &numeric, end) == 0) {
+        if (strcmp(word, "slow") == 0) {
+            sleep(5);
+        } else if (real(word, service, &numeric, end) == 0) {
             end = &(*end)->ai_next;
         }
     }

@@ -1,0 +1,110 @@
+// The driver of the Node.js library, whose folder is its argument. __init__.py describes the protocol.
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { createInterface } from 'node:readline';
+
+const synaxis = createRequire(import.meta.url)(process.argv[2]);
+
+const STATUSES = {
+  LockedError: 'LOCKED', LockLostError: 'LOCK_LOST', UnavailableError: 'UNAVAILABLE', UnknownOutcomeError: 'UNKNOWN',
+  DeniedError: 'DENIED', AbortError: 'STOPPED', TypeError: 'INVALID', RangeError: 'INVALID',
+};
+const NUMBERS = new Set([
+  'timeout', 'ttl', 'wait', 'delay', 'every', 'visibility', 'time_limit', 'backoff', 'backoff_max', 'max_age',
+  'permits', 'priority', 'count', 'concurrency', 'partitions', 'max_deliveries', 'retention_bytes',
+]);
+const calls = new Map();
+const handlers = [];
+let client;
+
+// Returns an option's name and value as the library takes them.
+function convert(field) {
+  const [, name, value] = field.match(/^(\w+)=(.*)$/);
+  switch (name) {
+    case 'ids': case 'payloads': return [name, value ? value.split(',') : []];
+    case 'lock': case 'fence': return [name, calls.get(value).held];
+    case 'topic': return [name, client.queue(value)];
+    case 'handler': return [name, handlers[value]];
+    case 'header': return ['headers', { to: value }];
+    case 'ordered': return [name, value === '1'];
+    default: return [name.replace(/_(.)/g, (_, next) => next.toUpperCase()), NUMBERS.has(name) ? Number(value) : value];
+  }
+}
+
+function say(call, ...fields) {
+  process.stdout.write(`${[call.number, ...fields].join('\t').replaceAll('\n', ' ')}\n`);
+}
+
+const leaderFields = (leader) => (leader ? [leader.token, leader.owner, leader.value] : []);
+
+// Each function returns its field, an array of fields, or nothing.
+const FUNCTIONS = {
+  async connect({ nodes, ...options }) {
+    client = await synaxis.connect(nodes, options);
+  },
+  interrupt: ({ call }) => calls.get(call).stop.abort(),
+  async lock({ name, value, ...given }, call) {
+    const options = { ...given, signal: call.stop.signal, onLost: () => say(call, 'EVENT', 'lost') };
+    const method = given.permits ? 'semaphore' : 'lock';
+    call.held = await (value ? client.election(name).campaign(value, options) : client[method](name, options));
+    return call.held.token;
+  },
+  lost: ({ lock }) => Number(lock.lost),
+  release: ({ lock }) => lock.release(),
+  leader: async ({ name }) => leaderFields(await client.election(name).leader()),
+  async observe({ name }, call) {
+    for await (const leader of client.election(name).observe()) {
+      say(call, 'EVENT', ...leaderFields(leader));
+    }
+  },
+  set: ({ key, value, ...options }) => client.cache.set(key, value, options),
+  delete: ({ key }) => client.cache.delete(key),
+  fill: ({ key, value }) => client.cache.getOrFill(key, () => value),
+  create: ({ topic, ...options }) => topic.create(options),
+  publish: ({ topic, payload, ...options }) => topic.publish(payload, options),
+  batch: ({ topic, payloads, ...options }) => topic.publishBatch(payloads, options),
+  cancel: ({ topic, ids }) => topic.cancel(ids),
+  async dead_letters({ topic, ...options }) {
+    const letters = await topic.deadLetters(options);
+    return letters.map((dead) => [dead.id, dead.key, dead.payload, dead.deliveries, dead.reason].join(' '));
+  },
+  redrive: ({ topic, ...options }) => topic.redrive(options),
+  discard: ({ topic }) => topic.discardDeadLetters(),
+  async schedule({ topic, name, ...options }) {
+    await topic.schedule(name, options);
+  },
+  schedules: async ({ topic }) => (await topic.schedules()).map(({ name, next }) => `${name} ${Number(next ?? 0)}`),
+  unschedule: async ({ topic, name }) => Number(await topic.unschedule(name)),
+  work: ({ topic, ...options }, call) => topic.work((message) => new Promise((resolve, reject) => {
+    const number = handlers.push({ message, resolve, reject }) - 1;
+    say(call, 'EVENT', number, message.deliveries, message.id, message.payload, message.key, message.headers.to);
+  }), { ...options, signal: call.stop.signal }),
+  message_lost: ({ handler }) => Number(handler.message.lost),
+  async wait_cancelled({ handler: { message } }) {
+    if (!message.signal.aborted) {
+      await once(message.signal, 'abort');
+    }
+  },
+  commit: ({ handler: { message }, key }) => message.commit(['HINCRBY', key, message.payload, 1], ['HLEN', key]),
+  end: ({ handler, how, reason, delay }) => ({
+    return: () => handler.resolve(),
+    throw: () => handler.reject(new Error(reason)),
+    // A handler has no thread that could exit. The nearest equivalent is to fail without an error.
+    exit: () => handler.reject(undefined),
+    retry: () => handler.reject(new synaxis.Retry(delay, reason)),
+    dead: () => handler.reject(new synaxis.DeadLetter(reason)),
+  })[how](),
+};
+
+async function run(line) {
+  const [number, name, ...fields] = line.split('\t');
+  const call = { number, stop: new AbortController() };
+  calls.set(number, call);
+  try {
+    say(call, 'OK', ...[await FUNCTIONS[name](Object.fromEntries(fields.map(convert)), call) ?? []].flat());
+  } catch (error) {
+    say(call, STATUSES[error.name] ?? error.code ?? error.name, error.message);
+  }
+}
+
+createInterface({ input: process.stdin }).on('line', run).on('close', () => process.exit(0));
