@@ -87,6 +87,8 @@ class Delivery:
             self.committed = True
             return replies[:-1]
         except BaseException as error:
+            if isinstance(error, RefusedError) and error.code == 'CROSSGROUP':
+                error.args = (f'{error} To commit with keys, a topic needs one partition or a {{tag}} in its name.',)
             self.commit_failure = error
             raise
         finally:
