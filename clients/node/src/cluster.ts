@@ -1,0 +1,135 @@
+/**
+ * The state that all calls of a client share, above all the node that they use.
+ *
+ * A node that is frozen, or cut off from its peers, looks like a healthy node at which a command blocks. While a
+ * request waits, the client therefore checks the node, and leaves only if another gives a better answer.
+ */
+import { once } from 'node:events';
+
+import type { Endpoint } from './endpoint';
+import { ignore, StoppedError } from './errors';
+import { Node, POOL_SIZE } from './node';
+import { keepAlive, now, pause } from './time';
+
+const CHECK_INTERVAL = 200; // how long a request waits before its node is checked, and between checks
+const OWN_NODE_TIMEOUT = 700; // how long that node may take to answer
+const OTHER_NODE_TIMEOUT = 500; // how long another node may take
+const RECHECK_DELAY = 100; // how much later than others a healthy node may learn of a new leader
+
+/** Receives failed handlers, and the errors that workers and schedules outlast. */
+export interface Logger {
+  warn(text: string): void;
+}
+
+/** Admits a limited number of callers at a time, in the order of their arrival. */
+class Limiter {
+  private readonly waiting = new Set<() => void>();
+
+  constructor(private free: number) {}
+
+  /** The caller must call leave() once, whether or not it has been admitted. */
+  enter(): { admitted: Promise<void>; leave: () => void } {
+    let admit: () => void;
+    const admitted = new Promise<void>((resolve) => this.waiting.add((admit = resolve)));
+    this.admitNext();
+    const leave = (): void => {
+      if (!this.waiting.delete(admit)) this.free++;
+      this.admitNext();
+    };
+    return { admitted, leave };
+  }
+
+  private admitNext(): void {
+    const [admit] = this.waiting;
+    if (!admit || this.free === 0) return;
+    this.free--;
+    this.waiting.delete(admit);
+    admit();
+  }
+}
+
+export class Cluster {
+  readonly nodes: Node[];
+  /** New requests go to this node. */
+  current: Node;
+  readonly exclusiveLane = new Limiter(POOL_SIZE);
+  private readonly closing = new AbortController();
+  readonly closed: AbortSignal = this.closing.signal;
+  private readonly unfinished = new Set<Promise<unknown>>();
+
+  constructor(endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger) {
+    this.nodes = endpoints.map((endpoint) => new Node(endpoint, this.closed));
+    this.current = this.nodes[0] as Node;
+    void keepAlive(once(this.closed, 'abort'));
+  }
+
+  get hasConnected(): boolean {
+    return this.nodes.some((node) => node.loginTime < Infinity);
+  }
+
+  warn(text: string): void {
+    try {
+      this.logger.warn(`synaxis: ${text}`);
+    } catch {
+      // A broken logger must not keep a delivery from being reported.
+    }
+  }
+
+  /** Makes close() wait for the promise, which must settle soon after `closed` is aborted. Its failure is ignored. */
+  finishBeforeClose(promise: Promise<unknown>): void {
+    const task = promise.catch(ignore).finally(() => this.unfinished.delete(task));
+    this.unfinished.add(task);
+  }
+
+  async close(): Promise<void> {
+    this.closing.abort(new StoppedError('the client is closed'));
+    for (const node of this.nodes) node.retireConnections();
+    while (this.unfinished.size > 0) await keepAlive(Promise.all(this.unfinished));
+  }
+
+  /** Moves the client from `node` to `successor`, unless another request has already moved it. */
+  leave(node: Node, successor = this.others(node)[0]): void {
+    if (this.current !== node || !successor) return;
+    this.current = successor;
+    node.retireConnections();
+  }
+
+  /** Notes that a request has made no progress since that time, and starts a check of its node if one is due. */
+  suspect(node: Node, since: number): void {
+    if (this.nodes.length === 1 || now() < Math.max(since + CHECK_INTERVAL, node.nextCheck)) return;
+    node.nextCheck = Infinity;
+    void this.findBetter(node).then((better) => {
+      if (better) {
+        this.leave(node, better);
+        node.failedAt = now();
+      }
+      node.nextCheck = now() + CHECK_INTERVAL;
+    });
+  }
+
+  private others(node: Node): Node[] {
+    const index = this.nodes.indexOf(node);
+    return [...this.nodes.slice(index + 1), ...this.nodes.slice(0, index)];
+  }
+
+  private async findBetter(node: Node): Promise<Node | undefined> {
+    // A slow link gets more time. The bound is for a login that an election has delayed.
+    const slack = node.loginTime < Infinity ? 2 * Math.min(2 * node.loginTime, OTHER_NODE_TIMEOUT) : 0;
+    const own = await node.health(OWN_NODE_TIMEOUT + slack);
+    if (own === 'ready' || own === 'refusing') return undefined;
+    const checks = this.others(node).map((other) => ({ other, answer: other.health(OTHER_NODE_TIMEOUT + slack) }));
+    let better: Node | undefined;
+    for (const { other, answer } of checks) {
+      const health = await answer;
+      if (health === 'ready') {
+        better = other;
+        break;
+      }
+      // Any node that answers is better than a frozen one, even if it waits for an election.
+      if (own === 'silent' && (health === 'not-ready' || health === 'refusing')) better ??= other;
+    }
+    if (!better || own === 'silent') return better;
+    await pause(RECHECK_DELAY);
+    return (await node.health(OWN_NODE_TIMEOUT + slack)) === 'ready' ? undefined : better;
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * One connection to one node. No other module uses ioredis.
+ *
+ * ioredis encodes commands and parses replies. It gets an open socket, and neither reconnects nor resends, because only
+ * the caller knows whether a command may be repeated.
+ */
+import { once } from 'node:events';
+import net from 'node:net';
+import tls from 'node:tls';
+
+import { AbstractConnector, Command, Redis } from 'ioredis';
+
+import type { Endpoint } from './endpoint';
+import { describe, errorFromReply, ignore, LinkError, SynaxisError, TlsError } from './errors';
+import { type Argument, checked, type Reply } from './protocol';
+import type { Resolver } from './resolver';
+import { now, TICK, watch } from './time';
+
+const CONNECT_TIMEOUT = 1000;
+const ADDRESS_TIMEOUT_MIN = 250;
+const LOGIN_TIMEOUT = 5000;
+const KEEPALIVE_DELAY = 5000;
+
+/** Returns the hash slot of a key or topic. */
+export function hashSlot(name: string): number | null {
+  return new Command('get', [name]).getSlot();
+}
+
+/** Returns an `onStall` for watch() that gives up after `timeout`. Time with a blocked event loop does not count. */
+export function giveUpAfter(timeout: number): () => LinkError | undefined {
+  let left = timeout;
+  let checkedAt = now();
+  return () => {
+    left -= Math.min(now() - checkedAt, 3 * TICK);
+    checkedAt = now();
+    return left > 0 ? undefined : new LinkError('no answer in time');
+  };
+}
+
+/** Replaces the errors of ioredis, which lack a code and carry the command's arguments, including any password. */
+function converted(reply: unknown): Reply {
+  if (Array.isArray(reply)) return reply.map(converted);
+  return reply instanceof Error ? errorFromReply(reply.message) : (reply as Reply);
+}
+
+function redisOn(socket: net.Socket): Redis {
+  class Connector extends AbstractConnector {
+    constructor() {
+      super(0);
+    }
+
+    connect(): Promise<net.Socket> {
+      return Promise.resolve(socket);
+    }
+  }
+  return new Redis({
+    Connector,
+    lazyConnect: true,
+    retryStrategy: null,
+    enableOfflineQueue: false,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    keepAlive: KEEPALIVE_DELAY,
+  });
+}
+
+export class Connection {
+  /** This is fulfilled once the connection is logged in. */
+  readonly ready: Promise<void>;
+  isReady = false;
+  /** A retired connection gets no new users, and is closed when the last one has left. */
+  isRetired = false;
+  receivedAt = -Infinity;
+  /** How long the handshake and the login have taken. */
+  loginTime = Infinity;
+  private users = 0;
+  private unanswered = 0;
+  private tcp: net.Socket | undefined;
+  private stream: net.Socket | undefined;
+  private redis: Redis | undefined;
+  private readonly closed = new AbortController();
+
+  constructor(private readonly endpoint: Endpoint, private readonly resolver: Resolver) {
+    this.ready = this.open().catch((error: unknown) => {
+      throw this.close(error);
+    });
+    this.ready.catch(ignore);
+  }
+
+  /** Returns the replies to commands, including error replies. The connection must be ready. */
+  async send(commands: readonly Argument[][]): Promise<Reply[]> {
+    const { redis, stream } = this;
+    if (!redis || !stream) throw new Error('the connection is not ready');
+    if (!stream.writableCorked) { // Concurrent requests share one write.
+      stream.cork();
+      process.nextTick(() => stream.uncork());
+    }
+    const onError = (error: unknown): Reply => {
+      if (error instanceof Error && error.name === 'ReplyError') return converted(error);
+      throw this.close(error);
+    };
+    this.unanswered++;
+    const replies = await Promise.all(commands.map(([name, ...rest]) =>
+      (redis.sendCommand(new Command(String(name), rest)) as Promise<unknown>).then(converted, onError)));
+    this.unanswered--;
+    return replies;
+  }
+
+  addUser(): void {
+    this.users++;
+  }
+
+  removeUser(): void {
+    this.users--;
+    if (this.isRetired) this.retire();
+  }
+
+  retire(): void {
+    this.isRetired = true;
+    if (this.users === 0) this.close(new LinkError('the connection was abandoned'));
+  }
+
+  private async open(): Promise<void> {
+    const { socket, address } = await this.dial();
+    const began = now();
+    try {
+      await watch(this.logIn(socket), [this.closed.signal], giveUpAfter(LOGIN_TIMEOUT));
+    } catch (error) {
+      this.resolver.demote(address);
+      throw error;
+    }
+    this.loginTime = now() - began;
+    this.isReady = true;
+  }
+
+  /** Connects to the first address of the host that accepts. */
+  private async dial(): Promise<{ socket: net.Socket; address: string }> {
+    const signals = [this.closed.signal];
+    const addresses = await watch(this.resolver.addresses(), signals);
+    const timeout = Math.max(CONNECT_TIMEOUT / addresses.length, ADDRESS_TIMEOUT_MIN);
+    let failure: unknown = new LinkError('the host has no address');
+    for (const address of addresses) {
+      this.closed.signal.throwIfAborted();
+      const socket = (this.tcp = net.connect(this.endpoint.port, address).unref().on('error', ignore));
+      try {
+        await watch(once(socket, 'connect'), signals, giveUpAfter(timeout));
+        return { socket, address };
+      } catch (error) {
+        failure = error;
+        socket.destroy();
+        this.resolver.demote(address);
+      }
+    }
+    throw failure;
+  }
+
+  private async logIn(socket: net.Socket): Promise<void> {
+    this.closed.signal.throwIfAborted();
+    const stream = (this.stream = this.endpoint.tls ? tls.connect({ ...this.endpoint.tls, socket }) : socket);
+    const onEnd = (): unknown => this.close(new LinkError('the node has closed the connection'));
+    stream.on('error', (error) => this.close(error)).on('end', onEnd).on('close', onEnd);
+    if (this.endpoint.tls) await once(stream, 'secureConnect');
+    this.redis = redisOn(stream).on('error', (error) => this.close(error));
+    await this.redis.connect();
+    stream.on('data', () => (this.receivedAt = now()));
+    for (const command of this.endpoint.login()) checked((await this.send([command]))[0]);
+  }
+
+  /** Closes the connection, and returns the first reason for which that was done. */
+  private close(cause: unknown): SynaxisError {
+    if (!this.closed.signal.aborted) {
+      this.isRetired = true;
+      this.closed.abort(this.explain(cause));
+      // After an ordinary close, the kernel would still deliver a request when the network recovers.
+      if (this.unanswered > 0 && this.stream?.writable && this.tcp?.writable) this.tcp.resetAndDestroy();
+      this.stream?.destroy();
+      this.tcp?.destroy();
+    }
+    return this.closed.signal.reason as SynaxisError;
+  }
+
+  private explain(cause: unknown): SynaxisError {
+    if (cause instanceof SynaxisError && !(cause instanceof LinkError)) return cause;
+    const text = cause instanceof Error ? cause.message : describe(cause);
+    const isTls = this.stream instanceof tls.TLSSocket &&
+      (this.stream.authorizationError || (cause as NodeJS.ErrnoException).code?.startsWith('ERR_SSL_'));
+    const { label } = this.endpoint;
+    return isTls ? new TlsError(`${label}: TLS: ${text}`) : new LinkError(`${label}: ${text}`);
+  }
+}

@@ -1,0 +1,192 @@
+/** One delivery of a message: it runs the handler, extends the delivery meanwhile, and reports the outcome. */
+import { types } from 'node:util';
+
+import { describe, hasCode, RefusedError } from './errors';
+import type { Group } from './group';
+import { DeadLetter, type Handler, type Message, Retry } from './message';
+import {
+  applicationCommand, asBytes, asFields, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
+} from './protocol';
+import { exchange, request, transact, UPKEEP } from './request';
+import { at, type Cancel, now, RETRY_PAUSE } from './time';
+
+const FALLBACK_VISIBILITY = 30_000;
+const FIRST_EXTEND_DELAY = 500; // how long a handler runs before a delivery of unknown age is extended
+const EXTEND_TIMEOUT = 3000;
+
+/** What the deliveries of one QUEUE.CONSUME have in common. */
+export interface Terms {
+  group: Group;
+  askedAt: number;
+  receivedAt: number;
+  /** This is undefined if the topic's visibility timeout could not be read. */
+  visibility: number | undefined;
+  timeLimit: number;
+  onError: (error: unknown) => void;
+}
+
+/** Even `undefined` can be thrown, so a failure is wrapped. */
+type Failure = { error: unknown } | undefined;
+
+export class Delivery<T> implements Message<T> {
+  readonly id: string;
+  readonly key: string | null;
+  readonly payload: Buffer;
+  readonly headers: Record<string, string>;
+  readonly deliveries: number;
+  readonly #terms: Terms;
+  readonly #receipt: string;
+  readonly #visibility: number;
+  readonly #cancelled = new AbortController();
+  #expiresAt: number;
+  #limitAt = Infinity;
+  #isHandled = false;
+  #isReported = false;
+  #commit: Promise<Failure> | undefined;
+  #cancelExtension: Cancel | undefined;
+  #cancelLimit: Cancel | undefined;
+
+  constructor(fields: Fields, terms: Terms) {
+    this.id = asText(fields.id);
+    this.key = fields.key ? asText(fields.key) : null;
+    this.payload = asBytes(fields.payload);
+    const headers = Object.entries(asFields(fields.headers));
+    this.headers = Object.fromEntries(headers.map(([name, value]) => [name, asText(value)]));
+    this.deliveries = asNumber(fields.deliveries);
+    this.#terms = terms;
+    this.#receipt = asText(fields.receipt);
+    this.#visibility = terms.visibility ?? FALLBACK_VISIBILITY;
+    this.#expiresAt = terms.receivedAt + this.#visibility;
+  }
+
+  get lost(): boolean {
+    return this.signal.aborted || now() >= this.#expiresAt;
+  }
+
+  get signal(): AbortSignal {
+    this.#checkLimit();
+    return this.#cancelled.signal;
+  }
+
+  json(): T {
+    return JSON.parse(this.payload.toString()) as T;
+  }
+
+  commit(...commands: Command[]): Promise<Reply[]> {
+    if (this.#commit || this.#isHandled) {
+      return Promise.reject(new TypeError('commit() may be called only once, and before the handler ends'));
+    }
+    const replies = this.#transact(commands);
+    this.#commit = replies.then(() => undefined, (error: unknown) => ({ error }));
+    return replies;
+  }
+
+  /**
+   * Runs the handler and reports its outcome. It never rejects. If the handler outlasts both its time limit and the
+   * delivery, it is not awaited, and `onAbandoned` receives a promise of its end.
+   */
+  async process(handler: Handler<T>, onAbandoned: (ended: Promise<unknown>) => void): Promise<void> {
+    const { askedAt, receivedAt, visibility, timeLimit, onError } = this.#terms;
+    // A long command can hold up the reply, so the delivery may be as old as the request.
+    const third = (visibility ?? 0) / 3;
+    this.#extendAt(Math.max(askedAt + third, receivedAt + Math.min(third, FIRST_EXTEND_DELAY)));
+    this.#limitAt = now() + timeLimit;
+    const handled = this.#handle(handler);
+    const failure = await (timeLimit === Infinity ? handled : Promise.race([handled, this.#expiryAfterLimit()]));
+    this.#cancelLimit?.();
+    if (!this.#isHandled) onAbandoned(handled);
+    await this.#report(failure).catch(onError);
+    this.#isReported = true;
+    this.#cancelExtension?.();
+  }
+
+  async #handle(handler: Handler<T>): Promise<Failure> {
+    let failure: Failure;
+    try {
+      if (types.isGeneratorObject(await handler(this))) throw new TypeError('the handler returned a generator');
+    } catch (error) {
+      failure = { error };
+    }
+    failure = this.#checkLimit() ?? failure;
+    this.#isHandled = true;
+    return failure;
+  }
+
+  /** If the running handler has exceeded its time limit, signals cancellation and returns the failure. */
+  #checkLimit(): Failure {
+    if (this.#isHandled || now() < this.#limitAt) return undefined;
+    const error = new Error(`the handler exceeded its time limit of ${this.#terms.timeLimit} ms`);
+    error.name = 'TimeoutError';
+    this.#cancelled.abort(error);
+    return { error };
+  }
+
+  #expiryAfterLimit(): Promise<Failure> {
+    return new Promise((resolve) => {
+      this.#cancelLimit = at(this.#limitAt, () => {
+        const failure = this.#checkLimit();
+        this.#cancelLimit = at(this.#expiresAt, () => resolve(failure));
+      });
+    });
+  }
+
+  async #report(handlerFailure: Failure): Promise<void> {
+    const { group } = this.#terms;
+    const commitFailure = await this.#commit;
+    const failure = handlerFailure ?? commitFailure;
+    if (failure && !(failure.error instanceof Retry)) {
+      const text = describe(failure.error, { withStack: true });
+      group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
+    }
+    if (this.#commit && !commitFailure) return;
+    if (!failure) return group.acknowledge(this.#receipt);
+    const { error } = failure;
+    if (error instanceof Retry) {
+      return group.reject(this.#receipt, ['DELAY', error.delay, 'FAIL'], error.message || 'the handler asked to retry');
+    }
+    if (error instanceof DeadLetter) {
+      return group.reject(this.#receipt, ['FATAL'], error.message || 'the handler failed');
+    }
+    return group.reject(this.#receipt, ['FAIL'], describe(error));
+  }
+
+  async #transact(commands: Command[]): Promise<Reply[]> {
+    const { group } = this.#terms;
+    const all = [...commands.map(applicationCommand), group.command('QUEUE.ACK', this.#receipt).map(encode)];
+    if (this.signal.aborted) {
+      throw new RefusedError(`nothing was committed: ${describe(this.signal.reason)}`, 'STALERECEIPT');
+    }
+    const options = { lane: 'exclusive', outlivesClient: true } as const;
+    const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all)));
+    const acknowledgement = replies.pop();
+    if (acknowledgement instanceof Error) throw acknowledgement;
+    this.#isReported = true;
+    this.#expiresAt = Math.max(this.#expiresAt, this.#limitAt); // No other worker can get the message any more.
+    return replies;
+  }
+
+  #extendAt(time: number): void {
+    if (!this.#isReported) this.#cancelExtension = at(time, () => void this.#extend());
+  }
+
+  async #extend(): Promise<void> {
+    if (this.#isReported || this.signal.aborted) return;
+    const { group, onError } = this.#terms;
+    const sentAt = now();
+    const third = this.#visibility / 3;
+    const command = group.command('QUEUE.EXTEND', this.#receipt, this.#visibility);
+    try {
+      await request(group.cluster, 'read', command, { ...UPKEEP, timeout: Math.min(third, EXTEND_TIMEOUT) });
+      this.#expiresAt = Math.max(this.#expiresAt, sentAt + this.#visibility);
+      this.#extendAt(sentAt + third);
+    } catch (error) {
+      if (!hasCode(error, 'STALERECEIPT', 'NOTOPIC', 'NOGROUP')) {
+        onError(error);
+        this.#extendAt(now() + RETRY_PAUSE);
+        return;
+      }
+      await this.#commit; // The receipt is also stale after the handler's own commit.
+      if (!this.#isHandled && !this.#isReported) this.#cancelled.abort(error);
+    }
+  }
+}

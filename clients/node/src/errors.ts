@@ -1,0 +1,74 @@
+/** The library's errors. A wrong argument is a TypeError or a RangeError instead, and nothing is sent. */
+import { inspect } from 'node:util';
+
+/** The base of all failures. `code` is the server's error code, such as 'DEADLOCK', or '' if there is none. */
+export class SynaxisError extends Error {
+  constructor(message: string, readonly code = '') {
+    super(message);
+    this.name = new.target.name;
+  }
+}
+
+/** The lock was not granted within the wait. */
+export class LockedError extends SynaxisError {}
+
+/** The lock may have another holder. A fenced write was not done. */
+export class LockLostError extends SynaxisError {}
+
+/** No node could serve the request in time. It was not executed. */
+export class UnavailableError extends SynaxisError {}
+
+/** The request may have been executed, or may still be. */
+export class UnknownOutcomeError extends SynaxisError {}
+
+/** The password, the user's permissions or a certificate were refused. */
+export class DeniedError extends SynaxisError {}
+
+/** The server replied with another error, which `code` names. */
+export class RefusedError extends SynaxisError {}
+
+/** The client is closed. */
+export class StoppedError extends SynaxisError {}
+
+/** The connection has failed, or was abandoned. It says nothing about a command that was already sent. */
+export class LinkError extends UnavailableError {}
+
+/** The client or the node does not accept the other's TLS settings. */
+export class TlsError extends LinkError {}
+
+const CLASS_OF_CODE = new Map([
+  ['LOCKED', LockedError], ['TIMEOUT', LockedError],
+  ['STALE', LockLostError], ['FENCED', LockLostError],
+  ['LOADING', UnavailableError], ['NOQUORUM', UnavailableError], ['BUSY', UnavailableError],
+  ['NOREPLICAS', UnavailableError],
+  ['UNCERTAIN', UnknownOutcomeError],
+  ['NOAUTH', DeniedError], ['WRONGPASS', DeniedError], ['NOPERM', DeniedError],
+]);
+
+/** Returns the error for the text of an error reply. */
+export function errorFromReply(text: string): SynaxisError {
+  const [code = ''] = text.split(' ', 1);
+  const Class = text.startsWith('ERR max number of clients') ? UnavailableError : CLASS_OF_CODE.get(code);
+  return new (Class ?? RefusedError)(text, code);
+}
+
+/** Returns true if the failure can pass without any change to the request. */
+export function isTransient(error: unknown): boolean {
+  return error instanceof UnavailableError || error instanceof UnknownOutcomeError;
+}
+
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return error instanceof SynaxisError && codes.includes(error.code);
+}
+
+/** Returns a text for anything that can be thrown. */
+export function describe(error: unknown, { withStack = false } = {}): string {
+  try {
+    return error instanceof Error && !withStack ? `${error.name}: ${error.message}` : inspect(error);
+  } catch {
+    return 'an error that cannot be printed';
+  }
+}
+
+/** Handles the rejection of a promise whose failure does not matter, or is reported elsewhere. */
+export const ignore = (): undefined => undefined;

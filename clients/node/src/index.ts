@@ -1,0 +1,20 @@
+/** Locks, queues and a cache on a Synaxis cluster. Begin with connect(). All durations are in milliseconds. */
+export type { AcquireOptions } from './acquire';
+export type { Abortable } from './arguments';
+export { Cache, type FillOptions, type SetOptions } from './cache';
+export {
+  Client, type CommandOptions, connect, type ConnectOptions, type LockOptions, type SemaphoreOptions,
+} from './client';
+export type { Logger } from './cluster';
+export { Election, type Leader } from './election';
+export {
+  DeniedError, LockedError, LockLostError, RefusedError, StoppedError, SynaxisError, UnavailableError,
+  UnknownOutcomeError,
+} from './errors';
+export { Lock } from './lock';
+export { DeadLetter, type Handler, type Message, Retry } from './message';
+export type { Command, Reply, Value } from './protocol';
+export type { PublishOptions } from './publish';
+export { type DeadMessage, type GroupOptions, Queue, type TopicOptions } from './queue';
+export type { Schedule, ScheduleInfo, ScheduleOptions } from './schedule';
+export type { WorkOptions } from './worker';

@@ -1,0 +1,47 @@
+/** What a handler receives, and what it may throw. */
+import { duration } from './arguments';
+import type { Command, Reply } from './protocol';
+import { DAY } from './time';
+
+/** One delivery of a message. `T` is the type of its JSON payload, which is not checked. */
+export interface Message<T = unknown> {
+  /** The ID has the form topic:partition:offset. */
+  readonly id: string;
+  readonly key: string | null;
+  readonly payload: Buffer;
+  readonly headers: Readonly<Record<string, string>>;
+  /** The number of deliveries, including this one. */
+  readonly deliveries: number;
+  /** True if the time limit has passed, or if another worker may have the message. It is read from the clock. */
+  readonly lost: boolean;
+  /** This is aborted at the time limit, and when the server reports that the delivery has ended. */
+  readonly signal: AbortSignal;
+  /** Returns the parsed payload. */
+  json(): T;
+  /**
+   * Executes the commands and the acknowledgement in one transaction, and returns the commands' replies. It may be
+   * called once. If it rejects, the delivery has failed, even if the handler then returns normally.
+   *
+   * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error.
+   */
+  commit(...commands: Command[]): Promise<Reply[]>;
+}
+
+/** The message is acknowledged when the handler's result is fulfilled, and retried if it throws or rejects. */
+export type Handler<T = unknown> = (message: Message<T>) => unknown;
+
+/** A handler throws this to make its message a dead letter at once. The error's message is kept as the reason. */
+export class DeadLetter extends Error {
+  override readonly name = 'DeadLetter';
+}
+
+/** A handler throws this to get its message again after `delay` milliseconds. The delivery counts as failed. */
+export class Retry extends Error {
+  override readonly name = 'Retry';
+  readonly delay: number;
+
+  constructor(delay: number, reason = '') {
+    super(reason);
+    this.delay = duration('delay', delay, 0, 365 * DAY);
+  }
+}

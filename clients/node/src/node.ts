@@ -1,0 +1,99 @@
+/** One node: its connections, and its health. */
+import { Connection, giveUpAfter } from './connection';
+import type { Endpoint } from './endpoint';
+import { DeniedError, hasCode, isTransient, LinkError, RefusedError } from './errors';
+import { asFields, asText, checked } from './protocol';
+import { Resolver } from './resolver';
+import { watch } from './time';
+
+/**
+ * The connection that a request uses. Replies arrive in order, so only requests that never block may share one.
+ *
+ * - `shared`: one connection for the application's requests.
+ * - `upkeep`: one for renewals, releases and acknowledgements, which must not queue behind those.
+ * - `health`: one for health checks.
+ * - `exclusive`: a connection of its own for a short time, as for a transaction. Their number is limited.
+ * - `waiting`: a connection of its own for a command that blocks.
+ */
+export type Lane = 'shared' | 'upkeep' | 'health' | 'exclusive' | 'waiting';
+
+/** A node that is `refusing` is alive, but has refused the login. */
+export type Health = 'ready' | 'not-ready' | 'silent' | 'unreachable' | 'refusing';
+
+export const POOL_SIZE = 64;
+
+const isPooled = (lane: Lane): boolean => lane === 'exclusive' || lane === 'waiting';
+
+export class Node {
+  /** This is infinite while a check runs. */
+  nextCheck = -Infinity;
+  /** This is when a check last found a better node. */
+  failedAt = -Infinity;
+  /** This is the shortest time that a login has taken. */
+  loginTime = Infinity;
+  private asksRole = false;
+  private readonly resolver: Resolver;
+  private readonly lanes = new Map<Lane, Connection>();
+  private readonly idle: Connection[] = [];
+  private users = 0;
+
+  constructor(readonly endpoint: Endpoint, private readonly closed: AbortSignal) {
+    this.resolver = new Resolver(endpoint.host, closed);
+  }
+
+  /** Returns a connection, which may not be ready yet. The caller must put() it back. */
+  take(lane: Lane): Connection {
+    while (this.idle.at(-1)?.isRetired) this.idle.pop();
+    let connection = isPooled(lane) ? this.idle.pop() : this.lanes.get(lane);
+    if (!connection || connection.isRetired) {
+      connection = new Connection(this.endpoint, this.resolver);
+      if (!isPooled(lane)) this.lanes.set(lane, connection);
+    }
+    connection.addUser();
+    this.users++;
+    return connection;
+  }
+
+  put(lane: Lane, connection: Connection): void {
+    this.loginTime = Math.min(this.loginTime, connection.loginTime);
+    connection.removeUser();
+    if (isPooled(lane) && !connection.isRetired) {
+      if (connection.isReady && this.idle.length < POOL_SIZE) this.idle.push(connection);
+      else connection.retire();
+    }
+    if (--this.users === 0 && this.closed.aborted) this.retireConnections();
+  }
+
+  retireConnections(): void {
+    for (const connection of [...this.idle.splice(0), ...this.lanes.values()]) connection.retire();
+    this.lanes.clear();
+  }
+
+  /** Asks the node whether it can serve requests. It never rejects. */
+  async health(timeout: number): Promise<Health> {
+    const connection = this.take('health');
+    try {
+      return await watch(this.ask(connection), [], giveUpAfter(timeout));
+    } catch (error) {
+      // ERR means that the node has too many clients, which does not affect those that are connected.
+      if (!(error instanceof LinkError)) return isTransient(error) && !hasCode(error, 'ERR') ? 'not-ready' : 'refusing';
+      if (connection.isRetired) return 'unreachable';
+      connection.retire();
+      return 'silent';
+    } finally {
+      this.put('health', connection);
+    }
+  }
+
+  private async ask(connection: Connection): Promise<Health> {
+    await connection.ready;
+    if (!this.asksRole) {
+      const [reply] = await connection.send([['SENTINEL', 'CKQUORUM', 'mymaster']]);
+      this.asksRole = reply instanceof DeniedError || reply instanceof RefusedError;
+      if (!this.asksRole) return reply instanceof Error ? 'not-ready' : 'ready';
+    }
+    // Every user may send HELLO, but the role in its reply changes a second later than the reply to CKQUORUM.
+    const [hello] = await connection.send([['HELLO']]);
+    return asText(asFields(checked(hello)).role) === 'master' ? 'ready' : 'not-ready';
+  }
+}

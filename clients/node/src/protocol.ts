@@ -1,0 +1,87 @@
+/** The arguments of commands, and the forms of their replies. */
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { types } from 'node:util';
+
+import { checkArray, nonEmpty } from './arguments';
+import { SynaxisError } from './errors';
+
+/** A value, a payload or an argument. `{ json: value }` stands for the JSON text of the value. */
+export type Value = string | number | bigint | Uint8Array | { json: unknown };
+/** The name of a command, and its arguments. */
+export type Command = readonly Value[];
+/** A RESP2 reply. An error is returned only as an element of an array. */
+export type Reply = Buffer | number | null | SynaxisError | Reply[];
+export type Argument = string | Buffer;
+export type Fields = Partial<Record<string, Reply>>;
+
+const ARGUMENT_BYTES_MAX = 512 << 20;
+// These commands would affect the later users of a pooled connection.
+const STATEFUL_COMMANDS = new Set([
+  'AUTH', 'HELLO', 'SELECT', 'RESET', 'QUIT', 'MULTI', 'EXEC', 'DISCARD', 'WATCH', 'MONITOR', 'SUBSCRIBE', 'PSUBSCRIBE',
+  'SSUBSCRIBE', 'UNSUBSCRIBE', 'PUNSUBSCRIBE', 'SUNSUBSCRIBE', 'LOCK.WATCH', 'LOCK.UNWATCH', 'CLIENT REPLY',
+  'CLIENT TRACKING',
+]);
+
+/** Returns what the server receives for a value. */
+export function encode(value: Value): Argument {
+  if (typeof value === 'string') return value;
+  if (typeof value === 'number' || typeof value === 'bigint') return String(value);
+  if (types.isUint8Array(value)) {
+    if (value.length > ARGUMENT_BYTES_MAX) throw new RangeError(`a value has at most ${ARGUMENT_BYTES_MAX} bytes`);
+    return Buffer.from(value.buffer, value.byteOffset, value.length);
+  }
+  const json = value && Object.keys(value).length === 1 && JSON.stringify(value.json);
+  if (!json) throw new TypeError('expected a string, a number, a Uint8Array, or { json: value } with no other member');
+  return json;
+}
+
+/** Encodes a command that the application has composed, and refuses one that would change its connection. */
+export function applicationCommand(command: Command): Argument[] {
+  checkArray('a command', command);
+  // ioredis rewrites the replies of some commands whose names are in lower case.
+  const words = nonEmpty('the name of a command', command[0]).trim().toUpperCase().split(/\s+/);
+  const encoded = [...words, ...command.slice(1)].map(encode);
+  const name = words[0] === 'CLIENT' ? encoded.slice(0, 2).join(' ').toUpperCase() : String(words[0]);
+  if (STATEFUL_COMMANDS.has(name)) throw new TypeError(`${name} would change a shared connection: use ioredis for it`);
+  return encoded;
+}
+
+/** Returns the arguments for an option of a command, or none if it has no value. */
+export function option(name: string, value: Value | undefined): Command {
+  return value === undefined ? [] : [name, value];
+}
+
+/** Returns a reply, or throws it if it is an error. */
+export function checked(reply: Reply | undefined): Reply {
+  if (reply instanceof SynaxisError) throw reply;
+  return reply ?? null;
+}
+
+function unexpected(wanted: string): never {
+  throw new SynaxisError(`the server's reply lacks ${wanted}`);
+}
+
+export const asBytes = (reply?: Reply): Buffer => (Buffer.isBuffer(reply) ? reply : unexpected('a string'));
+export const asText = (reply?: Reply): string => asBytes(reply).toString();
+export const asNumber = (reply?: Reply): number => (typeof reply === 'number' ? reply : unexpected('a number'));
+export const asList = (reply?: Reply): Reply[] => (Array.isArray(reply) ? reply : unexpected('an array'));
+
+/** Returns a map that RESP2 has sent as alternating names and values. */
+export function asFields(reply?: Reply): Fields {
+  const list = asList(reply);
+  const fields = Object.create(null) as Fields;
+  for (let i = 0; i < list.length; i += 2) fields[asText(list[i])] = list[i + 1];
+  return fields;
+}
+
+/** Returns an ID by which the server recognises a repeated request. */
+export function randomId(): string {
+  const uuid = randomUUID();
+  return uuid.slice(0, 8) + uuid.slice(-8);
+}
+
+/** Returns a new name for an owner or a consumer, which shows an operator the host and the process. */
+export function uniqueName(): string {
+  return `node:${hostname().slice(0, 63)}/${process.pid}/${randomId()}`;
+}

@@ -1,0 +1,95 @@
+/** Publishes messages, each with an ID by which the server recognises a retry. */
+import { type Abortable, checkArray, checkOptions, duration, integer, nonEmpty } from './arguments';
+import type { Cluster } from './cluster';
+import { isTransient, SynaxisError, UnknownOutcomeError } from './errors';
+import { fenceOption, type Lock } from './lock';
+import { type Argument, asList, asText, checked, type Command, encode, option, randomId, type Value } from './protocol';
+import { exchange, type Link, request } from './request';
+
+export const PRIORITY_MAX = 3;
+const BATCH_PAYLOADS_MAX = 1000;
+const BATCH_BYTES_MAX = 512 << 10;
+
+export interface PublishOptions extends Abortable {
+  /** Messages with the same key go to one partition. */
+  key?: string;
+  /** A call with the same ID within two minutes adds nothing. Choose one to repeat it after UnknownOutcomeError. */
+  id?: string;
+  /** From 0, the default, to 3. Higher priorities are delivered first. */
+  priority?: number;
+  /** The message is not delivered before this time has passed. */
+  delay?: number;
+  /** The handler receives these with the payload. */
+  headers?: Readonly<Record<string, string>>;
+  /** The message is refused with LockLostError if this lock is lost. */
+  fence?: Lock;
+}
+
+/** Returns the ID, and the arguments for the other options. */
+function parseOptions(options: PublishOptions): { id: string; rest: Command } {
+  checkOptions(options, 'key', 'id', 'priority', 'delay', 'headers', 'fence');
+  const { id = randomId(), priority = 0, delay = 0, headers = {} } = options;
+  const rest = [
+    ...option('KEY', options.key),
+    ...option('PRIORITY', integer('priority', priority, 0, PRIORITY_MAX) || undefined),
+    ...option('DELAY', duration('delay', delay) || undefined),
+    ...Object.entries(headers).flatMap((header) => ['HEADER', ...header]),
+    ...fenceOption(options.fence),
+  ];
+  return { id: nonEmpty('id', id), rest };
+}
+
+export async function publish(
+  cluster: Cluster, topic: string, payload: Value, options: PublishOptions,
+): Promise<string> {
+  const { id, rest } = parseOptions(options);
+  const command = ['QUEUE.PUBLISH', topic, payload, 'ID', id, ...rest];
+  return asText(await request(cluster, 'idempotent', command, { signal: options.signal }));
+}
+
+/** Yields the payloads of each command. All libraries split a batch alike, so any of them can repeat it. */
+function* split(payloads: Argument[]): Generator<Argument[]> {
+  let part: Argument[] = [];
+  let bytes = 0;
+  for (const payload of payloads) {
+    const size = Buffer.byteLength(payload);
+    if (part.length === BATCH_PAYLOADS_MAX || (part.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
+      yield part;
+      part = [];
+      bytes = 0;
+    }
+    part.push(payload);
+    bytes += size;
+  }
+  if (part.length > 0) yield part;
+}
+
+async function sendPart(link: Link, command: Command): Promise<string[]> {
+  const results = asList(checked((await link.send([command.map(encode)]))[0]));
+  const errors = results.filter((result) => result instanceof SynaxisError);
+  const failure = errors.find((error) => !isTransient(error)) ?? errors[0];
+  if (!failure) return results.map(asText);
+  if (errors.length < results.length || errors.some((error) => error instanceof UnknownOutcomeError)) {
+    link.notePartialEffect();
+  }
+  throw failure;
+}
+
+export async function publishBatch(
+  cluster: Cluster, topic: string, payloads: readonly Value[], options: PublishOptions,
+): Promise<string[]> {
+  checkArray('payloads', payloads);
+  const { id, rest } = parseOptions(options);
+  const { signal } = options;
+  const ids: string[] = [];
+  for (const part of split(Array.from(payloads, encode))) {
+    const command = ['QUEUE.PUBLISHBATCH', topic, part.length, ...part, 'ID', `${id}/${ids.length}`, ...rest];
+    try {
+      ids.push(...await exchange(cluster, 'idempotent', { signal }, (link) => sendPart(link, command)));
+    } catch (error) {
+      if (ids.length === 0 || signal?.aborted || !(error instanceof SynaxisError)) throw error;
+      throw new UnknownOutcomeError(`only ${ids.length} messages are known to be stored: ${error.message}`, error.code);
+    }
+  }
+  return ids;
+}

@@ -1,0 +1,195 @@
+/** Sends requests, with retries and failover, and decides what a failure says about the outcome. */
+import type { Cluster } from './cluster';
+import type { Connection } from './connection';
+import {
+  DeniedError, hasCode, isTransient, LinkError, StoppedError, SynaxisError, TlsError, UnavailableError,
+  UnknownOutcomeError,
+} from './errors';
+import type { Lane, Node } from './node';
+import { type Argument, checked, type Command, encode, type Reply } from './protocol';
+import { at, now, pause, RETRY_PAUSE, type Signals, watch } from './time';
+
+// A node that has received a large command may be too busy with it to answer a health check.
+const PROCESSED_BYTES_PER_MS = 32 << 10;
+
+/**
+ * What is done with a request whose reply is lost.
+ *
+ * - `read`: it is resent, and whether it was executed does not matter.
+ * - `idempotent`: it is resent.
+ * - `once`: it is not resent.
+ */
+export type Kind = 'read' | 'idempotent' | 'once';
+
+export interface RequestOptions {
+  /** The default is `shared`. */
+  lane?: Lane;
+  /** How long to keep trying. The default is the client's timeout. */
+  timeout?: number;
+  signal?: AbortSignal;
+  /** The request is sent even if the client is closed. */
+  outlivesClient?: boolean;
+}
+
+/** The options of a request that maintains or gives up something that the client holds. */
+export const UPKEEP: RequestOptions = { lane: 'upkeep', outlivesClient: true };
+
+/** One attempt's use of a connection. */
+export interface Link {
+  /** Returns the replies to commands that affect only the connection. */
+  prepare(commands: Argument[][]): Promise<Reply[]>;
+  /** Returns the replies to commands that may have a lasting effect. */
+  send(commands: Argument[][]): Promise<Reply[]>;
+  /** Keeps others from using the connection, because its state is unknown. */
+  discard(): void;
+  /** Records that a part of the request may have been executed, even if the attempt ends with a refusal. */
+  notePartialEffect(): void;
+}
+
+/** Returns the reply to a command, or throws its error. */
+export async function request(cluster: Cluster, kind: Kind, command: Command, options: RequestOptions): Promise<Reply> {
+  const commands = [command.map(encode)];
+  return exchange(cluster, kind, options, async (link) => checked((await link.send(commands))[0]));
+}
+
+/** Runs a request that needs more than one command or reply. `attempt` is called again for each retry. */
+export async function exchange<T>(
+  cluster: Cluster, kind: Kind, options: RequestOptions, attempt: (link: Link) => Promise<T>,
+): Promise<T> {
+  const attempts = new Attempts(cluster, kind, options);
+  if (options.lane !== 'exclusive') return attempts.run(attempt);
+  const { admitted, leave } = cluster.exclusiveLane.enter();
+  try {
+    await attempts.waitForTurn(admitted);
+    return await attempts.run(attempt);
+  } finally {
+    leave();
+  }
+}
+
+/** Runs commands in a transaction on the `exclusive` lane. Returns their replies, or null if `watched` has changed. */
+export async function transact(link: Link, commands: Argument[][], watched?: Argument): Promise<Reply> {
+  // The commands wait for the reply to MULTI. If it were refused, they would be executed one by one.
+  const opened = await link.prepare(watched === undefined ? [['MULTI']] : [['WATCH', watched], ['MULTI']]);
+  try {
+    opened.forEach(checked);
+    return (await link.send([...commands, ['EXEC']])).map(checked).at(-1) ?? null;
+  } catch (error) {
+    if (!opened.every((reply) => reply instanceof Error)) link.discard();
+    throw error;
+  }
+}
+
+/** The attempts to execute one request. */
+class Attempts {
+  private readonly began = now();
+  private readonly deadline: number;
+  private readonly signals: Signals;
+  /** The latest attempt has got as far as sending the command. */
+  private sent = false;
+  private maybeExecuted = false;
+  /** This explains a failure better than another node that is down. */
+  private refusal: SynaxisError | undefined;
+
+  constructor(
+    private readonly cluster: Cluster, private readonly kind: Kind, private readonly options: RequestOptions,
+  ) {
+    this.deadline = this.began + (options.timeout ?? cluster.timeout);
+    this.signals = [options.signal, options.outlivesClient ? undefined : cluster.closed];
+  }
+
+  async waitForTurn(admitted: Promise<void>): Promise<void> {
+    const late = new AbortController();
+    const cancel = at(this.deadline, () => late.abort(new UnavailableError('no connection became free in time')));
+    await watch(admitted, [...this.signals, late.signal]).finally(cancel);
+  }
+
+  async run<T>(attempt: (link: Link) => Promise<T>): Promise<T> {
+    const { cluster } = this;
+    for (let count = 1; ; count++) {
+      const node = cluster.current;
+      try {
+        return await this.tryAt(node, attempt);
+      } catch (error) {
+        this.options.signal?.throwIfAborted();
+        if (!(error instanceof SynaxisError)) throw error;
+        this.note(node, error);
+        const triedAll = count % cluster.nodes.length === 0;
+        if (triedAll && this.refusal instanceof TlsError && !cluster.hasConnected) {
+          throw new DeniedError(this.refusal.message);
+        }
+        if (triedAll || !(error instanceof LinkError)) {
+          if (this.mayRetry(error)) await pause(RETRY_PAUSE, this.signals);
+        }
+        // This follows the pause, in which the process may have stood still until the server forgot the request's ID.
+        if (!this.mayRetry(error)) throw this.outcome(error);
+      }
+    }
+  }
+
+  private async tryAt<T>(node: Node, attempt: (link: Link) => Promise<T>): Promise<T> {
+    this.sent = false;
+    for (const signal of this.signals) signal?.throwIfAborted();
+    const { lane = 'shared' } = this.options;
+    const connection = node.take(lane);
+    try {
+      if (!connection.isReady) await this.waitFor(connection.ready, node, connection, now());
+      return await attempt({
+        prepare: (commands) => this.send(node, connection, commands),
+        send: (commands) => {
+          this.sent = true;
+          return this.send(node, connection, commands);
+        },
+        discard: () => connection.retire(),
+        notePartialEffect: () => (this.maybeExecuted = true),
+      });
+    } finally {
+      node.put(lane, connection);
+    }
+  }
+
+  private async send(node: Node, connection: Connection, commands: Argument[][]): Promise<Reply[]> {
+    let size = 0;
+    for (const command of commands) for (const argument of command) size += argument.length;
+    try {
+      return await this.waitFor(connection.send(commands), node, connection, now() + size / PROCESSED_BYTES_PER_MS);
+    } catch (error) {
+      connection.retire(); // Later requests would wait behind a reply that may never come.
+      throw error;
+    }
+  }
+
+  private waitFor<T>(answer: Promise<T>, node: Node, connection: Connection, expectedAt: number): Promise<T> {
+    return watch(answer, this.signals, () => {
+      const since = Math.max(expectedAt, connection.receivedAt);
+      if (node.failedAt > since) return new LinkError(`${node.endpoint.label}: the node is frozen or cut off`);
+      if (now() >= this.deadline) return new LinkError(`${node.endpoint.label}: no answer in time`);
+      this.cluster.suspect(node, since);
+      return undefined;
+    });
+  }
+
+  /** Records what a failed attempt says about the request and about its node. */
+  private note(node: Node, error: SynaxisError): void {
+    this.maybeExecuted ||= this.sent && [LinkError, UnknownOutcomeError, StoppedError].some((c) => error instanceof c);
+    if (!isTransient(error)) return;
+    if (error.code || error instanceof TlsError) this.refusal = error;
+    if (!this.sent || error instanceof LinkError || hasCode(error, 'NOQUORUM', 'NOREPLICAS')) this.cluster.leave(node);
+    else this.cluster.suspect(node, this.began); // A node that keeps refusing is checked like one that does not reply.
+  }
+
+  private mayRetry(error: SynaxisError): boolean {
+    return isTransient(error) && !(this.maybeExecuted && this.kind === 'once') && now() < this.deadline;
+  }
+
+  /** Returns the error for the caller, given that of the last attempt. */
+  private outcome(error: SynaxisError): SynaxisError {
+    // The refusal of a retry does not show that an earlier attempt had no effect.
+    if (this.maybeExecuted && this.kind !== 'read') {
+      return new UnknownOutcomeError(`the request may or may not have been executed: ${error.message}`, error.code);
+    }
+    if (!isTransient(error)) return error;
+    const cause = this.refusal ?? error;
+    return new UnavailableError(`no node served the request in time: ${cause.message}`, cause.code);
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The clock, timers and cancellation. All times are in milliseconds.
+ *
+ * Neither these timers nor the library's sockets keep the process alive. Only keepAlive() does.
+ */
+import os from 'node:os';
+import { performance } from 'node:perf_hooks';
+
+export const DAY = 86_400_000;
+export const RETRY_PAUSE = 50;
+export const TICK = 50;
+const TIMER_MAX = 250;
+const CLOCK_JUMP_MIN = 20;
+
+export type Cancel = () => void;
+export type Signals = readonly (AbortSignal | undefined)[];
+
+const uptimeLead = (): number => os.uptime() * 1000 - performance.now();
+const firstUptimeLead = uptimeLead();
+let wallLead = Date.now() - performance.now();
+let suspended = 0;
+
+/** Returns a monotonic time that includes the periods for which the machine was suspended. */
+export function now(): number {
+  const running = performance.now();
+  const lead = Date.now() - running;
+  // The wall clock jumps after a suspend, and when it is set. The uptime tells these apart, but is slow to read.
+  if (Math.abs(lead - wallLead) > CLOCK_JUMP_MIN) {
+    wallLead = lead;
+    suspended = Math.max(suspended, uptimeLead() - firstUptimeLead);
+  }
+  return running + suspended;
+}
+
+/** Calls `action` once now() has reached `time`. Timers stand still during a suspend, so each one is short. */
+export function at(time: number, action: () => void): Cancel {
+  const arm = (): NodeJS.Timeout => setTimeout(() => {
+    if (now() >= time) action();
+    else timer = arm();
+  }, Math.max(1, Math.min(Math.ceil(time - now()), TIMER_MAX))).unref();
+  let timer = arm();
+  return () => clearTimeout(timer);
+}
+
+/** Keeps the process from exiting until the promise is settled. */
+export function keepAlive<T>(promise: Promise<T>): Promise<T> {
+  const timer = setInterval(() => undefined, DAY);
+  return promise.finally(() => clearInterval(timer));
+}
+
+type AbortAction = (reason: unknown) => void;
+
+// Any number of calls share one listener on a signal, because Node.js warns of a leak beyond ten.
+const abortActions = new WeakMap<AbortSignal, Set<AbortAction>>();
+
+function runAbortActions(this: AbortSignal): void {
+  for (const action of abortActions.get(this) ?? []) action(this.reason);
+}
+
+/** Calls `action` for each of the signals that is or becomes aborted. */
+export function onAbort(signals: Signals, action: AbortAction): Cancel {
+  const given = signals.filter((signal) => signal !== undefined);
+  for (const signal of given) {
+    const actions = abortActions.get(signal) ?? new Set();
+    if (actions.size === 0) signal.addEventListener('abort', runAbortActions);
+    abortActions.set(signal, actions.add(action));
+    if (signal.aborted) action(signal.reason);
+  }
+  return () => {
+    for (const signal of given) {
+      const actions = abortActions.get(signal);
+      if (actions?.delete(action) && actions.size === 0) signal.removeEventListener('abort', runAbortActions);
+    }
+  };
+}
+
+/** Waits for a promise, unless a signal is aborted or `onStall`, which is called every TICK, returns an error. */
+export async function watch<T>(promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined): Promise<T> {
+  let unsubscribe: Cancel | undefined;
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    return await new Promise<T>((resolve, reject) => {
+      promise.then(resolve, reject);
+      unsubscribe = onAbort(signals, reject);
+      // After the event loop was blocked, timers run first. An immediate runs once the waiting replies have been read.
+      timer = onStall && setInterval(() => setImmediate(() => {
+        const error = timer && onStall();
+        if (error) reject(error);
+      }), TICK).unref();
+    });
+  } finally {
+    unsubscribe?.();
+    clearInterval(timer);
+    timer = undefined;
+  }
+}
+
+/** Waits for that long, or until one of the signals is aborted. It never rejects. */
+export async function pause(duration: number, signals: Signals = []): Promise<void> {
+  const cancels: Cancel[] = [];
+  await new Promise<void>((resolve) => {
+    cancels.push(at(now() + duration, resolve), onAbort(signals, () => resolve()));
+  });
+  for (const cancel of cancels) cancel();
+}

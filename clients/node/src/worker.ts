@@ -1,0 +1,185 @@
+/**
+ * Implements Queue.work().
+ *
+ * One consumer asks for as many messages as there are idle handlers, so no message waits in this process while another
+ * worker is idle. A handler's place is free again once its outcome has been reported.
+ */
+import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
+import type { Cluster } from './cluster';
+import { Delivery, type Terms } from './delivery';
+import { hasCode, ignore, isTransient, UnknownOutcomeError } from './errors';
+import { DEFAULT_GROUP, Group } from './group';
+import type { Handler } from './message';
+import { asFields, asList, option, uniqueName } from './protocol';
+import { request, type RequestOptions } from './request';
+import { at, DAY, now, onAbort, pause, RETRY_PAUSE } from './time';
+
+const CONCURRENCY_MAX = 10_000;
+const ABANDONED_MAX = 64;
+const BLOCK_TIME = 20_000;
+const JOIN_INTERVAL = 3000;
+const LEAVE_TIMEOUT = 3000;
+const PAUSE_MAX = 1000;
+// A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
+const PASSING_CODES = ['STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM'];
+
+export interface WorkOptions extends Abortable {
+  /** The shared consumer group. The default is `workers`. */
+  group?: string;
+  /** How many handlers may run at a time, from 1, the default, to 10,000. */
+  concurrency?: number;
+  /** How soon a message is delivered again if this process dies. The default is the topic's visibility timeout. */
+  visibility?: number;
+  /** After this time, a delivery has failed: it is no longer extended, and its signal is aborted. */
+  timeLimit?: number;
+  /** When this is aborted, the worker lets its running handlers finish, and its promise is fulfilled. */
+  signal?: AbortSignal;
+}
+
+/** One name in the consumer group, and the deliveries that it has not reported yet. */
+class Consumer {
+  readonly name = uniqueName();
+  readonly deliveries = new Set<Promise<void>>();
+}
+
+const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+export class Worker<T> {
+  private readonly group: Group;
+  private readonly concurrency: number;
+  private readonly visibility: number | undefined;
+  private readonly timeLimit: number;
+  private readonly stopping = new AbortController();
+  private readonly leaving = new Set<Promise<unknown>>();
+  private consumer = new Consumer();
+  private busy = 0;
+  private abandoned = 0;
+  private lastError: unknown;
+  private failure: { error: unknown } | undefined;
+  private wake: () => void = ignore;
+
+  constructor(
+    private readonly cluster: Cluster, topic: string, private readonly handler: Handler<T>,
+    private readonly options: WorkOptions,
+  ) {
+    checkFunction('handler', handler);
+    checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit');
+    const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity } = options;
+    this.group = new Group(cluster, topic, nonEmpty('group', group));
+    this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    this.visibility = visibility === undefined ? undefined : duration('visibility', visibility, 100, DAY);
+    this.timeLimit = timeLimit === Infinity ? timeLimit : duration('timeLimit', timeLimit, 1);
+  }
+
+  async run(): Promise<void> {
+    this.cluster.closed.throwIfAborted();
+    const unsubscribe = onAbort([this.options.signal, this.cluster.closed], () => this.stop());
+    const { signal } = this.stopping;
+    let delay = RETRY_PAUSE;
+    while (!signal.aborted) {
+      try {
+        await (this.idle > 0 ? this.receive() : this.stayMember());
+        delay = RETRY_PAUSE;
+      } catch (error) {
+        if (signal.aborted) break;
+        if (error instanceof UnknownOutcomeError) this.replaceConsumer();
+        this.report(error);
+        await pause(delay, [signal]);
+        delay = Math.min(2 * delay, PAUSE_MAX);
+      }
+    }
+    unsubscribe();
+    while (this.busy > 0) await this.stayMember();
+    this.replaceConsumer();
+    await Promise.all(this.leaving);
+    if (this.failure) throw this.failure.error;
+  }
+
+  private get idle(): number {
+    return this.concurrency - this.busy - Math.max(0, this.abandoned - ABANDONED_MAX);
+  }
+
+  private stop(): void {
+    this.stopping.abort();
+    this.wake();
+  }
+
+  /** Logs an error that will pass, and stops the worker after any other. */
+  private readonly report = (error: unknown): void => {
+    if (error === this.lastError) return; // All deliveries of a batch report the same failed acknowledgement.
+    this.lastError = error;
+    if (isTransient(error) || hasCode(error, ...PASSING_CODES)) {
+      this.group.warn(error);
+    } else {
+      this.failure ??= { error };
+      this.stop();
+    }
+  };
+
+  /** Waits for messages, and starts their handlers. */
+  private async receive(): Promise<void> {
+    const { cluster, group, consumer, timeLimit } = this;
+    const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', this.idle, 'BLOCK', BLOCK_TIME,
+      ...option('VISIBILITY', this.visibility), 'SHARED');
+    const options = { ...this.ownConnection(BLOCK_TIME + cluster.timeout), signal: this.stopping.signal };
+    const askedAt = now();
+    const messages = asList((await request(cluster, 'once', command, options)) ?? []);
+    if (messages.length === 0) return;
+    const receivedAt = now();
+    const visibility = this.visibility ?? (await group.topicVisibility());
+    const terms: Terms = { group, askedAt, receivedAt, visibility, timeLimit, onError: this.report };
+    for (const message of messages) this.start(new Delivery<T>(asFields(message), terms), consumer);
+  }
+
+  private start(delivery: Delivery<T>, consumer: Consumer): void {
+    this.busy++;
+    // With a callback of its own, a handler that returns at once is not charged for the time that the next one blocks.
+    const reported = nextTurn().then(() => delivery.process(this.handler, this.abandon)).then(() => {
+      consumer.deliveries.delete(reported);
+      this.busy--;
+      this.wake();
+    });
+    consumer.deliveries.add(reported);
+  }
+
+  private readonly abandon = (ended: Promise<unknown>): void => {
+    this.abandoned++;
+    void ended.then(() => {
+      this.abandoned--;
+      this.wake();
+    });
+  };
+
+  /** Waits until a handler ends or the worker is stopped. If neither happens in time, it renews the membership. */
+  private async stayMember(): Promise<void> {
+    const isDue = await new Promise<boolean>((resolve) => {
+      const cancel = at(now() + JOIN_INTERVAL, () => resolve(true));
+      this.wake = () => {
+        cancel();
+        resolve(false);
+      };
+    });
+    if (!isDue) return nextTurn(); // The places that one acknowledgement frees are filled by one request.
+    const command = this.group.command('QUEUE.JOIN', 'CONSUMER', this.consumer.name, 'SHARED');
+    // Receipts stay valid without a membership, so a failure does no harm.
+    await request(this.cluster, 'read', command, this.ownConnection(JOIN_INTERVAL)).catch(ignore);
+  }
+
+  /** Takes a new name. The old one leaves once its handlers end, which returns the messages that never arrived. */
+  private replaceConsumer(): void {
+    const { name, deliveries } = this.consumer;
+    this.consumer = new Consumer();
+    const command = this.group.command('QUEUE.LEAVE', 'CONSUMER', name);
+    const leave = (options: RequestOptions): Promise<unknown> => request(this.cluster, 'read', command, options);
+    const left = Promise.all(deliveries)
+      .then(() => leave({ ...this.ownConnection(this.cluster.timeout), signal: this.stopping.signal }))
+      .catch(() => leave(this.ownConnection(LEAVE_TIMEOUT))) // A worker that stops tries only briefly.
+      .catch(ignore) // The membership and its deliveries then expire.
+      .finally(() => this.leaving.delete(left));
+    this.leaving.add(left);
+  }
+
+  private ownConnection(timeout: number): RequestOptions {
+    return { lane: 'waiting', outlivesClient: true, timeout };
+  }
+}
