@@ -348,9 +348,6 @@ static enum synaxis_status do_commit(struct call *call)
 static enum synaxis_status do_end(struct call *call)
 {
     snprintf(call->message->reason, sizeof call->message->reason, "%s", or_empty(text(call, "reason")));
-    if (strcmp(or_empty(text(call, "how")), "retry") == 0) {
-        call->message->retry_delay_ms = number(call, "delay");
-    }
     return SYNAXIS_OK;
 }
 
@@ -375,9 +372,10 @@ static enum synaxis_outcome handle(struct synaxis_message *message, void *arg)
     printf("%s\tEVENT\t%zu\t%" PRIu64 "\t%s\t%s\t%s\t%s\n", worker->fields[0], handler, message->deliveries,
            message->id, message->payload, or_empty(message->key),
            message->header_count > 0 ? message->headers[0].value : "");
+    struct call *call = NULL;
     const char *how = NULL;
     while (how == NULL) {
-        struct call *call = next_call(handler);
+        call = next_call(handler);
         call->message = message;
         run(call);
         how = text(call, "how");
@@ -387,6 +385,9 @@ static enum synaxis_outcome handle(struct synaxis_message *message, void *arg)
     }
     if (strcmp(how, "return") == 0) {
         return SYNAXIS_DONE;
+    }
+    if (strcmp(how, "retry") == 0) {
+        return synaxis_message_retry_after(message, number(call, "delay"));
     }
     return strcmp(how, "dead") == 0 ? SYNAXIS_FATAL : SYNAXIS_RETRY;
 }
