@@ -1,6 +1,7 @@
 """Tests what is particular to the Python library's asyncio API. test_library_scenarios*.py test the rest."""
 import asyncio
 import functools
+import gc
 import itertools
 import sys
 import threading
@@ -80,6 +81,19 @@ async def test_a_cancellation_at_any_await_leaves_no_lock(node, client):
 
 
 @with_client
+async def test_a_lock_that_nobody_can_release_is_given_up(node, client):
+    await client.lock('kept while its task runs', ttl=LONG)
+    both = asyncio.gather(client.lock('dropped', ttl=LONG), client.lock('kept while its task runs'))
+    await until(lambda: len(client._cluster.held_locks) == 2)
+    both.cancel()
+    await asyncio.wait([both])
+    both.exception()
+    del both
+    await until(lambda: gc.collect() >= 0 and not ask(node, 'LOCK.INFO', 'dropped')['holders'])
+    assert ask(node, 'LOCK.INFO', 'kept while its task runs')['holders']
+
+
+@with_client
 async def test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each(node, client):
     threads = threading.active_count()
     with mock.patch('synaxis._lock.now', return_value=0) as clock, mock.patch('synaxis._asyncio_runtime.TURN_TIME_MAX', LONG):
@@ -129,20 +143,22 @@ async def test_cancelling_a_worker_cancels_its_handlers_and_returns_their_messag
 
 
 @with_client
-async def test_no_exit_from_a_handler_ends_the_event_loop(node, client):
+async def test_abnormal_ends_of_handlers_are_failed_deliveries(node, client):
     async def handler(message):
         if message.payload == b'exit':
             sys.exit(2)
+        if message.payload == b'forget':
+            return message.commit(('INCR', 'count')).close()
         asyncio.current_task().cancel()
         await asyncio.sleep(LONG)
 
     mail, stop = client.queue('mail'), asyncio.Event()
     await mail.create(max_deliveries=1)
-    await mail.publish_batch(['exit', 'cancel'])
+    await mail.publish_batch(['exit', 'cancel', 'forget'])
     worker = asyncio.create_task(mail.work(handler, stop=stop))
-    while len(letters := await mail.dead_letters()) < 2:
+    while len(letters := await mail.dead_letters()) < 3:
         await asyncio.sleep(0.01)
-    assert sorted(letter.reason for letter in letters) == ['CancelledError: ', 'SystemExit: 2']
+    assert sorted(letter.reason for letter in letters) == ['CancelledError: ', 'RuntimeError: the commit was not awaited', 'SystemExit: 2']
     stop.set()
     await worker
 
@@ -156,6 +172,22 @@ async def test_all_dead_letters_are_redriven(node, client):
         await client.command('QUEUE.CONSUME', 'mail', 'GROUP', 'workers', 'CONSUMER', 'c', 'COUNT', 1000)
     assert await mail.redrive([]) == 0
     assert await mail.redrive() == 10500
+
+
+def test_an_exit_in_a_subtask_counts_as_a_failed_delivery():
+    async def job():
+        sys.exit(2)
+
+    async def main():
+        client = await synaxis.asyncio.connect(addresses(node))
+        await client.queue('mail').work(lambda message: asyncio.gather(job()), visibility=5)
+
+    with one_node() as (node, other):
+        other.queue('mail').create(max_deliveries=1)
+        other.queue('mail').publish('text')
+        with raises(SystemExit):
+            asyncio.run(main())
+        wait_for('the dead letter', other.queue('mail').dead_letters)
 
 
 def test_the_end_of_the_event_loop_releases_locks_and_messages():

@@ -71,6 +71,7 @@ def test_a_fill_is_stored_unless_it_fails_or_is_outdated():
         assert client.command('TTL', 'price') > 0
         assert client.cache.get_or_fill('outdated', lambda key: client.cache.delete(key) or 'old') == b'old'
         assert client.cache.get('outdated') is None
+        assert client.cache.get_or_fill('large', lambda key: bytes(2 << 20)) == bytes(2 << 20)
         with raises(ZeroDivisionError):
             client.cache.get_or_fill('failing', lambda key: 1 / 0)
         lease = ask(node, 'CACHE.LEASE', 'failing', 'FILL', 60000, 'WAIT', 3000)

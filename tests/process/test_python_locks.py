@@ -1,8 +1,10 @@
 """Tests the Python library's locks. Where time matters, the test sets the clock by which they are renewed and lost."""
+import errno
 import threading
 from queue import SimpleQueue
 from unittest import mock
 
+from harness import wait_for
 from python_client_help import LONG, PATIENCE, Relay, addresses, ask, in_background, one_node, raises, synaxis, wait_for_waiters
 
 
@@ -73,6 +75,16 @@ def test_a_lock_that_is_granted_after_a_long_wait_has_its_whole_ttl():
             wait_for_waiters(node, 'nightly', 1)
             clock.return_value = 2000
         assert not waiter.result(PATIENCE).lost
+
+
+def test_a_lock_keeps_a_connection_when_no_more_can_be_opened():
+    with one_node() as (node, _):
+        client = synaxis.connect(addresses(node, node))
+        with mock.patch('socket.socket', side_effect=OSError(errno.EMFILE, 'Too many open files')) as new_socket:
+            with client.lock('nightly', ttl=LONG):
+                waiter = in_background(client.lock, 'nightly', ttl=LONG)
+                wait_for('the waiter to run out of sockets', lambda: new_socket.call_count > 2)
+            waiter.result(PATIENCE).release()
 
 
 def test_a_forced_lock_is_fenced_and_reported():

@@ -1,4 +1,5 @@
 """Tests the Python library's producers and workers."""
+import dataclasses
 import os
 import pickle
 import signal
@@ -118,7 +119,7 @@ def test_a_process_that_a_handler_forks_can_be_terminated_or_exit():
             if (child := os.fork()) == 0:
                 return end()
             codes.append(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
-        codes.append(pickle.loads(pickle.dumps(message)) == message)
+        codes.append(pickle.loads(pickle.dumps(message)) == message and dataclasses.asdict(message)['payload'] == b'text')
         return client.close()
 
     with one_node() as (_, client):

@@ -1,5 +1,6 @@
 """The blocking API. Its logic is in the coroutines that it shares with the asyncio API."""
 import contextlib
+import functools
 import inspect
 import math
 import ssl
@@ -14,7 +15,7 @@ from ._cluster import Cluster
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
 from ._errors import StoppedError
-from ._lock import BaseLock, acquire, election_mode, lock_mode, semaphore_mode
+from ._lock import BaseLock, Renewer, acquire, election_mode, lock_mode, semaphore_mode
 from ._message import BaseMessage, message_from_reply
 from ._protocol import OMITTED, Command, Value
 from ._queue import BaseQueue
@@ -32,14 +33,14 @@ class Lock(BaseLock):
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
-        return run(self._wait_lost(timeout))
+        return run(self._renewer.wait_lost(timeout))
 
     def release(self) -> None:
         """Releases the lock. A second call does nothing, and neither does a call in the child of a fork.
 
         LockLostError means that the lock was lost before this call. After any error, it expires with its TTL.
         """
-        run(self._release())
+        run(self._renewer.release())
 
     def __enter__(self) -> 'Lock':
         self.check()
@@ -52,7 +53,11 @@ class Lock(BaseLock):
 
 def _lock(cluster: Cluster, name: str, mode: Command, ttl: Duration, wait: Duration | None, owner: str | None,
           on_lost: Callable[[Lock], object] | None, stop: threading.Event | None) -> Lock:
-    return Lock(run(acquire(cluster, name, mode, ttl, wait, owner, on_lost, stop.is_set if stop else None)), on_lost)
+    grant = run(acquire(cluster, name, mode, ttl, wait, owner, on_lost, stop.is_set if stop else None))
+    renewer = Renewer(grant)
+    lock = Lock(grant, renewer)
+    renewer.start(functools.partial(on_lost, lock) if on_lost else None)
+    return lock
 
 
 class Election(BaseElection):
@@ -100,7 +105,7 @@ class Message(BaseMessage):
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
         The topic needs one partition or a hash tag, so that it is in the same Raft group as the keys.
         """
-        return run(self._commit(commands))
+        return run(self._delivery.commit(commands))
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
@@ -176,7 +181,8 @@ class Queue:
 
         async def invoke(fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
             try:
-                return handler(message_from_reply(Message, fields, delivery)), None
+                with delivery.timed():
+                    return handler(message_from_reply(Message, fields, delivery)), None
             except BaseException as error:
                 return None, error
 

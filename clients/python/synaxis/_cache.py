@@ -15,7 +15,7 @@ from ._time import Duration, milliseconds, seconds
 log = logging.getLogger('synaxis')
 
 ABANDON_TIMEOUT = 2.0
-_FULL_CODES = ('OOM', 'FULL')
+_NO_ROOM_CODES = ('OOM', 'FULL', 'LIMIT')
 
 
 def _ttl_option(ttl: Duration | None) -> Command:
@@ -50,8 +50,8 @@ class Cache:
         """Returns the value of `key`. If it is missing, one caller in the cluster stores `load(key)` for `ttl`.
 
         The other callers wait for that value. If `load` raises, the exception propagates and the next caller loads. A
-        loaded value is returned even if it is not stored, because the key was written meanwhile or the cluster is full
-        or has become unavailable.
+        loaded value is returned even if it is not stored, because the key was written meanwhile, it exceeds 1 MiB, or
+        the cluster is full or has become unavailable.
         """
         expiry = _ttl_option(ttl)
         value, token = await self._lease(key)
@@ -83,7 +83,7 @@ class Cache:
                                                timeout=2 * cluster.timeout, lane=Lane.WAITING))
         except RefusedError as error:
             # Only GET returns a value of more than 1 MiB, and it needs no space for a lease.
-            if error.code not in ('LIMIT', *_FULL_CODES):
+            if error.code not in _NO_ROOM_CODES:
                 raise
             return await self.get(key), None
         return fields.get('value'), fields.get('token')
@@ -97,7 +97,7 @@ class Cache:
                 return
             if not isinstance(error, TRANSIENT):
                 await self._abandon(key, token)
-                if error.code not in _FULL_CODES:
+                if error.code not in _NO_ROOM_CODES:
                     raise
             log.warning('caching the key %r failed: %s', key, error)
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ._cluster import Cluster, Node
-from ._connection import Connection, LinkError, OnStall, TlsError, checked
+from ._connection import Connection, LinkError, OnStall, ResourceError, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, encode
 from ._runtime import Stop
@@ -191,7 +191,7 @@ class _Request:
 
     def _note(self, error: Error) -> None:
         """Records what a failed attempt says about the command and about its node."""
-        if not isinstance(error, TRANSIENT):
+        if not isinstance(error, TRANSIENT) or isinstance(error, ResourceError):
             return
         if self._is_unsettled(error):
             self._maybe_executed = True

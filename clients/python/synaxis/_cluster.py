@@ -26,6 +26,7 @@ log = logging.getLogger('synaxis')
 TIMEOUT_MAX = 100  # A retry must arrive within the two minutes for which the server remembers its ID.
 CHECK_INTERVAL = 0.2  # how long a request waits before its node is checked, and between checks
 OWN_NODE_TIMEOUT = 0.7  # how long that node may take to answer
+BUSY_NODE_TIMEOUT = 3.0  # how long it may take while it accepts other connections of this client
 OTHER_NODE_TIMEOUT = 0.5  # how long another node may take
 RECHECK_DELAY = 0.1  # how much later than others a healthy node may learn of a new leader
 
@@ -46,6 +47,7 @@ class Node:
         self.next_check = -math.inf  # This is infinite while a check runs.
         self.failed_at = -math.inf  # This is when a check last found a better node.
         self.connect_time = math.inf  # This is the shortest time that connecting and logging in has taken.
+        self.logins = 0
         self._runtime = runtime
         self._dialer = Dialer(endpoint.address, runtime)
         self._asks_role = False
@@ -62,6 +64,7 @@ class Node:
         began = now()
         connection = Connection(self.endpoint, self._dialer)
         await connection.open(self._runtime, deadline, on_stall)
+        self.logins += 1
         self.connect_time = min(self.connect_time, now() - began)
         return connection
 
@@ -191,7 +194,10 @@ class Cluster:
     async def _find_better(self, node: Node) -> Node | None:
         # A slow link gets more time. The bound is for a login that an election has delayed.
         slack = 2 * min(node.connect_time, OTHER_NODE_TIMEOUT) if node.connect_time < math.inf else 0
+        logins = node.logins
         own = await node.health(OWN_NODE_TIMEOUT + slack)
+        if own is Health.SILENT and node.logins > logins + 1:  # The check has waited behind this process's other logins.
+            own = await node.health(BUSY_NODE_TIMEOUT)
         if own in (Health.READY, Health.REFUSING):
             return None
         better = None

@@ -4,6 +4,7 @@ A timeout cannot tell a frozen node from a command that waits, so the connection
 waiting. redis-py cannot be used for that, because its parser cannot be suspended in the middle of a reply.
 """
 import contextlib
+import errno
 import socket
 import ssl
 import struct
@@ -32,6 +33,10 @@ class LinkError(UnavailableError):
 
 class TlsError(LinkError):
     """The client or the node does not accept the other's TLS settings."""
+
+
+class ResourceError(UnavailableError):
+    """This process cannot open another socket, which says nothing about the node."""
 
 
 def checked(reply: Any) -> Any:
@@ -125,7 +130,8 @@ class Connection:
         try:
             sock, self._target = await self._dialer.dial(min(deadline, now() + CONNECT_TIMEOUT))
         except OSError as error:
-            raise LinkError(f'{endpoint.address}: {error}') from error
+            kind = ResourceError if error.errno in (errno.EMFILE, errno.ENFILE) else LinkError
+            raise kind(f'{endpoint.address}: {error}') from error
         self._stream = _Stream(sock, runtime)
         with self._in_use(on_stall):
             if endpoint.tls:

@@ -28,6 +28,7 @@ RENEWAL_TIMEOUT = 1 / 3
 LOST_AFTER = 4 / 5
 
 GIVE_BACK_TIMEOUT = 5.0
+WITHDRAWAL_WAITS = (0.5, 1.0, 2.0, 4.0)
 PERMITS_MAX = 2**31 - 1
 _NOT_RENEWED = 'no renewal was confirmed in time'
 
@@ -45,7 +46,7 @@ def election_mode(value: Value) -> Command:
 
 
 def is_interruption(error: BaseException) -> bool:
-    """Returns True if the application has ended a call, which may still clean up, for example by cancelling it."""
+    """Returns True for a cancellation, a stop event or a signal. A coroutine can still await after those."""
     return isinstance(error, StoppedError) or not isinstance(error, (Error, GeneratorExit))
 
 
@@ -121,7 +122,8 @@ class _Acquisition:
         unsettled: Error | None = None
         while unsettled is None or now() < self._deadline:
             try:
-                reply = await self._send(Kind.ONCE, idem, may_wait, self._deadline - now(), self._stop)
+                lane, options = (Lane.WAITING, self._wait_option()) if may_wait else (Lane.ORDINARY, [])
+                reply = await self._send(lane, ['IDEM', idem, *options], self._deadline - now(), self._stop)
                 return self._grant(reply, first_sent_at)
             except LockLostError:
                 return None
@@ -142,22 +144,37 @@ class _Acquisition:
         raise UnknownOutcomeError(f'the lock {self._name!r} may have been granted, and then expires with its TTL',
                                   unsettled.code) from unsettled
 
-    async def _send(self, kind: Kind, idem: str, may_wait: bool, timeout: float, stop: Stop | None) -> Any:
-        command, left = [*self._command, 'IDEM', idem], self._wait_until - now()
-        if may_wait and left > 0:
-            command += ['WAIT', 'FOREVER' if left == math.inf else milliseconds(left)]
-        with contextlib.closing(Channel(self._cluster, Lane.WAITING if may_wait else Lane.ORDINARY)) as channel:
-            return await channel.request(kind, command, timeout=timeout, stop=stop)
+    def _wait_option(self) -> Command:
+        left = self._wait_until - now()
+        if left == math.inf:
+            return ['WAIT', 'FOREVER']
+        return ['WAIT', milliseconds(left)] if left > 0 else []
+
+    async def _send(self, lane: Lane, options: Command, timeout: float, stop: Stop | None) -> Any:
+        with contextlib.closing(Channel(self._cluster, lane)) as channel:
+            return await channel.request(Kind.ONCE, [*self._command, *options], timeout=timeout, stop=stop)
 
     def _grant(self, reply: Any, sent_at: float) -> Grant:
         fields = as_dict(reply)
         return Grant(self._cluster, self._name, fields['lock_id'], fields['token'], self._ttl, sent_at)
 
     async def _withdraw(self, idem: str) -> None:
-        """Repeats an interrupted request to learn whether it was granted, and then releases the lock."""
-        with contextlib.suppress(Error):
-            reply = await self._send(Kind.IDEMPOTENT, idem, False, GIVE_BACK_TIMEOUT, None)
+        """Repeats an interrupted request to learn whether it was granted, and then releases the lock.
+
+        A repeat that overtakes the original's disconnect takes over its wait. It is then disconnected in its turn,
+        which withdraws it only if it has the option WAIT.
+        """
+        for patience in WITHDRAWAL_WAITS:
+            until = now() + patience
+            try:
+                reply = await self._send(Lane.ORDINARY, ['IDEM', idem, 'WAIT', 1], GIVE_BACK_TIMEOUT,
+                                         lambda: now() >= until)
+            except (StoppedError, UnknownOutcomeError):
+                continue
+            except Error:
+                return
             await self._grant(reply, now()).give_back()
+            return
 
     async def _confirm(self, grant: Grant) -> bool:
         """Renews a grant after a wait, during which its TTL may have begun at any time. False means it has expired."""
@@ -188,19 +205,22 @@ async def acquire(cluster: Cluster, name: str, mode: Command, ttl: Duration, wai
     return await _Acquisition(cluster, name, mode, owner, ttl, wait, stop).run()
 
 
-class BaseLock:
-    """A held lock of either API. It is renewed four times per TTL until it is released or lost."""
+class Renewer:
+    """Renews a grant four times per TTL until it is released or lost."""
 
-    def __init__(self, grant: Grant, on_lost: Callable[[Any], object] | None) -> None:
+    def __init__(self, grant: Grant) -> None:
         self._grant = grant
         self._runtime = grant.cluster.runtime
         self._pid = os.getpid()
-        self._ended = self._runtime.event()  # This wakes those who wait for `lost`, unless the clock tells them.
+        self._ended = self._runtime.event()  # This wakes those who wait for `lost`. They notice an expiry by themselves.
         self._mutex = threading.RLock()  # It guards the fields below and the grant's `confirmed_at`.
         self._released = False
         self._loss: Error | None = None
         self._last_failure = Error(_NOT_RENEWED)
-        grant.cluster.held_locks.add(self)
+        self._is_orphaned = False
+
+    def start(self, on_lost: Callable[[], object] | None) -> None:
+        self._grant.cluster.held_locks.add(self)
         try:
             if on_lost:
                 self._runtime.spawn(self._notify(on_lost), 'synaxis-on-lost')
@@ -210,22 +230,7 @@ class BaseLock:
             raise
 
     @property
-    def name(self) -> str:
-        """The name under which the lock was acquired."""
-        return self._grant.name
-
-    @property
-    def token(self) -> int:
-        """The fencing token, which is greater than that of every earlier grant of the lock."""
-        return self._grant.token
-
-    @property
     def lost(self) -> bool:
-        """True if the lock may be lost or has been released, and from then on always. It only reads a clock.
-
-        A lock may be lost when the server says so, or when four fifths of the TTL have passed since the last confirmed
-        renewal was sent. The last fifth is the holder's time to stop.
-        """
         if self._pid != os.getpid():
             return True
         with self._mutex:
@@ -234,21 +239,17 @@ class BaseLock:
             return self._released or self._loss is not None
 
     def check(self) -> None:
-        """Raises LockLostError, with the reason, if `lost` is true."""
         if not self.lost:
             return
         if self._loss:
-            raise LockLostError(f'the lock {self.name!r} may be lost: {self._loss}', self._loss.code)
+            raise LockLostError(f'the lock {self._grant.name!r} may be lost: {self._loss}', self._loss.code)
         reason = 'has been released' if self._released else 'belongs to the parent process'
-        raise LockLostError(f'the lock {self.name!r} {reason}')
+        raise LockLostError(f'the lock {self._grant.name!r} {reason}')
 
-    def __repr__(self) -> str:
-        return f'<synaxis.Lock {self.name!r} token={self.token} lost={self.lost}>'
-
-    async def _wait_lost(self, timeout: Duration | None) -> bool:
+    async def wait_lost(self, timeout: Duration | None) -> bool:
         return await self._wait_until(math.inf if timeout is None else now() + seconds('timeout', timeout))
 
-    async def _release(self) -> None:
+    async def release(self) -> None:
         if not self._mark_released():
             return
         if self._loss:
@@ -261,16 +262,16 @@ class BaseLock:
                 await self._runtime.clean_up(self._grant.give_back())
             raise
 
-    @contextlib.contextmanager
-    def _leaving(self, kind: type[BaseException] | None) -> Iterator[None]:
-        """Gives the exception of a `with` block precedence over a failed release."""
-        try:
-            yield
-        except Error as error:
-            if kind is None:
-                raise
-            if not issubclass(kind, LockLostError):
-                log.warning('releasing the lock %r failed: %s', self.name, error)
+    async def give_back(self) -> None:
+        """Releases the lock for a caller that is cancelled, and so cannot wait through an outage."""
+        if self._mark_released():
+            await self._runtime.clean_up(self._grant.give_back())
+
+    def orphan(self, reason: str) -> None:
+        """Gives up a lock that nobody will release. Any thread may call this, even from the garbage collector."""
+        if not self.lost:
+            self._is_orphaned = True
+            self._lose(Error(reason))
 
     def _mark_released(self) -> bool:
         """Stops the renewals. Returns False if the lock was released before, or belongs to the parent process."""
@@ -319,13 +320,61 @@ class BaseLock:
                         self._last_failure = Error(_NOT_RENEWED)
                 due = sent_at + grant.ttl * RENEW_AFTER
         self._end()
+        if self._is_orphaned:
+            log.warning('the lock %r is released, because %s', grant.name, self._loss)
+            await grant.give_back()
 
-    async def _notify(self, on_lost: Callable[[Any], object]) -> None:
-        await self._wait_lost(None)
+    async def _notify(self, on_lost: Callable[[], object]) -> None:
+        await self.wait_lost(None)
         if self._loss:
-            result = on_lost(self)
+            result = on_lost()
             if inspect.isawaitable(result) and not self._runtime.is_blocking:
                 await result
+
+
+class BaseLock:
+    """The application's handle of a held lock, in either API."""
+
+    def __init__(self, grant: Grant, renewer: Renewer) -> None:
+        self._grant = grant
+        self._renewer = renewer
+
+    @property
+    def name(self) -> str:
+        """The name under which the lock was acquired."""
+        return self._grant.name
+
+    @property
+    def token(self) -> int:
+        """The fencing token, which is greater than that of every earlier grant of the lock."""
+        return self._grant.token
+
+    @property
+    def lost(self) -> bool:
+        """True if the lock may be lost or has been released, and from then on always. It only reads a clock.
+
+        A lock may be lost when the server says so, or when four fifths of the TTL have passed since the last confirmed
+        renewal was sent. The last fifth is the holder's time to stop.
+        """
+        return self._renewer.lost
+
+    def check(self) -> None:
+        """Raises LockLostError, with the reason, if `lost` is true."""
+        self._renewer.check()
+
+    def __repr__(self) -> str:
+        return f'<synaxis.Lock {self.name!r} token={self.token} lost={self.lost}>'
+
+    @contextlib.contextmanager
+    def _leaving(self, kind: type[BaseException] | None) -> Iterator[None]:
+        """Gives the exception of a `with` block precedence over a failed release."""
+        try:
+            yield
+        except Error as error:
+            if kind is None:
+                raise
+            if not issubclass(kind, LockLostError):
+                log.warning('releasing the lock %r failed: %s', self.name, error)
 
 
 def fence_option(lock: BaseLock | None) -> Command:

@@ -1,10 +1,10 @@
 """The messages that handlers receive, and dead letters."""
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from ._protocol import Command, as_dict, decode, stateless_command
+from ._protocol import as_dict, decode
 from ._worker import Delivery
 
 _M = TypeVar('_M', bound='BaseMessage')
@@ -28,14 +28,6 @@ class BaseMessage:
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
         return json.loads(self.payload)
-
-    async def _commit(self, commands: Sequence[Command]) -> list[Any]:
-        if any(isinstance(command, (str, bytes)) for command in commands):
-            raise TypeError("each command must be a sequence, such as ('INCR', 'count')")
-        encoded = [stateless_command(*command) for command in commands]
-        if any(command[0].upper() in (b'EXEC', b'DISCARD') for command in encoded):
-            raise ValueError('commit() begins and ends the transaction itself')
-        return await self._delivery.commit(encoded)
 
 
 def message_from_reply(kind: type[_M], fields: dict[str, Any], delivery: Delivery) -> _M:

@@ -63,6 +63,16 @@ def stateless_command(name: Value, *arguments: Value) -> list[bytes]:
     return command
 
 
+def transaction_command(command: Command) -> Command:
+    """Encodes a command that the application has passed to Message.commit()."""
+    if isinstance(command, (str, bytes)):
+        raise TypeError("each command must be a sequence, such as ('INCR', 'count')")
+    encoded = stateless_command(*command)
+    if encoded[0].upper() in (b'EXEC', b'DISCARD'):
+        raise ValueError('commit() begins and ends the transaction itself')
+    return encoded
+
+
 def check_integer(name: str, value: int, least: int, most: int) -> int:
     """Checks the argument `name`, and returns it."""
     if not isinstance(value, (int, float)) or not least <= value <= most or value % 1:

@@ -14,6 +14,7 @@ from ._schedule import Schedule, ScheduleInfo, ScheduleStore, time_zone
 from ._time import Duration, milliseconds, seconds
 
 PRIORITY_MAX = 3
+PAYLOAD_BYTES_MAX = 1 << 20
 # A longer list of payloads or IDs is split into several commands.
 BATCH_COUNT_MAX = 1000
 BATCH_BYTES_MAX = 512 << 10
@@ -45,6 +46,8 @@ def _as_list(name: str, items: Iterable[Any]) -> list[Any]:
 def _split(items: Iterable[Value]) -> Iterator[tuple[int, list[bytes]]]:
     """Yields the parts of a batch, each with the index of its first item."""
     encoded = [encode(item) for item in items]
+    if any(len(item) > PAYLOAD_BYTES_MAX for item in encoded):  # The server would refuse it after the earlier parts.
+        raise ValueError(f'an item of a batch has at most {PAYLOAD_BYTES_MAX} bytes')
     start = size = 0
     for index, item in enumerate(encoded):
         if index > start and (index - start == BATCH_COUNT_MAX or size + len(item) > BATCH_BYTES_MAX):

@@ -6,6 +6,7 @@ thread and never suspend, so run() can complete them without an event loop.
 import abc
 import contextlib
 import functools
+import inspect
 import select
 import socket
 import threading
@@ -63,7 +64,7 @@ class Runtime(abc.ABC):
         """Limits the number of short requests that use a connection at once. Urgent ones have a limit of their own."""
 
     async def dispatch(self, work: Work, name: str) -> None:
-        """Runs work that deserves a task of its own but not a thread, so the blocking runtime waits for it."""
+        """Starts a task in asyncio, and runs the work inline in the blocking API."""
         if self.is_blocking:
             await work
         else:
@@ -99,7 +100,7 @@ class _BlockingEvent(Event):
 
 
 class BlockingRuntime(Runtime):
-    """Uses threads. It keeps no objects of the standard library, so gevent may patch that at any time."""
+    """Uses threads. It looks up `threading` and `select` at each call, so gevent may patch them at any time."""
     is_blocking = True
     idle_connections_max = 64
     clock_interval = TICK
@@ -148,4 +149,7 @@ def blocking(method: Callable[Concatenate[Any, _P], Coroutine[Any, Any, _T]]) ->
     def call(self: Any, /, *arguments: _P.args, **options: _P.kwargs) -> _T:
         return run(method(self._core, *arguments, **options))
     functools.update_wrapper(call, method)
+    # unittest.mock would follow __wrapped__, and take the method for an async one.
+    del vars(call)['__wrapped__']
+    vars(call)['__signature__'] = inspect.signature(method)
     return call

@@ -24,6 +24,7 @@ class _ForkGuard:
         self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
         self._forking: set[int] = set()  # These threads are inside fork().
         self._forks = 0
+        self.forked_by = 0  # In a child, this identifies the thread or greenlet that called fork().
         if hasattr(os, 'register_at_fork'):
             os.register_at_fork(before=self._before, after_in_parent=self._in_parent, after_in_child=self._in_child)
 
@@ -46,12 +47,13 @@ class _ForkGuard:
 
     def _in_child(self) -> None:
         self._forking.clear()
+        self.forked_by = threading.get_ident()
         for sock in list(self._sockets):
             with contextlib.suppress(OSError):
                 sock.close()
 
 
-_fork_guard = _ForkGuard()
+fork_guard = _ForkGuard()
 
 
 class Dialer:
@@ -63,7 +65,7 @@ class Dialer:
         self._targets: list[tuple[int, Any]] = []  # Each has an address family and a socket address.
         self._failed_at: dict[Any, float] = {}
         self._lookup_error = ''
-        self._lookup_pid = 0  # This process has a lookup under way, unless the value is 0.
+        self._lookup_pid = 0  # This is the ID of the process that started the running lookup, or 0.
         self._lookup_began = self._resolved_at = -math.inf
         self._refresh()
 
@@ -115,7 +117,7 @@ class Dialer:
             self._lookup_pid = 0
 
     async def _connect(self, family: int, target: Any, deadline: float) -> socket.socket:
-        while not (sock := _fork_guard.new_socket(family)):
+        while not (sock := fork_guard.new_socket(family)):
             await self._runtime.sleep(LOOKUP_POLL)
         try:
             sock.setblocking(False)

@@ -8,7 +8,7 @@ import logging
 import math
 import os
 import threading
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
@@ -16,8 +16,9 @@ from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import Error, RefusedError, StoppedError, UnknownOutcomeError, may_pass
 from ._outcome import check_result, exit_child, nack_options
-from ._protocol import Command, Value, as_dict, check_integer, decode, unique_name
+from ._protocol import Command, Value, as_dict, check_integer, decode, transaction_command, unique_name
 from ._runtime import Stop
+from ._sockets import fork_guard
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
@@ -39,22 +40,33 @@ PAUSE_MAX = 1.0  # the longest pause between errors
 Invoke: TypeAlias = Callable[[dict[str, Any], 'Delivery'], Awaitable[tuple[object, BaseException | None]]]
 
 
-@dataclass(eq=False)
 class Delivery:
     """A worker's claim to a message. The defaults are for a message that a test has constructed."""
-    worker: 'Worker | None' = None
-    id: str = ''
-    receipt: bytes = b''
-    visibility: float = math.inf
-    expires_at: float = math.inf
-    extend_at: float = math.inf
-    limit_at: float = math.inf
-    cancel: Callable[[], object] | None = None  # This cancels the handler's task.
-    stale: bool = False
-    abandoned: bool = False
-    committing: bool = False
-    committed: bool = False
-    commit_failure: BaseException | None = None
+
+    def __init__(self, worker: 'Worker | None' = None, id: str = '', receipt: bytes = b'', visibility: float = math.inf,
+                 expires_at: float = math.inf, extend_at: float = math.inf) -> None:
+        self.worker = worker
+        self.id = id
+        self.receipt = receipt
+        self.visibility = visibility
+        self.expires_at = expires_at
+        self.extend_at = extend_at
+        self.limit_at = math.inf
+        self.cancel: Callable[[], object] | None = None  # This cancels the handler's task.
+        self.stale = self.abandoned = self.committing = self.committed = False
+        self.is_excused = False  # Its worker was cancelled, so the delivery does not count as a failed one.
+        self.commit_failure: BaseException | None = None
+
+    @contextlib.contextmanager
+    def timed(self) -> Iterator[None]:
+        """Applies the time limit to the block, which runs the handler."""
+        assert self.worker
+        self.limit_at = min(self.limit_at, now() + self.worker.time_limit)
+        try:
+            yield
+        finally:
+            if not self.is_overdue:
+                self.limit_at = math.inf
 
     @property
     def is_overdue(self) -> bool:
@@ -66,29 +78,33 @@ class Delivery:
 
     def __getstate__(self) -> dict[str, Any]:
         """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
-        return {**vars(self), 'worker': None, 'cancel': None}
+        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None}
 
     def signal_cancellation(self) -> None:
         cancel, self.cancel = self.cancel, None
         if cancel:
             cancel()
 
-    async def commit(self, commands: Sequence[Command]) -> list[Any]:
-        """Executes commands and the acknowledgement in one transaction, and returns the commands' replies."""
+    def commit(self, commands: Sequence[Command]) -> Coroutine[Any, Any, list[Any]]:
+        """Returns a coroutine that executes commands with the acknowledgement. Unless it succeeds, the delivery fails."""
         if not self.worker or self.committed or self.committing:
             raise ValueError('only a message from a worker can be committed, and only once')
+        self.commit_failure = RuntimeError('the commit was not awaited')
+        return self._commit(self.worker, commands)
+
+    async def _commit(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
         self.committing = True
         try:
+            transaction = [*map(transaction_command, commands), worker.command('QUEUE.ACK', self.receipt)]
             if self.is_overdue:
                 raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
-            ack = self.worker.command('QUEUE.ACK', self.receipt)
-            with contextlib.closing(Channel(self.worker.cluster, Lane.ORDINARY)) as channel:
-                replies: list[Any] = await channel.request(Kind.TRANSACTION, *commands, ack)
+            with contextlib.closing(Channel(worker.cluster, Lane.ORDINARY)) as channel:
+                *replies, ack = await channel.request(Kind.TRANSACTION, *transaction)
+            if isinstance(ack, Error):
+                raise UnknownOutcomeError(f'the commands were executed without the acknowledgement: {ack}', ack.code)
             self.committed = True
-            return replies[:-1]
+            return list(replies)
         except BaseException as error:
-            if isinstance(error, RefusedError) and error.code == 'CROSSGROUP':
-                error.args = (f'{error} To commit with keys, a topic needs one partition or a {{tag}} in its name.',)
             self.commit_failure = error
             raise
         finally:
@@ -181,6 +197,11 @@ class Worker:
             self._visibility_read_at = now()
         return self._visibility
 
+    async def park_in_child(self) -> None:
+        """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
+        while self.pid != os.getpid():
+            await self.cluster.runtime.sleep(DAY)
+
     def _begin_stopping(self) -> None:
         self._is_stopping = True
         self.stopping.set()
@@ -191,7 +212,7 @@ class Worker:
         self._begin_stopping()
         for consumer in self.consumers:
             for delivery in consumer.deliveries:
-                delivery.limit_at = -math.inf
+                delivery.limit_at, delivery.is_excused = -math.inf, True
                 delivery.signal_cancellation()
 
     def _start_consumer(self, slots: int) -> None:
@@ -216,6 +237,7 @@ class Worker:
                     member.join_at = now() + JOIN_INTERVAL
                     await runtime.dispatch(self._stay_joined(member), 'synaxis-join')
             await runtime.sleep(min(TICK, self.time_limit, (self._visibility or 5 * VISIBILITY_MIN) / 10))
+        await self.park_in_child()
 
     async def _maintain(self, consumer: '_Consumer', delivery: Delivery) -> None:
         if delivery.is_overdue:
@@ -343,11 +365,14 @@ class _Consumer:
         member.join_at = received_at + JOIN_INTERVAL
         known = await worker.visibility(self._channel)
         visibility = known or FALLBACK_VISIBILITY
-        # A long command can hold up the reply, so the delivery may be as old as the request.
-        extend_at = max(asked_at + visibility / 3, received_at + min(visibility / 3, FIRST_EXTEND_DELAY))
+        # The delivery may be as old as the request, because another client's long command can hold up the reply. The
+        # topic's timeout may also have been lowered since it was read.
+        extend_at = received_at + (min(visibility / 3, FIRST_EXTEND_DELAY) if known else 0)
+        if worker.given_visibility:
+            extend_at = max(extend_at, asked_at + visibility / 3)
         for fields in map(as_dict, [] if worker.is_cancelled else reply):
             delivery = Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
-                                extend_at if known else received_at, now() + worker.time_limit)
+                                extend_at)
             self.deliveries.add(delivery)
             member.deliveries.add(delivery)
             await self._runtime.dispatch(self._process(member, delivery, fields), 'synaxis-delivery')
@@ -384,22 +409,21 @@ class _Consumer:
         """Runs the handler, and returns the command that reports its outcome, if one is needed."""
         worker = self._worker
         result, failure = await worker.invoke(fields, delivery)
-        if worker.pid != os.getpid():
+        if worker.pid != os.getpid() and fork_guard.forked_by == threading.get_ident():
             exit_child(failure)
+        await worker.park_in_child()
         check_result(result)
         if delivery.committed:
             if failure is not None:
                 log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
             return None
-        if worker.is_cancelled:
+        if delivery.is_excused:
             return worker.command('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', 0)
-        if delivery.is_overdue:
+        if delivery.is_overdue and (failure is None or not worker.is_cancelled):
             cause, failure = failure, TimeoutError('the handler exceeded its time limit')
             failure.__cause__ = cause
-        else:
-            delivery.limit_at = math.inf
         if failure is None:
-            failure = RuntimeError('the commit was not awaited') if delivery.committing else delivery.commit_failure
+            failure = delivery.commit_failure
         if failure is None:
             return worker.command('QUEUE.ACK', delivery.receipt)
         return worker.command('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, fields['deliveries']))

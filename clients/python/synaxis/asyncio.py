@@ -8,10 +8,12 @@
 Any call may be cancelled. A write may then still take effect. One event loop at a time may use a client.
 """
 import asyncio
+import functools
 import inspect
 import signal
 import ssl
 import threading
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import Any, TypeVar
 
@@ -21,8 +23,8 @@ from ._client import BaseClient, connected
 from ._cluster import Cluster
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
-from ._errors import Error, StoppedError
-from ._lock import BaseLock, Grant, acquire, election_mode, lock_mode, semaphore_mode
+from ._errors import StoppedError
+from ._lock import BaseLock, Renewer, acquire, election_mode, lock_mode, semaphore_mode
 from ._message import BaseMessage, message_from_reply
 from ._protocol import Command, Value
 from ._queue import BaseQueue
@@ -64,54 +66,56 @@ class Lock(BaseLock):
     """A held lock, which Client.lock() returns. A task renews it four times per TTL until it is released or lost.
 
     Leaving its `async with` block releases it. Without such a block, it is lost and released if the task that acquired
-    it ends by cancellation.
+    it ends by cancellation, or if that task has ended and the object is dropped.
     """
-
-    def __init__(self, grant: Grant, on_lost: Callable[['Lock'], object] | None) -> None:
-        self._task = asyncio.current_task()
-        super().__init__(grant, on_lost)
-        if self._task:
-            self._task.add_done_callback(self._on_task_done)
+    _task: 'asyncio.Task[Any] | None' = None
 
     async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
-        return await self._wait_lost(timeout)
+        return await self._renewer.wait_lost(timeout)
 
     async def release(self) -> None:
         """Releases the lock, even if this call is cancelled. LockLostError means that it was lost before."""
-        await self._release()
+        self._bind(None)
+        await self._renewer.release()
 
     async def __aenter__(self) -> 'Lock':
         self.check()
-        self._leave_task()
+        self._bind(None)
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is not asyncio.CancelledError:
             with self._leaving(kind):
                 await self.release()
-        elif self._mark_released():  # A cancelled task does not wait through an outage.
-            await self._runtime.clean_up(self._grant.give_back())
+        else:
+            await self._renewer.give_back()
 
-    def _end(self) -> None:
-        super()._end()
-        self._leave_task()
-
-    def _leave_task(self) -> None:
-        task, self._task = self._task, None
+    def _bind(self, task: 'asyncio.Task[Any] | None') -> None:
+        """Sets the task whose cancellation ends the lock. Its callback keeps this object alive while it runs."""
+        if self._task:
+            self._task.remove_done_callback(self._on_task_done)
+        self._task = task
         if task:
-            task.remove_done_callback(self._on_task_done)
+            task.add_done_callback(self._on_task_done)
 
     def _on_task_done(self, task: 'asyncio.Task[Any]') -> None:
         if task is self._task and task.cancelled():
-            self._lose(Error('the task that acquired it was cancelled'))
-            self._end()
-            self._runtime.spawn(self._grant.give_back(), 'synaxis-cleanup')
+            self._renewer.orphan('the task that acquired it was cancelled')
+        self._task = None
 
 
 async def _lock(cluster: Cluster, name: str, mode: Command, ttl: Duration, wait: Duration | None, owner: str | None,
                 on_lost: Callable[[Lock], object] | None) -> Lock:
-    return Lock(await acquire(cluster, name, mode, ttl, wait, owner, on_lost), on_lost)
+    grant = await acquire(cluster, name, mode, ttl, wait, owner, on_lost)
+    renewer = Renewer(grant)
+    lock = Lock(grant, renewer)
+    lock._bind(asyncio.current_task())
+    # A cancelled gather() or wait_for() drops the result of a task that has already acquired its lock.
+    weakref.finalize(lock, renewer.orphan, 'the application has dropped it')
+    handle = weakref.ref(lock)
+    renewer.start((lambda: on_lost and on_lost(handle() or Lock(grant, renewer))) if on_lost else None)
+    return lock
 
 
 class Election(BaseElection):
@@ -140,15 +144,45 @@ class Election(BaseElection):
 class Message(BaseMessage):
     """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
 
-    async def commit(self, *commands: Command) -> list[Any]:
+    def commit(self, *commands: Command) -> Coroutine[Any, Any, list[Any]]:
         """Executes commands in one transaction with the acknowledgement, as synaxis.Message.commit() does."""
-        return await self._commit(commands)
+        return self._delivery.commit(commands)
 
 
 def _may_be_from_keyboard(error: BaseException) -> bool:
     """Returns True if Ctrl-C may have raised this in a handler. From Python 3.11 on, asyncio.run() prevents that."""
     return (isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread()
             and signal.getsignal(signal.SIGINT) is signal.default_int_handler)
+
+
+async def _invoke(handler: Callable[[Message], object], fields: dict[str, Any],
+                  delivery: Delivery) -> tuple[object, BaseException | None]:
+    """Runs a handler in a task of its own, and returns its result and its exception."""
+    async def call() -> tuple[object, BaseException | None]:
+        try:
+            with delivery.timed():
+                result = handler(message_from_reply(Message, fields, delivery))
+                while inspect.isawaitable(result):
+                    result = await result
+            return result, None
+        except BaseException as error:  # SystemExit would otherwise end the event loop.
+            if isinstance(error, asyncio.CancelledError) or _may_be_from_keyboard(error):
+                raise
+            return None, error
+
+    task = asyncio.create_task(call(), name='synaxis-handler')
+    delivery.cancel = task.cancel
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        # All tasks are being cancelled. A subtask of this handler may have caused that with sys.exit(), so it counts.
+        await asyncio.wait([task])
+        delivery.is_excused = False
+        return None, RuntimeError('the event loop was shut down')
+    try:
+        return task.result()
+    except asyncio.CancelledError as error:
+        return None, error
 
 
 class Queue(BaseQueue):
@@ -165,27 +199,8 @@ class Queue(BaseQueue):
         if not callable(handler):
             raise TypeError('handler must be an async function')
 
-        async def call(message: Message) -> tuple[object, BaseException | None]:
-            try:
-                result: object = handler(message)
-                while inspect.isawaitable(result):
-                    result = await result
-                return result, None
-            except BaseException as error:  # SystemExit would otherwise end the event loop.
-                if _may_be_from_keyboard(error):
-                    raise
-                return None, error
-
-        async def invoke(fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
-            task = asyncio.create_task(call(message_from_reply(Message, fields, delivery)), name='synaxis-handler')
-            delivery.cancel = task.cancel
-            try:
-                return await task
-            except asyncio.CancelledError as error:  # The handler was cancelled before it began.
-                return None, error
-
-        await Worker(self._cluster, self.topic, group, invoke, concurrency, visibility, time_limit,
-                     stop.is_set if stop else None).run()
+        await Worker(self._cluster, self.topic, group, functools.partial(_invoke, handler), concurrency, visibility,
+                     time_limit, stop.is_set if stop else None).run()
 
 
 class Client(BaseClient):
