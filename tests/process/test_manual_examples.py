@@ -8,6 +8,7 @@ import re
 from harness import ROOT, Cluster, Skip
 from manual_examples import read, type_on_own_cluster
 from manual_pages import ON_THREE_MACHINES, examples, tested_pages
+from support import node_library
 from test_drivers import node_modules
 
 
@@ -15,7 +16,9 @@ def run_examples(page):
     modules = None
     if any(example.language == 'js' for example in examples(read(page))):
         with contextlib.suppress(Skip):  # Without npm, the examples in the other languages still run.
-            modules = os.path.join(node_modules(), 'node_modules')
+            folder = node_modules()
+            node_library.link(folder)
+            modules = os.path.join(folder, 'node_modules')
     complaints = type_on_own_cluster(read(page), modules=modules)
     assert not complaints, f'{page}, ' + f'\n{page}, '.join(complaints)
 

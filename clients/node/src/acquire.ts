@@ -4,7 +4,7 @@ import type { Cluster } from './cluster';
 import { hasCode, LockedError, LockLostError, UnavailableError, UnknownOutcomeError } from './errors';
 import { Grant, Lock } from './lock';
 import { asFields, asNumber, asText, type Command, randomId, type Reply, uniqueName } from './protocol';
-import { request, type RequestOptions } from './request';
+import { request } from './request';
 import { DAY, now, onAbort, pause, RETRY_PAUSE } from './time';
 
 /** `signal` ends only the wait. It has no effect on a lock that has been returned. */
@@ -22,6 +22,7 @@ export interface AcquireOptions extends Abortable {
 export const ACQUIRE_OPTIONS = ['ttl', 'wait', 'owner', 'onLost'] as const;
 const DEFAULT_TTL = 30_000;
 const GIVE_BACK_TIMEOUT = 3000;
+const GIVE_BACK_ATTEMPTS = [500, 1000, 1500];
 
 /** Acquires a lock. `mode` holds the arguments of LOCK.ACQUIRE that follow the name. */
 export async function acquire(cluster: Cluster, name: string, mode: Command, options: AcquireOptions): Promise<Lock> {
@@ -106,10 +107,24 @@ class Acquisition {
     return new Grant(this.cluster, this.name, asText(fields.lock_id), asNumber(fields.token), this.ttl, sentAt);
   }
 
-  /** Repeats an abandoned request without WAIT, which reveals whether it was granted, and releases what it gets. */
+  /**
+   * Repeats an abandoned request, which reveals whether it was granted, and releases what it gets.
+   *
+   * A repeat that overtakes the withdrawal of a waiter inherits its whole wait. It therefore has a WAIT, without which
+   * the server would not withdraw it on a disconnect, and is itself abandoned and repeated if it gets no reply.
+   */
   private async giveBack(command: Command): Promise<void> {
-    const options: RequestOptions = { lane: 'exclusive', outlivesClient: true, timeout: GIVE_BACK_TIMEOUT };
-    await this.grantOf(await request(this.cluster, 'idempotent', command, options), now()).release(GIVE_BACK_TIMEOUT);
+    const repeat = this.mustWait ? [...command, 'WAIT', 1] : command;
+    for (const patience of GIVE_BACK_ATTEMPTS) {
+      if (this.mustWait) await pause(RETRY_PAUSE);
+      const signal = AbortSignal.timeout(patience);
+      try {
+        const reply = await request(this.cluster, 'read', repeat, { lane: 'exclusive', outlivesClient: true, signal });
+        return await this.grantOf(reply, now()).release(GIVE_BACK_TIMEOUT);
+      } catch (error) {
+        if (error !== signal.reason) throw error;
+      }
+    }
   }
 
   /** Renews a grant after a wait or a failover, during which its TTL may have begun at any time. */

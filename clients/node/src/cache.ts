@@ -61,7 +61,7 @@ export class Cache {
    * Returns the value of `key`. If it is missing, one caller in the cluster stores `load(key)`, and the others wait.
    *
    * If `load` fails, so does this call, and the next caller loads. A loaded value is returned even if it is not stored,
-   * because the key was written meanwhile or the cluster is full or has become unavailable.
+   * because it exceeds 1 MiB, the key was written meanwhile, or the cluster is full or has become unavailable.
    */
   async getOrFill(
     key: string, load: (key: string) => Value | PromiseLike<Value>, options: FillOptions = {},
@@ -136,7 +136,7 @@ export class Cache {
       return true;
     } catch (error) {
       if (hasCode(error, 'STALEFILL')) return false;
-      if (!isTransient(error) && !hasCode(error, 'OOM', 'FULL')) throw error;
+      if (!isTransient(error) && !hasCode(error, 'LIMIT', 'OOM', 'FULL')) throw error;
       this.#cluster.warn(`caching the key '${key}' failed: ${describe(error)}`);
       return false;
     }

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 
 import type { Endpoint } from './endpoint';
 import { ignore, StoppedError } from './errors';
+import { Limiter } from './limiter';
 import { Node, POOL_SIZE } from './node';
 import { keepAlive, now, pause } from './time';
 
@@ -19,33 +20,6 @@ const RECHECK_DELAY = 100; // how much later than others a healthy node may lear
 /** Receives failed handlers, and the errors that workers and schedules outlast. */
 export interface Logger {
   warn(text: string): void;
-}
-
-/** Admits a limited number of callers at a time, in the order of their arrival. */
-class Limiter {
-  private readonly waiting = new Set<() => void>();
-
-  constructor(private free: number) {}
-
-  /** The caller must call leave() once, whether or not it has been admitted. */
-  enter(): { admitted: Promise<void>; leave: () => void } {
-    let admit: () => void;
-    const admitted = new Promise<void>((resolve) => this.waiting.add((admit = resolve)));
-    this.admitNext();
-    const leave = (): void => {
-      if (!this.waiting.delete(admit)) this.free++;
-      this.admitNext();
-    };
-    return { admitted, leave };
-  }
-
-  private admitNext(): void {
-    const [admit] = this.waiting;
-    if (!admit || this.free === 0) return;
-    this.free--;
-    this.waiting.delete(admit);
-    admit();
-  }
 }
 
 export class Cluster {

@@ -11,7 +11,8 @@ import tls from 'node:tls';
 import { AbstractConnector, Command, Redis } from 'ioredis';
 
 import type { Endpoint } from './endpoint';
-import { describe, errorFromReply, ignore, LinkError, SynaxisError, TlsError } from './errors';
+import { describe, DescriptorError, errorFromReply, ignore, LinkError, SynaxisError, TlsError } from './errors';
+import type { Limiter } from './limiter';
 import { type Argument, checked, type Reply } from './protocol';
 import type { Resolver } from './resolver';
 import { now, TICK, watch } from './time';
@@ -40,6 +41,8 @@ export function giveUpAfter(timeout: number): () => LinkError | undefined {
 /** Replaces the errors of ioredis, which lack a code and carry the command's arguments, including any password. */
 function converted(reply: unknown): Reply {
   if (Array.isArray(reply)) return reply.map(converted);
+  // Only integers arrive as strings, so that large ones keep their precision.
+  if (typeof reply === 'string') return Number.isSafeInteger(Number(reply)) ? Number(reply) : BigInt(reply);
   return reply instanceof Error ? errorFromReply(reply.message) : (reply as Reply);
 }
 
@@ -56,6 +59,7 @@ function redisOn(socket: net.Socket): Redis {
   return new Redis({
     Connector,
     lazyConnect: true,
+    stringNumbers: true,
     retryStrategy: null,
     enableOfflineQueue: false,
     enableReadyCheck: false,
@@ -80,8 +84,11 @@ export class Connection {
   private redis: Redis | undefined;
   private readonly closed = new AbortController();
 
-  constructor(private readonly endpoint: Endpoint, private readonly resolver: Resolver) {
-    this.ready = this.open().catch((error: unknown) => {
+  /** Starts to connect, as soon as `limiter` admits it. */
+  constructor(private readonly endpoint: Endpoint, private readonly resolver: Resolver, limiter?: Limiter) {
+    const turn = limiter?.enter();
+    const admitted = watch(Promise.resolve(turn?.admitted), [this.closed.signal]);
+    this.ready = admitted.then(() => this.open()).finally(turn?.leave).catch((error: unknown) => {
       throw this.close(error);
     });
     this.ready.catch(ignore);
@@ -182,8 +189,10 @@ export class Connection {
   private explain(cause: unknown): SynaxisError {
     if (cause instanceof SynaxisError && !(cause instanceof LinkError)) return cause;
     const text = cause instanceof Error ? cause.message : describe(cause);
-    const isTls = this.stream instanceof tls.TLSSocket &&
-      (this.stream.authorizationError || (cause as NodeJS.ErrnoException).code?.startsWith('ERR_SSL_'));
+    const code = String((cause as NodeJS.ErrnoException).code);
+    if (code === 'EMFILE' || code === 'ENFILE') return new DescriptorError(text);
+    const isTls = code.startsWith('ERR_SSL_') ||
+      (this.stream instanceof tls.TLSSocket && this.stream.authorizationError);
     const { label } = this.endpoint;
     return isTls ? new TlsError(`${label}: TLS: ${text}`) : new LinkError(`${label}: ${text}`);
   }

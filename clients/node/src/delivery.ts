@@ -1,7 +1,7 @@
 /** One delivery of a message: it runs the handler, extends the delivery meanwhile, and reports the outcome. */
 import { types } from 'node:util';
 
-import { describe, hasCode, RefusedError } from './errors';
+import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
 import type { Group } from './group';
 import { DeadLetter, type Handler, type Message, Retry } from './message';
 import {
@@ -17,12 +17,15 @@ const EXTEND_TIMEOUT = 3000;
 /** What the deliveries of one QUEUE.CONSUME have in common. */
 export interface Terms {
   group: Group;
+  /** The visibility timeout began no earlier than this. It is -Infinity if that timeout may have been altered. */
   askedAt: number;
   receivedAt: number;
   /** This is undefined if the topic's visibility timeout could not be read. */
   visibility: number | undefined;
   timeLimit: number;
   onError: (error: unknown) => void;
+  /** A handler has outlasted both its time limit and its delivery, and is no longer awaited. */
+  onAbandoned: (ended: Promise<unknown>) => void;
 }
 
 /** Even `undefined` can be thrown, so a failure is wrapped. */
@@ -81,12 +84,9 @@ export class Delivery<T> implements Message<T> {
     return replies;
   }
 
-  /**
-   * Runs the handler and reports its outcome. It never rejects. If the handler outlasts both its time limit and the
-   * delivery, it is not awaited, and `onAbandoned` receives a promise of its end.
-   */
-  async process(handler: Handler<T>, onAbandoned: (ended: Promise<unknown>) => void): Promise<void> {
-    const { askedAt, receivedAt, visibility, timeLimit, onError } = this.#terms;
+  /** Runs the handler and reports its outcome. It never rejects. */
+  async process(handler: Handler<T>, onAckSent: () => void): Promise<void> {
+    const { askedAt, receivedAt, visibility, timeLimit, onError, onAbandoned } = this.#terms;
     // A long command can hold up the reply, so the delivery may be as old as the request.
     const third = (visibility ?? 0) / 3;
     this.#extendAt(Math.max(askedAt + third, receivedAt + Math.min(third, FIRST_EXTEND_DELAY)));
@@ -95,7 +95,7 @@ export class Delivery<T> implements Message<T> {
     const failure = await (timeLimit === Infinity ? handled : Promise.race([handled, this.#expiryAfterLimit()]));
     this.#cancelLimit?.();
     if (!this.#isHandled) onAbandoned(handled);
-    await this.#report(failure).catch(onError);
+    await this.#report(failure, onAckSent).catch(onError);
     this.#isReported = true;
     this.#cancelExtension?.();
   }
@@ -130,16 +130,18 @@ export class Delivery<T> implements Message<T> {
     });
   }
 
-  async #report(handlerFailure: Failure): Promise<void> {
+  async #report(handlerFailure: Failure, onAckSent: () => void): Promise<void> {
     const { group } = this.#terms;
     const commitFailure = await this.#commit;
     const failure = handlerFailure ?? commitFailure;
-    if (failure && !(failure.error instanceof Retry)) {
+    if (failure?.error instanceof DeadLetter) {
+      group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${failure.error.message}`);
+    } else if (failure && !(failure.error instanceof Retry)) {
       const text = describe(failure.error, { withStack: true });
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
     if (this.#commit && !commitFailure) return;
-    if (!failure) return group.acknowledge(this.#receipt);
+    if (!failure) return group.acknowledge(this.#receipt, onAckSent);
     const { error } = failure;
     if (error instanceof Retry) {
       return group.reject(this.#receipt, ['DELAY', error.delay, 'FAIL'], error.message || 'the handler asked to retry');
@@ -159,7 +161,10 @@ export class Delivery<T> implements Message<T> {
     const options = { lane: 'exclusive', outlivesClient: true } as const;
     const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all)));
     const acknowledgement = replies.pop();
-    if (acknowledgement instanceof Error) throw acknowledgement;
+    if (acknowledgement instanceof Error) {
+      const { message, code } = acknowledgement;
+      throw new UnknownOutcomeError(`the commands were executed without the acknowledgement: ${message}`, code);
+    }
     this.#isReported = true;
     this.#expiresAt = Math.max(this.#expiresAt, this.#limitAt); // No other worker can get the message any more.
     return replies;

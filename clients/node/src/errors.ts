@@ -36,6 +36,9 @@ export class LinkError extends UnavailableError {}
 /** The client or the node does not accept the other's TLS settings. */
 export class TlsError extends LinkError {}
 
+/** This process has no file descriptor left for a connection, which is not the node's fault. */
+export class DescriptorError extends UnavailableError {}
+
 const CLASS_OF_CODE = new Map([
   ['LOCKED', LockedError], ['TIMEOUT', LockedError],
   ['STALE', LockLostError], ['FENCED', LockLostError],

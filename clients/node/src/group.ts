@@ -1,9 +1,9 @@
 /** The commands that a worker sends for its consumer group. */
 import type { Cluster } from './cluster';
 import { describe, RefusedError } from './errors';
-import { asFields, asNumber, type Command } from './protocol';
-import { request, UPKEEP } from './request';
-import { now } from './time';
+import { asFields, asNumber, checked, type Command, encode } from './protocol';
+import { exchange, request, UPKEEP } from './request';
+import { nextTurn, now } from './time';
 
 export const DEFAULT_GROUP = 'workers';
 const VISIBILITY_AGE_MAX = 5000;
@@ -11,8 +11,10 @@ const INFO_TIMEOUT = 500;
 const ACK_BATCH_MAX = 1000;
 const REASON_LENGTH_MAX = 1024;
 
+type Receipts = Map<string, () => void>;
+
 export class Group {
-  private batch: { receipts: string[]; sent: Promise<void> } | undefined;
+  private batch: { receipts: Receipts; confirmed: Promise<void> } | undefined;
   private visibility: number | undefined;
   private visibilityReadAt = -Infinity;
 
@@ -35,19 +37,17 @@ export class Group {
     return this.visibility;
   }
 
-  /** Acknowledges a delivery, in one command with the others that end in the same turn of the event loop. */
-  acknowledge(receipt: string): Promise<void> {
-    if (!this.batch || this.batch.receipts.length === ACK_BATCH_MAX) {
-      const receipts: string[] = [];
-      const sent = new Promise((resolve) => setImmediate(resolve)).then(async () => {
-        this.batch = undefined;
-        const count = asNumber(await request(this.cluster, 'read', this.command('QUEUE.ACK', ...receipts), UPKEEP));
-        if (count < receipts.length) this.warn(new RefusedError(`${receipts.length - count} receipts were stale`));
-      });
-      this.batch = { receipts, sent };
+  /**
+   * Acknowledges a delivery, in one command with the others that end in the same turn of the event loop. `onSent` is
+   * called whenever that command is written to a connection.
+   */
+  acknowledge(receipt: string, onSent: () => void): Promise<void> {
+    if (!this.batch || this.batch.receipts.size === ACK_BATCH_MAX) {
+      const receipts: Receipts = new Map();
+      this.batch = { receipts, confirmed: nextTurn().then(() => this.sendBatch(receipts)) };
     }
-    this.batch.receipts.push(receipt);
-    return this.batch.sent;
+    this.batch.receipts.set(receipt, onSent);
+    return this.batch.confirmed;
   }
 
   /** Reports a failed delivery. `mode` holds the options of QUEUE.NACK. */
@@ -58,5 +58,16 @@ export class Group {
 
   warn(error: unknown): void {
     this.cluster.warn(`the worker of '${this.topic}' continues after an error: ${describe(error)}`);
+  }
+
+  private async sendBatch(receipts: Receipts): Promise<void> {
+    this.batch = undefined;
+    const command = this.command('QUEUE.ACK', ...receipts.keys()).map(encode);
+    const count = await exchange(this.cluster, 'read', UPKEEP, async (link) => {
+      const replies = link.send([command]);
+      for (const onSent of receipts.values()) onSent();
+      return asNumber(checked((await replies)[0]));
+    });
+    if (count < receipts.size) this.warn(new RefusedError(`${receipts.size - count} receipts were stale`));
   }
 }

@@ -37,7 +37,7 @@ export class Grant {
   async renew(timeout: number, signal: AbortSignal): Promise<number> {
     const sentAt = now();
     const command = ['LOCK.RENEW', this.name, this.id, 'TTL', this.ttl];
-    await request(this.cluster, 'read', command, { ...UPKEEP, timeout, signal });
+    await request(this.cluster, 'read', command, { ...UPKEEP, timeout, signal, isPatient: true });
     return sentAt;
   }
 
@@ -65,6 +65,7 @@ export class Lock {
     this.token = grant.token;
     this.#grant = grant;
     this.#onLost = onLost;
+    grant.cluster.current.prepareUpkeep();
     this.#setAlarm();
     void this.#keepRenewing();
   }

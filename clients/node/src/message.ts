@@ -23,6 +23,7 @@ export interface Message<T = unknown> {
    * called once. If it rejects, the delivery has failed, even if the handler then returns normally.
    *
    * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error.
+   * To commit with keys, a topic needs one partition or a {tag} in its name.
    */
   commit(...commands: Command[]): Promise<Reply[]>;
 }

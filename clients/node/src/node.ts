@@ -1,7 +1,8 @@
 /** One node: its connections, and its health. */
 import { Connection, giveUpAfter } from './connection';
 import type { Endpoint } from './endpoint';
-import { DeniedError, hasCode, isTransient, LinkError, RefusedError } from './errors';
+import { DeniedError, DescriptorError, hasCode, isTransient, LinkError, RefusedError } from './errors';
+import { Limiter } from './limiter';
 import { asFields, asText, checked } from './protocol';
 import { Resolver } from './resolver';
 import { watch } from './time';
@@ -21,6 +22,7 @@ export type Lane = 'shared' | 'upkeep' | 'health' | 'exclusive' | 'waiting';
 export type Health = 'ready' | 'not-ready' | 'silent' | 'unreachable' | 'refusing';
 
 export const POOL_SIZE = 64;
+const OPENING_MAX = 8;
 
 const isPooled = (lane: Lane): boolean => lane === 'exclusive' || lane === 'waiting';
 
@@ -35,6 +37,8 @@ export class Node {
   private readonly resolver: Resolver;
   private readonly lanes = new Map<Lane, Connection>();
   private readonly idle: Connection[] = [];
+  /** After a failover, the logins of a thousand waiters must not hold up renewals and health checks. */
+  private readonly opening = new Limiter(OPENING_MAX);
   private users = 0;
 
   constructor(readonly endpoint: Endpoint, private readonly closed: AbortSignal) {
@@ -46,7 +50,7 @@ export class Node {
     while (this.idle.at(-1)?.isRetired) this.idle.pop();
     let connection = isPooled(lane) ? this.idle.pop() : this.lanes.get(lane);
     if (!connection || connection.isRetired) {
-      connection = new Connection(this.endpoint, this.resolver);
+      connection = new Connection(this.endpoint, this.resolver, isPooled(lane) ? this.opening : undefined);
       if (!isPooled(lane)) this.lanes.set(lane, connection);
     }
     connection.addUser();
@@ -64,6 +68,11 @@ export class Node {
     if (--this.users === 0 && this.closed.aborted) this.retireConnections();
   }
 
+  /** Opens the connection for renewals in advance, because waiters may later use up the file descriptors. */
+  prepareUpkeep(): void {
+    this.put('upkeep', this.take('upkeep'));
+  }
+
   retireConnections(): void {
     for (const connection of [...this.idle.splice(0), ...this.lanes.values()]) connection.retire();
     this.lanes.clear();
@@ -75,6 +84,7 @@ export class Node {
     try {
       return await watch(this.ask(connection), [], giveUpAfter(timeout));
     } catch (error) {
+      if (error instanceof DescriptorError) return 'unreachable';
       // ERR means that the node has too many clients, which does not affect those that are connected.
       if (!(error instanceof LinkError)) return isTransient(error) && !hasCode(error, 'ERR') ? 'not-ready' : 'refusing';
       if (connection.isRetired) return 'unreachable';

@@ -6,12 +6,15 @@ import { types } from 'node:util';
 import { checkArray, nonEmpty } from './arguments';
 import { SynaxisError } from './errors';
 
-/** A value, a payload or an argument. `{ json: value }` stands for the JSON text of the value. */
+/**
+ * A value, a payload or an argument. `{ json: value }` stands for the JSON text of the value. Bytes are not copied, so
+ * they must not change until the call has ended.
+ */
 export type Value = string | number | bigint | Uint8Array | { json: unknown };
 /** The name of a command, and its arguments. */
 export type Command = readonly Value[];
-/** A RESP2 reply. An error is returned only as an element of an array. */
-export type Reply = Buffer | number | null | SynaxisError | Reply[];
+/** A RESP2 reply. Only an integer beyond 2^53 is a bigint, and only an element of an array can be an error. */
+export type Reply = Buffer | number | bigint | null | SynaxisError | Reply[];
 export type Argument = string | Buffer;
 export type Fields = Partial<Record<string, Reply>>;
 

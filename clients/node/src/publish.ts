@@ -7,7 +7,9 @@ import { type Argument, asList, asText, checked, type Command, encode, option, r
 import { exchange, type Link, request } from './request';
 
 export const PRIORITY_MAX = 3;
+const PAYLOAD_BYTES_MAX = 1 << 20;
 const BATCH_PAYLOADS_MAX = 1000;
+const BATCH_ID_BYTES_MAX = 100;
 const BATCH_BYTES_MAX = 512 << 10;
 
 export interface PublishOptions extends Abortable {
@@ -80,9 +82,14 @@ export async function publishBatch(
 ): Promise<string[]> {
   checkArray('payloads', payloads);
   const { id, rest } = parseOptions(options);
+  if (Buffer.byteLength(id) > BATCH_ID_BYTES_MAX) throw new RangeError(`id has at most ${BATCH_ID_BYTES_MAX} bytes`);
   const { signal } = options;
+  const encoded = Array.from(payloads, encode);
+  if (encoded.some((payload) => Buffer.byteLength(payload) > PAYLOAD_BYTES_MAX)) {
+    throw new RangeError(`a payload has at most ${PAYLOAD_BYTES_MAX} bytes`);
+  }
   const ids: string[] = [];
-  for (const part of split(Array.from(payloads, encode))) {
+  for (const part of split(encoded)) {
     const command = ['QUEUE.PUBLISHBATCH', topic, part.length, ...part, 'ID', `${id}/${ids.length}`, ...rest];
     try {
       ids.push(...await exchange(cluster, 'idempotent', { signal }, (link) => sendPart(link, command)));

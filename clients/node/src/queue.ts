@@ -12,6 +12,7 @@ import { keepAlive } from './time';
 import { Worker, type WorkOptions } from './worker';
 
 const COUNT_MAX = 10_000;
+const REDRIVE_ALL = 2 ** 32 - 1; // Without COUNT, the server stops at COUNT_MAX in each Raft group.
 
 /** The server's defaults apply to the options that are omitted. */
 export interface TopicOptions extends Abortable {
@@ -109,7 +110,7 @@ export class Queue {
   async redrive(options: GroupOptions & { ids?: readonly string[] } = {}): Promise<number> {
     checkOptions(options, 'group', 'ids');
     const command = this.#inGroup('QUEUE.REDRIVE', options);
-    if (options.ids === undefined) return this.#count(command, options);
+    if (options.ids === undefined) return this.#count([...command, 'COUNT', REDRIVE_ALL], options);
     return this.#countByIds([...command, 'ID'], options.ids, options);
   }
 

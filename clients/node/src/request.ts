@@ -2,7 +2,7 @@
 import type { Cluster } from './cluster';
 import type { Connection } from './connection';
 import {
-  DeniedError, hasCode, isTransient, LinkError, StoppedError, SynaxisError, TlsError, UnavailableError,
+  DeniedError, DescriptorError, hasCode, isTransient, LinkError, StoppedError, SynaxisError, TlsError, UnavailableError,
   UnknownOutcomeError,
 } from './errors';
 import type { Lane, Node } from './node';
@@ -26,6 +26,8 @@ export interface RequestOptions {
   lane?: Lane;
   /** How long to keep trying. The default is the client's timeout. */
   timeout?: number;
+  /** The timeout restarts while earlier replies arrive, because resending would only add to a backlog. */
+  isPatient?: boolean;
   signal?: AbortSignal;
   /** The request is sent even if the client is closed. */
   outlivesClient?: boolean;
@@ -163,7 +165,8 @@ class Attempts {
     return watch(answer, this.signals, () => {
       const since = Math.max(expectedAt, connection.receivedAt);
       if (node.failedAt > since) return new LinkError(`${node.endpoint.label}: the node is frozen or cut off`);
-      if (now() >= this.deadline) return new LinkError(`${node.endpoint.label}: no answer in time`);
+      const extension = this.options.isPatient ? since - this.began : 0;
+      if (now() >= this.deadline + extension) return new LinkError(`${node.endpoint.label}: no answer in time`);
       this.cluster.suspect(node, since);
       return undefined;
     });
@@ -172,7 +175,7 @@ class Attempts {
   /** Records what a failed attempt says about the request and about its node. */
   private note(node: Node, error: SynaxisError): void {
     this.maybeExecuted ||= this.sent && [LinkError, UnknownOutcomeError, StoppedError].some((c) => error instanceof c);
-    if (!isTransient(error)) return;
+    if (!isTransient(error) || error instanceof DescriptorError) return;
     if (error.code || error instanceof TlsError) this.refusal = error;
     if (!this.sent || error instanceof LinkError || hasCode(error, 'NOQUORUM', 'NOREPLICAS')) this.cluster.leave(node);
     else this.cluster.suspect(node, this.began); // A node that keeps refusing is checked like one that does not reply.

@@ -42,6 +42,11 @@ export function at(time: number, action: () => void): Cancel {
   return () => clearTimeout(timer);
 }
 
+/** Waits until the callbacks and promises of this turn of the event loop have run. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
 /** Keeps the process from exiting until the promise is settled. */
 export function keepAlive<T>(promise: Promise<T>): Promise<T> {
   const timer = setInterval(() => undefined, DAY);
@@ -74,24 +79,40 @@ export function onAbort(signals: Signals, action: AbortAction): Cancel {
   };
 }
 
+// All waiting requests share one timer, because there may be thousands.
+const tickActions = new Set<() => void>();
+let ticker: NodeJS.Timeout | undefined;
+
+function tick(): void {
+  for (const action of tickActions) action();
+  if (tickActions.size > 0) return;
+  clearInterval(ticker);
+  ticker = undefined;
+}
+
+function onTick(action: () => void): Cancel {
+  // After the event loop was blocked, timers run first. An immediate runs once the waiting replies have been read.
+  ticker ??= setInterval(() => setImmediate(tick), TICK).unref();
+  tickActions.add(action);
+  return () => tickActions.delete(action);
+}
+
 /** Waits for a promise, unless a signal is aborted or `onStall`, which is called every TICK, returns an error. */
 export async function watch<T>(promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined): Promise<T> {
   let unsubscribe: Cancel | undefined;
-  let timer: NodeJS.Timeout | undefined;
+  let stopTicking: Cancel | undefined;
   try {
     return await new Promise<T>((resolve, reject) => {
       promise.then(resolve, reject);
       unsubscribe = onAbort(signals, reject);
-      // After the event loop was blocked, timers run first. An immediate runs once the waiting replies have been read.
-      timer = onStall && setInterval(() => setImmediate(() => {
-        const error = timer && onStall();
+      stopTicking = onStall && onTick(() => {
+        const error = onStall();
         if (error) reject(error);
-      }), TICK).unref();
+      });
     });
   } finally {
     unsubscribe?.();
-    clearInterval(timer);
-    timer = undefined;
+    stopTicking?.();
   }
 }
 

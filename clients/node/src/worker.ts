@@ -2,7 +2,8 @@
  * Implements Queue.work().
  *
  * One consumer asks for as many messages as there are idle handlers, so no message waits in this process while another
- * worker is idle. A handler's place is free again once its outcome has been reported.
+ * worker is idle. A handler's place is free again once its acknowledgement has been sent, so that the request for the
+ * next message shares that round trip.
  */
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
@@ -12,7 +13,7 @@ import { DEFAULT_GROUP, Group } from './group';
 import type { Handler } from './message';
 import { asFields, asList, option, uniqueName } from './protocol';
 import { request, type RequestOptions } from './request';
-import { at, DAY, now, onAbort, pause, RETRY_PAUSE } from './time';
+import { at, DAY, nextTurn, now, onAbort, pause, RETRY_PAUSE } from './time';
 
 const CONCURRENCY_MAX = 10_000;
 const ABANDONED_MAX = 64;
@@ -42,8 +43,6 @@ class Consumer {
   readonly deliveries = new Set<Promise<void>>();
 }
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
 export class Worker<T> {
   private readonly group: Group;
   private readonly concurrency: number;
@@ -52,8 +51,10 @@ export class Worker<T> {
   private readonly stopping = new AbortController();
   private readonly leaving = new Set<Promise<unknown>>();
   private consumer = new Consumer();
-  private busy = 0;
+  private readonly running = new Set<Delivery<T>>();
+  private unreported = 0;
   private abandoned = 0;
+  private joinAt = now() + JOIN_INTERVAL;
   private lastError: unknown;
   private failure: { error: unknown } | undefined;
   private wake: () => void = ignore;
@@ -89,14 +90,16 @@ export class Worker<T> {
       }
     }
     unsubscribe();
-    while (this.busy > 0) await this.stayMember();
+    while (this.unreported > 0) await this.stayMember();
     this.replaceConsumer();
     await Promise.all(this.leaving);
     if (this.failure) throw this.failure.error;
   }
 
   private get idle(): number {
-    return this.concurrency - this.busy - Math.max(0, this.abandoned - ABANDONED_MAX);
+    // The second bound stops a worker whose acknowledgements get no replies.
+    const busy = Math.max(this.running.size, this.unreported - this.concurrency);
+    return this.concurrency - busy - Math.max(0, this.abandoned - ABANDONED_MAX);
   }
 
   private stop(): void {
@@ -118,31 +121,37 @@ export class Worker<T> {
 
   /** Waits for messages, and starts their handlers. */
   private async receive(): Promise<void> {
-    const { cluster, group, consumer, timeLimit } = this;
+    const { cluster, group, consumer, timeLimit, onAbandoned } = this;
     const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', this.idle, 'BLOCK', BLOCK_TIME,
       ...option('VISIBILITY', this.visibility), 'SHARED');
     const options = { ...this.ownConnection(BLOCK_TIME + cluster.timeout), signal: this.stopping.signal };
-    const askedAt = now();
+    const askedAt = this.visibility === undefined ? -Infinity : now();
     const messages = asList((await request(cluster, 'once', command, options)) ?? []);
     if (messages.length === 0) return;
     const receivedAt = now();
+    this.joinAt = receivedAt + JOIN_INTERVAL;
     const visibility = this.visibility ?? (await group.topicVisibility());
-    const terms: Terms = { group, askedAt, receivedAt, visibility, timeLimit, onError: this.report };
+    const terms: Terms = { group, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned };
     for (const message of messages) this.start(new Delivery<T>(asFields(message), terms), consumer);
   }
 
   private start(delivery: Delivery<T>, consumer: Consumer): void {
-    this.busy++;
-    // With a callback of its own, a handler that returns at once is not charged for the time that the next one blocks.
-    const reported = nextTurn().then(() => delivery.process(this.handler, this.abandon)).then(() => {
-      consumer.deliveries.delete(reported);
-      this.busy--;
+    this.running.add(delivery);
+    this.unreported++;
+    const freePlace = (): void => {
+      this.running.delete(delivery);
       this.wake();
+    };
+    // With a callback of its own, a handler that returns at once is not charged for the time that the next one blocks.
+    const reported = nextTurn().then(() => delivery.process(this.handler, freePlace)).then(() => {
+      consumer.deliveries.delete(reported);
+      this.unreported--;
+      freePlace();
     });
     consumer.deliveries.add(reported);
   }
 
-  private readonly abandon = (ended: Promise<unknown>): void => {
+  private readonly onAbandoned = (ended: Promise<unknown>): void => {
     this.abandoned++;
     void ended.then(() => {
       this.abandoned--;
@@ -153,13 +162,14 @@ export class Worker<T> {
   /** Waits until a handler ends or the worker is stopped. If neither happens in time, it renews the membership. */
   private async stayMember(): Promise<void> {
     const isDue = await new Promise<boolean>((resolve) => {
-      const cancel = at(now() + JOIN_INTERVAL, () => resolve(true));
+      const cancel = at(this.joinAt, () => resolve(true));
       this.wake = () => {
         cancel();
         resolve(false);
       };
     });
     if (!isDue) return nextTurn(); // The places that one acknowledgement frees are filled by one request.
+    this.joinAt = now() + JOIN_INTERVAL;
     const command = this.group.command('QUEUE.JOIN', 'CONSUMER', this.consumer.name, 'SHARED');
     // Receipts stay valid without a membership, so a failure does no harm.
     await request(this.cluster, 'read', command, this.ownConnection(JOIN_INTERVAL)).catch(ignore);

@@ -1,0 +1,258 @@
+/**
+ * The cases of test_node_client.py. A case passes if the process ends by itself, after printing "done" and nothing else.
+ *
+ * Usage: library.mjs PACKAGE ADDRESS CASE [ARGUMENT...]
+ */
+import assert from 'node:assert/strict';
+import dns from 'node:dns/promises';
+import { getEventListeners, once } from 'node:events';
+import fs from 'node:fs';
+import { createRequire } from 'node:module';
+import os from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { inspect } from 'node:util';
+
+const [folder, address, chosen, ...given] = process.argv.slice(2);
+const require = createRequire(import.meta.url);
+const { connect, DeniedError, LockLostError, StoppedError } = require(folder);
+
+const LONG = 3_600_000; // A TTL or visibility timeout of this length does not expire during a test.
+const port = address.split(':').at(-1);
+const client = await connect(address, { clientName: 'tested', timeout: 100_000, logger: { warn() {} } });
+
+const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
+const field = (reply, name) => reply[reply.findIndex((element) => String(element) === name) + 1];
+const lockInfo = async (name, list) => field(await client.command(['LOCK.INFO', name]), list).length;
+const connections = async () => String(await client.command(['CLIENT LIST'])).match(/name=tested/g).length;
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+const aborted = (signal) => signal.aborted || once(signal, 'abort');
+
+async function until(condition) {
+  while (!(await condition())) await sleep(10);
+}
+
+/** Makes the clocks look as if the wall clock had been set forward, and the machine suspended for a part of that. */
+function jump(wallMs, suspendedMs) {
+  const [wall, uptime] = [Date.now, os.uptime];
+  Date.now = () => wall() + wallMs;
+  os.uptime = () => uptime() + suspendedMs / 1000;
+}
+
+/** Returns a list to which every command with this name is added when it is sent. */
+function record(name) {
+  const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
+  const [send, sent] = [prototype.sendCommand, []];
+  prototype.sendCommand = function (command) {
+    if (command.name === name) sent.push(command);
+    return send.call(this, command);
+  };
+  return sent;
+}
+
+/** Runs a worker until the condition holds. */
+async function workUntil(queue, options, handler, condition) {
+  const stop = new AbortController();
+  const working = queue.work(handler, { visibility: LONG, ...options, signal: stop.signal });
+  await Promise.all([working, until(condition).then(() => stop.abort())]);
+}
+
+const cases = {
+  async thousandLocks() {
+    const { signal } = new AbortController();
+    const renewals = record('LOCK.RENEW');
+    const locks = await Promise.all(times(1000, (i) => client.lock(`lock${i}`, { ttl: LONG, signal })));
+    jump(LONG / 2, LONG / 2);
+    await until(() => new Set(renewals.map(({ args }) => args[0])).size === 1000);
+    assert.ok(await connections() <= 4);
+    await Promise.all(locks.map((lock) => lock.release()));
+    assert.deepEqual(getEventListeners(signal, 'abort'), []);
+  },
+
+  async blockedEventLoop() {
+    const ttl = Number(given[0]);
+    const notified = [];
+    const onLost = async (lock) => {
+      notified.push(lock);
+      throw new Error('This must not become an unhandled rejection.');
+    };
+    const lock = await client.lock('blocked', { ttl, onLost });
+    block(ttl * 0.81);
+    assert.throws(() => lock.check(), LockLostError);
+    await assert.rejects(client.cache.set('fenced', 1, { fence: lock }), LockLostError);
+    await assert.rejects(lock.release(), LockLostError);
+    assert.deepEqual(notified, [lock]);
+  },
+
+  async suspend() {
+    const [polled, { signal }] = await Promise.all(times(2, (i) => client.lock(`suspended${i}`, { ttl: LONG })));
+    jump(LONG, 0);
+    assert.equal(polled.lost, false);
+    jump(LONG, LONG);
+    assert.equal(polled.lost, true);
+    await aborted(signal);
+    assert.ok(signal.reason instanceof LockLostError);
+  },
+
+  async noDescriptors() {
+    const other = await connect([address, address]);
+    const lock = await other.lock('scarce', { ttl: LONG });
+    await other.cache.get('a');
+    const files = [];
+    assert.throws(() => times(1000, () => files.push(fs.openSync(os.devNull))), { code: 'EMFILE' });
+    await assert.rejects(other.cache.set('a', 1, { signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' });
+    await lock.release();
+    files.forEach((file) => fs.closeSync(file));
+    await other.close();
+  },
+
+  async callbacks() {
+    const failure = new Error('failed');
+    assert.equal(await client.withLock('a', () => lockInfo('a', 'holders')), 1);
+    await assert.rejects(client.withSemaphore('a', { permits: 2 }, () => Promise.reject(failure)), failure);
+    assert.equal(await lockInfo('a', 'holders'), 0);
+    await assert.rejects(client.withLock('a', () => client.command(['LOCK.FORCE', 'a', 'REASON', 'test'])), LockLostError);
+  },
+
+  async abort() {
+    const stop = new AbortController();
+    const { signal } = stop;
+    const held = await client.lock('busy', { ttl: LONG, signal });
+    const calls = [
+      ...times(20, () => client.lock('busy', { signal })),
+      client.command(['BLPOP', 'empty', 0], { wait: Infinity, signal }),
+      client.cache.getOrFill('slow', () => new Promise(() => {}), { signal }),
+    ];
+    await until(async () => await lockInfo('busy', 'waiters') === 20);
+    stop.abort('enough');
+    calls.push(client.cache.set('unsent', 1, { signal }));
+    assert.deepEqual(await Promise.allSettled(calls), calls.map(() => ({ status: 'rejected', reason: 'enough' })));
+    assert.deepEqual(getEventListeners(signal, 'abort'), []);
+    assert.equal(await client.cache.get('unsent'), null);
+    await until(async () => await lockInfo('busy', 'waiters') === 0);
+    await held.release();
+  },
+
+  async close() {
+    const [released] = await Promise.all(['released', 'kept'].map((name) => client.lock(name, { ttl: LONG })));
+    const leaders = client.election('nobody').observe();
+    await leaders.next();
+    const ends = [
+      (await client.queue('idle').schedule('rare', { cron: '@yearly' })).done,
+      client.queue('idle').work(() => {}),
+      assert.rejects(leaders.next(), StoppedError),
+      assert.rejects(client.lock('kept'), StoppedError),
+    ];
+    await until(() => lockInfo('kept', 'waiters'));
+    await client.close();
+    await Promise.all(ends);
+    await assert.rejects(client.cache.get('a'), StoppedError);
+    await released.release();
+  },
+
+  async cache() {
+    await Promise.all(times(300, (i) => client.cache.set(`key${i % 150}`, new Uint8Array([0, 255, i % 150]).subarray(1))));
+    assert.deepEqual(await client.cache.get('key7'), Buffer.from([255, 7]));
+    const token = field(await client.command(['CACHE.LEASE', 'hot', 'FILL', 60_000]), 'token');
+    const leases = record('CACHE.LEASE');
+    const values = Promise.all(times(300, () => client.cache.getOrFill('hot', assert.fail)));
+    await until(() => leases.length > 300);
+    assert.ok(await connections() < 100);
+    await client.command(['SET', 'hot', { json: [1] }, 'FILL', token]);
+    assert.deepEqual((await values).map(String), times(300, () => '[1]'));
+    await assert.rejects(client.cache.getOrFill('cold', () => undefined), TypeError);
+    assert.deepEqual(await client.cache.getOrFill('cold', async () => ''), Buffer.alloc(0));
+    assert.equal(await client.command(['INCRBY', 'count', 2n ** 53n + 1n]), 2n ** 53n + 1n);
+    await client.cache.set('large', await client.cache.getOrFill('large', () => Buffer.alloc(2 << 20)));
+    assert.equal((await client.cache.getOrFill('large', assert.fail)).length, 2 << 20);
+  },
+
+  async batches() {
+    const queue = client.queue('batches');
+    const [fetches, acknowledgements, seen] = [record('QUEUE.CONSUME'), record('QUEUE.ACK'), []];
+    await queue.create({ partitions: 1 });
+    await queue.publishBatch(times(1100, (i) => ({ json: i })));
+    await workUntil(queue, { concurrency: 100 }, (message) => seen.push(message.json()), () => seen.length === 1100);
+    assert.deepEqual(seen, times(1100, (i) => i));
+    assert.ok(fetches.length < 110 && acknowledgements.length < 110);
+    assert.equal(field(await client.command(['QUEUE.LAG', 'batches', 'GROUP', 'workers']), 'lag'), 0);
+  },
+
+  async badHandlers() {
+    const handlers = {
+      undefined: () => Promise.reject(),
+      'cannot be printed': () => Promise.reject(Object.defineProperty(new Error(), 'message', { get: assert.fail })),
+      SyntaxError: (message) => message.json(),
+      *generator() {},
+      'shared connection': (message) => void message.commit(['EXEC']),
+    };
+    const queue = client.queue('bad');
+    const isDead = (count) => async () => (await queue.deadLetters()).length === count;
+    await queue.create({ maxDeliveries: 1 });
+    await client.command(['QUEUE.SEEK', 'bad', 'GROUP', 'workers', 'BEGIN']);
+    await queue.publishBatch(Object.keys(handlers));
+    await workUntil(queue, {}, (message) => handlers[message.payload](message), isDead(5));
+    await queue.publish('time limit');
+    await workUntil(queue, { timeLimit: 10 }, () => block(20), isDead(6));
+    for (const { payload, reason } of await queue.deadLetters()) assert.match(reason, new RegExp(payload));
+  },
+
+  async wrongArguments() {
+    const queue = client.queue('unused');
+    const wrongTypes = [
+      () => client.lock('a', { tll: 1000 }),
+      () => client.lock('a', { signal: new AbortController() }),
+      () => client.withLock('a', {}),
+      () => client.semaphore('a', {}),
+      () => client.cache.set('a', null),
+      () => client.cache.set('a', 1, { fence: 7 }),
+      () => client.command(['client', 'reply', 'off']),
+      () => queue.publish({ to: 'ann' }),
+      () => queue.publish({ json: 1, delay: 5 }),
+      () => queue.publishBatch([...times(1000, String), undefined]),
+      () => queue.redrive([]),
+      () => queue.schedule('a', { cron: '@daily', every: 1000 }),
+    ];
+    for (const call of wrongTypes) await assert.rejects(call(), TypeError);
+    await assert.rejects(client.lock('a', { ttl: 30 }), RangeError);
+    await assert.rejects(queue.work(() => {}, { concurrency: NaN }), RangeError);
+    await assert.rejects(queue.publishBatch(['small', Buffer.alloc(2 << 20)]), RangeError);
+    for (const tz of ['Mars/Base', 'Europe/berlin', '+01:00']) await assert.rejects(queue.schedule('a', { cron: '@daily', tz }), RangeError);
+    await assert.rejects(client.command(['QUEUE.INFO', 'unused']), { code: 'NOTOPIC' });
+    for (const url of ['redis://:secret', 'redis://:secret,x@localhost', 'redis://:secret%@localhost', `redis://ann:secret@${address}`]) {
+      await assert.rejects(connect(url), (error) => !inspect(error).includes('secret'));
+    }
+  },
+
+  async hungNameServer() {
+    let lookups = 0;
+    dns.lookup = async () => (++lookups <= 2 ? [{ address: '127.0.0.1' }] : new Promise(() => {}));
+    const clients = await Promise.all(times(2, (i) => connect(`n${i}.test:${port}`)));
+    jump(LONG, LONG);
+    await Promise.all(times(20, (i) => clients[i % 2].cache.set(`name${i}`, i)));
+    assert.equal(lookups, 3);
+    await Promise.all(clients.map((other) => other.close()));
+  },
+
+  async tlsNames() {
+    await (await connect(address, { tlsServerName: 'n1' })).close();
+    await assert.rejects(connect(address, { tlsServerName: 'other.test' }), DeniedError);
+    delete process.env.SYNAXIS_TLS_CA;
+    await assert.rejects(connect(address, { tlsServerName: 'n1' }), DeniedError);
+  },
+
+  async schedules() {
+    const { offsetsAround } = require(`${folder}/dist/time_zone.js`);
+    const [winter, summer] = [-210 * 60_000, -150 * 60_000];
+    assert.deepEqual(offsetsAround('America/St_Johns', Date.parse('2022-01-15')).slice(0, 5),
+      [winter, Date.parse('2021-03-14T05:30Z'), summer, Date.parse('2021-11-07T04:30Z'), winter]);
+    for (const queue of given.map((topic) => client.queue(topic))) {
+      await queue.schedule('daily', { cron: '0 6 * * *', tz: 'Asia/Kolkata' });
+      await until(async () => (await queue.schedules())[0].next);
+      assert.match((await queue.schedules())[0].next.toISOString(), /T00:30:00/);
+    }
+  },
+};
+
+await cases[chosen](...given);
+await client.close();
+console.log('done');

@@ -1,0 +1,83 @@
+"""What is particular to the Node.js library. The cases are in node/library.mjs, and test_library_scenarios*.py have the faults."""
+import contextlib
+import os
+import subprocess
+
+from harness import BINARY, CALM, ROOT, SLOW, Cluster, needs_one_program, wait_raised
+from support import node_library
+
+
+@contextlib.contextmanager
+def one_node(**options):
+    needs_one_program('the library needs the newest cluster version')
+    with Cluster(1, env=CALM, **options) as cluster:
+        wait_raised(cluster)
+        yield cluster.nodes[0]
+
+
+def run_case(node, *arguments):
+    """Runs one case. An unhandled rejection, a warning of leaked listeners or a process that stays alive fails it."""
+    command = ['prlimit', '--nofile=512', 'node', f'{ROOT}/tests/process/node/library.mjs', node_library.build(), f'127.0.0.1:{node.resp}', *arguments]
+    env = {'PATH': os.environ['PATH'], 'SYNAXIS_TLS_CA': node.env.get('TLS_CA', '')}
+    done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60 * SLOW, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, 'done\n', ''), f'{arguments[0]} ended with {done.returncode}: {done.stderr}'
+
+
+def run_cases(*names, **options):
+    with one_node(**options) as node:
+        for name in names:
+            run_case(node, name)
+
+
+def test_a_thousand_locks_are_renewed_on_a_few_connections():
+    run_cases('thousandLocks')
+
+
+def test_a_lock_is_lost_after_a_blocked_event_loop_or_a_suspend():
+    with one_node() as node:
+        run_case(node, 'blockedEventLoop', str(1000 * SLOW))
+        run_case(node, 'suspend')
+
+
+def test_a_holder_keeps_its_connection_when_the_descriptors_run_out():
+    run_cases('noDescriptors')
+
+
+def test_a_callback_holds_its_lock_until_it_ends():
+    run_cases('callbacks')
+
+
+def test_abort_and_close_end_every_wait_and_let_the_process_exit():
+    run_cases('abort', 'close')
+
+
+def test_tls_checks_names_and_its_connections_can_be_abandoned():
+    run_cases('tlsNames', 'abort', 'close', tls=True)
+
+
+def test_concurrent_cache_calls_share_connections():
+    run_cases('cache')
+
+
+def test_a_worker_fetches_and_acknowledges_in_batches():
+    run_cases('batches')
+
+
+def test_every_abnormal_end_of_a_handler_is_a_failed_delivery():
+    run_cases('badHandlers')
+
+
+def test_wrong_arguments_are_refused_and_no_error_shows_a_password():
+    run_cases('wrongArguments')
+
+
+def test_a_hung_name_server_takes_only_one_thread():
+    run_cases('hungNameServer')
+
+
+def test_schedules_have_their_zone_and_the_store_of_the_command_line():
+    topics = 'plain', '{tag}ged', 'stray}', 'empty{}'
+    with one_node() as node:
+        run_case(node, 'schedules', *topics)
+        for topic in topics:
+            subprocess.run([BINARY, 'queue', 'unschedule', topic, 'daily', '--nodes', f'127.0.0.1:{node.resp}', *node.tls_options()], check=True)
