@@ -81,7 +81,7 @@ CALLS_EXEMPT = {'src/utils/assert.c', 'src/utils/mutant.c'}
 
 MARKER = re.compile(r'\b(' + '|'.join(['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK']) + r')\b')
 MACHINE_PATH = re.compile(r'(?<![\w.$}])/(' + '|'.join(['wo' + 'rk/', 'ro' + 'ot/', 'ho' + r'me/\w', 'Us' + r'ers/\w']) + ')')
-CODE = ('.c', '.h', '.py', '.sh')
+CODE = ('.c', '.h', '.py', '.sh', '.ts')
 TEXT = CODE + ('.md', '.build', '.txt', '.yml', '.yaml', '.json', '.js', '.mjs', '.supp')
 
 

@@ -8,6 +8,8 @@
   flake8        Python
   mypy          Python except tests; every function needs type annotations, and the Python library must pass --strict
   eslint, tsc   JavaScript (lint_js.mjs); all code except tests needs JSDoc types
+                TypeScript, with typescript-eslint's typed rules and the nearest tsconfig.json
+  gofmt, go vet Go in examples/; the other Go programs need libraries that are optional
 
 eslint and tsc come from npm. If they are not installed, JavaScript is skipped with a notice. A run over the whole tree
 skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
@@ -32,7 +34,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # the npm packages
 EXEMPT = 'tools/lint/lint_exempt.txt'
 PYTHON_LIBRARY = 'clients/python/synaxis'
-TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
+TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy', 'go', 'gofmt')
 JOBS = len(os.sched_getaffinity(0))
 BATCH = 8  # files per linter process; small batches keep all cores busy until the end
 FINDING = re.compile(r'^(?P<file>[^\s:]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)')
@@ -42,15 +44,17 @@ UNREADABLE = r'\[(clang-diagnostic-error|syntaxError)\]$'
 
 
 def kind_of(root: str, name: str) -> str:
-    """Returns 'c', 'shell', 'python' or 'javascript', or '' if no linter handles the file."""
+    """Returns 'c', 'shell', 'python', 'go' or 'javascript' (which includes TypeScript), or '' if no linter handles the file."""
     if name.endswith(('.c', '.h')):
         return 'c'
     if name.endswith('.py'):
         return 'python'
     if name.endswith(('.sh', '.bash')):
         return 'shell'
-    if name.endswith(('.js', '.mjs')):
+    if name.endswith(('.js', '.mjs', '.ts')):
         return 'javascript'
+    if name.endswith('.go') and name.startswith('examples/'):
+        return 'go'
     if '.' in os.path.basename(name):
         return ''
     with open(os.path.join(root, name), 'rb') as stream:
@@ -127,6 +131,15 @@ def eslint(root: str, build: str, names: list[str]) -> list[str]:
     return ['node', os.path.join(ROOT, 'tools', 'lint', 'lint_js.mjs'), PACKAGES, *names]
 
 
+def gofmt(root: str, build: str, names: list[str]) -> list[str]:
+    # gofmt only lists the files that it would change, and exits with 0.
+    return ['sh', '-c', 'gofmt -l "$@" | sed "s/$/:1: run gofmt -w on this file/"', 'gofmt', *names]
+
+
+def go_vet(root: str, build: str, names: list[str]) -> list[str]:
+    return ['env', 'GO111MODULE=off', 'GOPATH=/usr/share/gocode', 'CGO_ENABLED=0', 'go', 'vet', f'./{os.path.dirname(names[0])}']
+
+
 def has_eslint() -> bool:
     return shutil.which('node') is not None and os.path.isdir(os.path.join(PACKAGES, 'node_modules', 'eslint'))
 
@@ -150,7 +163,7 @@ def run(root: str, words: list[str], names: list[str]) -> list[str]:
 
 def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str], list[str]]]:
     """Returns the linter commands to run, each with the files that it checks."""
-    kinds: dict[str, list[str]] = {'c': [], 'shell': [], 'python': [], 'javascript': []}
+    kinds: dict[str, list[str]] = {'c': [], 'shell': [], 'python': [], 'javascript': [], 'go': []}
     for name in names:
         kinds.get(kind_of(root, name), []).append(name)
     out = []
@@ -166,6 +179,9 @@ def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str]
     add(flake8, kinds['python'], len(kinds['python']) or 1)
     if has_eslint():
         add(eslint, kinds['javascript'], len(kinds['javascript']) or 1)
+    add(gofmt, kinds['go'], BATCH)
+    for folder in sorted({os.path.dirname(name) for name in kinds['go']}):
+        add(go_vet, [name for name in kinds['go'] if os.path.dirname(name) == folder], len(kinds['go']))
     # mypy runs once per folder, because scripts import their siblings and two folders may use the same module name.
     typed = [name for name in kinds['python'] if not is_test(name)]
     for folder in sorted({os.path.dirname(name) for name in typed}):

@@ -1,5 +1,5 @@
 /**
- * Runs eslint and the TypeScript type checker on JavaScript files.
+ * Runs eslint and the TypeScript type checker on JavaScript and TypeScript files.
  *
  * Usage: lint_js.mjs PACKAGES FILE...
  *
@@ -26,6 +26,38 @@ const MARKUP = 'what users store is shown as text: use textContent, or h() of do
  */
 const isSource = (name) => !name.startsWith('tests/') && !/(^|\/)test_|_test\./.test(name);
 
+// Types come from PACKAGES and from the library's source, so that nothing else has to be installed or built first.
+const resolution = {
+  typeRoots: [path.resolve(packages, 'node_modules/@types')],
+  paths: { synaxis: [path.resolve('clients/node/src/index.ts')], '*': [path.resolve(packages, 'node_modules/*')] },
+};
+
+/**
+ * Returns the program that a tsconfig.json describes.
+ * @param {string | undefined} file
+ */
+function projectOf(file) {
+  if (!file) {
+    throw new Error('a TypeScript file has no tsconfig.json');
+  }
+  const { config: json, error } = ts.readConfigFile(file, ts.sys.readFile);
+  const { fileNames, options, errors } = ts.parseJsonConfigFileContent(json, ts.sys, path.dirname(file));
+  return ts.createProgram({ rootNames: fileNames, options: { ...options, ...resolution }, configFileParsingDiagnostics: error ? [error] : errors });
+}
+
+const typescript = names.filter((name) => name.endsWith('.ts'));
+const projects = [...new Set(typescript.map((name) => ts.findConfigFile(path.resolve(name, '..'), ts.sys.fileExists)))].map(projectOf);
+
+/** Returns eslint's settings for TypeScript. */
+function typescriptConfig() {
+  return load('eslint/config').defineConfig({
+    files: ['**/*.ts'],
+    extends: [load('typescript-eslint').configs.recommendedTypeChecked],
+    languageOptions: { parserOptions: { programs: projects } },
+    rules: { '@typescript-eslint/explicit-function-return-type': ['error', { allowExpressions: true }], 'max-len': ['error', 120] },
+  });
+}
+
 const config = [
   js.configs.recommended,
   {
@@ -43,6 +75,7 @@ const config = [
     },
   },
   { files: ['tests/**'], languageOptions: { globals: globals.browser } }, // some test functions run in the browser
+  ...(projects.length ? typescriptConfig() : []),
 ];
 
 /** Returns eslint's findings. */
@@ -66,17 +99,26 @@ function typesOf(files, lib, types) {
   }
   const program = ts.createProgram(files, {
     allowJs: true, checkJs: true, noEmit: true, strict: true, target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022, moduleResolution: ts.ModuleResolutionKind.Bundler,
-    lib: lib.map((name) => `lib.${name}.d.ts`), types, typeRoots: [path.resolve(packages, 'node_modules/@types')], paths: { '*': [path.resolve(packages, 'node_modules/*')] },
+    lib: lib.map((name) => `lib.${name}.d.ts`), types, skipLibCheck: true, ...resolution,
   });
+  return findingsOf(program);
+}
+
+/**
+ * Returns the type checker's findings.
+ * @param {import('typescript').Program} program
+ */
+function findingsOf(program) {
   return ts.getPreEmitDiagnostics(program).flatMap(({ file, start, messageText, code }) => {
-    const place = file ? `${path.relative('.', file.fileName)}:${file.getLineAndCharacterOfPosition(start ?? 0).line + 1}` : `${files[0]}:1`;
+    const place = file ? `${path.relative('.', file.fileName)}:${file.getLineAndCharacterOfPosition(start ?? 0).line + 1}` : `${program.getRootFileNames()[0]}:1`;
     return [`${place}: ${ts.flattenDiagnosticMessageText(messageText, ' ')} [TS${code}]`];
   });
 }
 
-const sources = names.filter(isSource);
+const sources = names.filter((name) => isSource(name) && !typescript.includes(name));
 const found = [
   ...(await style()),
+  ...projects.flatMap(findingsOf),
   ...typesOf(sources.filter((name) => name.startsWith('src/')), ['es2023', 'dom', 'dom.iterable'], []),
   ...typesOf(sources.filter((name) => !name.startsWith('src/')), ['es2023'], ['node']),
 ];

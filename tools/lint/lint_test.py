@@ -23,6 +23,8 @@ CLEAN = {
 }
 # Maps each faulty file to its text and to a pattern that its findings must match.
 PLANTED = {
+    'examples/spaces/main.go': ('package main\n\nfunc  main() {}\n', 'gofmt'),
+    'examples/assign/main.go': ('package main\n\nfunc main() {\n\ta := 1\n\ta = a\n}\n', 'self-assignment'),
     'src/utils/loop.c': ('void f(int n);\nvoid f(int n)\n{\n    for (char i = 0; i < n; i++) {\n    }\n}\n', 'too-small-loop-variable'),
     'src/utils/names.h': ('#include "utils/sum.h"\nint f(int a);\nint f(int b);\n', 'inconsistent-declaration-parameter-name|redundant-declaration'),
     'src/utils/broken.h': ('extern missing_t m;\n', 'clang-diagnostic-error'),
@@ -45,6 +47,10 @@ if lint.has_eslint():
     PLANTED['src/console/markup.js'] = (MARKUP, 'no-restricted-properties')
     PLANTED['src/console/untyped.js'] = ('export const f = (a) => a;\n', 'TS7006')
     PLANTED['tests/console/unused.mjs'] = ('const a = 1;\n', 'no-unused-vars')
+    CLEAN['library/tsconfig.json'] = '{"compilerOptions": {"strict": true, "lib": ["ES2022"], "types": [], "skipLibCheck": true}}\n'
+    CLEAN['library/add.ts'] = 'export const add = (a: number, b: number): number => a + b;\n'
+    PLANTED['library/floating.ts'] = ('export function f(a: () => Promise<void>): void {\n  a();\n}\n', 'no-floating-promises')
+    PLANTED['library/mistyped.ts'] = ('export const a: string = null;\n', 'TS2322')
 
 
 def plant(root, files):
