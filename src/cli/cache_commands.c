@@ -1,7 +1,7 @@
 /* synaxis cache get, set, del, state, stats, invalidate: one question each.
  *
  * Values are bytes: what cache get writes to a file or a pipe is the value and nothing else, a terminal sees control characters escaped. A question is
- * asked again on the next node when its answer is lost, as resp_call does; not so SET with a condition, which would find its own value. */
+ * asked again on the next node when its answer is lost, as resp_call does; SET and DEL are not, because a repeat could undo a later write. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
@@ -135,49 +135,6 @@ static bool read_value(struct cli *c, struct buf *value)
     return value->len <= LIMIT_LARGE_BYTES;
 }
 
-static void keep_reply(void *arg, uint32_t i, slice_t reply)
-{
-    (void)i;
-    buf_append_slice(arg, reply);
-}
-
-/* Sends a command that must not run twice. The next address is tried only if the command was certainly not executed: the node could not be
- * reached, or replied NOQUORUM. */
-static int ask_once(struct cli *c, struct resp_client *client, const struct words *w, struct buf *reply)
-{
-    struct buf command = {0};
-    slice_t refusal = SLICE_NONE;
-    resp_command(&command, w->v, w->n);
-    enum call_status status = CALL_OK;
-    bool not_done = true;
-    for (uint32_t tries = 0; not_done && tries < client->n_endpoints; tries++) {
-        buf_clear(reply);
-        status = resp_pipeline(client, now_ms() + c->opt.timeout_ms + transfer_ms(command.len), buf_slice(&command), 1, keep_reply, reply, &refusal);
-        not_done = status != CALL_OK ? !client->was_asked : resp_lacks_quorum(refusal.len > 0 ? refusal : buf_slice(reply));
-    }
-    buf_fini(&command);
-    if (refusal.len > 0) {
-        return cli_refused(c, refusal);
-    }
-    if (status != CALL_OK) {
-        return cli_no_answer(c, client, status, c->opt.timeout_ms);
-    }
-    return resp_error_word(buf_slice(reply)).len > 0 ? cli_refused(c, buf_slice(reply)) : CLI_OK;
-}
-
-static int ask_set(struct cli *c, struct resp_client *client, const struct words *w, struct buf *reply)
-{
-    slice_t answer;
-    if (c->opt.nx || c->opt.xx) {
-        return ask_once(c, client, w, reply);
-    }
-    int code = cli_ask(c, client, w, transfer_ms(w->v[2].len), &answer);
-    if (code == CLI_OK) {
-        buf_append_slice(reply, answer);
-    }
-    return code;
-}
-
 static int show_set(struct cli *c, slice_t reply)
 {
     bool done = reply.len > 0 && reply.ptr[0] == '+';
@@ -196,7 +153,7 @@ static int set_value(struct cli *c, slice_t value)
 {
     struct words w = {.n = 0};
     struct resp_client client;
-    struct buf reply = {0};
+    slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
@@ -211,11 +168,10 @@ static int set_value(struct cli *c, slice_t value)
     if (c->opt.nx || c->opt.xx) {
         words_add(&w, c->opt.nx ? "NX" : "XX");
     }
-    code = ask_set(c, &client, &w, &reply);
+    code = cli_ask(c, &client, &w, transfer_ms(value.len), &reply);
     if (code == CLI_OK) {
-        code = show_set(c, buf_slice(&reply));
+        code = show_set(c, reply);
     }
-    buf_fini(&reply);
     resp_client_fini(&client);
     return code;
 }

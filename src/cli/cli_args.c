@@ -109,10 +109,12 @@ const struct cli_option CLI_OPTIONS[] = {
     {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; if the source is empty, this needs --yes"},
     {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; import, export: only compare, and change nothing"},
     {"target-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// target (default: the system's)"},
+    {"target-tls-name", 0, OPT_TEXT, AT(source_server_name), 0, 0, "NAME", "the name in the target's certificate (default: its host)"},
     {"target-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// target"},
     {"target-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
     {"source-db", 0, OPT_NUMBER, AT(source_database), 0, INT32_MAX, "N", "import only this database of the source"},
     {"source-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// source (default: the system's)"},
+    {"source-tls-name", 0, OPT_TEXT, AT(source_server_name), 0, 0, "NAME", "the name in the source's certificate (default: its host)"},
     {"source-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// source"},
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
     {"type", 0, OPT_TEXT, AT(type), 0, 0, "TYPE", "only keys of this type: string, list, set, zset, hash or stream"},
@@ -123,6 +125,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"keep-old", 0, OPT_FLAG, AT(keep_old), 0, 0, NULL, "the user's other passwords stay valid, so that clients can change over"},
     {"tls", 0, OPT_FLAG, AT(tls), 0, 0, NULL, "connect with TLS; keygen: generate certificates, and a CA if there is none"},
     {"cacert", 0, OPT_TEXT, AT(cacert), 0, 0, "FILE", "the CA of the nodes' certificates (SYNAXIS_TLS_CA; default: the system's)"},
+    {"tls-server-name", 0, OPT_TEXT, AT(tls_server_name), 0, 0, "NAME", "the name in the nodes' certificates (SYNAXIS_TLS_SERVER_NAME; default: the host)"},
     {"cert", 0, OPT_TEXT, AT(cert), 0, 0, "FILE", "client certificate, for nodes with TLS_AUTH_CLIENTS"},
     {"cert-key", 0, OPT_TEXT, AT(cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
 };
@@ -146,7 +149,7 @@ bool cli_takes(const struct cli_command *command, const struct cli_option *optio
     if (strcmp(option->name, "wait") == 0 && word_in(command->options, "wait")) {
         return (option->kind == OPT_FLAG) == word_in(command->path, "cluster");
     }
-    return word_in("nodes user password db tls cacert cert cert-key timeout json help", option->name) || word_in(command->options, option->name);
+    return word_in("nodes user password db tls cacert tls-server-name cert cert-key timeout json help", option->name) || word_in(command->options, option->name);
 }
 
 void cli_options_init(struct cli_options *o)

@@ -16,7 +16,7 @@ struct cli_list {
 
 /* Every option of every command; a command reads the ones that its row in the table names. */
 struct cli_options {
-    const char *nodes, *user, *password, *owner, *meta, *lock_key, *mode, *match, *name, *reason, *target, *server_pids, *http, *cacert, *cert, *cert_key;
+    const char *nodes, *user, *password, *owner, *meta, *lock_key, *mode, *match, *name, *reason, *target, *server_pids, *http, *cacert, *tls_server_name, *cert, *cert_key;
     uint64_t database, timeout_ms, ttl_ms, wait_ms, grace_ms, interval_ms, permits, changed;
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
@@ -37,7 +37,7 @@ struct cli_options {
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
     bool until_done, timeout_given; /* cluster */
-    const char *source_cacert, *source_cert, *source_cert_key; /* for the URL of import or export */
+    const char *source_cacert, *source_cert, *source_cert_key, *source_server_name; /* for the URL of import or export */
     uint64_t source_database;
     bool delete_extra, check;
     uint64_t keys, reads;
@@ -56,6 +56,7 @@ struct cli {
     char **argv; /* operands, argc of them, NULL behind the last */
     int argc;
     const struct cli_offline *offline;
+    bool has_read_nodes; /* See cli_endpoints. */
     bool color; /* out is a terminal and NO_COLOR is not set */
     uint8_t given[CLI_OPTIONS_MAX]; /* an enum option_presence for each row of CLI_OPTIONS */
 };

@@ -6,6 +6,8 @@
 
 #include "cli/cli.h"
 #include "cli/cli_output.h"
+#include "client/dial.h"
+#include "client/node_url.h"
 #include "communication/resp.h"
 #include "utils/errors.h"
 
@@ -15,6 +17,9 @@
 
 #define DEFAULT_NODES "127.0.0.1:7379,127.0.0.1:7389,127.0.0.1:7399"
 enum { DEFAULT_PORT = 7379 };
+
+/* The login in the addresses that cli_endpoints has read. */
+static struct url_login url;
 
 const char *cli_server_setting(const char *name)
 {
@@ -57,26 +62,37 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
     }
     long own_port = port != NULL ? strtol(port, NULL, 10) : 0;
     uint16_t default_port = own_port > 0 && own_port <= UINT16_MAX ? (uint16_t)own_port : DEFAULT_PORT;
-    *n = endpoints_parse(text != NULL ? text : DEFAULT_NODES, default_port, out, why, sizeof why);
+    struct url_login login = {0};
+    *n = node_url_parse(text != NULL ? text : DEFAULT_NODES, default_port, out, &login, why, sizeof why);
+    if (!c->has_read_nodes) { /* The command's earlier clients borrow the first copy. */
+        url_login_fini(&url);
+        url = login;
+        c->has_read_nodes = true;
+    } else {
+        url_login_fini(&login);
+    }
     if (*n == 0) {
         fprintf(c->err, "synaxis: --nodes: %s\n", why);
         return CLI_USAGE;
     }
     out[0].own = text == own;
+    if (!c->opt.timeout_given) { /* The resolver needs all of the default timeout to give up on its first name server. */
+        dial_await_name(out, *n, 0, now_ms() + c->opt.timeout_ms, NULL);
+    }
     return cli_tls(c, text != NULL ? text : "", false);
 }
 
 /* The server's own password is for the server's own address, as in a container. */
 static const char *password_of(const struct cli *c)
 {
-    const char *given = c->opt.password != NULL ? c->opt.password : variable("SYNAXIS_PASSWORD");
+    const char *given = c->opt.password != NULL ? c->opt.password : url.password != NULL ? url.password : variable("SYNAXIS_PASSWORD");
     bool own = c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL;
-    return given == NULL && own ? cli_server_password() : given;
+    return given == NULL && own ? cli_server_password() : given == NULL && url.user != NULL ? "" : given;
 }
 
 struct resp_login cli_login(const struct cli *c)
 {
-    return (struct resp_login){.user = c->opt.user != NULL ? c->opt.user : variable("SYNAXIS_USER"), .password = password_of(c), .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database};
+    return (struct resp_login){.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"), .password = password_of(c), .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database};
 }
 
 int cli_client(struct cli *c, struct resp_client *client)
@@ -167,10 +183,14 @@ int cli_no_answer(struct cli *c, const struct resp_client *client, enum call_sta
                 c->command->path, client->why, waited_ms);
         return CLI_TIMEOUT;
     }
+    if (client->at_most_once && client->maybe_executed) {
+        fprintf(c->err, "synaxis: %s: %s\n  The reply was lost, so it may have been done or not. Check before you repeat it.\n", c->command->path, client->why);
+        return CLI_NO_QUORUM;
+    }
     fprintf(c->err, "synaxis: %s: no node could be reached (%u tried; the last: %s)\n", c->command->path, client->n_endpoints,
             client->why);
     if (strstr(client->why, ": TLS: ") != NULL) {
-        fprintf(c->err, "  Check --tls, --cacert (the server's authority), and --cert with --cert-key (a client certificate).\n");
+        fprintf(c->err, "  Check --tls, --cacert (the server's authority), --tls-server-name, and --cert with --cert-key (a client certificate).\n");
         return CLI_NO_QUORUM;
     }
     fprintf(c->err, "  Start a cluster (./run, or synaxis server), or name its addresses with --nodes or SYNAXIS_NODES.\n");
@@ -180,6 +200,7 @@ int cli_no_answer(struct cli *c, const struct resp_client *client, enum call_sta
 int cli_ask(struct cli *c, struct resp_client *client, const struct words *w, uint64_t extra_ms, slice_t *reply)
 {
     uint64_t wait_ms = c->opt.timeout_ms + extra_ms;
+    client->at_most_once = command_is_unrepeatable(w->v[0]);
     enum call_status status = extra_ms > 0 ? resp_call_waiting(client, wait_ms, w->v, w->n, reply)
                                            : resp_call(client, now_ms() + wait_ms, w->v, w->n, reply);
     if (status != CALL_OK) {
@@ -200,6 +221,7 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
 {
     uint64_t wait_ms = c->opt.timeout_ms + extra_ms;
     struct timespec pause = {.tv_nsec = 200 * 1000000};
+    client->at_most_once = command_is_unrepeatable(argv[0]);
     for (bool told = c->opt.quiet;; told = true) {
         enum call_status status = resp_call_waiting(client, wait_ms, argv, argc, reply);
         bool again = status != CALL_OK || resp_worth_retrying(*reply), stopped = client->stop != NULL && *client->stop != 0;

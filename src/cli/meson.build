@@ -78,7 +78,6 @@ cli_files = files(
   'queues/queue_notice.c',
   'queues/queue_schedule.c',
   'queues/queue_work.c',
-  'queues/time_zone.c',
   'security/keygen.c',
   'security/keygen_tls.c',
   'security/user_commands.c',
@@ -89,9 +88,7 @@ cli_files = files(
   'terminal/option_warnings.c',
   'terminal/prompt.c',
 )
-schedule_c = custom_target('schedule_lua', input : '../../share/schedule.lua', output : 'schedule_lua.c',
-  command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'schedule_lua', meson.project_version()])
 cli_lib = static_library('cli',
-  cli_files, schedule_c,
+  cli_files,
   include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
 cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, rdb_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])

@@ -1,7 +1,7 @@
 /* synaxis queue create, alter, delete, purge, lag, info, peek, seek, dlq, forget: one question each.
  *
- * Not here: groups (queue_groups.c), list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). Each of these may be asked again without harm, so
- * none carries an id of its own: a topic made twice with the same settings is one topic, a position is set, not moved. */
+ * Not here: groups (queue_groups.c), list (queue_list.c), publish (queue_publish.c), consume (queue_consume.c), tail (queue_tail.c). After a lost reply,
+ * cli_ask resends only the commands that are safe to repeat. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"

@@ -4,16 +4,14 @@
  * failed in any way is closed, never reused: a late reply could be taken for another command's. */
 #include "cli/resp_client.h"
 
+#include "client/dial.h"
+#include "client/reply_scan.h"
 #include "communication/resp.h"
-#include "dns/name_lookup.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -127,61 +125,6 @@ static bool wait_socket(int fd, short what, uint64_t deadline_ms, const volatile
             return true;
         }
     }
-}
-
-static void socket_options(int fd)
-{
-    int on = 1, idle_s = 5, every_s = 2, probes = 3;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &every_s, sizeof every_s);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
-}
-
-static int connect_address(const struct addrinfo *a, uint64_t deadline_ms, int *error)
-{
-    int fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        *error = errno;
-        return -1;
-    }
-    socket_options(fd);
-    *error = connect(fd, a->ai_addr, a->ai_addrlen) == 0 ? 0 : errno;
-    if (*error == EINPROGRESS) {
-        socklen_t len = sizeof *error;
-        *error = ETIMEDOUT;
-        if (wait_socket(fd, POLLOUT, deadline_ms, NULL)) {
-            getsockopt(fd, SOL_SOCKET, SO_ERROR, error, &len);
-        }
-    }
-    if (*error == 0) {
-        return fd;
-    }
-    close(fd);
-    return -1;
-}
-
-int endpoint_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
-{
-    struct name_lookup *lookup = name_lookup_start(e->host, e->port);
-    uint64_t now = now_ms(), left_ms = deadline_ms > now ? deadline_ms - now : 0;
-    bool done = name_lookup_wait(lookup, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX);
-    const struct addrinfo *list = done ? name_lookup_addresses(lookup) : NULL;
-    if (list == NULL) {
-        snprintf(why, why_size, "%s:%u: %s", e->host, e->port, done ? name_lookup_error(lookup) : "the name server does not answer");
-        name_lookup_release(lookup);
-        return -1;
-    }
-    int fd = -1, error = 0;
-    for (const struct addrinfo *a = list; a != NULL && fd < 0; a = a->ai_next) {
-        fd = connect_address(a, deadline_ms, &error);
-    }
-    name_lookup_release(lookup);
-    if (fd < 0) {
-        snprintf(why, why_size, "%s:%u: %s", e->host, e->port, strerror(error));
-    }
-    return fd;
 }
 
 void resp_client_init(struct resp_client *c, const struct endpoint *endpoints, uint32_t n, struct resp_login login)
@@ -362,8 +305,8 @@ bool resp_await_push(struct resp_client *c, uint64_t deadline_ms)
 {
     buf_consume(&c->in, c->reply_len);
     c->reply_len = 0;
-    for (;;) {
-        size_t n = c->in.len > 0 ? resp_reply_size(buf_slice(&c->in)) : 0;
+    for (struct reply_scan scan = {0};;) {
+        size_t n = reply_scan_size(&scan, buf_slice(&c->in));
         if (n > 0 && n != SIZE_MAX && c->in.ptr[0] == '>') {
             take_push(c, n);
             return true;
@@ -384,8 +327,8 @@ bool resp_await_push(struct resp_client *c, uint64_t deadline_ms)
 /* Reads until a whole reply is at the front of in; pushes on the way go to on_push. */
 static enum call_status read_reply(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
 {
-    for (;;) {
-        size_t n = c->in.len > 0 ? resp_reply_size(buf_slice(&c->in)) : 0;
+    for (struct reply_scan scan = {0};;) {
+        size_t n = reply_scan_size(&scan, buf_slice(&c->in));
         if (n == SIZE_MAX) {
             fail(c, "the answer is not RESP: is this a Synaxis RESP port?");
             return CALL_UNREACHABLE;
@@ -424,9 +367,14 @@ static enum call_status greet(struct resp_client *c, uint64_t deadline_ms, slice
     while (password.len > 0 && (password.ptr[password.len - 1] == '\n' || password.ptr[password.len - 1] == '\r')) {
         password.len--; /* a variable that was made from a file; no server has such a password */
     }
-    slice_t hello[] = {SLICE_LIT("HELLO"), SLICE_LIT("3"), SLICE_LIT("AUTH"), slice_str(c->login.user != NULL ? c->login.user : "default"), password};
+    slice_t hello[7] = {SLICE_LIT("HELLO"), SLICE_LIT("3"), SLICE_LIT("AUTH"), slice_str(c->login.user != NULL ? c->login.user : "default"), password};
     const slice_t auth[] = {SLICE_LIT("AUTH"), c->login.user != NULL ? hello[3] : password, password};
-    enum call_status s = !c->login.resp2            ? exchange(c, deadline_ms, hello, c->login.password != NULL ? 5 : 2, reply)
+    uint32_t argc = c->login.password != NULL ? 5 : 2;
+    if (c->login.name != NULL) {
+        hello[argc++] = SLICE_LIT("SETNAME");
+        hello[argc++] = slice_str(c->login.name);
+    }
+    enum call_status s = !c->login.resp2            ? exchange(c, deadline_ms, hello, argc, reply)
                          : c->login.password != NULL ? exchange(c, deadline_ms, auth, c->login.user != NULL ? 3 : 2, reply)
                                                      : CALL_OK;
     uint32_t database = login_database(&c->login, &c->endpoints[c->at]);
@@ -452,7 +400,8 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     if (c->wire.fd >= 0) {
         return CALL_OK;
     }
-    uint64_t began_ms = now_ms(), limit = began_ms + CONNECT_MS;
+    bool resolved = dial_await_name(c->endpoints, c->n_endpoints, c->at, deadline_ms, c->stop);
+    uint64_t began_ms = now_ms(), limit = began_ms + (resolved ? CONNECT_MS : 0);
     c->was_asked = false;
     if (!channel_open(&c->wire, &c->endpoints[c->at], limit < deadline_ms ? limit : deadline_ms, c->why, sizeof c->why)) {
         return CALL_UNREACHABLE;
@@ -531,7 +480,7 @@ static bool should_ask_another(const struct resp_client *c, slice_t reply)
     return c->n_endpoints > 1 && resp_lacks_quorum(reply);
 }
 
-static void leave_node(struct resp_client *c)
+void resp_client_leave(struct resp_client *c)
 {
     resp_client_close(c);
     move_on(c);
@@ -542,7 +491,7 @@ static void after_refusal(struct resp_client *c, uint64_t deadline_ms, uint64_t 
 {
     bool due = now_ms() >= *check_ms;
     if (should_ask_another(c, buf_slice(&c->refusal)) || (due && has_better_node(c, deadline_ms))) {
-        leave_node(c);
+        resp_client_leave(c);
     }
     *check_ms = due ? now_ms() + NODE_WATCH_INTERVAL_MS : *check_ms;
 }
@@ -550,12 +499,13 @@ static void after_refusal(struct resp_client *c, uint64_t deadline_ms, uint64_t 
 /* renew_ms: how long a node that is asked instead of a lost one has; 0: what is left. */
 static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64_t renew_ms, const slice_t *argv, uint32_t argc, slice_t *reply)
 {
-    uint32_t failures = 0;
+    uint32_t failures = 0, grace = 0;
     char tls_refusal[sizeof c->why] = "";
     uint64_t check_ms = now_ms() + NODE_WATCH_INTERVAL_MS;
     buf_clear(&c->refusal);
     c->maybe_executed = false;
     for (;;) {
+        bool resolving = c->wire.fd < 0 && failures > 0 && dial_is_resolving(c->endpoints, c->n_endpoints);
         enum call_status s = attempt_call(c, deadline_ms, argv, argc, reply);
         uint64_t next_ms = now_ms() + RETRY_MS;
         bool is_last = c->at_most_once && c->maybe_executed;
@@ -582,8 +532,11 @@ static enum call_status call(struct resp_client *c, uint64_t deadline_ms, uint64
             if (c->was_asked && renew_ms > 0) {
                 deadline_ms = now_ms() + renew_ms;
             }
+            if (resolving && tls_refusal[0] == '\0') { /* An address has not had its try before its name is known. */
+                grace = failures;
+            }
             bool persists = c->persistent && (c->has_replied || tls_refusal[0] == '\0');
-            if (++failures > c->n_endpoints && !persists) { /* every address once, and the first again: it may have been a stale connection */
+            if (++failures > c->n_endpoints + grace && !persists) { /* every address once, and the first again: it may have been a stale connection */
                 return s;
             }
         }
@@ -636,7 +589,7 @@ static enum call_status pipeline_once(struct resp_client *c, uint64_t deadline_m
         c->reply_len = 0;
     }
     if (cut_off) {
-        leave_node(c);
+        resp_client_leave(c);
     }
     return CALL_OK;
 }

@@ -28,9 +28,6 @@ uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoin
 uint64_t now_ms(void);
 uint64_t now_us(void);
 
-/* Opens a TCP connection (no delay, keep-alive probes). Returns the socket, or -1 with a sentence in why. */
-int endpoint_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size);
-
 enum call_status {
     CALL_OK,          /* a reply is there; it may be an error reply */
     CALL_TIMEOUT,     /* the deadline passed */
@@ -40,6 +37,7 @@ enum call_status {
 /* Borrowed. user NULL: user default; password NULL: nobody logs in. database: UINT32_MAX: the address' own. */
 struct resp_login {
     const char *user, *password;
+    const char *name; /* for CLIENT LIST; may be NULL */
     uint32_t database;
     bool resp2; /* log in with AUTH instead of HELLO 3, which Redis before 6.0 lacks; replies are then RESP2 */
 };
@@ -72,6 +70,9 @@ struct resp_client {
 void resp_client_init(struct resp_client *c, const struct endpoint *endpoints, uint32_t n, struct resp_login login);
 void resp_client_fini(struct resp_client *c);
 void resp_client_close(struct resp_client *c);
+
+/* Closes the connection, so that the next call goes to another address. */
+void resp_client_leave(struct resp_client *c);
 
 /* Discards the last reply, and frees the memory that a large one needed. */
 void resp_client_trim(struct resp_client *c);

@@ -2,6 +2,7 @@
 #include "client/client.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 /* Checks the arguments of a read, and clears its outputs. */
 static enum synaxis_status begin_read(const struct synaxis *client, const char *key, char **value, size_t *len)
@@ -35,10 +36,7 @@ static void words_set(struct words *w, const char *key, slice_t value, uint64_t 
     words_add(w, "SET");
     words_add(w, key);
     words_bytes(w, value);
-    if (ttl_ms > 0) {
-        words_add(w, "PX");
-        words_number(w, ttl_ms);
-    }
+    words_option(w, "PX", ttl_ms);
 }
 
 enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, const void *value, size_t len,
@@ -90,6 +88,12 @@ enum synaxis_status synaxis_cache_get(struct synaxis *client, const char *key, c
     return status;
 }
 
+/* Returns true if the latest request has failed because the cache is full, or the value is too large for it. */
+static bool lacks_room(void)
+{
+    return client_failed_with("LIMIT") || client_failed_with("OOM") || client_failed_with("FULL");
+}
+
 /* Reads the key, waiting while another caller fills it. If it is missing, *value stays NULL, and *token is the fill
  * token, or 0 if there is none, as when others have held the lease for the whole of the client's timeout. */
 static enum synaxis_status lease(struct synaxis *client, const char *key, uint64_t *token, char **value, size_t *len)
@@ -117,7 +121,8 @@ static enum synaxis_status lease(struct synaxis *client, const char *key, uint64
         }
     }
     connection_return(c);
-    if (status == SYNAXIS_REFUSED && client_failed_with("LIMIT")) { /* Only GET returns a value of more than 1 MiB. */
+    /* Only GET returns a value of more than 1 MiB, and a full cache has no room for a lease. */
+    if (status == SYNAXIS_REFUSED && lacks_room()) {
         status = synaxis_cache_get(client, key, value, len);
         return status == SYNAXIS_NOT_FOUND ? SYNAXIS_OK : status;
     }
@@ -150,7 +155,7 @@ static enum synaxis_status fill(struct synaxis *client, const char *key, slice_t
         return SYNAXIS_OK;
     }
     abandon(client, key, token);
-    return client_failed_with("OOM") || client_failed_with("FULL") ? SYNAXIS_OK : status;
+    return lacks_room() ? SYNAXIS_OK : status;
 }
 
 enum synaxis_status synaxis_cache_get_or_fill(struct synaxis *client, const char *key, uint64_t ttl_ms,
@@ -167,6 +172,7 @@ enum synaxis_status synaxis_cache_get_or_fill(struct synaxis *client, const char
     }
     size_t loaded_len = SIZE_MAX;
     char *loaded = load(key, &loaded_len, arg);
+    token = client->pid == getpid() ? token : 0; /* A child that the loader has forked has no connections. */
     if (loaded == NULL) {
         if (token != 0) {
             abandon(client, key, token);

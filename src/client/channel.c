@@ -2,7 +2,7 @@
  * channel_configure_tls must be called before those threads start. */
 #include "client/channel.h"
 
-#include "cli/resp_client.h"
+#include "client/dial.h"
 #include "tls/tls_context.h"
 #include "tls/tls.h"
 #include "utils/assert.h"
@@ -13,7 +13,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 enum { RECV_BYTES = 64 * 1024 };
 
@@ -139,8 +138,6 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
     return st == TLS_FAILED ? tls_why(c->tls) : NULL;
 }
 
-/* Returns true for a loopback host. Its certificate need not name the host: a local connection cannot be intercepted on
- * the network, and certificates seldom list loopback addresses. */
 static bool is_this_machine(const char *host)
 {
     struct in_addr address;
@@ -150,12 +147,12 @@ static bool is_this_machine(const char *host)
 
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
 {
-    *c = (struct channel){.fd = endpoint_connect(e, deadline_ms, why, why_size)};
+    *c = (struct channel){.fd = dial_connect(e, deadline_ms, why, why_size)};
     struct tls_context *tls = e->separate_tls ? e->tls : context;
     if (c->fd < 0 || tls == NULL) {
         return c->fd >= 0;
     }
-    c->tls = tls_dial(tls, e->own || is_this_machine(e->host) ? NULL : e->host);
+    c->tls = tls_dial(tls, tls_context_required_name(tls, e->host, is_this_machine(e->host), e->own));
     const char *failed = run_handshake(c, deadline_ms);
     if (failed != NULL) {
         snprintf(why, why_size, "%s:%u: TLS: %s", e->host, e->port, failed);
@@ -178,7 +175,7 @@ void channel_close(struct channel *c)
         flush(c);
     }
     if (c->fd >= 0) {
-        close(c->fd);
+        dial_close(c->fd);
     }
     tls_destroy(c->tls);
     buf_fini(&c->out);

@@ -2,6 +2,7 @@
  * and retries are in cli/resp_client.c, which the command line uses too. */
 #include "client/client.h"
 
+#include "client/node_url.h"
 #include "tls/tls_context.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -58,6 +59,14 @@ enum synaxis_status client_out_of_memory(void)
 enum synaxis_status client_bad_reply(const char *command)
 {
     return client_fail(SYNAXIS_UNKNOWN, "the reply to %s cannot be read: is this a Synaxis node?", command);
+}
+
+enum synaxis_status client_partly_done(void)
+{
+    struct failure cause = failure;
+    client_fail(SYNAXIS_UNKNOWN, "part of the request may have been executed: %s", cause.text);
+    memcpy(failure.code, cause.code, sizeof failure.code);
+    return SYNAXIS_UNKNOWN;
 }
 
 bool client_failed_with(const char *code)
@@ -119,6 +128,20 @@ enum synaxis_status connection_explain(const struct connection *c, enum request_
 
 /* --- Connections */
 
+uint64_t time_until(uint64_t deadline_ms)
+{
+    uint64_t now = now_ms();
+    return deadline_ms > now ? deadline_ms - now : 0;
+}
+
+bool pause_before_retry(uint64_t deadline_ms)
+{
+    enum { PAUSE_MS = 20 };
+    bool has_time = time_until(deadline_ms) > PAUSE_MS;
+    poll(NULL, 0, has_time ? PAUSE_MS : 0);
+    return has_time;
+}
+
 static void connection_free(struct connection *c)
 {
     resp_client_fini(&c->resp);
@@ -174,7 +197,7 @@ static void share_failover(struct connection *c)
 /* Moves the connection to the node that the client uses now, so that one failover serves all connections. It also
  * discards a connection that the node has closed while it was idle, on which a request would have an unknown outcome.
  */
-static void prepare(struct connection *c)
+void connection_prepare(struct connection *c, enum request_kind kind)
 {
     struct pollfd p = {.fd = c->resp.wire.fd, .events = POLLIN};
     share_failover(c); /* The thread that renews a lock may have moved it. */
@@ -186,6 +209,7 @@ static void prepare(struct connection *c)
         resp_client_close(&c->resp);
         c->resp.at = c->taken_at;
     }
+    c->resp.at_most_once = kind == REQUEST_ONCE && !MUTANT("CLIENT_REPEAT");
 }
 
 enum synaxis_status connection_request(struct connection *c, enum request_kind kind, uint64_t limit_ms,
@@ -197,28 +221,42 @@ enum synaxis_status connection_request(struct connection *c, enum request_kind k
                                LIMIT_LARGE_BYTES);
         }
     }
+    c->resp.maybe_executed = false;
     if (resp_client_is_stopped(&c->resp)) {
         return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
     }
-    prepare(c);
-    c->resp.at_most_once = kind == REQUEST_ONCE && !MUTANT("CLIENT_REPEAT");
+    connection_prepare(c, kind);
     enum call_status status = resp_call(&c->resp, now_ms() + limit_ms, argv, argc, reply);
+    return connection_finish(c, kind, status, *reply);
+}
+
+enum synaxis_status connection_finish(struct connection *c, enum request_kind kind, enum call_status status,
+                                      slice_t reply)
+{
     share_failover(c);
-    if (status == CALL_OK && !resp_is_error(*reply)) {
+    if (status == CALL_OK && !resp_is_error(reply)) {
         return SYNAXIS_OK;
     }
     if (status != CALL_OK && resp_client_is_stopped(&c->resp)) {
         return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
     }
-    return connection_explain(c, kind, status == CALL_OK ? *reply : SLICE_NONE);
+    return connection_explain(c, kind, status == CALL_OK ? reply : SLICE_NONE);
 }
 
 enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc)
 {
-    slice_t reply;
+    return client_query(client, kind, 0, argv, argc, NULL);
+}
+
+enum synaxis_status client_query(struct synaxis *client, enum request_kind kind, uint64_t wait_ms, const slice_t *argv,
+                                 uint32_t argc, struct synaxis_reply **reply)
+{
+    slice_t bytes = SLICE_NONE;
     struct connection *c = connection_take(client);
-    enum synaxis_status status =
-        c != NULL ? connection_request(c, kind, client->timeout_ms, argv, argc, &reply) : client_out_of_memory();
+    enum synaxis_status status = c != NULL
+                                     ? connection_request(c, kind, client->timeout_ms + wait_ms, argv, argc, &bytes)
+                                     : client_out_of_memory();
+    status = status == SYNAXIS_OK ? reply_return(bytes, reply) : status;
     connection_return(c);
     return status;
 }
@@ -246,13 +284,15 @@ static const char *or_variable(const char *given, const char *name)
 static enum synaxis_status configure_tls(struct synaxis *client, const char *nodes, const struct synaxis_options *o)
 {
     struct tls_files files = {.ca = or_variable(o->tls_ca, "SYNAXIS_TLS_CA"),
+                              .server_name = or_variable(o->tls_server_name, "SYNAXIS_TLS_SERVER_NAME"),
                               .cert = o->tls_cert,
                               .key = o->tls_key != NULL ? o->tls_key : o->tls_cert};
     if (o->tls_key != NULL && o->tls_cert == NULL) {
         return client_fail(SYNAXIS_INVALID, "tls_key needs tls_cert");
     }
     enum synaxis_status status = SYNAXIS_OK;
-    if (o->tls || files.ca != NULL || files.cert != NULL || strstr(nodes, "rediss://") != NULL) {
+    if (o->tls || files.ca != NULL || files.cert != NULL || files.server_name != NULL ||
+        strstr(nodes, "rediss://") != NULL) {
         struct buf error = {0};
         client->tls = tls_context_new(TLS_ROLE_DIAL, &files, &error);
         if (client->tls == NULL) {
@@ -273,18 +313,26 @@ static bool copy_login(struct synaxis *client, const char *user, const char *pas
            (password == NULL || (client->login.password = strdup(password)) != NULL);
 }
 
-static enum synaxis_status configure(struct synaxis *client, const char *nodes, const struct synaxis_options *o)
+static enum synaxis_status configure(struct synaxis *client, const char *nodes, const struct synaxis_options *o,
+                                     struct url_login *url)
 {
     char why[300];
     if (nodes == NULL) {
         return client_fail(SYNAXIS_INVALID, "no nodes are given, and SYNAXIS_NODES is not set");
     }
-    /* These would be taken for part of a host name, which nobody might notice until a failover needs that node. */
-    if (strpbrk(nodes, "@ \t\r\n") != NULL) {
-        return client_fail(SYNAXIS_INVALID, "the addresses contain white space or '@': separate them with commas "
-                                            "alone, and pass the user and password as options");
+    /* It would be taken for part of a host name, which nobody might notice until a failover needs that node. */
+    if (strpbrk(nodes, " \t\r\n") != NULL) {
+        return client_fail(SYNAXIS_INVALID, "the addresses contain white space: separate them with commas alone");
     }
-    client->n_endpoints = endpoints_parse(nodes, DEFAULT_PORT, client->endpoints, why, sizeof why);
+    for (const char *p = o->client_name; p != NULL && *p != '\0'; p++) {
+        if (*p <= ' ' || *p > '~') {
+            return client_fail(SYNAXIS_INVALID, "client_name must be printable ASCII without spaces");
+        }
+    }
+    if (o->client_name != NULL && (client->login.name = strdup(o->client_name)) == NULL) {
+        return client_out_of_memory();
+    }
+    client->n_endpoints = node_url_parse(nodes, DEFAULT_PORT, client->endpoints, url, why, sizeof why);
     if (client->n_endpoints == 0) {
         return client_fail(SYNAXIS_INVALID, "%s", why);
     }
@@ -301,7 +349,8 @@ static enum synaxis_status configure(struct synaxis *client, const char *nodes, 
         }
         client->login.database = named != 0 ? named : client->login.database;
     }
-    const char *user = or_variable(o->user, "SYNAXIS_USER"), *password = or_variable(o->password, "SYNAXIS_PASSWORD");
+    const char *user = or_variable(o->user != NULL ? o->user : url->user, "SYNAXIS_USER"),
+               *password = or_variable(o->password != NULL ? o->password : url->password, "SYNAXIS_PASSWORD");
     /* A user without a password still has to log in, or the commands would run as the default user. */
     password = password == NULL && user != NULL ? "" : password;
     return copy_login(client, user, password) ? configure_tls(client, nodes, o) : client_out_of_memory();
@@ -344,8 +393,10 @@ enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_opti
     if (made == NULL) {
         return client_out_of_memory();
     }
-    enum synaxis_status status =
-        configure(made, or_variable(nodes, "SYNAXIS_NODES"), options != NULL ? options : &(struct synaxis_options){0});
+    struct url_login url = {0};
+    enum synaxis_status status = configure(made, or_variable(nodes, "SYNAXIS_NODES"),
+                                           options != NULL ? options : &(struct synaxis_options){0}, &url);
+    url_login_fini(&url);
     if (status == SYNAXIS_OK) { /* Unlike PING, HELLO needs no permission. */
         status = client_request(made, REQUEST_READ, &SLICE_LIT("HELLO"), 1);
     }
@@ -384,6 +435,7 @@ void synaxis_close(struct synaxis *client)
     }
     free((char *)client->login.password);
     free((char *)client->login.user);
+    free((char *)client->login.name);
     tls_context_release(client->tls);
     pthread_mutex_destroy(&client->mutex);
     free(client);

@@ -10,6 +10,7 @@
 #include <pthread.h>
 
 enum { CLIENT_IDLE_MAX = 64, VISIBILITY_MS_MIN = 100 };
+#define DEFAULT_GROUP "workers"
 
 struct synaxis {
     /* These do not change after synaxis_connect. */
@@ -21,7 +22,7 @@ struct synaxis {
     pid_t pid;
 
     pthread_mutex_t mutex; /* Guards the fields below. */
-    uint32_t references;   /* one for the application, and one for each lock */
+    uint32_t references;   /* one for the application, and one for each lock and schedule */
     bool has_replied;      /* A node has accepted this client's TLS settings. */
     uint32_t preferred;    /* the index of the address that the latest failover went to */
     struct connection *idle[CLIENT_IDLE_MAX];
@@ -60,6 +61,15 @@ enum synaxis_status client_out_of_memory(void);
 /* Records that a reply to `command` has the wrong form, so that its outcome is not known. Returns SYNAXIS_UNKNOWN. */
 enum synaxis_status client_bad_reply(const char *command);
 
+/* Adds to this thread's latest failure that part of the call may have had an effect. Returns SYNAXIS_UNKNOWN. */
+enum synaxis_status client_partly_done(void);
+
+/* Returns the time until the deadline, or 0 if it has passed. */
+uint64_t time_until(uint64_t deadline_ms);
+
+/* Pauses briefly, or returns false if that would leave no time for another attempt. */
+bool pause_before_retry(uint64_t deadline_ms);
+
 /* Returns true if the server's code for this thread's latest failure is `code`. */
 bool client_failed_with(const char *code);
 
@@ -84,17 +94,39 @@ void connection_return(struct connection *c);
 enum synaxis_status connection_request(struct connection *c, enum request_kind kind, uint64_t limit_ms,
                                        const slice_t *argv, uint32_t argc, slice_t *reply);
 
+/* These are the steps of connection_request before and after resp_call, for code that uses c->resp itself. */
+void connection_prepare(struct connection *c, enum request_kind kind);
+enum synaxis_status connection_finish(struct connection *c, enum request_kind kind, enum call_status status,
+                                      slice_t reply);
+
 /* Records why a request has failed, and returns its status. `error` is its error reply, or empty if it has none. */
 enum synaxis_status connection_explain(const struct connection *c, enum request_kind kind, slice_t error);
 
 /* Sends a command whose reply is not needed through any connection, within the client's timeout. */
 enum synaxis_status client_request(struct synaxis *client, enum request_kind kind, const slice_t *argv, uint32_t argc);
 
-/* Sends a SET or DEL of one key (guarded_write.c). After SYNAXIS_OK, no abandoned attempt can change the key. */
+/* Does the same with wait_ms more time, and returns the reply as reply_return does. */
+enum synaxis_status client_query(struct synaxis *client, enum request_kind kind, uint64_t wait_ms, const slice_t *argv,
+                                 uint32_t argc, struct synaxis_reply **reply);
+
+/* Sends the transaction of synaxis_message_commit (commit.c). */
+enum synaxis_status connection_commit(struct connection *c, size_t count, const struct synaxis_statement *commands,
+                                      const struct words *acknowledgement, struct synaxis_reply **replies);
+
+/* Sends a SET or DEL of one key, which takes effect at most once (guarded_write.c). */
 enum synaxis_status client_write_key(struct synaxis *client, const struct words *w);
 
 /* Parses a complete reply into one allocation, which the caller frees (command.c). Returns NULL without memory. */
 struct synaxis_reply *reply_parse(slice_t bytes);
+
+/* Parses the reply of a command that was executed into *reply, unless `reply` is NULL. */
+enum synaxis_status reply_return(slice_t bytes, struct synaxis_reply **reply);
+
+/* Checks an application's command, and returns its arguments (command.c). The caller always frees *argv. */
+enum synaxis_status statement_read(const struct synaxis_statement *s, slice_t **argv);
+
+/* Returns SYNAXIS_INVALID if the payload or an option cannot be sent (publish.c). */
+enum synaxis_status publish_check(slice_t payload, const struct synaxis_publish_options *o);
 
 /* Appends the option FENCE if `lock` is not NULL (lock.c). Returns SYNAXIS_LOCK_LOST if the lock may be lost. */
 enum synaxis_status lock_add_fence(struct words *w, struct synaxis_lock *lock);

@@ -1,6 +1,8 @@
 /* Sends an application's own commands, and parses replies into trees (synaxis.h). */
 #include "client/client.h"
 
+#include "utils/limits.h"
+
 #include <stdlib.h>
 
 enum { ARGUMENTS_MAX = 1 << 24 };
@@ -71,6 +73,14 @@ struct synaxis_reply *reply_parse(slice_t bytes)
     return root;
 }
 
+enum synaxis_status reply_return(slice_t bytes, struct synaxis_reply **reply)
+{
+    if (reply != NULL && (*reply = reply_parse(bytes)) == NULL) {
+        return client_fail(SYNAXIS_NO_RESOURCES, "the command was executed, but there is no memory for its reply");
+    }
+    return SYNAXIS_OK;
+}
+
 const struct synaxis_reply *synaxis_reply_field(const struct synaxis_reply *map, const char *key)
 {
     for (size_t i = 0; map != NULL && key != NULL && map->type == SYNAXIS_REPLY_MAP && i < map->count; i += 2) {
@@ -98,26 +108,28 @@ static bool changes_connection(const slice_t *argv, size_t argc)
     return argc > 1 && slice_ieq(argv[0], "CLIENT") && (slice_ieq(argv[1], "REPLY") || slice_ieq(argv[1], "TRACKING"));
 }
 
-static enum synaxis_status send_command(struct synaxis *client, const slice_t *argv, size_t argc,
-                                        const struct synaxis_command_options *o, struct synaxis_reply **reply)
+enum synaxis_status statement_read(const struct synaxis_statement *s, slice_t **argv)
 {
-    if (changes_connection(argv, argc)) {
-        return client_fail(SYNAXIS_INVALID, "%.*s would change a shared connection; use a Redis client for it",
-                           (int)argv[0].len, (const char *)argv[0].ptr);
+    *argv = NULL;
+    if (s->argv == NULL || s->argc == 0 || s->argc > ARGUMENTS_MAX) {
+        return client_fail(SYNAXIS_INVALID, "a command has 1 to %d arguments", ARGUMENTS_MAX);
     }
-    struct connection *c = connection_take(client);
-    if (c == NULL) {
+    slice_t *v = *argv = calloc(s->argc, sizeof *v);
+    if (v == NULL) {
         return client_out_of_memory();
     }
-    slice_t bytes;
-    uint64_t wait_ms = o->wait_ms < UINT64_MAX / 2 ? o->wait_ms : UINT64_MAX / 2;
-    enum synaxis_status status = connection_request(c, o->idempotent ? REQUEST_IDEMPOTENT : REQUEST_ONCE,
-                                                    client->timeout_ms + wait_ms, argv, (uint32_t)argc, &bytes);
-    if (status == SYNAXIS_OK && reply != NULL && (*reply = reply_parse(bytes)) == NULL) {
-        status = client_fail(SYNAXIS_NO_RESOURCES, "the command was executed, but there is no memory for its reply");
+    for (size_t i = 0; i < s->argc; i++) {
+        if (s->argv[i] == NULL || (s->lens != NULL && s->lens[i] > LIMIT_LARGE_BYTES)) {
+            return client_fail(SYNAXIS_INVALID, "argument %zu is NULL, or has more than %d bytes", i,
+                               LIMIT_LARGE_BYTES);
+        }
+        v[i] = slice_of(s->argv[i], s->lens != NULL ? s->lens[i] : strlen(s->argv[i]));
     }
-    connection_return(c);
-    return status;
+    if (changes_connection(v, s->argc)) {
+        return client_fail(SYNAXIS_INVALID, "%.*s would change a shared connection; use a Redis client for it",
+                           (int)v[0].len, (const char *)v[0].ptr);
+    }
+    return SYNAXIS_OK;
 }
 
 enum synaxis_status synaxis_command(struct synaxis *client, size_t argc, const char *const *argv, const size_t *lens,
@@ -130,23 +142,12 @@ enum synaxis_status synaxis_command(struct synaxis *client, size_t argc, const c
     if (status != SYNAXIS_OK) {
         return status;
     }
-    if (argc > ARGUMENTS_MAX) {
-        return client_fail(SYNAXIS_INVALID, "a command has at most %d arguments", ARGUMENTS_MAX);
-    }
-    slice_t *slices = calloc(argc, sizeof *slices);
-    if (slices == NULL) {
-        return client_out_of_memory();
-    }
-    for (size_t i = 0; i < argc && status == SYNAXIS_OK; i++) {
-        if (argv[i] == NULL) {
-            status = client_fail(SYNAXIS_INVALID, "argument %zu is NULL", i);
-        } else {
-            slices[i] = slice_of(argv[i], lens != NULL ? lens[i] : strlen(argv[i]));
-        }
-    }
+    const struct synaxis_command_options *o = options != NULL ? options : &(struct synaxis_command_options){0};
+    slice_t *slices;
+    status = statement_read(&(struct synaxis_statement){argc, argv, lens}, &slices);
     if (status == SYNAXIS_OK) {
-        status =
-            send_command(client, slices, argc, options != NULL ? options : &(struct synaxis_command_options){0}, reply);
+        status = client_query(client, o->idempotent ? REQUEST_IDEMPOTENT : REQUEST_ONCE,
+                              o->wait_ms < UINT64_MAX / 2 ? o->wait_ms : UINT64_MAX / 2, slices, (uint32_t)argc, reply);
     }
     free(slices);
     return status;

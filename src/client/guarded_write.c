@@ -1,16 +1,12 @@
-/* Repeats a write to a key safely (client.h).
+/* Writes a key at most once (client.h).
  *
- * SET and DEL have no IDEM id. A node that was cut off may still execute an attempt that the client has abandoned, and
- * so undo a later write. Every attempt is therefore a transaction that watches the key: once any write has changed the
- * key, the earlier attempts can no longer commit. */
+ * SET and DEL have no IDEM id, so they are not resent after a lost reply. A node that was cut off may still execute the
+ * abandoned attempt, and so undo a later write. The write is therefore a transaction that watches the key: once any
+ * other write has changed the key, it can no longer commit. */
 #include "client/client.h"
 
-#include <poll.h>
-
-enum {
-    GUARDED_BYTES_MAX = 16 * 1024 * 1024, /* A transaction needs copies of its value, here and in the server. */
-    RETRY_PAUSE_MS = 20,
-};
+/* A transaction needs copies of its value, here and in the server. */
+enum { GUARDED_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* The result of one attempt. */
 struct attempt {
@@ -60,15 +56,7 @@ static void commit(struct attempt *a, const struct words *w, uint64_t deadline_m
     }
 }
 
-static uint64_t time_until(uint64_t deadline_ms)
-{
-    uint64_t now = now_ms();
-    return deadline_ms > now ? deadline_ms - now : 0;
-}
-
-/* Makes one attempt. It sets *repeatable unless the write was sent without a guard. */
-static enum synaxis_status write_once(struct connection *c, const struct words *w, uint64_t deadline_ms,
-                                      bool *repeatable)
+static enum synaxis_status write_once(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     slice_t watch[] = {SLICE_LIT("WATCH"), w->v[1]}, reply;
     struct attempt a = {.connection = c};
@@ -78,7 +66,6 @@ static enum synaxis_status write_once(struct connection *c, const struct words *
     } else if (client_failed_with("NOPERM")) {
         a.state = ATTEMPT_UNGUARDABLE;
     }
-    *repeatable = a.state != ATTEMPT_UNGUARDABLE && !a.multi_refused;
     /* After a conflict the write goes without a guard, because a key with many writers could starve a transaction. */
     return a.state == ATTEMPT_UNGUARDABLE
                ? connection_request(c, REQUEST_ONCE, time_until(deadline_ms), w->v, w->n, &reply)
@@ -96,24 +83,9 @@ enum synaxis_status client_write_key(struct synaxis *client, const struct words 
     }
     uint64_t deadline_ms = now_ms() + client->timeout_ms;
     enum synaxis_status status;
-    struct failure unknown = {0};
-    for (;;) {
-        bool repeatable;
-        status = write_once(c, w, deadline_ms, &repeatable);
-        if (status == SYNAXIS_UNKNOWN) {
-            unknown = *client_failure();
-        }
-        bool again = status == SYNAXIS_UNAVAILABLE || (status == SYNAXIS_UNKNOWN && repeatable);
-        if (!again || time_until(deadline_ms) <= RETRY_PAUSE_MS) {
-            break;
-        }
-        poll(NULL, 0, RETRY_PAUSE_MS);
-    }
+    do {
+        status = write_once(c, w, deadline_ms);
+    } while (status == SYNAXIS_UNAVAILABLE && pause_before_retry(deadline_ms));
     connection_return(c);
-    /* The refusal of a retry does not show that an earlier attempt had no effect. */
-    if (status != SYNAXIS_OK && unknown.text[0] != '\0') {
-        *client_failure() = unknown;
-        return SYNAXIS_UNKNOWN;
-    }
     return status;
 }

@@ -11,7 +11,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { DEFAULT_TTL_MS = 30000, TTL_MS_MIN = 100, LOST_RELEASE_MS = 500, RESEND_PAUSE_MS = 20 };
+enum {
+    DEFAULT_TTL_MS = 30000,
+    TTL_MS_MIN = 100,
+    LOST_RELEASE_MS = 500,
+    STOPPED_RELEASE_MS = 3000,
+    RESEND_PAUSE_MS = 20
+};
 
 struct synaxis_lock {
     struct synaxis *client;
@@ -34,6 +40,8 @@ struct synaxis_lock {
 struct acquisition {
     const struct synaxis_lock_options *options;
     const char *owner;
+    const char *value;      /* of a campaign, or NULL */
+    uint32_t permits;       /* of a semaphore, or 0 */
     uint64_t wait_until_ms; /* UINT64_MAX: no limit */
     char idem[17];
     uint64_t first_sent_ms; /* of the request with that id */
@@ -61,13 +69,19 @@ static enum synaxis_status read_grant(struct synaxis_lock *lock, slice_t reply)
 }
 
 /* Sends LOCK.ACQUIRE until it reaches a node. The caller resends it after a lost reply, with the wait that is left. */
-static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct acquisition *a, slice_t *reply)
+static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct acquisition *a, uint64_t limit_ms,
+                                        slice_t *reply)
 {
     struct words w = {.n = 0};
     uint64_t now = now_ms(), wait_ms = a->wait_until_ms > now ? a->wait_until_ms - now : 0;
     words_add(&w, "LOCK.ACQUIRE");
     words_add(&w, lock->name);
-    words_add(&w, a->options->shared ? "SHARED" : "EXCLUSIVE");
+    words_add(&w, a->options->shared || a->permits > 0 ? "SHARED" : "EXCLUSIVE");
+    words_option(&w, "PERMITS", a->permits);
+    if (a->value != NULL) {
+        words_add(&w, "META");
+        words_add(&w, a->value);
+    }
     words_add(&w, "OWNER");
     words_add(&w, a->owner);
     /* Reentrant grants share one TTL, so the renewal of one could shorten the time that another counts on. */
@@ -82,11 +96,11 @@ static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct 
         words_add(&w, "WAIT");
         words_add(&w, "FOREVER");
         wait_ms = UINT64_MAX / 2;
-    } else if (wait_ms > 0) {
-        words_add(&w, "WAIT");
-        words_number(&w, wait_ms);
+    } else if (a->options->wait_ms != SYNAXIS_NO_WAIT) {
+        /* A repeat may take over the place in the queue, and a disconnect withdraws only a request that has WAIT. */
+        words_option(&w, "WAIT", wait_ms > 0 ? wait_ms : 1);
     }
-    return connection_request(lock->connection, REQUEST_ONCE, wait_ms + lock->client->timeout_ms, w.v, w.n, reply);
+    return connection_request(lock->connection, REQUEST_ONCE, wait_ms + limit_ms, w.v, w.n, reply);
 }
 
 /* After a wait or a failover, the TTL may have begun at any time since the request was first sent. A renewal then gives
@@ -114,7 +128,7 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
     begin_request(a);
     for (;;) {
         slice_t reply;
-        enum synaxis_status status = send_acquire(lock, a, &reply);
+        enum synaxis_status status = send_acquire(lock, a, lock->client->timeout_ms, &reply);
         bool unblocked = status == SYNAXIS_REFUSED && client_failed_with("UNBLOCKED");
         uint64_t now = now_ms(), timeout_ms = lock->client->timeout_ms;
         bool has_time = now < timeout_ms || now - timeout_ms < a->wait_until_ms;
@@ -125,6 +139,7 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
             if (status != SYNAXIS_LOCK_LOST) {
                 return status;
             }
+            lock->id[0] = '\0';
             begin_request(a);
         } else if (status == SYNAXIS_LOCK_LOST || (unblocked && a->was_unblocked)) {
             /* An earlier attempt's grant is gone, or the request was withdrawn. Its id keeps that reply. */
@@ -136,6 +151,7 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
         } else if (status == SYNAXIS_UNAVAILABLE && a->maybe_granted) {
             has_time = false;
         } else {
+            a->maybe_granted |= lock->connection->resp.maybe_executed;
             return status;
         }
         if (!has_time) {
@@ -160,12 +176,30 @@ static enum synaxis_status send_release(struct synaxis_lock *lock, uint64_t limi
     return connection_request(lock->connection, REQUEST_IDEMPOTENT, limit_ms, w.v, w.n, &reply);
 }
 
-/* Releases a lock that the caller will not use, so that the next holder need not wait for the TTL. It tries only
- * briefly, because the cluster is probably unreachable, and keeps the failure that was recorded. */
-static void give_back(struct synaxis_lock *lock)
+/* Releases a lock that the caller will not use, so that the next holder need not wait for the TTL. If the acquisition
+ * `a` may have an unseen grant, a repeat fetches it first. The recorded failure is kept. */
+static void give_back(struct synaxis_lock *lock, struct acquisition *a, uint64_t limit_ms)
 {
     struct failure cause = *client_failure();
-    send_release(lock, LOST_RELEASE_MS);
+    if (a != NULL && a->maybe_granted && lock->id[0] == '\0') {
+        slice_t reply;
+        enum synaxis_status status = SYNAXIS_UNKNOWN;
+        uint64_t deadline_ms = now_ms() + limit_ms;
+        a->wait_until_ms = 0;
+        /* A repeat that overtakes the withdrawal of the request waits in its place, and is abandoned in turn. */
+        for (uint64_t each_ms = LOST_RELEASE_MS;
+             (status == SYNAXIS_UNKNOWN || status == SYNAXIS_UNAVAILABLE) && pause_before_retry(deadline_ms);
+             each_ms *= 2) {
+            uint64_t left_ms = time_until(deadline_ms);
+            status = send_acquire(lock, a, each_ms < left_ms ? each_ms : left_ms, &reply);
+        }
+        if (status == SYNAXIS_OK) {
+            read_grant(lock, reply);
+        }
+    }
+    if (lock->id[0] != '\0') {
+        send_release(lock, limit_ms);
+    }
     *client_failure() = cause;
 }
 
@@ -208,12 +242,15 @@ static void lock_free(struct synaxis_lock *lock)
     free(lock);
 }
 
-static enum synaxis_status hold(struct synaxis_lock *lock, const struct synaxis_lock_options *o)
+static enum synaxis_status hold(struct synaxis_lock *lock, const struct synaxis_lock_options *o, uint32_t permits,
+                                const char *value)
 {
     char owner[UNIQUE_NAME_BYTES];
     unique_name("c", owner);
     struct acquisition a = {
         .options = o,
+        .permits = permits,
+        .value = value,
         .owner = o->owner != NULL ? o->owner : owner,
         .wait_until_ms = o->wait_ms == 0 ? UINT64_MAX : now_ms() + (o->wait_ms == SYNAXIS_NO_WAIT ? 0 : o->wait_ms),
     };
@@ -223,14 +260,14 @@ static enum synaxis_status hold(struct synaxis_lock *lock, const struct synaxis_
     if (status == SYNAXIS_OK && !start_threads(lock)) {
         status = client_fail(SYNAXIS_NO_RESOURCES, "cannot start the thread that renews the lock");
     }
-    if (status != SYNAXIS_OK && lock->id[0] != '\0') {
-        give_back(lock);
+    if (status != SYNAXIS_OK && status != SYNAXIS_LOCKED) {
+        give_back(lock, &a, status == SYNAXIS_STOPPED ? STOPPED_RELEASE_MS : LOST_RELEASE_MS);
     }
     return status;
 }
 
-enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *name,
-                                         const struct synaxis_lock_options *options, struct synaxis_lock **lock)
+static enum synaxis_status lock_new(struct synaxis *client, const char *name, uint32_t permits, const char *value,
+                                    const struct synaxis_lock_options *options, struct synaxis_lock **lock)
 {
     const struct synaxis_lock_options *o = options != NULL ? options : &(struct synaxis_lock_options){0};
     if (lock == NULL) {
@@ -258,13 +295,40 @@ enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *nam
     made->released_fd = -1;
     memcpy(made->name, name, strlen(name) + 1);
     made->connection = connection_take(client);
-    status = made->connection != NULL ? hold(made, o) : client_out_of_memory();
+    status = made->connection != NULL ? hold(made, o, permits, value) : client_out_of_memory();
     if (status != SYNAXIS_OK) {
         lock_free(made);
         return status;
     }
     *lock = made;
     return SYNAXIS_OK;
+}
+
+static enum synaxis_status refuse(struct synaxis_lock **lock, const char *why)
+{
+    if (lock != NULL) {
+        *lock = NULL;
+    }
+    return client_fail(SYNAXIS_INVALID, "%s", why);
+}
+
+enum synaxis_status synaxis_lock_acquire(struct synaxis *client, const char *name,
+                                         const struct synaxis_lock_options *options, struct synaxis_lock **lock)
+{
+    return lock_new(client, name, 0, NULL, options, lock);
+}
+
+enum synaxis_status synaxis_semaphore_acquire(struct synaxis *client, const char *name, uint32_t permits,
+                                              const struct synaxis_lock_options *options, struct synaxis_lock **lock)
+{
+    return permits > 0 ? lock_new(client, name, permits, NULL, options, lock) : refuse(lock, "permits is at least 1");
+}
+
+enum synaxis_status synaxis_election_campaign(struct synaxis *client, const char *name, const char *value,
+                                              const struct synaxis_lock_options *options, struct synaxis_lock **lock)
+{
+    return options == NULL || !options->shared ? lock_new(client, name, 0, value, options, lock)
+                                               : refuse(lock, "a campaign cannot be shared");
 }
 
 static bool is_usable(const struct synaxis_lock *lock)
@@ -331,7 +395,7 @@ enum synaxis_status synaxis_lock_release(struct synaxis_lock *lock)
     if (status == SYNAXIS_OK) {
         status = send_release(lock, lock->client->timeout_ms);
     } else {
-        give_back(lock);
+        give_back(lock, NULL, LOST_RELEASE_MS);
     }
     lock_free(lock);
     return status;

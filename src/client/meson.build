@@ -1,5 +1,9 @@
-# Connections, failover, the queue worker and the renewal of locks, which libsynaxis and the command line share.
-client_files = files('alarm_fd.c', 'channel.c', 'client.c', 'command.c', 'node_watch.c', 'words.c', 'worker.c',
+schedule_c = custom_target('schedule_lua', input : '../../share/schedule.lua', output : 'schedule_lua.c',
+  command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'schedule_lua', meson.project_version()])
+
+# Connections, failover, the queue worker, schedules and the renewal of locks, which libsynaxis and the command line share.
+client_files = [schedule_c] + files('alarm_fd.c', 'channel.c', 'client.c', 'command.c', 'commit.c', 'consumer.c', 'dial.c',
+  'node_url.c', 'node_watch.c', 'reply_scan.c', 'scheduler.c', 'time_zone.c', 'words.c', 'worker.c',
   '../cli/lock_keeper.c', '../cli/resp_client.c')
 client_deps = [communication_dep, dns_dep, tls_dep, threads_dep]
 client_lib = static_library('client', client_files, include_directories : src_inc, dependencies : client_deps)
@@ -13,12 +17,12 @@ endif
 # libsynaxis has its own build of what it needs from other folders: with hidden symbols, and without link-time
 # optimisation, so that any compiler can link the static library.
 libsynaxis_files = client_files + files(
-  'cache.c', 'guarded_write.c', 'lock.c', 'publish.c',
+  'cache.c', 'election.c', 'guarded_write.c', 'lock.c', 'publish.c', 'schedule.c', 'topic.c',
   '../communication/resp_read.c', '../communication/resp_write.c',
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',
   '../utils/alloc.c', '../utils/assert.c', '../utils/buf.c', '../utils/database.c', '../utils/text/decimal.c',
-  '../utils/text/decimal_short.c', '../utils/mutant.c', '../utils/number.c',
+  '../utils/text/decimal_short.c', '../utils/hash.c', '../utils/mutant.c', '../utils/number.c',
 )
 libsynaxis_deps = [ssl_dep, crypto_dep, m_dep, threads_dep]
 libsynaxis_objects = static_library('synaxis_objects', libsynaxis_files,

@@ -1,74 +1,218 @@
-/* Publishes messages for libsynaxis (synaxis.h). */
+/* Publishes messages and batches for libsynaxis (synaxis.h). */
 #include "client/client.h"
+
+#include "utils/alloc.h"
+#include "utils/limits.h"
 
 #include <stdlib.h>
 
-enum { PRIORITY_MAX = 3, HEADERS_MAX = 1 << 16 };
+enum {
+    PRIORITY_MAX = 3,
+    HEADERS_MAX = 1 << 16,
+    BATCH_ID_BYTES_MAX = 100, /* leaves room for the indexes of a part and of a message */
+    PART_PAYLOADS_MAX = 1000,
+    PART_BYTES_MAX = 512 * 1024,
+};
 
-/* Sends the command `w` followed by the headers, for which `w` has no room. */
-static enum synaxis_status send_with_headers(struct synaxis *client, const struct words *w,
-                                             const struct synaxis_header *headers, size_t count)
+static const struct synaxis_publish_options DEFAULTS;
+
+enum synaxis_status publish_check(slice_t payload, const struct synaxis_publish_options *o)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (headers == NULL || headers[i].name == NULL || headers[i].value == NULL) {
+    if ((payload.ptr == NULL && payload.len > 0) || payload.len > LIMIT_LARGE_BYTES) {
+        return client_fail(SYNAXIS_INVALID, "the payload is NULL or too long");
+    }
+    if (o->priority > PRIORITY_MAX || o->header_count > HEADERS_MAX) {
+        return client_fail(SYNAXIS_INVALID, "priority is at most %d, and header_count at most %d", PRIORITY_MAX,
+                           HEADERS_MAX);
+    }
+    for (size_t i = 0; i < o->header_count; i++) {
+        if (o->headers == NULL || o->headers[i].name == NULL || o->headers[i].value == NULL) {
             return client_fail(SYNAXIS_INVALID, "header %zu has no name or no value", i);
         }
     }
-    slice_t *argv = calloc(w->n + 3 * count, sizeof *argv);
-    if (argv == NULL) {
+    /* With an empty ID, a retry could add a second message. */
+    return o->id != NULL && o->id[0] == '\0' ? client_fail(SYNAXIS_INVALID, "the message's ID is empty") : SYNAXIS_OK;
+}
+
+/* Sends the `argc` arguments in `head`, followed by the ID and the other options. */
+static enum synaxis_status send_with_options(struct connection *c, uint64_t limit_ms, const slice_t *head,
+                                             uint32_t argc, slice_t id, const struct synaxis_publish_options *o,
+                                             slice_t *reply)
+{
+    struct words w = {.v = {SLICE_LIT("ID"), id}, .n = 2};
+    if (o->key != NULL) {
+        words_add(&w, "KEY");
+        words_add(&w, o->key);
+    }
+    words_option(&w, "PRIORITY", o->priority);
+    words_option(&w, "DELAY", o->delay_ms);
+    enum synaxis_status status = lock_add_fence(&w, o->fence);
+    if (status != SYNAXIS_OK) {
+        return status;
+    }
+    slice_t *argv = memcpy(xcalloc(argc + w.n + 3 * o->header_count, sizeof *argv), head, argc * sizeof *argv);
+    memcpy(argv + argc, w.v, w.n * sizeof *argv);
+    argc += w.n;
+    for (size_t i = 0; i < o->header_count; i++) {
+        argv[argc++] = SLICE_LIT("HEADER");
+        argv[argc++] = slice_str(o->headers[i].name);
+        argv[argc++] = slice_str(o->headers[i].value);
+    }
+    status = connection_request(c, REQUEST_IDEMPOTENT, limit_ms, argv, argc, reply);
+    free(argv);
+    return status;
+}
+
+enum synaxis_status synaxis_queue_publish_id(struct synaxis *client, const char *topic, const void *payload, size_t len,
+                                             const struct synaxis_publish_options *options, char **id)
+{
+    const struct synaxis_publish_options *o = options != NULL ? options : &DEFAULTS;
+    if (id != NULL) {
+        *id = NULL;
+    }
+    enum synaxis_status status = client_check(client, topic, "topic");
+    status = status == SYNAXIS_OK ? publish_check(slice_of(payload, len), o) : status;
+    if (status != SYNAXIS_OK) {
+        return status;
+    }
+    struct connection *c = connection_take(client);
+    if (c == NULL) {
         return client_out_of_memory();
     }
-    uint32_t argc = w->n;
-    memcpy(argv, w->v, w->n * sizeof *argv);
-    for (size_t i = 0; i < count; i++) {
-        argv[argc++] = SLICE_LIT("HEADER");
-        argv[argc++] = slice_str(headers[i].name);
-        argv[argc++] = slice_str(headers[i].value);
+    char random[17];
+    random_id(random);
+    slice_t head[] = {SLICE_LIT("QUEUE.PUBLISH"), slice_str(topic), slice_of(payload, len)}, reply;
+    status = send_with_options(c, client->timeout_ms, head, 3, slice_str(o->id != NULL ? o->id : random), o, &reply);
+    if (status == SYNAXIS_OK && id != NULL) {
+        struct reader r = reader_of(reply);
+        struct resp_value v;
+        if (resp_next(&r, &v) && v.type == RT_BULK) {
+            *id = memcpy(xcalloc(1, v.str.len + 1), v.str.ptr, v.str.len);
+        } else {
+            status = client_bad_reply("QUEUE.PUBLISH");
+        }
     }
-    enum synaxis_status status = client_request(client, REQUEST_IDEMPOTENT, argv, argc);
-    free(argv);
+    connection_return(c);
     return status;
 }
 
 enum synaxis_status synaxis_queue_publish(struct synaxis *client, const char *topic, const void *payload, size_t len,
                                           const struct synaxis_publish_options *options)
 {
-    const struct synaxis_publish_options *o = options != NULL ? options : &(struct synaxis_publish_options){0};
+    return synaxis_queue_publish_id(client, topic, payload, len, options, NULL);
+}
+
+/* --- Batches */
+
+struct batch {
+    struct connection *connection;
+    const struct synaxis_publish_options *options;
+    const char *topic, *id, *const *payloads;
+    const size_t *lens;
+    size_t count, done;
+    struct buf ids; /* the result so far, as a reply */
+    bool maybe_stored;
+};
+
+static slice_t payload_at(const struct batch *b, size_t i)
+{
+    return b->lens != NULL ? slice_of(b->payloads[i], b->lens[i]) : slice_str(b->payloads[i]);
+}
+
+/* Reads the results for `count` messages, and keeps their IDs if all were stored. Returns SYNAXIS_UNAVAILABLE if the
+ * command should be resent. */
+static enum synaxis_status read_results(struct batch *b, slice_t reply, uint32_t count)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value v;
+    if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != count) {
+        return client_bad_reply("QUEUE.PUBLISHBATCH");
+    }
+    slice_t results = slice_of(r.p, reader_left(&r));
+    enum synaxis_status status = SYNAXIS_OK;
+    b->maybe_stored |= b->connection->resp.maybe_executed;
+    for (slice_t rest = results; resp_next(&r, &v); rest = slice_of(r.p, reader_left(&r))) {
+        b->maybe_stored |= v.type != RT_ERROR || slice_ieq(resp_error_word(rest), "UNCERTAIN");
+        if (v.type == RT_ERROR && (status == SYNAXIS_OK || status == SYNAXIS_UNAVAILABLE)) {
+            status = connection_explain(b->connection, REQUEST_READ, rest);
+        }
+    }
+    if (status == SYNAXIS_OK) {
+        buf_append_slice(&b->ids, results);
+        b->done += count;
+    } else if (client_failed_with("NOQUORUM")) {
+        resp_client_leave(&b->connection->resp);
+    }
+    return status;
+}
+
+/* Publishes as many of the remaining payloads as fit into one command. */
+static enum synaxis_status publish_part(struct batch *b)
+{
+    slice_t head[3 + PART_PAYLOADS_MAX], reply;
+    uint32_t n = 0;
+    for (size_t bytes = 0; n < PART_PAYLOADS_MAX && b->done + n < b->count; n++) {
+        head[3 + n] = payload_at(b, b->done + n);
+        bytes += head[3 + n].len;
+        if (n > 0 && bytes > PART_BYTES_MAX) {
+            break;
+        }
+    }
+    struct words w = {.v = {SLICE_LIT("QUEUE.PUBLISHBATCH"), slice_str(b->topic)}, .n = 2};
+    words_number(&w, n);
+    memcpy(head, w.v, 3 * sizeof *head);
+    struct buf id = {0};
+    buf_printf(&id, "%s/%zu", b->id, b->done);
+    uint64_t deadline_ms = now_ms() + b->connection->client->timeout_ms;
+    enum synaxis_status status;
+    do {
+        status =
+            send_with_options(b->connection, time_until(deadline_ms), head, 3 + n, buf_slice(&id), b->options, &reply);
+        status = status == SYNAXIS_OK ? read_results(b, reply, n) : status;
+    } while (status == SYNAXIS_UNAVAILABLE && pause_before_retry(deadline_ms));
+    buf_fini(&id);
+    return status == SYNAXIS_OK || status == SYNAXIS_UNKNOWN || !b->maybe_stored ? status : client_partly_done();
+}
+
+enum synaxis_status synaxis_queue_publish_batch(struct synaxis *client, const char *topic, size_t count,
+                                                const char *const *payloads, const size_t *lens,
+                                                const struct synaxis_publish_options *options,
+                                                struct synaxis_reply **ids)
+{
+    const struct synaxis_publish_options *o = options != NULL ? options : &DEFAULTS;
+    struct batch b = {.options = o, .topic = topic, .payloads = payloads, .lens = lens, .count = count};
+    if (ids != NULL) {
+        *ids = NULL;
+    }
     enum synaxis_status status = client_check(client, topic, "topic");
+    for (size_t i = 0; i < count && status == SYNAXIS_OK; i++) {
+        if (count > INT32_MAX || payloads == NULL || payloads[i] == NULL) {
+            return client_fail(SYNAXIS_INVALID, "payload %zu is NULL, or there are too many", i);
+        }
+        if (payload_at(&b, i).len > LIMIT_VALUE_BYTES) {
+            return client_fail(SYNAXIS_INVALID, "payload %zu has more than %d bytes", i, LIMIT_VALUE_BYTES);
+        }
+        status = publish_check(payload_at(&b, i), o);
+    }
     if (status != SYNAXIS_OK) {
         return status;
     }
-    if (payload == NULL && len > 0) {
-        return client_fail(SYNAXIS_INVALID, "the payload is NULL");
+    if (o->id != NULL && strlen(o->id) > BATCH_ID_BYTES_MAX) {
+        return client_fail(SYNAXIS_INVALID, "the ID of a batch has at most %d bytes", BATCH_ID_BYTES_MAX);
     }
-    if (o->priority > PRIORITY_MAX || o->header_count > HEADERS_MAX) {
-        return client_fail(SYNAXIS_INVALID, "priority is at most %d, and header_count at most %d", PRIORITY_MAX,
-                           HEADERS_MAX);
+    b.connection = connection_take(client);
+    if (b.connection == NULL) {
+        return client_out_of_memory();
     }
-    /* With an empty ID, a retry could add a second message. */
-    if (o->id != NULL && o->id[0] == '\0') {
-        return client_fail(SYNAXIS_INVALID, "the message's ID is empty");
+    char random[17];
+    random_id(random);
+    b.id = o->id != NULL ? o->id : random;
+    resp_array(&b.ids, (uint32_t)count);
+    while (status == SYNAXIS_OK && b.done < count) {
+        status = publish_part(&b);
     }
-    char id[17];
-    struct words w = {.n = 0};
-    random_id(id);
-    words_add(&w, "QUEUE.PUBLISH");
-    words_add(&w, topic);
-    words_bytes(&w, slice_of(payload, len));
-    words_add(&w, "ID");
-    words_add(&w, o->id != NULL ? o->id : id);
-    if (o->key != NULL) {
-        words_add(&w, "KEY");
-        words_add(&w, o->key);
-    }
-    if (o->priority > 0) {
-        words_add(&w, "PRIORITY");
-        words_number(&w, o->priority);
-    }
-    if (o->delay_ms > 0) {
-        words_add(&w, "DELAY");
-        words_number(&w, o->delay_ms);
-    }
-    status = lock_add_fence(&w, o->fence);
-    return status == SYNAXIS_OK ? send_with_headers(client, &w, o->headers, o->header_count) : status;
+    status = status == SYNAXIS_OK ? reply_return(buf_slice(&b.ids), ids) : status;
+    buf_fini(&b.ids);
+    connection_return(b.connection);
+    return status;
 }

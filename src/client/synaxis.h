@@ -188,7 +188,7 @@ typedef char *synaxis_loader(const char *key, size_t *len, void *arg);
 
 /* Reads `key` as synaxis_cache_get() does. If it is missing, one caller in the cluster runs `load` on its own thread
  * and stores the result for ttl_ms (0: without limit), while the others wait for it. A loaded value is returned even if
- * it is not stored, because the key was written meanwhile or the cluster is full or has become unavailable. */
+ * it is not stored, because it is too large, the key was written meanwhile, or the cluster is full or unavailable. */
 enum synaxis_status synaxis_cache_get_or_fill(struct synaxis *client, const char *key, uint64_t ttl_ms,
                                               synaxis_loader *load, void *arg, char **value, size_t *len);
 
@@ -235,7 +235,7 @@ enum synaxis_status synaxis_queue_publish_id(struct synaxis *client, const char 
 
 /* Publishes `count` messages with the same options. `lens` has the length of each payload, or is NULL if all are C
  * strings. *ids is an array of the messages' IDs, which the caller frees; `ids` may be NULL. A batch is not atomic:
- * after SYNAXIS_UNKNOWN any part may be stored, and repeating the call with the same `id` adds only the rest. */
+ * after SYNAXIS_UNKNOWN any part may be stored, and a repeat with the same `id` (up to 100 bytes) adds the rest. */
 enum synaxis_status synaxis_queue_publish_batch(struct synaxis *client, const char *topic, size_t count,
                                                 const char *const *payloads, const size_t *lens,
                                                 const struct synaxis_publish_options *options,
@@ -269,8 +269,6 @@ struct synaxis_message {
     size_t header_count;
     uint64_t deliveries; /* 1 the first time */
     char reason[256];    /* A handler that fails may write why, which is kept with a dead letter. */
-    /* A handler that returns SYNAXIS_RETRY may replace the topic's backoff with this delay, or with SYNAXIS_NO_WAIT. */
-    uint64_t retry_delay_ms;
 };
 
 /* What a handler has done with its message. */
@@ -312,6 +310,10 @@ bool synaxis_message_lost(const struct synaxis_message *message);
 /* Waits until the message may be lost, for at most timeout_ms. Returns synaxis_message_lost(). */
 bool synaxis_message_wait_lost(const struct synaxis_message *message, uint64_t timeout_ms);
 
+/* Chooses a delay of up to a year in place of the topic's backoff, and returns SYNAXIS_RETRY for the handler to return.
+ * The delivery counts as failed. */
+enum synaxis_outcome synaxis_message_retry_after(struct synaxis_message *message, uint64_t delay_ms);
+
 /* One command of a transaction, with arguments as for synaxis_command(). */
 struct synaxis_statement {
     size_t argc;
@@ -322,6 +324,7 @@ struct synaxis_statement {
 /* Runs `count` commands and acknowledges the message in one transaction, so that they take effect once however often it
  * is delivered. A handler may call this once. After SYNAXIS_OK its outcome is ignored, and after any other result
  * SYNAXIS_DONE counts as SYNAXIS_RETRY. A lost delivery gives SYNAXIS_REFUSED with the code STALERECEIPT.
+ * To commit with keys, a topic needs one partition or a {tag} in its name.
  * *replies, which the caller frees, has an element for each command; `replies` may be NULL. As in Redis, a command that
  * fails has an error as its element, and does not undo the others. */
 enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,

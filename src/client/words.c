@@ -1,6 +1,7 @@
 /* Builds the arguments of a command, and the random IDs in them (words.h). */
 #include "client/words.h"
 
+#include "client/synaxis.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -25,6 +26,43 @@ void words_number(struct words *w, uint64_t v)
     syn_assert(w->n < WORDS_MAX);
     snprintf(w->text[w->n], sizeof w->text[0], "%" PRIu64, v);
     words_add(w, w->text[w->n]);
+}
+
+void words_option(struct words *w, const char *name, uint64_t v)
+{
+    if (v != 0) {
+        words_add(w, name);
+        words_number(w, v);
+    }
+}
+
+void words_pause(struct words *w, const char *name, uint64_t ms)
+{
+    if (ms != 0) {
+        words_add(w, name);
+        words_number(w, ms == SYNAXIS_NO_WAIT ? 0 : ms);
+    }
+}
+
+void words_group(struct words *w, const char *command, const char *topic, const char *group)
+{
+    w->n = 0;
+    words_add(w, command);
+    words_add(w, topic);
+    words_add(w, "GROUP");
+    words_add(w, group);
+}
+
+bool command_is_unrepeatable(slice_t name)
+{
+    static const char *const names[] = {"SET",        "DEL",          "XTRIM",        "QUEUE.PURGE",   "QUEUE.DELETE",
+                                        "QUEUE.SEEK", "QUEUE.FORGET", "QUEUE.CANCEL", "QUEUE.REDRIVE", "QUEUE.DISCARD"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (slice_ieq(name, names[i])) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void words_idem(struct words *w)

@@ -18,6 +18,18 @@ void words_add(struct words *w, const char *s);
 void words_bytes(struct words *w, slice_t bytes);
 void words_number(struct words *w, uint64_t v);
 
+/* Appends a name and a number, unless that is 0. */
+void words_option(struct words *w, const char *name, uint64_t v);
+
+/* Does the same for a pause, where SYNAXIS_NO_WAIT stands for an explicit 0. */
+void words_pause(struct words *w, const char *name, uint64_t ms);
+
+/* Sets `w` to the beginning of a command for a consumer group. */
+void words_group(struct words *w, const char *command, const char *topic, const char *group);
+
+/* Returns true for a write that has no ID, and whose repeat could undo or affect what other clients did meanwhile. */
+bool command_is_unrepeatable(slice_t name);
+
 /* Appends IDEM and a new ID, which makes it safe to repeat the command. */
 void words_idem(struct words *w);
 

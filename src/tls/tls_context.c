@@ -227,8 +227,12 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
     *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()),
                               .memory = tls_memory_bio_new(),
                               .refs = 1,
+                              .has_ca_file = is_set(f->ca),
                               .any_host = role == TLS_ROLE_PEERS || f->skip_verify};
     syn_assert(x->ctx != NULL);
+    if (is_set(f->server_name)) {
+        buf_append(&x->server_name, f->server_name, strlen(f->server_name) + 1);
+    }
     if (!load(x->ctx, role, f, error)) {
         tls_context_release(x);
         return NULL;
@@ -239,12 +243,22 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
     return x;
 }
 
+const char *tls_context_required_name(const struct tls_context *x, const char *host, bool is_loopback, bool is_own_node)
+{
+    if (x->server_name.len > 0) {
+        return (const char *)x->server_name.ptr;
+    }
+    bool exempt = x->has_ca_file ? is_loopback || is_own_node : is_own_node && SSL_CTX_get0_certificate(x->ctx) != NULL;
+    return exempt ? NULL : host;
+}
+
 void tls_context_release(struct tls_context *x)
 {
     if (x != NULL && --x->refs == 0) {
         SSL_CTX_free(x->ctx);
         sk_X509_pop_free(x->authorities, X509_free);
         BIO_meth_free(x->memory);
+        buf_fini(&x->server_name);
         free(x);
     }
 }

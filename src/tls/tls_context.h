@@ -22,7 +22,8 @@ struct tls_files {
     const char *cert, *key; /* may be NULL or empty only for TLS_ROLE_DIAL */
     const char *ca;         /* NULL or empty selects the system's CAs */
     enum tls_client_auth client_auth;
-    bool skip_verify; /* for TLS_ROLE_DIAL: accept any server certificate */
+    bool skip_verify;        /* for TLS_ROLE_DIAL: accept any server certificate */
+    const char *server_name; /* for TLS_ROLE_DIAL: see tls_context_required_name; may be NULL */
 };
 
 /* The kinds of certificate that a server depends on. */
@@ -49,6 +50,11 @@ struct tls_chain {
 struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *f, struct buf *error);
 /* Drops one reference, and frees the context with the last one. `x` may be NULL. */
 void tls_context_release(struct tls_context *x);
+/* Returns the name that the certificate of `host` must have: the configured server name, or else `host`. Without a
+ * server name, it returns NULL for a loopback host with the caller's own CA, and for the node whose settings supplied
+ * the context's CA or certificate. */
+const char *tls_context_required_name(const struct tls_context *x, const char *host, bool is_loopback,
+                                      bool is_own_node);
 /* Returns the certificates that the context depends on; the result belongs to `x`. Handshakes update it, so only the
  * thread that runs them may read it. With TLS_ROLE_DIAL no part is present. */
 const struct tls_chain *tls_context_chain(const struct tls_context *x);

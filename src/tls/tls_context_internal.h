@@ -14,6 +14,8 @@ struct tls_context {
     BIO_METHOD *memory;    /* the BIO method that connections use (tls.c) */
     _Atomic uint32_t refs; /* atomic because connections are opened on several threads */
     bool any_host;         /* true if tls_dial does not check the certificate's host name */
+    bool has_ca_file;
+    struct buf server_name; /* with a NUL; empty if there is none */
     struct tls_chain chain;
     STACK_OF(X509) * authorities; /* the trusted certificates; NULL with TLS_ROLE_DIAL */
 };

@@ -5,6 +5,7 @@ cli_tests = {
   'cli_bench_cache' : files('test_bench_cache.c', 'fake_server.c'),
   'cli_bench_queue' : files('test_bench_queue.c', 'fake_server.c'),
   'cli_cache_commands' : files('test_cache_commands.c', 'fake_server.c'),
+  'cli_client_parts' : files('test_client_parts.c', 'fake_server.c'),
   'cli_commands' : files('test_commands.c', 'fake_server.c'),
   'cli_lock_run' : files('test_lock_run.c', 'fake_server.c'),
   'cli_queue_commands' : files('test_queue_commands.c', 'fake_server.c'),

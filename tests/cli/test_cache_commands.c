@@ -160,17 +160,17 @@ static void conditions_and_times_are_sent(void **state)
     expect("cache set k w --xx --nx", CLI_USAGE, "", "exclude each other");
 }
 
-static void a_condition_is_not_asked_twice(void **state)
+static void a_set_is_not_sent_twice(void **state)
 {
     (void)state;
     uint16_t ports[] = {fake_server_port(server), fake_server_port(server), 0};
     store.close_sets = true;
-    static const struct { const char *words; bool again; } cases[] = {{"cache set k v --nx --timeout 500", false}, {"cache set k v --timeout 500", true}};
+    static const char *const cases[] = {"cache set k v --nx --timeout 10m", "cache set k v --timeout 10m"};
     for (uint32_t i = 0; i < 2; i++) {
         store.sets = 0;
-        struct fake_output o = fake_run(ports, cases[i].words);
+        struct fake_output o = fake_run(ports, cases[i]);
         assert_int_not_equal(o.code, CLI_OK);
-        assert_int_equal(store.sets > 1, cases[i].again);
+        assert_int_equal(store.sets, 1);
         fake_output_free(&o);
     }
 }
@@ -212,7 +212,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_value_is_written_as_it_is, open_store, close_store),
         cmocka_unit_test_setup_teardown(conditions_and_times_are_sent, open_store, close_store),
-        cmocka_unit_test_setup_teardown(a_condition_is_not_asked_twice, open_store, close_store),
+        cmocka_unit_test_setup_teardown(a_set_is_not_sent_twice, open_store, close_store),
         cmocka_unit_test_setup_teardown(standard_input_is_a_value, open_store, close_store),
         cmocka_unit_test_setup_teardown(the_rest_is_shown, open_store, close_store),
     };

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <synaxis.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -191,6 +192,16 @@ static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
         await_file(m->payload);
         dprintf(1, "!finished %d\n", synaxis_message_lost(m));
     }
+    if (strcmp(m->payload, "exit") == 0) {
+        pthread_exit(NULL);
+    }
+    if (strcmp(m->payload, "invalid") == 0) {
+        return (enum synaxis_outcome) - 1;
+    }
+    if (strcmp(m->payload, "commit") == 0) {
+        struct synaxis_statement increment = {2, (const char *[]){"INCR", "n"}, NULL};
+        dprintf(1, "!%s\n", STATUS[synaxis_message_commit(m, 1, &increment, NULL)]);
+    }
     if (strcmp(m->payload, "poison") == 0) {
         snprintf(m->reason, sizeof m->reason, "it is poison");
         return SYNAXIS_FATAL;
@@ -203,6 +214,7 @@ static void do_work(void)
     struct synaxis_work_options o = {.group = text("group"),
                                      .concurrency = (uint32_t)number("concurrency"),
                                      .visibility_ms = number("visibility"),
+                                     .time_limit_ms = number("limit"),
                                      .stop = &stop};
     report(synaxis_queue_work(client, words[1], handle, NULL, &o), "");
 }
@@ -271,14 +283,24 @@ static void do_threads(void)
     do_get();
 }
 
-/* A child reports what it can do with its parent's client and lock. */
+static int count_connections(void)
+{
+    int found = 0;
+    for (int fd = STDERR_FILENO + 1; fd < 1024; fd++) {
+        struct stat status;
+        found += fstat(fd, &status) == 0 && S_ISSOCK(status.st_mode);
+    }
+    return found;
+}
+
+/* A child reports what it can do with its parent's client and lock, and how many connections it has. */
 static void do_fork(void)
 {
     pid_t child = fork();
     if (child == 0) {
         enum synaxis_status set = synaxis_cache_set(client, "k", "v", 1, NULL);
         bool lost = synaxis_lock_lost(lock);
-        dprintf(1, "OK %s %d %s\n", STATUS[set], lost, STATUS[synaxis_lock_release(lock)]);
+        dprintf(1, "OK %s %d %s %d\n", STATUS[set], lost, STATUS[synaxis_lock_release(lock)], count_connections());
         synaxis_close(client);
         _exit(0);
     }
@@ -291,11 +313,27 @@ static void do_misuse(void)
     char *value;
     struct synaxis *other;
     struct synaxis_lock *none;
+    struct synaxis_schedule *schedule;
     const enum synaxis_status results[] = {
         synaxis_connect("", NULL, &other),
         synaxis_connect("127.0.0.1:99999", NULL, &other),
         synaxis_connect("127.0.0.1:1, 127.0.0.1:2", NULL, &other),
-        synaxis_connect("redis://ann:secret@127.0.0.1:1", NULL, &other),
+        synaxis_connect("ann:secret@127.0.0.1:1", NULL, &other),
+        synaxis_connect("127.0.0.1:1", &(struct synaxis_options){.client_name = "a b"}, &other),
+        synaxis_semaphore_acquire(client, "a", 0, NULL, &none),
+        synaxis_election_campaign(client, "a", "v", &(struct synaxis_lock_options){.shared = true}, &none),
+        synaxis_election_leader(client, "a", NULL),
+        synaxis_queue_create(client, NULL, NULL),
+        synaxis_queue_publish_batch(client, "a", 2, (const char *[]){"x", NULL}, NULL, NULL, NULL),
+        synaxis_queue_cancel(client, "a", 1, NULL, NULL),
+        synaxis_queue_redrive(client, "a", NULL, 1, NULL, NULL),
+        synaxis_queue_dead_letters(client, "a", NULL, 0, NULL),
+        synaxis_queue_discard_dead_letters(client, NULL, NULL, NULL),
+        synaxis_queue_schedule(client, "a", "b", NULL, &schedule),
+        synaxis_queue_schedule(client, "a", "b", &(struct synaxis_schedule_options){.cron = "@daily", .tz = "Mars"},
+                               &schedule),
+        synaxis_queue_unschedule(client, "a", NULL),
+        synaxis_message_commit(NULL, 0, NULL, NULL),
         synaxis_connect("127.0.0.1:1", NULL, NULL),
         synaxis_connect("127.0.0.1:1", &(struct synaxis_options){.database = 16}, &other),
         synaxis_connect("127.0.0.1:1", &(struct synaxis_options){.timeout_ms = 100001}, &other),

@@ -14,7 +14,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "client/channel.h"
-#include "cli/resp_client.h"
+#include "client/dial.h"
 #include "communication/resp.h"
 
 #include <errno.h>
@@ -132,7 +132,10 @@ static _Thread_local bool in_command;
 __typeof__(channel_open) __wrap_channel_open;
 __typeof__(channel_send) __wrap_channel_send;
 __typeof__(channel_recv) __wrap_channel_recv;
-__typeof__(endpoint_connect) __wrap_endpoint_connect;
+__typeof__(dial_await_name) __wrap_dial_await_name;
+__typeof__(dial_is_resolving) __wrap_dial_is_resolving;
+__typeof__(dial_connect) __wrap_dial_connect;
+__typeof__(dial_close) __wrap_dial_close;
 __typeof__(clock_gettime) __wrap_clock_gettime, __real_clock_gettime;
 __typeof__(clock_nanosleep) __wrap_clock_nanosleep;
 __typeof__(nanosleep) __wrap_nanosleep, __real_nanosleep;
@@ -181,7 +184,25 @@ ssize_t __wrap_channel_recv(struct channel *c, struct buf *in)
     return (ssize_t)len;
 }
 
-int __wrap_endpoint_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
+bool __wrap_dial_await_name(const struct endpoint *endpoints, uint32_t n, uint32_t at, uint64_t deadline_ms,
+                            const volatile sig_atomic_t *stop)
+{
+    (void)endpoints, (void)n, (void)at, (void)deadline_ms, (void)stop;
+    return true;
+}
+
+bool __wrap_dial_is_resolving(const struct endpoint *endpoints, uint32_t n)
+{
+    (void)endpoints, (void)n;
+    return false;
+}
+
+void __wrap_dial_close(int fd)
+{
+    close(fd);
+}
+
+int __wrap_dial_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
 {
     (void)e, (void)deadline_ms, (void)why, (void)why_size;
     abort();

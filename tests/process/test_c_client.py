@@ -1,4 +1,5 @@
 """Tests libsynaxis against real nodes. test_c_worker.py tests its queue worker."""
+import os
 import pathlib
 import re
 import signal
@@ -7,7 +8,7 @@ import time
 
 from c_client import Driver, addresses, build_shop, fault, faulty_cluster, freeze, install_library, leader_first, output, single_node, waiters
 from delaying_relay import DelayingRelay
-from harness import ROOT, acquire, blocked, retry, tls_settings, wait_for
+from harness import BINARY, ROOT, acquire, blocked, retry, tls_settings, wait_for
 from pausing_relay import PausingRelay
 from queue_help import nothing, take
 
@@ -91,7 +92,7 @@ def test_threads_share_a_client_but_a_forked_child_does_not():
     with single_node() as (node, _), Driver(node) as app:
         assert app.ok('threads counter times=10') == '80'
         app.ok('lock job')
-        assert app.ok('fork') == 'INVALID 1 INVALID'
+        assert app.ok('fork') == 'INVALID 1 INVALID 0'
         app.ok('release')
 
 
@@ -268,7 +269,7 @@ def test_an_abandoned_attempt_does_not_undo_a_later_write():
     with single_node() as (node, client):
         for command, call in (b'SET', 'set k old'), (b'DEL', 'delete k'):
             with DelayingRelay(node.resp, command) as relay, Driver(relay, node) as app:
-                app.ok(call)
+                app.expect('UNKNOWN', call)
                 app.ok('set k new')
                 relay.deliver()
                 assert client.cmd('GET', 'k') == 'new'
@@ -312,6 +313,17 @@ def test_tls():
         app.ok(f'{connect} cert={keys}/client.crt key={keys}/client.key')
         assert app.ok('get large') == 'size=1500000' and app.ok('threads counter times=2') == '16'
         app.expect('DENIED', connect)
+
+
+def test_the_command_line_takes_a_server_name_and_a_password_in_the_url():
+    with single_node(tls=True, env={'REQUIREPASS': 'p@ss'}) as (node, _):
+        def run(*options, **env):
+            command = [BINARY, 'cache', 'del', 'k', '--nodes', f'rediss://:p%40ss@{addresses(node)}', '--timeout', '60s', *options]
+            return subprocess.run(command, env={**os.environ, 'SSL_CERT_FILE': node.env['TLS_CA'], **env}, capture_output=True, text=True, check=False)
+
+        assert run('--tls-server-name', node.name, SYNAXIS_TLS_SERVER_NAME='other').returncode == 0
+        for refused in run(SYNAXIS_TLS_SERVER_NAME='other'), run('--cacert', node.env['TLS_CA'], '--tls-server-name', 'other'):
+            assert 'not trusted' in refused.stderr and 'p%40ss' not in refused.stderr, refused
 
 
 def test_the_installed_library_links_shared_and_static():

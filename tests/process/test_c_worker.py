@@ -3,7 +3,7 @@ import pathlib
 import signal
 
 from c_client import FAULTS, Driver, fault, faulty_cluster, freeze, leader_first, single_node
-from harness import retry, wait_for
+from harness import blocked, retry, wait_for
 from pausing_relay import PausingRelay
 from queue_help import dead, lag, publish
 
@@ -29,6 +29,45 @@ def test_messages_are_acknowledged_retried_or_given_up():
         stop(app)
         assert [(letter['payload'], letter['reason']) for letter in dead(client, 'jobs', 'workers')] == [('poison', 'it is poison')]
         assert app.events.empty()
+
+
+def test_a_handler_that_ends_its_thread_or_returns_no_outcome_has_failed():
+    with single_node() as (node, client), Driver(node) as app:
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'MAXDELIVER', 1, 'VISIBILITY', 3600000)
+        app.send('work jobs')
+        for payload in 'exit', 'invalid', 'exit':
+            publish(client, 'jobs', payload)
+            assert app.event() == f'job {payload} 1 - -'
+        stop(app)
+        reasons = [letter['reason'].removeprefix('the handler ') for letter in dead(client, 'jobs', 'workers')]
+        assert reasons == ['ended its thread', 'returned an invalid outcome', 'ended its thread'], reasons
+
+
+def test_a_worker_replaces_a_hung_handler_but_does_not_return_before_it():
+    with single_node() as (node, client), Driver(node) as app:
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'MAXDELIVER', 1)
+        app.send('work jobs visibility=100 limit=1')
+        for payload in str(gate_of(node)), 'next':
+            publish(client, 'jobs', payload)
+            assert app.event() == f'job {payload} 1 - -'
+        app.stop()
+        wait_for('the idle consumer to stop', lambda: blocked(node) == 0)
+        assert app.results.empty()
+        gate_of(node).touch()
+        app.result()
+        assert app.events.get_nowait() == 'finished 1'
+
+
+def test_a_commit_writes_nothing_if_transactions_are_forbidden():
+    with single_node() as (node, client):
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'MAXDELIVER', 1, 'VISIBILITY', 3600000)
+        client.cmd('ACL', 'SETUSER', 'ann', 'on', '>secret', '~*', '+@all', '-multi')
+        with Driver(node, options='user=ann password=secret') as app:
+            app.ok('publish jobs commit')
+            app.send('work jobs')
+            assert [app.event(), app.event()] == ['job commit 1 - -', 'DENIED']
+            stop(app)
+        assert client.cmd('GET', 'n') is None and dead(client, 'jobs', 'workers')[0]['reason'] == 'the commit failed'
 
 
 def test_all_threads_work_and_finish_their_messages_before_stopping():

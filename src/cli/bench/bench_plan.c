@@ -3,7 +3,9 @@
 
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
+#include "client/dial.h"
 
+#include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -29,7 +31,6 @@ int bench_read_run(struct cli *c, struct bench_run *r)
     const struct cli_options *o = &c->opt;
     uint64_t warmup_s = o->warmup_s != UINT64_MAX ? o->warmup_s : o->seconds < 2 ? o->seconds : 2;
     *r = (struct bench_run){
-        .login = cli_login(c),
         .connections = (uint32_t)o->connections,
         .pipeline = (uint32_t)o->pipeline,
         .rate = o->rate,
@@ -38,7 +39,13 @@ int bench_read_run(struct cli *c, struct bench_run *r)
         .kill_from_stdin = o->kill_from_stdin,
         .bar = isatty(STDERR_FILENO) && !o->quiet ? c->err : NULL,
     };
-    return read_pids(c, r) ? cli_endpoints(c, r->endpoints, &r->n_endpoints) : CLI_USAGE;
+    int code = read_pids(c, r) ? cli_endpoints(c, r->endpoints, &r->n_endpoints) : CLI_USAGE;
+    r->login = cli_login(c);
+    uint64_t deadline_ms = now_ms() + c->opt.timeout_ms;
+    while (code == CLI_OK && dial_is_resolving(r->endpoints, r->n_endpoints) && now_ms() < deadline_ms) {
+        poll(NULL, 0, 1); /* A run gives each connection only a second. */
+    }
+    return code;
 }
 
 int bench_could_not_run(struct cli *c, const char *what, const char *why)

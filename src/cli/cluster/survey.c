@@ -2,6 +2,7 @@
 #include "cli/cluster/survey.h"
 
 #include "cli/cli.h"
+#include "client/dial.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -114,7 +115,8 @@ static bool take_patiently(struct survey *s)
             return true;
         }
         const struct node_report *r = best_failure(s);
-        if (r->refusal.len > 0 || r->status != CALL_TIMEOUT) {
+        if (r->refusal.len > 0 ||
+            (r->status != CALL_TIMEOUT && !dial_is_resolving(s->client.endpoints, s->client.n_endpoints))) {
             return false;
         }
     }

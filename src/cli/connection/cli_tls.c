@@ -12,8 +12,8 @@
  * program may have set that variable. */
 static bool is_configured_locally(void)
 {
-    const char *ca = getenv("SYNAXIS_TLS_CA");
-    return (ca != NULL && ca[0] != '\0') ||
+    const char *ca = getenv("SYNAXIS_TLS_CA"), *name = getenv("SYNAXIS_TLS_SERVER_NAME");
+    return (ca != NULL && ca[0] != '\0') || (name != NULL && name[0] != '\0') ||
            (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
 }
 
@@ -21,7 +21,7 @@ int cli_tls(struct cli *c, const char *nodes, bool skip_verify)
 {
     const struct cli_options *o = &c->opt;
     bool by_url = strstr(nodes, "rediss://") != NULL,
-         requested = o->tls || o->cacert != NULL || o->cert != NULL || by_url;
+         requested = o->tls || o->cacert != NULL || o->cert != NULL || o->tls_server_name != NULL || by_url;
     bool plain = !requested && strstr(nodes, "redis://") != NULL;
     if (plain || (!requested && !is_configured_locally())) {
         return channel_configure_tls(NULL, NULL) ? CLI_OK : CLI_USAGE;
@@ -30,6 +30,8 @@ int cli_tls(struct cli *c, const char *nodes, bool skip_verify)
     struct tls_files f = {.ca = o->cacert != NULL ? o->cacert : cli_server_setting("TLS_CA"),
                           .cert = o->cert != NULL ? o->cert : cli_server_setting("TLS_CERT"),
                           .key = o->cert != NULL ? o->cert_key : cli_server_setting("TLS_KEY"),
+                          .server_name =
+                              o->tls_server_name != NULL ? o->tls_server_name : getenv("SYNAXIS_TLS_SERVER_NAME"),
                           .skip_verify = skip_verify};
     if (f.cert != NULL && f.key == NULL) { /* One file may hold both the certificate and the key. */
         f.key = f.cert;

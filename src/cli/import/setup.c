@@ -6,6 +6,7 @@
 #include "cli/cli_ask.h"
 #include "cli/import/snapshot.h"
 #include "utils/alloc.h"
+#include "client/node_url.h"
 #include "communication/resp.h"
 #include "tls/tls_context.h"
 #include "utils/settings/units.h"
@@ -23,20 +24,6 @@ enum { TARGET_VERSION_MIN = 8, POLL_MS = 50, PROBE_TTL_S = 3600 };
 enum { XPENDING_ALL_VERSION = 9 };
 
 /* --- The URL */
-
-/* Appends percent-decoded text and a terminating zero. A "%" without two hexadecimal digits stands for itself. */
-static void percent_decode(struct buf *out, const char *from, const char *end)
-{
-    for (const char *p = from; p < end; p++) {
-        if (*p == '%' && end - p > 2 && isxdigit((unsigned char)p[1]) && isxdigit((unsigned char)p[2])) {
-            buf_put_u8(out, (uint8_t)strtoul((const char[]){p[1], p[2], '\0'}, NULL, 16));
-            p += 2;
-        } else {
-            buf_put_u8(out, (uint8_t)*p);
-        }
-    }
-    buf_put_u8(out, 0);
-}
 
 /* Parses "user:password" or, as redis-cli does, a password alone. */
 static void parse_credentials(struct import *im, const char *from, const char *end)
@@ -76,10 +63,17 @@ static bool parse_address(const char *text, struct endpoint *endpoint, int64_t *
     return text[0] == '[' || strchr(endpoint->host, ':') == NULL;
 }
 
+static bool has_url_tls_option(const struct cli_options *o)
+{
+    return o->source_cacert != NULL || o->source_server_name != NULL || o->source_cert != NULL ||
+           o->source_cert_key != NULL;
+}
+
 static bool open_url_tls(struct import *im, const char *role, struct endpoint *endpoint)
 {
     const struct cli_options *o = &im->report.cli->opt;
     struct tls_files files = {.ca = o->source_cacert,
+                              .server_name = o->source_server_name,
                               .cert = o->source_cert,
                               .key = o->source_cert_key != NULL ? o->source_cert_key : o->source_cert};
     struct buf error = {0};
@@ -111,7 +105,7 @@ static bool prepare_url(struct import *im, struct import_server *s, const char *
                            "the %s must be a URL of the form redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]",
                            s->role);
     }
-    if (!tls && (c->opt.source_cacert != NULL || c->opt.source_cert != NULL || c->opt.source_cert_key != NULL)) {
+    if (!tls && has_url_tls_option(&c->opt)) {
         return import_stop(&im->report, CLI_USAGE, "the %s's certificates need a URL that begins with rediss://",
                            s->role);
     }
@@ -135,7 +129,7 @@ static bool prepare_file(struct import *im)
     const struct cli *c = im->report.cli;
     const char *path = c->argv[0];
     struct stat status;
-    if (c->opt.follow || c->opt.source_cacert != NULL || c->opt.source_cert != NULL || c->opt.source_cert_key != NULL) {
+    if (c->opt.follow || has_url_tls_option(&c->opt)) {
         return import_stop(&im->report, CLI_USAGE, "with %s, the source must be a URL such as redis[s]://HOST:PORT",
                            c->opt.follow ? "--follow" : "certificates");
     }
@@ -444,8 +438,7 @@ static void check_export_target(struct import *im)
 static bool prepare_export(struct import *im, bool has_url)
 {
     const struct cli_options *o = &im->report.cli->opt;
-    if (!has_url && (o->check || o->delete_extra || o->source_cacert != NULL || o->source_cert != NULL ||
-                     o->source_cert_key != NULL)) {
+    if (!has_url && (o->check || o->delete_extra || has_url_tls_option(o))) {
         return import_stop(&im->report, CLI_USAGE,
                            "--check, --delete and the target's certificates need a URL such as redis[s]://HOST:PORT");
     }

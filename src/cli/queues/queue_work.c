@@ -241,8 +241,8 @@ static int check_program(const char *name)
     }
 }
 
-/* Checks that the cluster answers, and chooses the visibility timeout. That stays 0, the library's default, if the
- * topic does not exist yet or the user may not ask. */
+/* Checks that the cluster answers, and chooses the visibility timeout. That stays 0, which stands for the topic's,
+ * unless one is given or the topic's is too short to be extended. */
 static int prepare(struct cli *c, struct resp_client *client, uint64_t *visibility_ms)
 {
     const slice_t info[] = {SLICE_LIT("QUEUE.INFO"), slice_str(c->argv[0])};
@@ -257,8 +257,8 @@ static int prepare(struct cli *c, struct resp_client *client, uint64_t *visibili
     }
     if (c->opt.visibility_ms != CLI_UNSET) {
         *visibility_ms = c->opt.visibility_ms;
-    } else if (resp_map_get(reply, "visibility_ms", &v) && v.type == RT_INT) {
-        *visibility_ms = v.num < VISIBILITY_MS_MIN ? VISIBILITY_MS_MIN : (uint64_t)v.num;
+    } else if (resp_map_get(reply, "visibility_ms", &v) && v.type == RT_INT && v.num < VISIBILITY_MS_MIN) {
+        *visibility_ms = VISIBILITY_MS_MIN;
     }
     return queue_warn_if_new(c, client, c->argv[0], QUEUE_CREATES_TOPIC);
 }

@@ -71,7 +71,7 @@ static bool measures_no_backlog(const struct cli *c)
     return !measures_consume(c);
 }
 
-#define CONNECTION "nodes user password db cacert cert cert-key timeout"
+#define CONNECTION "nodes user password db cacert tls-server-name cert cert-key timeout"
 
 /* The options that a command accepts and ignores. The first row that matches gives the reason. */
 static const struct ignored {

@@ -1,6 +1,6 @@
 /* Reads the UTC offsets of a time zone from the system's tzdata, for schedules (docs/internals/schedules.md). */
-#ifndef SYN_CLI_QUEUES_TIME_ZONE_H
-#define SYN_CLI_QUEUES_TIME_ZONE_H
+#ifndef SYN_CLIENT_TIME_ZONE_H
+#define SYN_CLIENT_TIME_ZONE_H
 
 #include "utils/buf.h"
 
@@ -10,7 +10,7 @@ enum { TIME_ZONE_NAME_BYTES = 128 };
 bool time_zone_exists(const char *name);
 
 /* Appends a JSON array in which the zone's offsets alternate with the Unix times at which they change, in milliseconds,
- * for 400 days on either side of around_ms. The zone must exist. This sets TZ, so no other thread may be running. */
-void time_zone_put_offsets(struct buf *out, const char *name, int64_t around_ms);
+ * for 400 days on either side of around_ms. Returns false if the zone does not exist. */
+bool time_zone_put_offsets(struct buf *out, const char *name, int64_t around_ms);
 
 #endif
