@@ -64,7 +64,7 @@ class Load:
         ended = time.monotonic()
         if held := not lock.lost():
             self.holds[name].append(Hold(begun, ended, lock.token, driver.api))
-        lock.release('OK LOCK_LOST')
+        lock.release('OK LOCK_LOST UNKNOWN')  # On a stalled machine, the lock can expire between two attempts.
         return held
 
     def _publish(self, driver):

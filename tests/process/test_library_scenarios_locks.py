@@ -150,6 +150,23 @@ def test_a_cancelled_acquire_leaves_no_lock():
                         break
 
 
+def test_a_cancelled_waiter_leaves_although_its_disconnect_arrives_last():
+    @on_every_api
+    def scenario(stage):
+        for duration in stage.attempts('a withdrawal'):
+            with stage.rival():
+                lock = stage.lock()
+                stage.wait_for_waiters(1)
+                with stage.relay.late_disconnects():
+                    lock.interrupt()
+                    lock.result('STOPPED')
+                    happens(lambda: not stage.waiters(), 200)  # What the library sends in the background arrives first.
+                withdrawn = happens(lambda: not stage.waiters(), duration)
+            if withdrawn:
+                break
+        assert stage.holders() == []
+
+
 def test_a_cancelled_grant_that_cannot_be_released_is_not_renewed():
     @on_every_api
     def scenario(stage):

@@ -25,13 +25,13 @@ def test_a_hung_handler_does_not_block_its_key_beyond_the_time_limit():
 def test_a_handler_that_returns_after_its_time_limit_has_failed():
     @on_every_api
     def scenario(stage):
-        stage.create('slow', max_deliveries=2)
+        stage.create('slow', max_deliveries=3)
         worker = stage.work(time_limit=SHORT // 2)
-        for delivery in 1, 2:
+        for delivery, how in enumerate(['return', 'dead', 'return'], 1):
             handler = worker.handler('slow', delivery)
             handler.wait_cancelled()
             assert handler.lost()
-            handler.end()
+            handler.end(how, reason='late')
         stage.wait_for_messages(dead=1)
         worker.stop()
 
@@ -103,6 +103,8 @@ def test_a_worker_that_was_paused_or_cut_off_commits_nothing():
             handler = worker.handler('job')
             with absence():
                 receipt = stage.take()['receipt']
+                if absence == stage.relay.partition:
+                    wait_for('the loss to be read from the clock', handler.lost)
             handler.wait_cancelled()
             assert handler.lost()
             handler.commit(f'{stage.name}:done').result('STALERECEIPT')

@@ -70,6 +70,7 @@ class Relay:
         self.port, self._node = listener.getsockname()[1], node
         self._requests, self._replies, self._log, self._open = {}, {}, [], threading.Event()
         self._open.set()
+        self._disconnecting = threading.Lock()
         start(self._accept, listener)
 
     def hold_reply(self, command):
@@ -88,6 +89,10 @@ class Relay:
         self._open.clear()
         yield
         self._open.set()
+
+    def late_disconnects(self):
+        """Returns a context manager during which the node does not learn that the client has closed a connection."""
+        return self._disconnecting
 
     def sent(self, command):
         """Returns the arguments of each such command that the client has sent."""
@@ -134,7 +139,8 @@ class Relay:
                     held.settled.wait()
                     break
             self._open.wait()
-            disconnect(server)
+            with self._disconnecting:
+                disconnect(server)
 
     def _forward_replies(self, server, client, unanswered):
         with client, server, server.makefile('rb') as replies:

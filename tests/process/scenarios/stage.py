@@ -44,8 +44,11 @@ class Stage(Driver):
     def holders(self, field='token'):
         return [holder[field] for holder in self.raw.cmd('LOCK.INFO', self.name)['holders']]
 
+    def waiters(self):
+        return waiters(self.raw, self.name)
+
     def wait_for_waiters(self, count):
-        wait_for(f'{count} waiters for {self.name}', lambda: waiters(self.raw, self.name) == count)
+        wait_for(f'{count} waiters for {self.name}', lambda: self.waiters() == count)
 
     @contextlib.contextmanager
     def rival(self):
