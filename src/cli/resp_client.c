@@ -598,6 +598,13 @@ enum call_status resp_pipeline(struct resp_client *c, uint64_t deadline_ms, slic
                                void (*fn)(void *arg, uint32_t i, slice_t reply), void *arg, slice_t *refusal)
 {
     enum call_status s = pipeline_once(c, deadline_ms, commands, n, fn, arg, refusal);
+    /* Callers give up after one round of failures, so a round lasts until every name is known. */
+    while (s == CALL_UNREACHABLE && !c->was_asked && now_ms() + RETRY_MS < deadline_ms && !resp_client_is_stopped(c) &&
+           dial_is_resolving(c->endpoints, c->n_endpoints)) {
+        pause_until(now_ms() + RETRY_MS);
+        move_on(c);
+        s = pipeline_once(c, deadline_ms, commands, n, fn, arg, refusal);
+    }
     if (s != CALL_OK) {
         move_on(c);
     }

@@ -142,12 +142,11 @@ bool dial_await_name(const struct endpoint *endpoints, uint32_t n, uint32_t at, 
 
 bool dial_is_resolving(const struct endpoint *endpoints, uint32_t n)
 {
+    bool resolving = false;
     for (uint32_t i = 0; i < n; i++) {
-        if (look_up(&endpoints[i], false).ended_ms == 0) {
-            return true;
-        }
+        resolving |= look_up(&endpoints[i], false).ended_ms == 0;
     }
-    return false;
+    return resolving;
 }
 
 /* --- Sockets */

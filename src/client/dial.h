@@ -13,7 +13,7 @@
 bool dial_await_name(const struct endpoint *endpoints, uint32_t n, uint32_t at, uint64_t deadline_ms,
                      const volatile sig_atomic_t *stop);
 
-/* Returns true if the first lookup of any of the endpoints has not ended. */
+/* Starts looking up all `n` endpoints, and returns true if the first lookup of any has not ended. */
 bool dial_is_resolving(const struct endpoint *endpoints, uint32_t n);
 
 /* Connects to the first address of `e` that answers. Returns a non-blocking socket, or -1 with a sentence in `why`. */

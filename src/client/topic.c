@@ -69,7 +69,7 @@ static enum synaxis_status count_affected(struct synaxis *client, const struct w
 enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *topic, size_t count,
                                          const char *const *ids, uint64_t *cancelled)
 {
-    uint64_t unused, *total = cancelled != NULL ? cancelled : &unused;
+    uint64_t unused = 0, *total = cancelled != NULL ? cancelled : &unused;
     *total = 0;
     enum synaxis_status status = client_check(client, topic, "topic");
     if (status != SYNAXIS_OK || count == 0) {
@@ -95,7 +95,7 @@ enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const cha
 enum synaxis_status synaxis_queue_redrive(struct synaxis *client, const char *topic, const char *group, size_t count,
                                           const char *const *ids, uint64_t *redriven)
 {
-    uint64_t unused, *total = redriven != NULL ? redriven : &unused;
+    uint64_t unused = 0, *total = redriven != NULL ? redriven : &unused;
     *total = 0;
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.REDRIVE", topic, group);
@@ -110,7 +110,7 @@ enum synaxis_status synaxis_queue_redrive(struct synaxis *client, const char *to
 enum synaxis_status synaxis_queue_discard_dead_letters(struct synaxis *client, const char *topic, const char *group,
                                                        uint64_t *discarded)
 {
-    uint64_t unused, *total = discarded != NULL ? discarded : &unused;
+    uint64_t unused = 0, *total = discarded != NULL ? discarded : &unused;
     *total = 0;
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.DISCARD", topic, group);

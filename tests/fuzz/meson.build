@@ -3,7 +3,7 @@
 wrapped = {
   'backup_restore' : ['server_settings', 'store_backend_open', 'store_backend_close', 'data_owner_assign', 'reseed_wall_ms', 'getrandom'],
   'cli_replies' : ['channel_open', 'channel_send', 'channel_recv', 'dial_await_name', 'dial_is_resolving', 'dial_connect', 'dial_close',
-                   'getpeername', 'epoll_ctl', 'epoll_pwait2', 'clock_gettime',
+    'getpeername', 'epoll_ctl', 'epoll_pwait2', 'clock_gettime',
     'clock_nanosleep', 'nanosleep', 'usleep', 'fork', 'pthread_create', 'pthread_join', 'pthread_cond_wait'],
   'fast_start' : ['access_catalogue_new'],
   'redis_replies' : ['redisConnectUnixWithTimeout', 'redisSetTimeout', 'redisCommandArgv', 'redisFree', 'nanosleep'],

@@ -221,7 +221,7 @@ def check_failover(kind):
             wait_for('the waiter', lambda: waiters(client, 'job') == 1)
             with fault(cluster, nodes[0], kind), Driver(*nodes) as newcomer:
                 holder.ok('publish mail during key=k')
-                holder.ok('set report text fence=1')
+                wait_for('a write with a known outcome', lambda: holder.status('set report text fence=1') != 'UNKNOWN')
                 assert newcomer.ok('get report') == 'text' and waiter.results.empty()
                 holder.ok('release')
                 assert int(waiter.result()) > token
