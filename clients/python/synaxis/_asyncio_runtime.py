@@ -3,7 +3,6 @@ import asyncio
 import collections
 import contextlib
 import socket
-from collections.abc import AsyncIterator
 
 from ._errors import UnavailableError
 from ._runtime import Event, Runtime, Work
@@ -53,22 +52,11 @@ class _Turns:
         self._admitted: set[_Event] = set()
         self._waiting: collections.OrderedDict[_Event, None] = collections.OrderedDict()
 
-    @contextlib.asynccontextmanager
-    async def take(self, deadline: float) -> AsyncIterator[None]:
-        ticket, timer = _Event(), None
+    def add(self, ticket: _Event) -> None:
         self._waiting[ticket] = None
         self._admit()
-        try:
-            if not await ticket.wait(deadline - now()):
-                raise UnavailableError('the request was not sent in time, because too many others were ahead of it')
-            timer = asyncio.get_running_loop().call_later(TURN_TIME_MAX, self._end, ticket)
-            yield
-        finally:
-            if timer:
-                timer.cancel()
-            self._end(ticket)
 
-    def _end(self, ticket: _Event) -> None:
+    def remove(self, ticket: _Event) -> None:
         self._waiting.pop(ticket, None)
         self._admitted.discard(ticket)
         self._admit()
@@ -78,6 +66,29 @@ class _Turns:
             ticket, _ = self._waiting.popitem(last=False)
             self._admitted.add(ticket)
             ticket.set()
+
+
+class _Turn(_Event):
+    """One request's place among the turns. The event is set when it is admitted."""
+
+    def __init__(self, turns: _Turns, deadline: float) -> None:
+        super().__init__()
+        self._turns = turns
+        self._deadline = deadline
+
+    async def __aenter__(self) -> None:
+        self._turns.add(self)
+        try:
+            if not await self.wait(self._deadline - now()):
+                raise UnavailableError('the request was not sent in time, because too many others were ahead of it')
+        except BaseException:
+            self._turns.remove(self)
+            raise
+        self._timer = asyncio.get_running_loop().call_later(TURN_TIME_MAX, self._turns.remove, self)
+
+    async def __aexit__(self, *_: object) -> None:
+        self._timer.cancel()
+        self._turns.remove(self)
 
 
 class AsyncioRuntime(Runtime):
@@ -113,4 +124,4 @@ class AsyncioRuntime(Runtime):
         task.add_done_callback(_tasks.discard)
 
     def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
-        return (self._urgent if urgent else self._ordinary).take(deadline)
+        return _Turn(self._urgent if urgent else self._ordinary, deadline)

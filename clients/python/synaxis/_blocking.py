@@ -103,7 +103,7 @@ class Message(BaseMessage):
 
         It returns their replies. As in Redis, a command that fails does not undo the others, and its reply is an Error.
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
-        The topic needs one partition or a hash tag, so that it is in the same Raft group as the keys.
+        Give the topic and the keys the same hash tag, so that they are in one Raft group.
         """
         return run(self._delivery.commit(commands))
 

@@ -27,6 +27,7 @@ class Kind(enum.Enum):
     ONCE = enum.auto()  # It is not resent.
     GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
     BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
+    PIPELINE = enum.auto()  # Its commands are like READ. It returns their replies, including lasting errors.
     TRANSACTION = enum.auto()  # Its commands run in MULTI and include an acknowledgement, so it can be resent.
 
 
@@ -126,6 +127,10 @@ class _Request:
             return checked(results[0])
         connection = await self._connect()
         self._sent = True
+        if self._kind is Kind.PIPELINE:
+            replies = await connection.pipeline(self._commands, self._on_stall)
+            checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
+            return replies
         reply = await connection.call(self._commands[0], self._on_stall)
         if self._kind is Kind.BATCH and (errors := [result for result in reply if isinstance(result, Error)]):
             if len(errors) < len(reply) or any(map(self._is_unsettled, errors)):
@@ -210,7 +215,7 @@ class _Request:
     def _outcome(self, error: Error) -> Error:
         """Returns the exception for the caller, given that of the last attempt."""
         # The refusal of a retry does not show that an earlier attempt had no effect.
-        if self._maybe_executed and self._kind is not Kind.READ:
+        if self._maybe_executed and self._kind not in (Kind.READ, Kind.PIPELINE):
             return UnknownOutcomeError(f'the request may or may not have been executed: {error}', error.code)
         if isinstance(error, TRANSIENT):
             cause = self._refusal or error

@@ -17,6 +17,7 @@ from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, Value, as_dict, check_integer, encode, random_id, unique_name
+from ._renewal_batch import renew_in_batch
 from ._runtime import Stop
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
@@ -64,7 +65,10 @@ class Grant:
         """Restarts the TTL, and returns when the request was sent. A renewal is safe to repeat without an IDEM id."""
         sent_at = now()
         command: Command = ['LOCK.RENEW', self.name, self.id, 'TTL', milliseconds(self.ttl)]
-        await request(self.cluster, Kind.READ, command, timeout=timeout, stop=stop, lane=Lane.URGENT)
+        if self.cluster.runtime.is_blocking or b'{' in encode(self.name):  # A hash tag may select another Raft group.
+            await request(self.cluster, Kind.READ, command, timeout=timeout, stop=stop, lane=Lane.URGENT)
+        else:
+            await renew_in_batch(self.cluster, command, timeout, stop)
         return sent_at
 
     async def release(self, timeout: float | None = None) -> None:

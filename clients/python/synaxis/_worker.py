@@ -295,6 +295,8 @@ class _Consumer:
         self._channel = Channel(worker.cluster, Lane.WAITING)
         self._mutex = threading.Lock()  # It orders the abandonment of a handler and its end.
         self._slot_freed = self._runtime.event()
+        self._receipts: list[bytes] = []  # The next QUEUE.ACK takes these, and then sets the event.
+        self._acknowledged = self._runtime.event()
 
     async def run(self) -> None:
         worker = self._worker
@@ -378,14 +380,11 @@ class _Consumer:
             await self._runtime.dispatch(self._process(member, delivery, fields), 'synaxis-delivery')
 
     async def _process(self, member: _Member, delivery: Delivery, fields: dict[str, Any]) -> None:
-        """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
+        """Handles a delivery, and then frees its slot."""
         worker = self._worker
         try:
             try:
-                if command := await self._handle(delivery, fields):
-                    timeout = LEAVE_TIMEOUT if worker.is_cancelled else None
-                    with self._side_channel() as channel:
-                        await channel.request(Kind.IDEMPOTENT, command, timeout=timeout)
+                await self._handle(delivery, fields)
             except Error as error:
                 worker.report(error)
             member.deliveries.remove(delivery)
@@ -405,8 +404,8 @@ class _Consumer:
             return contextlib.nullcontext(self._channel)
         return contextlib.closing(Channel(self._worker.cluster, Lane.ORDINARY))
 
-    async def _handle(self, delivery: Delivery, fields: dict[str, Any]) -> Command | None:
-        """Runs the handler, and returns the command that reports its outcome, if one is needed."""
+    async def _handle(self, delivery: Delivery, fields: dict[str, Any]) -> None:
+        """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
         worker = self._worker
         result, failure = await worker.invoke(fields, delivery)
         if worker.pid != os.getpid() and fork_guard.forked_by == threading.get_ident():
@@ -416,17 +415,39 @@ class _Consumer:
         if delivery.committed:
             if failure is not None:
                 log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
-            return None
+            return
         if delivery.is_excused:
-            return worker.command('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', 0)
+            await self._report('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', 0)
+            return
         if delivery.is_overdue and (failure is None or not worker.is_cancelled):
             cause, failure = failure, TimeoutError('the handler exceeded its time limit')
             failure.__cause__ = cause
         if failure is None:
             failure = delivery.commit_failure
         if failure is None:
-            return worker.command('QUEUE.ACK', delivery.receipt)
-        return worker.command('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, fields['deliveries']))
+            await self._acknowledge(delivery.receipt)
+        else:
+            await self._report('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, fields['deliveries']))
+
+    async def _acknowledge(self, receipt: bytes) -> None:
+        """Sends one QUEUE.ACK for the handlers that have finished in the same turn of the event loop."""
+        receipts, done = self._receipts, self._acknowledged
+        receipts.append(receipt)
+        if len(receipts) > 1:
+            await done.wait(math.inf)
+            return
+        try:
+            if not self._runtime.is_blocking:
+                await self._runtime.sleep(0)
+            self._receipts, self._acknowledged = [], self._runtime.event()
+            await self._report('QUEUE.ACK', *receipts)
+        finally:
+            done.set()
+
+    async def _report(self, name: str, *arguments: Value) -> None:
+        timeout = LEAVE_TIMEOUT if self._worker.is_cancelled else None
+        with self._side_channel() as channel:
+            await channel.request(Kind.IDEMPOTENT, self._worker.command(name, *arguments), timeout=timeout)
 
     async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
         """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""
