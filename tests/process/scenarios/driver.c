@@ -15,6 +15,7 @@ static const char *const STATUS[] = {"OK",     "NOT_FOUND", "LOCKED",  "LOCK_LOS
 struct call {
     char *fields[FIELDS_MAX + 1]; /* the ID, the function and the options */
     FILE *result;                 /* Each field is written after a tab. */
+    pthread_t thread;
     volatile sig_atomic_t stop;
     struct synaxis_header header;
     struct synaxis_lock *lock;
@@ -24,11 +25,12 @@ struct call {
 
 static struct synaxis *_Atomic client;
 static struct call *_Atomic calls[CALLS_MAX];
+static struct call *finished;
 
 /* Each handler has room for one call that it has not begun. */
 static struct call *inboxes[CALLS_MAX];
 static _Atomic size_t handler_count;
-static pthread_mutex_t inbox_mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t inbox_filled = PTHREAD_COND_INITIALIZER;
 
 static char *text(const struct call *call, const char *name)
@@ -351,17 +353,27 @@ static enum synaxis_status do_end(struct call *call)
     return SYNAXIS_OK;
 }
 
+/* Waits for the thread of the last call that has ended. Requires the mutex. OpenSSL leaks the state of a thread that
+ * ends while the process exits. */
+static void join_finished(void)
+{
+    if (finished != NULL) {
+        pthread_join(finished->thread, NULL);
+        finished = NULL;
+    }
+}
+
 static void *run(void *arg);
 
 static struct call *next_call(size_t handler)
 {
-    pthread_mutex_lock(&inbox_mutex);
+    pthread_mutex_lock(&mutex);
     while (inboxes[handler] == NULL) {
-        pthread_cond_wait(&inbox_filled, &inbox_mutex);
+        pthread_cond_wait(&inbox_filled, &mutex);
     }
     struct call *call = inboxes[handler];
     inboxes[handler] = NULL;
-    pthread_mutex_unlock(&inbox_mutex);
+    pthread_mutex_unlock(&mutex);
     return call;
 }
 
@@ -445,15 +457,16 @@ static void *run(void *arg)
         }
     }
     fclose(call->result);
-    /* The mutex shows ThreadSanitizer that this call precedes those which the scenario sends after its result. */
-    pthread_mutex_lock(&inbox_mutex);
+    pthread_mutex_lock(&mutex);
+    join_finished();
+    finished = call->message == NULL ? call : NULL;
     if (status == SYNAXIS_OK) {
         printf("%s\tOK%s\n", call->fields[0], result);
     } else {
         const char *name = status == SYNAXIS_REFUSED ? synaxis_error_code() : STATUS[status];
         printf("%s\t%s\t%s\n", call->fields[0], name, synaxis_error());
     }
-    pthread_mutex_unlock(&inbox_mutex);
+    pthread_mutex_unlock(&mutex);
     free(result);
     return NULL;
 }
@@ -471,15 +484,14 @@ static void begin(const char *line)
     }
     call->header = (struct synaxis_header){"to", text(call, "header")};
     calls[id] = call;
-    pthread_t thread;
-    pthread_mutex_lock(&inbox_mutex);
+    pthread_mutex_lock(&mutex);
     if (text(call, "handler") != NULL) {
         inboxes[number(call, "handler")] = call;
         pthread_cond_broadcast(&inbox_filled);
-    } else if (pthread_create(&thread, NULL, run, call) != 0 || pthread_detach(thread) != 0) {
+    } else if (pthread_create(&call->thread, NULL, run, call) != 0) {
         abort();
     }
-    pthread_mutex_unlock(&inbox_mutex);
+    pthread_mutex_unlock(&mutex);
 }
 
 int main(void)
@@ -491,5 +503,8 @@ int main(void)
         begin(line);
     }
     free(line);
+    pthread_mutex_lock(&mutex);
+    join_finished();
+    pthread_mutex_unlock(&mutex);
     return 0;
 }
