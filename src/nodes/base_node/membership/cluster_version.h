@@ -114,6 +114,10 @@ enum {
     FEATURE_CHUNK_REWRITES = 10, /* A chunk of messages may lack the finished ones between its first and its last. */
     FEATURE_TOPIC_FENCES = 10,   /* A new fencing token reaches all Raft groups of its topic (QUEUE_OP_RAISE_FENCE). */
     FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
+    FEATURE_ARCHIVE = 10,        /* Replicas hold their logs for an archive, and serve entries and marks to it. */
+    FEATURE_SWITCH = 10,         /* A cluster can be sealed for a switch, and a promoted one can pause lock grants. */
+    FEATURE_RESHARDING = 10,     /* The creation settings may assign the slots of database 0 to groups. */
+    FEATURE_SCRIPT_CONTROL = 10, /* Scripts can be denied, and the work ceiling can be set at run time. */
     CLUSTER_VERSION_NEWEST = 10,
 };
 
