@@ -84,7 +84,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"priority", 0, OPT_NUMBER, AT(priority), 0, 3, "N", "from 0 (default) to 3; messages of a higher priority are delivered first"},
     {"header", 'H', OPT_LIST, AT(headers), 0, 0, "NAME=VALUE", "header of every message; may be repeated"},
     {"file", 'f', OPT_TEXT, AT(file), 0, 0, "FILE", "read lines from FILE instead of standard input"},
-    {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "keep printing new messages until interrupted; import: replicate the source until then"},
+    {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "continue until interrupted: print new messages, replicate the source, write or replay an archive"},
     {"batch", 'B', OPT_NUMBER, AT(batch), 1, 10000, "N", "messages in one QUEUE.PUBLISHBATCH (default: one in a QUEUE.PUBLISH)"},
     {"bytes", 0, OPT_NUMBER, AT(bytes), 16, 65536, "N", "bytes of each payload or value (default 128)"},
     {"fill", 0, OPT_NUMBER, AT(fill), 1, 100000000, "N", "consume: messages published before the clock starts (default 100000)"},
@@ -99,7 +99,14 @@ const struct cli_option CLI_OPTIONS[] = {
     {"days", 0, OPT_NUMBER, AT(days), 1, 3650, "N", "days for which the certificates are valid (default 825)"},
     {"dir", 0, OPT_TEXT, AT(dir), 0, 0, "DIR", "write a file with the date in its name into this directory"},
     {"keep", 0, OPT_NUMBER, AT(keep), 1, 1000000, "N", "after a successful backup, delete all but this cluster's newest N backups in --dir"},
-    {"cluster-time", 0, OPT_NUMBER, AT(cluster_time), 1, UINT64_C(99999999999), "SECONDS", "under PBFT: the current Unix time, the same on every node"},
+    {"cluster-time", 0, OPT_NUMBER, AT(cluster_time), 1, UINT64_C(99999999999), "SECONDS", "to restore on every node, as PBFT requires: the current Unix time, the same on all"},
+    {"retain", 0, OPT_DURATION, AT(retain_ms), 1000, UINT64_C(3660) * 86400000, "TIME", "with --follow: how far back the archive must reach (default 7d)"},
+    {"until", 0, OPT_TEXT, AT(until), 0, 0, "WHEN", "restore an archive to this time, as in '2026-11-23 14:05:30' or '10m ago' (default: its end)"},
+    {"shards", 0, OPT_NUMBER, AT(shards), 1, 1024, "N", "divide the keys of database 0 among N Raft groups"},
+    {"old-cluster-stopped", 0, OPT_FLAG, AT(old_cluster_stopped), 0, 0, NULL, "confirm that every node of the old cluster is stopped, and will stay so"},
+    {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "with --old-cluster-stopped: grant no lock for this long (default LOCK_TTL)"},
+    {"abandon", 0, OPT_FLAG, AT(abandon), 0, 0, NULL, "cancel a switch that is not committed, so that the cluster serves clients again"},
+    {"commit", 0, OPT_FLAG, AT(commit), 0, 0, NULL, "make the switch final, for a standby that cannot reach this cluster"},
     {"config", 0, OPT_TEXT, AT(config), 0, 0, "FILE", "the node's settings, as for synaxis server"},
     {"data-dir", 0, OPT_TEXT, AT(data_dir), 0, 0, "DIR", "DATA_DIR: the directory to create"},
     {"node-id", 0, OPT_TEXT, AT(node_id), 0, 0, "NAME", "NODE_ID: the node to create it for"},
@@ -186,6 +193,7 @@ void cli_options_init(struct cli_options *o)
         .consumers = 1,
         .keys = 10000,
         .reads = CLI_UNSET,
+        .lock_pause_ms = CLI_UNSET,
     };
 }
 

@@ -32,7 +32,11 @@ struct cli_options {
     const char *out; /* keygen; NULL: the directory that its kind of keys has */
     uint64_t days;
     const char *dir; /* backup */
-    uint64_t cluster_time; /* restore, under PBFT */
+    uint64_t cluster_time; /* restore, on every node */
+    const char *until; /* restore */
+    uint64_t shards, retain_ms; /* 0 unless given */
+    uint64_t lock_pause_ms;     /* CLI_UNSET unless given */
+    bool old_cluster_stopped, abandon, commit;
     uint64_t keep;   /* backup; 0 keeps all files */
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
