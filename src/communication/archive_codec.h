@@ -1,0 +1,78 @@
+/* The names and the format of the files in a continuous archive (docs/internals/archive.md). */
+#ifndef SYN_COMMUNICATION_ARCHIVE_CODEC_H
+#define SYN_COMMUNICATION_ARCHIVE_CODEC_H
+
+#include "utils/buf.h"
+
+enum { ARCHIVE_GROUPS_MAX = 1024, ARCHIVE_NAME_BYTES = 80, ARCHIVE_RUN_MAX = 64 * 1024 * 1024 };
+
+enum archive_kind { ARCHIVE_BASE, ARCHIVE_SEGMENT, ARCHIVE_OPEN_SEGMENT };
+
+/* What a file's name says. */
+struct archive_file {
+    enum archive_kind kind;
+    uint64_t segment; /* The segment's number. For a base, it is the segment in which a replay starts. */
+    uint64_t wall_ms; /* For a base, the time of a mark that can be restored from it, as can all later ones. */
+};
+
+/* Writes the name of a file. */
+void archive_name(const struct archive_file *file, char name[ARCHIVE_NAME_BYTES]);
+/* Returns false if archive_name does not produce this name. */
+bool archive_parse_name(const char *name, struct archive_file *file);
+
+/* A point to which a cluster can be restored. */
+struct archive_mark {
+    uint64_t wall_ms; /* The mark contains nothing that was applied after this Unix time. */
+    uint32_t cluster_version;
+    /* The planned switch, or zeros. The mark contains all that was applied before the switch reached this state. */
+    uint64_t switch_id;
+    uint8_t switch_state;
+    uint32_t groups;
+    uint64_t index[ARCHIVE_GROUPS_MAX], digest[ARCHIVE_GROUPS_MAX]; /* Each group's applied index and group_digest. */
+};
+
+/* Consecutive committed entries of one group, in the encoding of consensus.h. */
+struct archive_run {
+    uint32_t group, count;
+    uint64_t first;
+    slice_t entries;
+};
+
+/* Removes a run's entries up to and including `index`. The run must be valid. */
+void archive_run_skip(struct archive_run *run, uint64_t index);
+/* Returns true if the run consists of exactly `count` entries, and at least one. Payloads are not examined. */
+bool archive_run_is_valid(const struct archive_run *run);
+
+enum archive_record {
+    ARCHIVE_RECORD_HEAD = 'H',
+    ARCHIVE_RECORD_RUN = 'L',
+    ARCHIVE_RECORD_MARK = 'M',
+    ARCHIVE_RECORD_END = 'E',
+    ARCHIVE_RECORD_SHORT = 0, /* The file ends before the record does. */
+    ARCHIVE_RECORD_BAD = 1,
+};
+
+/* Each of these functions appends one record. */
+void archive_put_head(struct buf *out, uint64_t cluster_id, uint64_t segment);
+void archive_put_run(struct buf *out, const struct archive_run *run);
+void archive_put_mark(struct buf *out, const struct archive_mark *mark);
+void archive_put_end(struct buf *out);
+
+/* Decodes a segment's records. The caller sets the first three fields, zeroes the rest, and finally frees `record`. */
+struct archive_scan {
+    int64_t (*read)(void *file, void *bytes, size_t n, uint64_t offset); /* It works like pread(2). */
+    void *file;
+    uint64_t segment; /* The number that the header must have. */
+    uint64_t offset;  /* The position of the next record. The caller may move it back to an earlier record. */
+    /* The contents of the last record of each type. The run's bytes are valid until the next call. */
+    uint64_t cluster_id;
+    struct archive_run run;
+    struct archive_mark mark;
+    const char *why; /* A static description of a short or bad record. */
+    struct buf record;
+};
+
+/* Reads and checks the next record. The offset advances unless the record is short or bad. */
+enum archive_record archive_scan_next(struct archive_scan *scan);
+
+#endif
