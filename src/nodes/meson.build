@@ -70,6 +70,7 @@ service_files += files(
   'base_node/recovery/backup_notice.c',
   'base_node/recovery/backup_parts.c',
   'base_node/recovery/backup_source.c',
+  'base_node/recovery/deletion_notes.c',
   'base_node/recovery/node_restore.c',
   'base_node/recovery/old_copy.c',
   'base_node/recovery/replaced_disk.c',

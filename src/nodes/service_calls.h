@@ -149,6 +149,11 @@ uint64_t queue_unwritten_bytes(const struct node_group *g);
 /* Reports how many bytes of these files can be deleted now, how many more after the next snapshot, and their size. */
 void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot, uint64_t *all);
 
+/* Does one round of the cleanup and compaction of these files, for a node that replays an archive and has no timers. */
+void queue_tidy_replayed(struct node *n, struct node_group *g);
+/* Continues that round after a read or a write has completed. */
+void queue_continue_tidying(struct node_group *g);
+
 /* Tells the store which files are still needed, so that it deletes the others (EF_BACKLOG_KEEP). */
 void queue_keep_files(struct node *n, struct node_group *g);
 

@@ -130,6 +130,7 @@ void group_unhost(struct node *n, struct node_group *g)
     snapshot_install_reset(n, g);
     checkpoint_free(g);
     settled_fini(&g->settled);
+    buf_fini(&g->deletions.encoded);
     free(g->digests);
     g->digests = NULL;
     list_each_safe(it, &g->reads) {

@@ -9,6 +9,7 @@
 #include "nodes/base_node/snapshots/snapshot_holds.h"
 #include "nodes/base_node/clocks/group_clock.h"
 #include "nodes/base_node/membership/retire_replica.h"
+#include "nodes/base_node/recovery/deletion_notes.h"
 #include "nodes/base_node/replica/disk_health.h"
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/base_node/snapshots.h"
@@ -133,6 +134,7 @@ struct node_group {
     struct group_install install;
     struct snapshot_receiver *receiver; /* Under Raft, the transfer in progress, or NULL. */
     struct snapshot_holds holds;
+    struct deletion_notes deletions;
     /* The large state machines have been emptied to make room for a fetched snapshot. Until that is installed, they are
      * not the state at `applied`. */
     bool state_released;

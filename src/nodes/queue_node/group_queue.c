@@ -13,6 +13,7 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
+#include "utils/database.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
 {
@@ -98,7 +99,15 @@ static void apply_topics(struct node *n, struct node_group *g, const struct appl
 {
     struct topics_out *out = &queue_here(n)->topics_out;
     uint32_t first = out->n_results;
+    struct reader r = reader_of(e->op);
+    struct topic_head head;
+    struct topic_row row;
+    slice_t deleted = topic_get_head(&r, &head) && head.kind == TOPIC_OP_DELETE ? reader_bytes(&r) : SLICE_NONE;
+    bool existed = deleted.len > 0 && topics_find(queue_machine(g)->topics, deleted, &row);
     topics_apply(queue_machine(g)->topics, e->index, e->term, e->time_ms, e->op, out);
+    if (existed && !topics_find(queue_machine(g)->topics, deleted, &row)) {
+        deletion_notes_add(g, DELETION_TOPIC, database_of(deleted), database_name(deleted));
+    }
     if (n->observer.on_output != NULL) {
         n->observer.on_output(n->observer.arg, g->id, e, out, first);
     }

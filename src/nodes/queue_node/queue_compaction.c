@@ -5,6 +5,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/log/queue_log_compaction.h"
 #include "nodes/queue_node/machine/queue_retained.h"
+#include "nodes/service_calls.h"
 #include "utils/array.h"
 
 enum {
@@ -120,6 +121,26 @@ void compaction_tick(struct node *n, struct node_group *g)
         write_if_needed(n, g);
         group_queue(g)->tidied_file_bytes = g->space.file_bytes;
     }
+}
+
+void queue_tidy_replayed(struct node *n, struct node_group *g)
+{
+    struct queue_log *log = queue_machine(g)->log;
+    struct queue_log_reclaimable reclaimable;
+    struct compaction_conditions conditions = {.has_changed = g->applied != group_queue(g)->tidied_index,
+                                               .spare_bytes = UINT64_MAX};
+    group_queue(g)->tidied_index = g->applied;
+    queue_log_set_conditions(log, &conditions);
+    queue_log_tidy(log);
+    queue_log_reclaimable(log, &reclaimable);
+    if (reclaimable.gone > 0) {
+        queue_keep_files(n, g);
+    }
+}
+
+void queue_continue_tidying(struct node_group *g)
+{
+    queue_log_compact(queue_machine(g)->log);
 }
 
 bool compaction_owns_entry(const struct node_group *g, const struct applied_op *e)

@@ -153,6 +153,7 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
             restore_snapshot(&r, rec->groups[i].snapshot_index);
         }
         r.g->applied = r.g->hosted ? rec->groups[i].snapshot_index : 0;
+        r.g->deletions.unknown_until = r.g->applied;
     }
     if (r.st == STORE_OK) {
         replay(&r, rec);
@@ -182,5 +183,70 @@ enum store_status node_restore_uncommitted(struct node *n, struct store *s, cons
     if (r.st != STORE_OK) {
         buf_printf(error, "the end of the log cannot be applied: %s", store_error(s, STORE_UPKEEP));
     }
+    return r.st;
+}
+
+/* --- Entries from an archive */
+
+/* Executes the message store's effects and drops all others, because the node will never take a step. */
+static void run_backlog_effects(struct restoring *r)
+{
+    for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
+        struct effect *e = &r->fx.items[i];
+        struct store_job job;
+        struct event ev;
+        if (e->type != EF_BACKLOG_WRITE && e->type != EF_BACKLOG_READ && e->type != EF_BACKLOG_KEEP) {
+            continue;
+        }
+        disk_job_of(e, &job);
+        store_job_run(r->s, &job);
+        r->st = job.status;
+        if (r->st != STORE_OK) {
+            buf_append_str(r->error, store_error(r->s, STORE_UPKEEP));
+        } else if (disk_job_event(&job, &ev)) {
+            queue_on_disk(r->n, r->g, &ev);
+            queue_continue_tidying(r->g);
+        }
+        buf_fini(&job.data);
+    }
+    effects_clear(&r->fx);
+}
+
+/* Applies one entry at a time, because a few bytes of script can release or publish many megabytes. */
+static void replay_archived(struct restoring *r, uint64_t index, slice_t run)
+{
+    struct reader entries = reader_of(run);
+    for (; reader_left(&entries) > 0 && r->st == STORE_OK; index++) {
+        const uint8_t *start = entries.p;
+        struct consensus_config config;
+        struct entry e;
+        bool valid =
+            entry_decode(&entries, &e) && (e.type != ENTRY_CONFIG || consensus_config_decode(e.payload, &config));
+        if (valid && index == r->g->applied + 1) {
+            group_replay(r->n, r->g, index, slice_of(start, (size_t)(entries.p - start)));
+            run_backlog_effects(r);
+        }
+        if (r->n->version_too_old) {
+            r->st = refuse_data(r->n, r->error);
+        } else if (r->st == STORE_OK && (!valid || index > r->g->applied)) {
+            r->st = STORE_CORRUPT;
+            buf_printf(r->error, "entry %" PRIu64 " of group %" PRIu32 " %s", r->g->applied + 1, r->g->id,
+                       r->n->unreadable != NULL ? "needs messages that cannot be read" : "is missing or malformed");
+        }
+    }
+}
+
+enum store_status node_replay(struct node *n, struct store *s, uint32_t group, uint64_t first, slice_t run,
+                              struct buf *error)
+{
+    struct restoring r = {.n = n, .g = &n->groups[group], .s = s, .error = error};
+    n->fx = &r.fx;
+    replay_archived(&r, first, run);
+    if (r.st == STORE_OK) {
+        queue_tidy_replayed(n, r.g);
+        run_backlog_effects(&r);
+    }
+    n->fx = NULL;
+    effects_fini(&r.fx);
     return r.st;
 }

@@ -17,4 +17,10 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
 enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
                                            struct buf *error);
 
+/* Applies a run of archived entries, which starts at index `first`, to a restored node that does not run. The entries
+ * that the group has already applied are skipped. It may be called for ever, because it frees the memory and the
+ * message files that are no longer needed. On failure, appends the reason to `error`; the node is then unusable. */
+enum store_status node_replay(struct node *n, struct store *s, uint32_t group, uint64_t first, slice_t run,
+                              struct buf *error);
+
 #endif

@@ -67,6 +67,10 @@ static void flush_command(struct command_context *c)
     flush_keys(c);
     bool flushes = c->reply->ptr[c->reply_start] != '-' || (!c->nested && options_are_valid(c->argv, c->argc));
     c->run->current.cause |= flushes ? CAUSE_FLUSH : 0;
+    if (flushes) {
+        bool all = c->cmd->traits & TRAIT_ALL_DATABASES;
+        deletion_notes_add(c->run->g, all ? DELETION_FLUSHALL : DELETION_FLUSHDB, all ? 0 : c->db, SLICE_NONE);
+    }
     uint32_t leases = flushes ? cache_sm_end_fills_of(cache_machine(c->run->g), c->db) : 0;
     c->run->current.work_left -= (int64_t)leases * SCAN_STEP_WORK;
     if (flushes && handover_table_flush(&engine_machine(c->run->g)->handovers,
