@@ -114,7 +114,7 @@ static enum store_status restore(struct offline_node *o, struct offline_reseed *
     o->node = node_new(&o->options, &o->recovered, 1, 1);
     processors_set_directory(o->node, writer);
     if (reseed != NULL) {
-        node_reseed_begin(o->node, reseed->cluster_id, reseed->index);
+        node_reseed_begin(o->node, 0);
     }
     st = node_restore(o->node, o->store, &o->recovered, error);
     return st == STORE_OK ? node_restore_uncommitted(o->node, o->store, &o->recovered, error) : st;

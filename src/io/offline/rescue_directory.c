@@ -60,8 +60,11 @@ static int write_new_store(struct offline_node *o, const struct offline_reseed *
                            struct buf *report, struct buf *error)
 {
     enum store_status st = staged_store_open(staged, reseed->config, &o->options, error);
-    struct reseed job = {
-        .index = reseed->index, .disk = staged->recovered.node_uuid, .from = o->store, .salvage = true};
+    struct reseed job = {.index = reseed->index,
+                         .cluster_id = reseed->cluster_id,
+                         .disk = staged->recovered.node_uuid,
+                         .from = o->store,
+                         .salvage = true};
     st = st == STORE_OK ? node_reseed(o->node, &job, staged->store, error) : st;
     if (st == STORE_OK && job.lost_messages > 0) {
         buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)job.lost_messages);

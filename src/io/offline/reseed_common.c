@@ -37,6 +37,13 @@ uint64_t reseed_wall_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
+void reseed_format_time(uint64_t wall_ms, char out[32])
+{
+    time_t t = (time_t)(wall_ms / 1000);
+    struct tm tm;
+    strftime(out, 32, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&t, &tm));
+}
+
 uint64_t reseed_new_cluster_id(void)
 {
     uint64_t v;

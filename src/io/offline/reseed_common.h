@@ -9,6 +9,8 @@ struct config;
 
 /* Returns the current Unix time in milliseconds. */
 uint64_t reseed_wall_ms(void);
+/* Writes a Unix time in the form 2026-01-31T12:00:00Z. */
+void reseed_format_time(uint64_t wall_ms, char out[32]);
 /* Returns a random, non-zero cluster id. */
 uint64_t reseed_new_cluster_id(void);
 /* Chooses the log index at which all groups of the new cluster start. Fencing tokens are log indexes and must never

@@ -222,6 +222,14 @@ void staged_store_close(struct staged_store *p)
     p->store = NULL;
 }
 
+void staged_store_clear(struct staged_store *p)
+{
+    if (p->store != NULL) {
+        staged_store_close(p);
+    }
+    remove_staged_files(p);
+}
+
 static int publish_file(struct staged_store *p, const char *name)
 {
     char from[NAME_BYTES];
@@ -255,5 +263,6 @@ enum store_status staged_store_finish(struct staged_store *p, bool ok, struct bu
     }
     remove_staged_files(p);
     store_backend_close(&p->backend);
+    p->backend.files.ctx = NULL;
     return err < 0 ? STORE_FAILED : STORE_OK;
 }

@@ -28,6 +28,8 @@ enum store_status staged_store_open(struct staged_store *p, const struct config 
                                     struct buf *error);
 /* Closes p->store and frees p->recovered. The staged files remain. */
 void staged_store_close(struct staged_store *p);
+/* Closes p->store if it is open, and deletes the staged files. The backend stays open and locked. */
+void staged_store_clear(struct staged_store *p);
 /* If `ok` is true, gives the staged files their real names, so that a node can start on them. Otherwise it deletes
  * them. In both cases it closes the store and the backend. Returns STORE_FAILED with a message in `error` if renaming
  * fails. */

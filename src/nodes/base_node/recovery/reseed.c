@@ -59,13 +59,13 @@ void node_reseed_options(struct node_options *o, slice_t settings)
     }
 }
 
-void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index)
+void node_reseed_begin(struct node *n, uint64_t pbft_index)
 {
-    n->cluster_id = cluster_id;
+    n->cluster_id = UINT64_MAX;
     if (consensus_is_bft(n->opt.protocol)) {
-        n->meta.first_index = index;
+        n->meta.first_index = pbft_index;
     } else {
-        n->members_version = index; /* This makes every member list in the restored data outdated. */
+        n->members_version = UINT64_MAX; /* This makes every member list in the restored data outdated. */
     }
 }
 
@@ -259,10 +259,23 @@ static void write_cluster_meta(struct reseeding *r)
     run_effects(r);
 }
 
+uint64_t node_reseed_highest_index(const struct node *n)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        highest = n->groups[i].applied > highest ? n->groups[i].applied : highest;
+    }
+    return highest;
+}
+
 enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error)
 {
     struct reseeding r = {.n = n, .from = reseed->from, .to = to, .error = error};
     struct buf records = {0};
+    n->cluster_id = reseed->cluster_id;
+    if (!consensus_is_bft(n->opt.protocol)) {
+        n->members_version = reseed->index;
+    }
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);

@@ -15,7 +15,10 @@ struct node_options;
 
 /* The parameters and the result of node_reseed. */
 struct reseed {
-    uint64_t index;          /* The log index at which all groups continue in the new cluster. */
+    /* The log index at which all groups continue. Fencing tokens, IDs and versions are derived from log indexes, so it
+     * must exceed every one that the old cluster may have issued. */
+    uint64_t index;
+    uint64_t cluster_id;     /* The new cluster's ID. Under PBFT it is derived from the state instead. */
     uint64_t backup_time_ms; /* The Unix time at which the backup was made; 0 if unknown. */
     uint64_t disk;           /* The uuid of the new data directory. */
     struct store *from;      /* The store from which the node was restored. */
@@ -31,11 +34,12 @@ void reseed_put_members(const struct node_options *o, struct buf *out);
  * cluster. `settings` are the settings that the old cluster was created with. Call it before node_new. */
 void node_reseed_options(struct node_options *o, slice_t settings);
 
-/* Sets the new cluster's ID, and makes the node ignore the ID and the member lists in the restored data. Call it
- * between node_new and node_restore. All groups will continue at log index `index`. Fencing tokens, IDs and versions
- * are derived from log indexes, so it must exceed every one that the old cluster may have issued. Under PBFT,
- * node_reseed replaces the ID with one that is derived from the state. */
-void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index);
+/* Makes the node ignore the cluster ID and the member lists in the restored data. Call it between node_new and
+ * node_restore. Under PBFT, `pbft_index` is the later reseed.index. */
+void node_reseed_begin(struct node *n, uint64_t pbft_index);
+
+/* Returns the highest index that any group has applied. */
+uint64_t node_reseed_highest_index(const struct node *n);
 
 /* Loads one record of a PBFT backup, in place of node_restore. Record 0 is the snapshot's manifest, and the others are
  * its parts in order. Queue messages are written to `s`. On failure, appends the reason to `error`. */

@@ -1,0 +1,204 @@
+/* The steps of a restore (restore.h). The snapshots of a Raft backup are written to a new store, and the node then
+ * restores itself from that store as it does at any start. The parts of a PBFT backup are loaded into it directly. */
+#include "io/offline/restore.h"
+
+#include "io/offline/data_owner.h"
+#include "io/offline/reseed_common.h"
+#include "io/server.h"
+#include "nodes/base_node/membership/keyspace_layout.h"
+#include "nodes/base_node/membership/service_layout.h"
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/base_node/recovery/reseed.h"
+
+#include <sys/stat.h>
+
+enum {
+    EXIT_USAGE = 2,
+    EXIT_DATA = 65,
+    /* How far --cluster-time may be behind and ahead of this machine's clock. */
+    CLUSTER_TIME_BEHIND_S = 3600,
+    CLUSTER_TIME_AHEAD_S = 60,
+};
+
+int restore_open(struct restore *r, const struct restore_options *options, struct buf *report, struct buf *error)
+{
+    *r = (struct restore){.opt = *options, .report = report, .error = error};
+    umask(077);
+    return server_settings(options->n_settings, options->settings, &r->config, error) ? 0 : EXIT_USAGE;
+}
+
+static bool is_pbft(const struct restore *r)
+{
+    return consensus_is_bft(consensus_protocol(config_text(&r->config, SETTING_CONSENSUS_TYPE)));
+}
+
+/* Returns the Unix time at which the new cluster begins. --cluster-time stands for the end of its second. */
+static uint64_t begin_ms(const struct restore *r)
+{
+    return r->opt.cluster_time != 0 ? r->opt.cluster_time * 1000 + 999 : reseed_wall_ms();
+}
+
+static int check_cluster_time(const struct restore *r)
+{
+    uint64_t now = reseed_wall_ms() / 1000, at = r->opt.cluster_time;
+    if (at + CLUSTER_TIME_BEHIND_S < now || at > now + CLUSTER_TIME_AHEAD_S || at < r->newest_ms / 1000) {
+        buf_printf(r->error,
+                   "--cluster-time must be within the last hour and after the backup, because new fencing tokens are "
+                   "derived from it: check this machine's clock, and restore every node with --cluster-time %llu",
+                   (unsigned long long)now);
+        return EXIT_USAGE;
+    }
+    return 0;
+}
+
+/* Checks and sets what all nodes of a PBFT cluster need in order to reach the same state. */
+static int prepare_pbft(struct restore *r)
+{
+    struct buf members = {0};
+    reseed_put_members(&r->node_options, &members);
+    bool same_members = slice_eq(buf_slice(&members), buf_slice(&r->base.members));
+    buf_fini(&members);
+    if (!same_members) {
+        buf_printf(r->error, "the members of a PBFT cluster are fixed: CLUSTER_NODES must name %.*s, at any addresses",
+                   (int)r->base.members.len, (const char *)r->base.members.ptr);
+        return EXIT_USAGE;
+    }
+    if (r->opt.cluster_time == 0) {
+        buf_printf(r->error,
+                   "this is the backup of a PBFT cluster, so every node is restored from it, and all must use the same "
+                   "time: add --cluster-time %llu on each",
+                   (unsigned long long)(reseed_wall_ms() / 1000));
+        return EXIT_USAGE;
+    }
+    node_keys_init_empty(&r->keys);
+    r->node_options.crypto = &r->keys.crypto;
+    r->node_options.seed = r->opt.cluster_time; /* Every node then iterates over its hash tables in the same order. */
+    return 0;
+}
+
+static int prepare_options(struct restore *r)
+{
+    slice_t created = buf_slice(&r->base.creation_settings);
+    if (!config_adopt_fixed(&r->config, created, r->error) ||
+        !config_adopt_fixed(&r->config, layout_streams_line(created), r->error) ||
+        !config_adopt_fixed(&r->config, keyspace_layout_line(created), r->error)) {
+        return EXIT_USAGE;
+    }
+    if (config_number(&r->config, SETTING_GROUPS) != r->base.groups || (is_pbft(r) && r->base.groups != 1)) {
+        buf_printf(r->error, "%s, offset 0: the number of groups contradicts the cluster's settings", r->base.name);
+        return EXIT_DATA;
+    }
+    server_node_options(&r->config, &r->node_options);
+    node_reseed_options(&r->node_options, created);
+    int code = is_pbft(r) ? prepare_pbft(r) : 0;
+    return code == 0 && r->opt.cluster_time != 0 ? check_cluster_time(r) : code;
+}
+
+static int open_store(struct restore *r)
+{
+    return reseed_exit_code(staged_store_open(&r->staged, &r->config, &r->node_options, r->error));
+}
+
+/* Leaves an empty staged store open. */
+static int create_store(struct restore *r)
+{
+    if (r->staged.backend.files.ctx != NULL) {
+        staged_store_clear(&r->staged);
+        return open_store(r);
+    }
+    data_owner_assign(&r->config, NULL, r->opt.n_settings, r->opt.settings);
+    int code = reseed_exit_code(staged_store_create(&r->staged, &r->config, r->error));
+    return code == 0 ? open_store(r) : code;
+}
+
+/* Reopens the store, so that recovery finds the imported snapshots, and creates the node on it. */
+static int create_node(struct restore *r, uint64_t pbft_index)
+{
+    staged_store_close(&r->staged);
+    int code = open_store(r);
+    if (code == 0) {
+        r->node_options.node_uuid = r->staged.recovered.node_uuid;
+        r->node_options.incarnation = r->staged.recovered.incarnation;
+        r->node_options.log_blocks = r->staged.recovered.blocks;
+        r->node = node_new(&r->node_options, &r->staged.recovered, 1, begin_ms(r));
+        node_reseed_begin(r->node, pbft_index);
+    }
+    return code;
+}
+
+static int load_raft(struct restore *r)
+{
+    bool wanted[NODE_GROUPS_MAX];
+    memset(wanted, true, sizeof wanted);
+    int code = backup_reader_import(&r->base, r->staged.store, wanted);
+    code = code == 0 ? create_node(r, 0) : code;
+    return code == 0 ? reseed_exit_code(node_restore(r->node, r->staged.store, &r->staged.recovered, r->error)) : code;
+}
+
+static int load_pbft(struct restore *r)
+{
+    uint64_t index;
+    int code = reseed_first_index(begin_ms(r), r->newest_ms, r->base.highest, &index, r->error);
+    code = code == 0 ? create_node(r, index) : code;
+    return code == 0 ? backup_reader_load_parts(&r->base, r->staged.store, r->node) : code;
+}
+
+static void unload(struct restore *r)
+{
+    if (r->node != NULL) {
+        node_free(r->node);
+        r->node = NULL;
+    }
+    backup_reader_close(&r->base);
+}
+
+int restore_load(struct restore *r, const char *file)
+{
+    unload(r);
+    int code = backup_reader_open(&r->base, file, r->error);
+    r->complete_ms = r->base.began_ms;
+    r->newest_ms = r->base.wall_ms;
+    code = code == 0 ? prepare_options(r) : code;
+    code = code == 0 ? create_store(r) : code;
+    return code != 0 ? code : is_pbft(r) ? load_pbft(r) : load_raft(r);
+}
+
+static void print_result(const struct restore *r)
+{
+    char made[32];
+    reseed_format_time(r->complete_ms, made);
+    buf_printf(r->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&r->config)->name,
+               (int)r->base.members.len, (const char *)r->base.members.ptr, made);
+    if (!r->opt.every_node) {
+        reseed_print_next_steps(&r->config, r->report);
+        return;
+    }
+    data_owner_report(&r->config, r->report);
+    buf_printf(r->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
+               (unsigned long long)r->opt.cluster_time);
+}
+
+int restore_finish(struct restore *r)
+{
+    struct reseed job = {.cluster_id = reseed_new_cluster_id(),
+                         .lock_pause_ms = r->opt.lock_pause_ms,
+                         .backup_time_ms = r->newest_ms,
+                         .disk = r->node_options.node_uuid,
+                         .from = r->staged.store};
+    uint64_t applied = node_reseed_highest_index(r->node);
+    uint64_t highest = applied > r->base.highest ? applied : r->base.highest;
+    int code = reseed_first_index(begin_ms(r), r->newest_ms, highest, &job.index, r->error);
+    code = code == 0 ? reseed_exit_code(node_reseed(r->node, &job, r->staged.store, r->error)) : code;
+    code = code == 0 ? reseed_exit_code(staged_store_finish(&r->staged, true, r->error)) : code;
+    if (code == 0) {
+        print_result(r);
+    }
+    return code;
+}
+
+void restore_close(struct restore *r)
+{
+    unload(r);
+    staged_store_finish(&r->staged, false, r->error);
+    config_fini(&r->config);
+}
