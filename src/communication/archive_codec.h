@@ -4,7 +4,7 @@
 
 #include "utils/buf.h"
 
-enum { ARCHIVE_GROUPS_MAX = 1024, ARCHIVE_NAME_BYTES = 80, ARCHIVE_RUN_MAX = 64 * 1024 * 1024 };
+enum { ARCHIVE_GROUPS_MAX = 1024, ARCHIVE_NAME_BYTES = 80, ARCHIVE_RECORD_MAX = 16 * 1024 * 1024 };
 
 enum archive_kind { ARCHIVE_BASE, ARCHIVE_SEGMENT, ARCHIVE_OPEN_SEGMENT };
 
@@ -23,9 +23,10 @@ bool archive_parse_name(const char *name, struct archive_file *file);
 /* A point to which a cluster can be restored. */
 struct archive_mark {
     uint64_t wall_ms; /* The mark contains nothing that was applied after this Unix time. */
+    uint64_t cluster_id;
     uint32_t cluster_version;
     /* The planned switch, or zeros. The mark contains all that was applied before the switch reached this state. */
-    uint64_t switch_id;
+    uint64_t switch_id, switch_standby;
     uint8_t switch_state;
     uint32_t groups;
     uint64_t index[ARCHIVE_GROUPS_MAX], digest[ARCHIVE_GROUPS_MAX]; /* Each group's applied index and group_digest. */
@@ -36,12 +37,18 @@ struct archive_run {
     uint32_t group, count;
     uint64_t first;
     slice_t entries;
+    slice_t notes; /* What the replica noted about these entries (deletion_notes.h). It may also cover skipped ones. */
 };
 
 /* Removes a run's entries up to and including `index`. The run must be valid. */
 void archive_run_skip(struct archive_run *run, uint64_t index);
-/* Returns true if the run consists of exactly `count` entries, and at least one. Payloads are not examined. */
-bool archive_run_is_valid(const struct archive_run *run);
+
+/* The first record of a segment. */
+struct archive_head {
+    uint64_t archive_id; /* A random number, which names the archive's hold. */
+    uint64_t segment;
+    uint64_t chain; /* The first segment after the last gap, or the archive's first. */
+};
 
 enum archive_record {
     ARCHIVE_RECORD_HEAD = 'H',
@@ -53,10 +60,15 @@ enum archive_record {
 };
 
 /* Each of these functions appends one record. */
-void archive_put_head(struct buf *out, uint64_t cluster_id, uint64_t segment);
+void archive_put_head(struct buf *out, const struct archive_head *head);
 void archive_put_run(struct buf *out, const struct archive_run *run);
 void archive_put_mark(struct buf *out, const struct archive_mark *mark);
 void archive_put_end(struct buf *out);
+
+/* These functions decode one whole record, and return false if it is damaged or of another type. A run borrows from
+ * the record. The payloads of its entries are not examined. */
+bool archive_get_run(slice_t record, struct archive_run *run);
+bool archive_get_mark(slice_t record, struct archive_mark *mark);
 
 /* Decodes a segment's records. The caller sets the first three fields, zeroes the rest, and finally frees `record`. */
 struct archive_scan {
@@ -65,7 +77,7 @@ struct archive_scan {
     uint64_t segment; /* The number that the header must have. */
     uint64_t offset;  /* The position of the next record. The caller may move it back to an earlier record. */
     /* The contents of the last record of each type. The run's bytes are valid until the next call. */
-    uint64_t cluster_id;
+    struct archive_head head;
     struct archive_run run;
     struct archive_mark mark;
     const char *why; /* A static description of a short or bad record. */
@@ -74,5 +86,7 @@ struct archive_scan {
 
 /* Reads and checks the next record. The offset advances unless the record is short or bad. */
 enum archive_record archive_scan_next(struct archive_scan *scan);
+/* Returns true if nothing follows but entries that no mark covers yet. It reads only the records' lengths. */
+bool archive_scan_is_at_tail(const struct archive_scan *scan);
 
 #endif

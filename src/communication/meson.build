@@ -16,7 +16,7 @@ if not llhttp_dep.found()
   llhttp_dep = declare_dependency(link_with : llhttp_lib,
     compile_args : ['-DLLHTTP_STRICT_MODE=1', '-isystem' + llhttp_include])
 endif
-communication_files = files('backup_codec.c', 'frame_mac.c', 'http.c', 'http_auth.c', 'http_path.c', 'http_write.c', 'json.c', 'json_merge.c', 'json_list.c', 'peer_auth.c', 'peer_codec.c', 'peer_keys.c', 'cert_name_match.c', 'resp.c', 'resp_json.c', 'resp_short.c', 'resp_read.c',
+communication_files = files('archive_codec.c', 'backup_codec.c', 'frame_mac.c', 'http.c', 'http_auth.c', 'http_path.c', 'http_write.c', 'json.c', 'json_merge.c', 'json_list.c', 'peer_auth.c', 'peer_codec.c', 'peer_keys.c', 'cert_name_match.c', 'resp.c', 'resp_json.c', 'resp_short.c', 'resp_read.c',
         'resp_write.c', 'busy_frame.c')
 communication_lib = static_library('communication',
   communication_files,

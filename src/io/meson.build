@@ -44,6 +44,7 @@ io_files = files(
   'network/transport.c',
   'network/unix_socket.c',
   'offline/backup_reader.c',
+  'offline/archive_reader.c',
   'offline/data_owner.c',
   'offline/inspect_directory.c',
   'offline/offline_node.c',
