@@ -44,7 +44,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 
 # Debian 12 has llhttp only as C sources, in node-llhttp. Later releases have a library instead.
 libraries="libc6-dev libuv1-dev libjansson-dev libmpack-dev libzstd-dev libssl-dev libsodium-dev libhiredis-dev
-libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libllhttp-dev|node-llhttp liblzf-dev"
+libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libllhttp-dev|node-llhttp liblzf-dev zlib1g-dev"
 toolchain="gcc meson ninja-build pkg-config python3"
 run_packages="$toolchain $libraries curl"
 test_libraries="libcmocka-dev libmsgpack-dev"
@@ -102,6 +102,7 @@ probe() {
     nodejs) has node ;;
     golang-go) has go ;;
     libssl-dev) has_library "libssl >= $(minimum_of "$1")" ;;
+    zlib1g-dev) has_library zlib ;;
     libuv1-dev) has_library libuv ;;
     libzstd-dev | libsodium-dev | liblzf-dev) has_library "${1%-dev}" ;;
     libjansson-dev | libmpack-dev | libhiredis-dev | libjemalloc-dev | libcmocka-dev) name=${1#lib} && has_library "${name%-dev}" ;;
@@ -356,7 +357,7 @@ packages_of() {
     case "$1" in
     run) echo "$run_packages" ;;
     toolchain) echo "$toolchain" ;;
-    libraries) echo "$libraries zlib1g-dev" ;; # The static OpenSSL of Debian 13 needs zlib.
+    libraries) echo "$libraries" ;;
     test-libraries) echo "$test_libraries" ;;
     cross) echo "$toolchain qemu-user $(cross_compiler)" ;;
     unit) echo "$run_packages $test_libraries" ;;

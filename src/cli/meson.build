@@ -45,9 +45,12 @@ cli_files = files(
   'export/export_file.c',
   'export/rdb_file.c',
   'healthcheck.c',
+  'import/append_only.c',
   'import/compare.c',
   'import/copy.c',
+  'import/files.c',
   'import/follow/arguments.c',
+  'import/follow/command_check.c',
   'import/follow/doubted_keys.c',
   'import/follow/follow.c',
   'import/follow/held_ttls.c',
@@ -88,7 +91,8 @@ cli_files = files(
   'terminal/option_warnings.c',
   'terminal/prompt.c',
 )
+zlib_dep = dependency('zlib')
 cli_lib = static_library('cli',
   cli_files,
-  include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
-cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, rdb_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep])
+  include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep, zlib_dep])
+cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, rdb_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep, zlib_dep])

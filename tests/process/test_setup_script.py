@@ -14,7 +14,7 @@ PROGRAMS = {'gcc': 'cc', 'meson': 'meson', 'ninja-build': 'ninja', 'pkg-config':
             'redis-tools': 'redis-cli'}
 MODULES = {'libuv1-dev': 'libuv', 'libjansson-dev': 'jansson', 'libmpack-dev': 'mpack', 'libzstd-dev': 'libzstd', 'libssl-dev': 'libssl',
            'libsodium-dev': 'libsodium', 'libhiredis-dev': 'hiredis', 'libjemalloc-dev': 'jemalloc', 'liblzf-dev': 'liblzf',
-           'libllhttp-dev': 'libllhttp', 'liblua5.1-0-dev': 'lua5.1'}
+           'libllhttp-dev': 'libllhttp', 'liblua5.1-0-dev': 'lua5.1', 'zlib1g-dev': 'zlib'}
 FILES = {'liblua5.1-0-dev': 'lib/liblua5.1.a', 'lua-cjson-dev': 'lib/liblua5.1-cjson.a', 'lua-bitop-dev': 'lib/liblua5.1-bitop.a',
          'node-llhttp': 'usr/share/llhttp/llhttp.c', 'libc6-dev': 'usr/include/stdio.h'}
 VERSIONS = {**dict.fromkeys([*PROGRAMS, *MODULES, *FILES], '1:0.9-1'), 'meson': '1.0.1-5', 'python3': '3.11.2-1', 'libssl-dev': '3.0.9-1'}

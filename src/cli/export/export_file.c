@@ -324,7 +324,8 @@ void export_file(struct import *im, const char *path)
         import_say(report, "%" PRIu64 " of the file's keys were deleted during the export", deleted);
     }
     if (!import_stopped(report) && !report->cli->opt.quiet) {
-        import_say(report, "wrote %s, %" PRIu64 " bytes, for Redis %s or later", path, e.file.output.bytes,
+        import_say(report, "wrote %s, %" PRIu64 " bytes%s, for Redis %s or later", e.file.output.name,
+                   (uint64_t)e.file.size, e.file.is_compressed ? " before compression" : "",
                    rdb_oldest_redis(e.file.version));
     }
 }

@@ -9,6 +9,10 @@
 struct rdb_file {
     struct import_report *report;
     struct backup_file output;
+    /* The plain file is built in `fd`. That is output.fd, unless the output is a pipe or is compressed. */
+    int fd;
+    off_t size;
+    bool is_pipe, is_compressed;
     struct buf unwritten;
     uint32_t database, version;
 };
@@ -19,7 +23,8 @@ struct file_value {
     FILE *spilled;
 };
 
-/* rdb_file_close() must follow in any case. */
+/* Opens a file, a pipe, or standard output for "-". A name that ends in .gz selects gzip. rdb_file_close() must follow
+ * in any case. */
 void rdb_file_open(struct rdb_file *f, struct import_report *report, const char *path);
 
 /* Moves the encoded part of a value to the disk, if it is large. */

@@ -17,6 +17,8 @@ enum { TTL_TOLERANCE_MS = 2000, SCORE_BYTES = 400 };
 /* What one server has under a key. */
 struct summary {
     uint64_t elements, position, groups, timed_fields;
+    /* This digest of the groups leaves out the consumers and the delivery counts, which are only added up. */
+    uint64_t replicated_groups, consumers, deliveries;
     bool fields_differ, field_ttls_differ;
 };
 
@@ -156,6 +158,18 @@ uint64_t import_hash_record(uint64_t seed, enum value_type type, const struct re
     return type == VALUE_STRING || type == VALUE_LIST ? mix(hash, position) : hash;
 }
 
+static void summarize_group(uint64_t seed, struct summary *summary, struct record record)
+{
+    summary->groups += import_hash_record(seed, VALUE_STREAM, &record, 0);
+    summary->deliveries += record.deliveries;
+    record.deliveries = 0;
+    if (record.kind == RECORD_CONSUMER) {
+        summary->consumers++;
+    } else {
+        summary->replicated_groups += import_hash_record(seed, VALUE_STREAM, &record, 0);
+    }
+}
+
 static void summarize(void *arg, uint32_t index, struct key_reader *r)
 {
     struct side *side = arg;
@@ -170,9 +184,11 @@ static void summarize(void *arg, uint32_t index, struct key_reader *r)
             }
             continue;
         }
-        bool is_data = record->kind == RECORD_ELEMENT || record->kind == RECORD_ENTRY;
-        *(is_data ? &summary->elements : &summary->groups) +=
-            import_hash_record(side->im->seed, r->type, record, summary->position++);
+        if (record->kind == RECORD_ELEMENT || record->kind == RECORD_ENTRY) {
+            summary->elements += import_hash_record(side->im->seed, r->type, record, summary->position++);
+        } else {
+            summarize_group(side->im->seed, summary, *record);
+        }
     }
 }
 
@@ -219,6 +235,14 @@ static bool headers_agree(const struct stream_header *from, const struct stream_
            (!from->has_counters || !to->has_counters || (from->entries_added == to->entries_added && deletions_agree));
 }
 
+/* Redis does not replicate that a consumer has read its pending entries again, which raises their delivery counts, or
+ * that a command which delivered nothing has created a consumer. A replica can therefore have less of both. */
+static bool groups_differ_like_replica(const struct summary *from, const struct summary *to)
+{
+    return from->replicated_groups == to->replicated_groups && to->consumers <= from->consumers &&
+           to->deliveries <= from->deliveries && (to->consumers < from->consumers || to->deliveries < from->deliveries);
+}
+
 /* Judges a key that was read completely from both servers, and has the same type in both. */
 static void judge_contents(const struct import *im, struct import_key *key, const struct key_reader *from,
                            const struct summary *a, const struct key_reader *to, const struct summary *b)
@@ -232,7 +256,12 @@ static void judge_contents(const struct import *im, struct import_key *key, cons
     } else if (values_differ) {
         set_state(key, STATE_DIFFERENT, "the values differ");
     } else if (a->groups != b->groups) {
-        set_state(key, STATE_DIFFERENT, "the consumer groups, consumers or pending entries differ");
+        key->differs_like_replica = groups_differ_like_replica(a, b) && headers_agree(&from->stream, &to->stream) &&
+                                    import_expiries_agree(im, from->expiry, to->expiry);
+        set_state(key, STATE_DIFFERENT,
+                  key->differs_like_replica
+                      ? "the target has lower delivery counts or fewer idle consumers, as a Redis replica may"
+                      : "the consumer groups, consumers or pending entries differ");
     } else if (!headers_agree(&from->stream, &to->stream)) {
         set_state(key, STATE_DIFFERENT, "the stream's last ID or counters differ");
     } else if (a->field_ttls_differ || b->field_ttls_differ) {
@@ -272,6 +301,7 @@ void import_compare(struct import *im, struct import_key **keys, uint32_t n, boo
     struct import_key **wanted = xcalloc(n, sizeof *wanted);
     uint32_t n_wanted = 0;
     for (uint32_t i = 0; i < n; i++) {
+        keys[i]->differs_like_replica = false;
         keys[i]->in_target = target->readers[i].status != READ_DONE || target->readers[i].type != VALUE_NONE;
         if (keys[i]->in_target || !skip_missing) {
             wanted[n_wanted++] = keys[i];

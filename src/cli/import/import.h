@@ -11,16 +11,25 @@
 enum { ALL_DATABASES = -1 };
 #define NOT_IMPORTED UINT64_MAX
 
+/* A permutation of the source's first databases. */
+enum { MAPPED_DATABASES = 1024 };
+struct database_map {
+    uint32_t numbers[MAPPED_DATABASES];
+};
+
 struct import {
     struct import_report report;
     struct import_server source, target;
     /* The one database to copy and the one that receives it, or ALL_DATABASES for both. */
     int64_t source_database, target_database;
+    /* The number that each database of the source will have after the remaining SWAPDB commands of an append-only
+     * file. Its keys go there from the start, so the target never has to swap. */
+    struct database_map final_databases;
     /* The URL's user and password, each with a terminating zero. */
     struct buf source_user, source_password;
     /* The source's reply to INFO when the import began. */
     struct buf source_info;
-    /* The file that is imported, or NULL if the source is a server. */
+    /* The files that are imported, or NULL if the source is a server. */
     struct snapshot *file;
     /* The Unix time, by the source's clock, at which now_ms() was 0. */
     int64_t source_epoch_ms;
@@ -28,10 +37,11 @@ struct import {
     uint64_t target_evictions; /* when the import began */
     bool target_is_sharded;
     bool target_lacks_counters; /* it is a Redis before 7.0, whose streams do not count entries */
-    /* These are NULL without --follow. With it, every visible write goes through the batch. */
+    /* These are NULL unless commands are replayed. Then every visible write goes through the batch. */
     struct write_batch *batch;
     struct held_ttls *held;
     struct doubted_keys *doubted;
+    uint64_t doubted_batches; /* how many have committed without a reply */
     /* A random number for this run, which keys the digests and appears in the names of staging keys. */
     uint64_t seed;
     uint64_t staging_keys, interrupted_copies;
@@ -63,6 +73,7 @@ struct import_key {
     slice_t origin_name;
     enum import_state state;
     bool in_target, is_hyperloglog;
+    bool differs_like_replica;        /* the only differences are changes that Redis does not replicate */
     char reason[IMPORT_REASON_BYTES]; /* explains a difference or a failure */
 };
 
@@ -86,6 +97,8 @@ void import_databases(struct import *im);
 int import_connect(struct import *im);
 /* Does the same for an export, whose source is the cluster, and whose target is the URL if there is one. */
 int import_connect_reversed(struct import *im, bool has_url);
+/* Makes the files readable, and checks their commands if they have any. Returns false if it has stopped the import. */
+bool import_check_files(struct import *im);
 void import_disconnect(struct import *im);
 /* Stops the import if the source has restarted since import_connect, because SCAN may then have missed keys. */
 void import_check_source_restart(struct import *im);
@@ -93,6 +106,9 @@ void import_check_source_restart(struct import *im);
 void import_check_evictions(struct import *im);
 /* Names what a copy cannot read from the source server. */
 void import_report_unreadable_data(struct import *im);
+/* Returns the rest of the next line of an INFO reply that begins with `prefix`, and advances *info past the prefix.
+ * The result's pointer is NULL if there is no such line. */
+slice_t import_next_info_line(slice_t *info, const char *prefix);
 /* Returns true if the source is a Synaxis cluster. */
 bool import_source_is_synaxis(const struct import *im);
 /* Returns the number of keys that the source's INFO reported for a database. */
@@ -104,6 +120,11 @@ void import_report_extra_databases(struct import *im);
 bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset);
 
 /* --- keys.c */
+
+/* Maps each database to itself. */
+void database_map_init(struct database_map *map);
+/* Exchanges two items. Returns false if one of them is out of range. */
+bool database_map_swap(struct database_map *map, uint64_t a, uint64_t b);
 
 /* Returns the database that receives one of the source, or NOT_IMPORTED. Synaxis may not have that many. */
 uint64_t import_target_database(const struct import *im, uint64_t from);
@@ -133,7 +154,7 @@ uint64_t import_deadline(const struct import *im, uint64_t unix_ms);
 uint64_t import_age_ms(const struct import *im, int64_t unix_ms);
 /* Returns the time until a deadline. It is at least 1, because servers refuse a TTL of 0 or treat it specially. */
 uint64_t import_remaining_ms(uint64_t deadline_ms);
-/* Returns true if a key or field is left out because of its deadline. With --follow, only the source expires keys. */
+/* Returns true if a key or field is left out because of its deadline. Nothing expires during a replay. */
 bool import_has_expired(const struct import *im, uint64_t deadline_ms);
 
 /* Processes one page of keys. It may reorder and overwrite the array. */
@@ -148,6 +169,13 @@ void import_read_source(struct import *im, struct import_key *const *keys, struc
 
 /* Follows the source as its replica, until the cut-over is complete or the import stops. */
 void import_follow(struct import *im);
+/* Loads the snapshot of im->file, which append_only_check() has accepted, and replays its commands. */
+void import_replay_files(struct import *im);
+
+/* --- follow/command_check.c */
+
+/* Names the commands that the source has run and that --follow could not apply. */
+void import_check_source_commands(struct import *im);
 
 /* --- compare.c */
 

@@ -2,7 +2,7 @@
  *
  * Each database takes up to four passes, which work on one page of keys at a time: clean the target, copy the keys that
  * differ, compare all keys again, and list the keys that only the target has. The command keeps no state between runs,
- * so repeating it is also how an interrupted import is resumed. --follow is in follow/. */
+ * so repeating it is also how an interrupted import is resumed. The replay of commands is in follow/. */
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
@@ -239,12 +239,15 @@ static void repair_ttls(struct database_import *d, struct import_key **keys, uin
 static void verify_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct database_import *d = arg;
+    bool tolerates = options(d)->check && !import_source_is_synaxis(d->im);
     n = keep_importable(d, keys, n, false);
     for (int round = 1; n > 0; round++) {
         uint32_t left = 0;
         import_compare(d->im, keys, n, false);
         for (uint32_t i = 0; i < n && !import_stopped(&d->im->report); i++) {
-            if (import_key_differs(keys[i]) && round < COMPARISONS) {
+            if (tolerates && keys[i]->differs_like_replica) {
+                report_key(d, OUTCOME_TOLERATED, keys[i]);
+            } else if (import_key_differs(keys[i]) && round < COMPARISONS) {
                 keys[left++] = keys[i];
             } else if (keys[i]->state == STATE_FAILED) {
                 report_failure(d, keys[i], false);
@@ -380,6 +383,7 @@ struct import *import_new(struct cli *c)
     im->source = (struct import_server){.role = "source", .report = &im->report, .client.wire.fd = -1};
     im->target = (struct import_server){.role = "target", .report = &im->report, .client.wire.fd = -1};
     im->source_database = im->target_database = ALL_DATABASES;
+    database_map_init(&im->final_databases);
     return im;
 }
 
@@ -400,6 +404,8 @@ int cmd_import(struct cli *c)
         }
         if (c->opt.follow) {
             import_follow(im);
+        } else if (im->file != NULL && import_check_files(im) && im->file->has_commands) {
+            import_replay_files(im);
         } else if (im->file == NULL || snapshot_check(im->file)) {
             import_report_unreadable_data(im);
             import_databases(im);

@@ -15,8 +15,27 @@ enum { SCAN_COUNT = 500 };
 
 /* --- Names */
 
+void database_map_init(struct database_map *map)
+{
+    for (uint32_t i = 0; i < MAPPED_DATABASES; i++) {
+        map->numbers[i] = i;
+    }
+}
+
+bool database_map_swap(struct database_map *map, uint64_t a, uint64_t b)
+{
+    if (a >= MAPPED_DATABASES || b >= MAPPED_DATABASES) {
+        return false;
+    }
+    uint32_t number = map->numbers[a];
+    map->numbers[a] = map->numbers[b];
+    map->numbers[b] = number;
+    return true;
+}
+
 uint64_t import_target_database(const struct import *im, uint64_t from)
 {
+    from = from < MAPPED_DATABASES ? im->final_databases.numbers[from] : from;
     if (im->source_database == ALL_DATABASES) {
         return from;
     }
@@ -131,7 +150,7 @@ uint64_t import_remaining_ms(uint64_t deadline_ms)
 
 bool import_has_expired(const struct import *im, uint64_t deadline_ms)
 {
-    return deadline_ms != 0 && !im->report.cli->opt.follow && deadline_ms <= now_ms();
+    return deadline_ms != 0 && !im->report.replays && deadline_ms <= now_ms();
 }
 
 /* --- Reading */

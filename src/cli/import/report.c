@@ -26,6 +26,7 @@ static const struct {
     [OUTCOME_VERIFIED] = {"verified", "verified", false},
     [OUTCOME_DIFFERS] = {"different", "different", true},
     [OUTCOME_LEFT_OUT] = {"left_out", "left out", true},
+    [OUTCOME_TOLERATED] = {"tolerated", "tolerated", true},
 };
 
 static void clear_progress(struct import_report *r)
@@ -217,7 +218,7 @@ static void print_summary(struct import_report *r, bool ok)
         for (int i = 0; i < OUTCOME_COUNT; i++) {
             fprintf(f, ",\"%s\":%" PRIu64, OUTCOMES[i].field, r->counts[i]);
         }
-        if (r->cli->opt.follow) {
+        if (r->replays) {
             fprintf(f, ",\"writes\":%" PRIu64, r->writes);
         }
         fprintf(f, ",\"seconds\":%.3f}\n", seconds);
@@ -226,13 +227,13 @@ static void print_summary(struct import_report *r, bool ok)
     fprintf(f, "%s after %.1f s", import_stopped(r) ? "stopped" : "finished", seconds);
     const char *separator = ":";
     for (int i = 0; i < OUTCOME_COUNT; i++) {
-        if (r->counts[i] > 0 || i == (r->cli->opt.follow ? OUTCOME_COPIED : OUTCOME_VERIFIED)) {
+        if (r->counts[i] > 0 || i == (r->replays ? OUTCOME_COPIED : OUTCOME_VERIFIED)) {
             fprintf(f, "%s %" PRIu64 " %s", separator, r->counts[i], OUTCOMES[i].label);
             separator = ",";
         }
     }
-    if (r->cli->opt.follow) {
-        fprintf(f, ", %" PRIu64 " writes followed", r->writes);
+    if (r->replays) {
+        fprintf(f, ", %" PRIu64 " writes %s", r->writes, r->cli->opt.follow ? "followed" : "replayed");
     }
     fputc('\n', f);
 }

@@ -17,7 +17,8 @@ enum import_outcome {
     OUTCOME_FAILED,
     OUTCOME_VERIFIED,
     OUTCOME_DIFFERS,
-    OUTCOME_LEFT_OUT, /* data that is not a key, such as a lock or a function */
+    OUTCOME_LEFT_OUT,  /* data that is not a key, such as a lock or a function */
+    OUTCOME_TOLERATED, /* --check has found only differences that a Redis replica has too */
     OUTCOME_COUNT,
 };
 
@@ -25,9 +26,10 @@ struct import_report {
     struct cli *cli;
     bool exports; /* the command is `synaxis export` */
     bool exports_to_server;
+    bool replays; /* commands are applied, from --follow or an append-only file */
     uint64_t counts[OUTCOME_COUNT];
     uint64_t denied; /* keys that were not copied because of NOPERM */
-    uint64_t writes; /* of the source's clients, which --follow has applied */
+    uint64_t writes; /* of the source's clients, which have been replayed */
     /* The exit code of the error that has ended the import, or CLI_OK while it may continue. */
     int stop_code;
     /* The pass that is running. `total` is 0 if it is not known. */

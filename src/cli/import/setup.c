@@ -4,7 +4,7 @@
 
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
-#include "cli/import/snapshot.h"
+#include "cli/import/append_only.h"
 #include "utils/alloc.h"
 #include "client/node_url.h"
 #include "communication/resp.h"
@@ -16,8 +16,6 @@
 #include <stdlib.h>
 #include <time.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <sys/stat.h>
 
 /* The first cluster version that has all types of keys. */
 enum { TARGET_VERSION_MIN = 8, POLL_MS = 50, PROBE_TTL_S = 3600 };
@@ -124,25 +122,48 @@ static bool prepare_url(struct import *im, struct import_server *s, const char *
     return true;
 }
 
-static bool prepare_file(struct import *im)
+/* The commands of one node, such as FLUSHALL or the DEL of a migrated key, would affect the keys of the others. */
+static bool refuse_several_sources(struct import *im)
+{
+    return import_stop(&im->report, CLI_USAGE,
+                       "several sources must all be RDB files; redis-cli --rdb fetches one from a server");
+}
+
+static bool prepare_files(struct import *im)
 {
     const struct cli *c = im->report.cli;
-    const char *path = c->argv[0];
-    struct stat status;
     if (c->opt.follow || has_url_tls_option(&c->opt)) {
         return import_stop(&im->report, CLI_USAGE, "with %s, the source must be a URL such as redis[s]://HOST:PORT",
                            c->opt.follow ? "--follow" : "certificates");
     }
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return import_stop(&im->report, CLI_USAGE,
-                           "cannot open %s: %s; the source must be a URL such as redis://HOST:PORT, or an RDB file",
-                           strpbrk(path, ":@") != NULL ? "the file" : path, strerror(errno));
-    }
     im->file = xcalloc(1, sizeof *im->file);
-    *im->file = (struct snapshot){.im = im, .fd = fd, .name = path};
-    return (fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) ||
-           import_stop(&im->report, CLI_USAGE, "%s must be a regular file, because it is read several times", path);
+    im->file->im = im;
+    for (char **path = c->argv; *path != NULL; path++) {
+        if (strstr(*path, "://") != NULL || append_only_is_directory(*path)) {
+            return c->argc == 1 ? append_only_open_directory(im->file, *path) : refuse_several_sources(im);
+        }
+        if (!input_files_add(&im->file->files, *path)) {
+            return import_stop(&im->report, CLI_USAGE,
+                               "cannot open %s: %s; the source must be a URL such as redis://HOST:PORT, an RDB file, "
+                               "or an append-only file or directory",
+                               strpbrk(*path, ":@") != NULL ? "the file" : *path, strerror(errno));
+        }
+    }
+    return true;
+}
+
+bool import_check_files(struct import *im)
+{
+    const struct cli *c = im->report.cli;
+    bool replays = append_only_check(im->file) && im->file->has_commands;
+    if (replays && c->argc > 1) {
+        refuse_several_sources(im);
+    } else if (replays && c->opt.check) {
+        import_stop(&im->report, CLI_USAGE,
+                    "--check cannot compare the commands of an append-only file with keys; "
+                    "load it into a Redis, and compare with that");
+    }
+    return !import_stopped(&im->report);
 }
 
 static bool check_options(struct import *im)
@@ -198,9 +219,7 @@ static bool prepare_target(struct import *im)
 
 /* --- INFO */
 
-/* Returns the rest of the next line of an INFO reply that begins with `prefix`, and advances *info past the prefix.
- * The result's pointer is NULL if there is no such line. */
-static slice_t next_info_line(slice_t *info, const char *prefix)
+slice_t import_next_info_line(slice_t *info, const char *prefix)
 {
     char needle[64];
     size_t len = (size_t)snprintf(needle, sizeof needle, "\n%s", prefix);
@@ -216,7 +235,7 @@ static slice_t next_info_line(slice_t *info, const char *prefix)
 static slice_t info_field(const struct buf *info, const char *prefix)
 {
     slice_t rest = buf_slice(info);
-    return next_info_line(&rest, prefix);
+    return import_next_info_line(&rest, prefix);
 }
 
 static uint64_t info_number(const struct buf *info, const char *prefix)
@@ -242,7 +261,7 @@ void import_report_extra_databases(struct import *im)
 {
     slice_t info = buf_slice(&im->source_info), line, rest;
     uint64_t database;
-    while ((line = next_info_line(&info, "db")).ptr != NULL) {
+    while ((line = import_next_info_line(&info, "db")).ptr != NULL) {
         uint64_t keys = units_digits(line, &database, &rest) ? import_listed_keys(im, database) : 0;
         if (keys > 0 && database >= DATABASES) {
             im->report.counts[OUTCOME_FAILED] += keys;
@@ -297,7 +316,7 @@ static bool check_source(struct import *im)
     if (info_number(info, "cluster_enabled:") != 0) {
         return import_stop(&im->report, CLI_FAILED,
                            "the source is a node of a Redis Cluster, which is not supported: it has only some of the "
-                           "keys. Import the RDB file of each master instead");
+                           "keys. Import the RDB files of all masters together instead");
     }
     if (info_field(info, "sentinel_masters:").len > 0 && !import_source_is_synaxis(im)) {
         return import_stop(&im->report, CLI_FAILED, "the source is a Sentinel; give the address of its master");
@@ -402,9 +421,9 @@ bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms
 int import_connect(struct import *im)
 {
     struct buf target_info = {0};
-    bool is_url = strstr(im->report.cli->argv[0], "://") != NULL;
+    bool is_url = im->report.cli->argc == 1 && strstr(im->report.cli->argv[0], "://") != NULL;
     bool ready =
-        (is_url ? prepare_url(im, &im->source, "SYNAXIS_SOURCE_PASSWORD", &im->source_database) : prepare_file(im)) &&
+        (is_url ? prepare_url(im, &im->source, "SYNAXIS_SOURCE_PASSWORD", &im->source_database) : prepare_files(im)) &&
         check_options(im) && prepare_target(im) && check_target(im, &target_info);
     if (ready && is_url) {
         ready = fetch_info(&im->source, &im->source_info) && check_source(im) && check_distinct(im, &target_info);

@@ -16,9 +16,14 @@
 
 enum { READ_BYTES = 256 * 1024, PAGE_KEYS = 2000, PAGE_BYTES = 1024 * 1024 };
 
-/* One pass over the file. */
+static const char NOTHING_IMPORTED[] =
+    "Nothing of it was imported; save the file again, or copy from the running server";
+static const char HAS_CHANGED[] = "It has changed during the import; import it again";
+
+/* One pass over a file. */
 struct pass {
     struct snapshot *snapshot;
+    const struct input_file *file;
     struct rdb_reader *reader;
     off_t offset;
     uint8_t bytes[READ_BYTES];
@@ -36,9 +41,9 @@ static slice_t read_more(void *arg)
 {
     struct pass *p = arg;
     struct import *im = p->snapshot->im;
-    ssize_t n = pread(p->snapshot->fd, p->bytes, sizeof p->bytes, p->offset);
+    ssize_t n = pread(p->file->fd, p->bytes, sizeof p->bytes, p->offset);
     if (n < 0) {
-        import_stop(&im->report, CLI_FAILED, "cannot read %s: %s", p->snapshot->name, strerror(errno));
+        import_stop(&im->report, CLI_FAILED, "cannot read %s: %s", p->file->name, strerror(errno));
         return SLICE_NONE;
     }
     if (im->held != NULL) {
@@ -50,17 +55,18 @@ static slice_t read_more(void *arg)
     return slice_of(p->bytes, (size_t)n);
 }
 
-static struct pass *begin_pass(struct snapshot *s)
+static struct pass *begin_pass(struct snapshot *s, const struct input_file *file)
 {
     struct pass *p = xcalloc(1, sizeof *p);
     p->snapshot = s;
+    p->file = file;
     p->reader = rdb_read_file(read_more, p, INT32_MAX);
     return p;
 }
 
 static const struct rdb_item *next_item(struct pass *p)
 {
-    return import_stopped(&p->snapshot->im->report) ? NULL : rdb_next(p->reader);
+    return p->file->lacks_snapshot || import_stopped(&p->snapshot->im->report) ? NULL : rdb_next(p->reader);
 }
 
 /* Frees the pass. If the reader has failed, it stops the import with a message that ends in `advice`. */
@@ -69,13 +75,32 @@ static void end_pass(struct pass *p, const char *advice)
     struct snapshot *s = p->snapshot;
     enum rdb_status status = rdb_reader_status(p->reader);
     if (status != RDB_DONE && status != RDB_READING) {
-        import_stop(&s->im->report, CLI_FAILED, "%s: %s. %s", s->name, rdb_reader_error(p->reader), advice);
-    } else if (status == RDB_DONE && (rdb_reader_rest(p->reader).len > 0 || read_more(p).len > 0)) {
+        import_stop(&s->im->report, CLI_FAILED, "%s: %s. %s", p->file->name, rdb_reader_error(p->reader), advice);
+    } else if (status == RDB_DONE && !p->file->is_append_only &&
+               (rdb_reader_rest(p->reader).len > 0 || read_more(p).len > 0)) {
         import_stop(&s->im->report, CLI_FAILED, "%s: more data follows the snapshot, as in an append-only file. %s",
-                    s->name, advice);
+                    p->file->name, advice);
     }
     rdb_reader_free(p->reader);
     free(p);
+}
+
+bool snapshot_find_commands(struct snapshot *s, struct input_file *file)
+{
+    struct pass *p = begin_pass(s, file);
+    bool is_base = false;
+    for (const struct rdb_item *item;
+         (item = next_item(p)) != NULL && (item->kind == RDB_AUX || file->is_append_only);) {
+        if (item->kind == RDB_AUX && slice_eq(item->aux.value, WORD("1"))) {
+            is_base |= slice_ieq(item->aux.name, "aof-base");
+            file->is_append_only |= is_base || slice_ieq(item->aux.name, "aof-preamble");
+        }
+    }
+    file->commands_from = p->offset - (off_t)rdb_reader_rest(p->reader).len;
+    is_base =
+        is_base && rdb_reader_status(p->reader) == RDB_DONE && file->commands_from == lseek(file->fd, 0, SEEK_END);
+    end_pass(p, NOTHING_IMPORTED);
+    return is_base;
 }
 
 /* --- The first pass */
@@ -110,16 +135,16 @@ static bool check_key(struct snapshot *s, const struct rdb_key *key, const char 
         snprintf(reason, sizeof reason, "it is %s, which Synaxis cannot hold", unsupported);
         import_report_key(&im->report, OUTCOME_FAILED, key->name, reason);
     }
-    if (!expired && !im->report.cli->opt.follow) {
+    if (!expired && !im->report.replays) {
         *array_push(s->hashes, s->n_hashes, s->cap_hashes) = hash_key(s, (uint32_t)to, key->name);
     }
     return expired;
 }
 
-bool snapshot_check(struct snapshot *s)
+static void check_file(struct snapshot *s, const struct input_file *file)
 {
     struct import_report *report = &s->im->report;
-    struct pass *p = begin_pass(s);
+    struct pass *p = begin_pass(s, file);
     uint64_t expired = 0;
     bool in_key = false;
     import_pass_begin(report, "checking the snapshot", 0);
@@ -132,7 +157,8 @@ bool snapshot_check(struct snapshot *s)
         } else if (item->kind != RDB_UNSUPPORTED) {
             continue;
         } else if (!item->unsupported.has_key) {
-            import_report_left_out(report, NULL, "%s has %s, which is not copied", s->name, item->unsupported.what);
+            import_report_left_out(report, NULL, "%s has %s, which is not copied", p->file->name,
+                                   item->unsupported.what);
         } else if (!in_key) {
             check_key(s, &item->key, item->unsupported.what);
         } else if (import_selects(s->im, item->key.database, item->key.name)) {
@@ -141,19 +167,51 @@ bool snapshot_check(struct snapshot *s)
         }
     }
     report->activity = NULL;
-    end_pass(p, "Nothing of it was imported; save the file again, or copy from the running server");
+    end_pass(p, NOTHING_IMPORTED);
     if (expired > 0 && !import_stopped(report)) {
-        import_say(report, "%" PRIu64 " keys of %s have expired, and are left out", expired, s->name);
+        import_say(report, "%" PRIu64 " keys of %s have expired, and are left out", expired, file->name);
+    }
+}
+
+/* Names the files that have the key with this hash, and stops the import. */
+static void refuse_duplicate(struct snapshot *s, uint64_t hash)
+{
+    for (uint32_t i = 0; i < s->files.n; i++) {
+        struct pass *p = begin_pass(s, &s->files.list[i]);
+        for (const struct rdb_item *item; (item = next_item(p)) != NULL;) {
+            if (item->kind == RDB_KEY &&
+                hash_key(s, (uint32_t)import_target_database(s->im, item->key.database), item->key.name) == hash) {
+                import_say(&s->im->report, "%s has the key \"%.*s\"", p->file->name, SHOWN(item->key.name));
+            }
+        }
+        end_pass(p, HAS_CHANGED);
+    }
+    import_stop(&s->im->report, CLI_FAILED,
+                "several files have the same key, so nothing was imported. Give one file "
+                "for each master, saved while no slots were moving");
+}
+
+bool snapshot_check(struct snapshot *s)
+{
+    const struct import_report *report = &s->im->report;
+    memset(s->keys, 0, sizeof s->keys);
+    for (uint32_t i = 0; i < s->files.n; i++) {
+        check_file(s, &s->files.list[i]);
     }
     if (s->n_hashes > 1) {
         qsort(s->hashes, s->n_hashes, sizeof *s->hashes, import_compare_hashes);
+    }
+    for (uint32_t i = 1; s->files.n > 1 && i < s->n_hashes && !import_stopped(report); i++) {
+        if (s->hashes[i] == s->hashes[i - 1]) {
+            refuse_duplicate(s, s->hashes[i]);
+        }
     }
     return !import_stopped(report);
 }
 
 void snapshot_fini(struct snapshot *s)
 {
-    close(s->fd);
+    input_files_close(&s->files);
     free(s->hashes);
 }
 
@@ -199,24 +257,26 @@ static void load_key(struct pass *p, struct page *page, const struct rdb_item *i
 
 void snapshot_scan(struct snapshot *s, uint32_t database, import_page_handler handler, void *arg)
 {
-    struct pass *p = begin_pass(s);
     struct page *page = xcalloc(1, sizeof *page);
     char reason[IMPORT_REASON_BYTES];
     uint64_t left = s->keys[database];
-    for (const struct rdb_item *item; left > 0 && (item = next_item(p)) != NULL;) {
-        if (item->kind != RDB_KEY || import_target_database(s->im, item->key.database) != database) {
-            continue;
+    for (uint32_t i = 0; i < s->files.n; i++) {
+        struct pass *p = begin_pass(s, &s->files.list[i]);
+        for (const struct rdb_item *item; left > 0 && (item = next_item(p)) != NULL;) {
+            if (item->kind != RDB_KEY || import_target_database(s->im, item->key.database) != database) {
+                continue;
+            }
+            left--;
+            if (page->n == PAGE_KEYS || page->bytes >= PAGE_BYTES) {
+                hand_over(s->im, page, handler, arg);
+            }
+            if (import_selects(s->im, item->key.database, item->key.name) &&
+                import_accepts_name(database, item->key.name, reason)) {
+                load_key(p, page, item);
+            }
         }
-        left--;
-        if (page->n == PAGE_KEYS || page->bytes >= PAGE_BYTES) {
-            hand_over(s->im, page, handler, arg);
-        }
-        if (import_selects(s->im, item->key.database, item->key.name) &&
-            import_accepts_name(database, item->key.name, reason)) {
-            load_key(p, page, item);
-        }
+        end_pass(p, HAS_CHANGED);
     }
-    end_pass(p, "It has changed during the import; import it again");
     hand_over(s->im, page, handler, arg);
     free(page);
 }

@@ -1,16 +1,17 @@
 /* Implements `synaxis import --follow`: loads the source's snapshot, applies its stream of commands, and cuts over when
- * the user sends a signal (docs/import.md). */
+ * the user sends a signal (docs/import.md). Append-only files are also a snapshot and commands, and take the same
+ * steps. */
 #include "cli/import/import.h"
 
 #include "cli/cli.h"
+#include "cli/import/append_only.h"
 #include "cli/import/follow/doubted_keys.h"
 #include "cli/import/follow/write_batch.h"
 #include "cli/import/follow/held_ttls.h"
 #include "cli/import/follow/replay.h"
 #include "cli/import/follow/replica_link.h"
-#include "cli/import/snapshot.h"
 #include "cli/queue_output.h"
-#include "communication/resp.h"
+#include "utils/array.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -25,6 +26,7 @@ enum {
     QUIET_MS = 200,
     /* A transaction of the source is split only if it is larger than this many batches. */
     TRANSACTION_BATCHES_MAX = 16,
+    FILE_ATTEMPTS = 5,
 };
 
 /* One snapshot and the stream that follows it. */
@@ -63,10 +65,12 @@ static void catch_hangup(void)
     sigaction(SIGPIPE, &(struct sigaction){.sa_handler = SIG_IGN}, NULL);
 }
 
-static void stop_if_hung_up(struct import *im)
+static void stop_if_cancelled(struct import *im)
 {
     if (hung_up) {
         import_stop(&im->report, CLI_FAILED, "cancelled by SIGHUP; use nohup to keep following without a terminal");
+    } else if (im->file != NULL && queue_stop) {
+        import_stop(&im->report, CLI_FAILED, "cancelled by a signal");
     }
 }
 
@@ -94,9 +98,9 @@ static uint64_t check_target_keys(struct import *im)
             import_announce_deletion(im, database, keys, true);
         } else if (keys > 0) {
             import_stop(&im->report, CLI_FAILED,
-                        "database %" PRIu32 " of the target has %" PRIu64 " keys, and --follow must start without any. "
-                        "Remove them with --delete, or select other keys with --match or a database in the URL",
-                        database, keys);
+                        "database %" PRIu32 " of the target has %" PRIu64 " keys, and %s must start without any. "
+                        "Remove them with --delete, or select other keys with --match or --source-db",
+                        database, keys, o->follow ? "--follow" : "the replay of an append-only file");
         }
         total += keys;
     }
@@ -114,13 +118,14 @@ static void load_page(void *arg, struct import_key **keys, uint32_t n)
             import_report_key(&im->report, OUTCOME_FAILED, keys[i]->name, keys[i]->reason);
         }
     }
-    stop_if_hung_up(im);
+    stop_if_cancelled(im);
 }
 
 static bool check_nothing_failed(struct import *im)
 {
     if (im->report.counts[OUTCOME_FAILED] > 0) {
-        import_stop(&im->report, CLI_FAILED, "the source cannot be followed unless all selected keys are copied");
+        import_stop(&im->report, CLI_FAILED,
+                    "the source's commands cannot be followed unless all selected keys are copied");
     }
     return !import_stopped(&im->report);
 }
@@ -158,14 +163,13 @@ static void load_database(struct import *im, struct snapshot *snapshot, uint32_t
  * it has stopped the import without changing the target. */
 static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t own_keys)
 {
-    uint64_t source_keys = 0;
-    im->report.counts[OUTCOME_LEFT_OUT] = 0;
+    uint64_t source_keys = snapshot->has_commands ? 1 : 0;
     snapshot_check(snapshot);
     for (uint32_t database = 0; database < DATABASES; database++) {
         source_keys += snapshot->keys[database];
     }
     import_check_empty_source(im, source_keys, own_keys);
-    stop_if_hung_up(im);
+    stop_if_cancelled(im);
     if (!check_nothing_failed(im)) {
         return false;
     }
@@ -260,7 +264,7 @@ static void step(struct follower *f)
     struct link_status link = replica_link_status(f->link);
     uint64_t before = f->applied_offset;
     bool drained = apply_batch(f);
-    stop_if_hung_up(f->im);
+    stop_if_cancelled(f->im);
     uint64_t lag_ms = f->applied_offset > before ? now_ms() - f->replay.arrived_ms : 0;
     if (link.state == LINK_NEEDS_SNAPSHOT) {
         import_say(report, "%s; starting over with a new snapshot", link.why);
@@ -367,13 +371,9 @@ static void cut_over(struct follower *f)
 
 static void follow_stream(struct follower *f)
 {
-    static const struct resp_limits LIMITS = {.args_max = INT32_MAX,
-                                              .bulk_bytes_max = LIMIT_LARGE_BYTES,
-                                              .inline_bytes_max = IMPORT_WORD_BYTES,
-                                              .command_bytes_max = UINT32_MAX};
     struct queue_signals signals;
     f->applied_offset = f->replayed_offset = replica_link_status(f->link).snapshot_offset;
-    resp_parser_init(&f->parser, &LIMITS);
+    resp_parser_init(&f->parser, &REPLAY_LIMITS);
     queue_catch_signals(&signals);
     while (is_running(f) && !queue_stop) {
         step(f);
@@ -405,32 +405,53 @@ static void finish(struct import *im)
     if (import_stopped(&im->report)) {
         import_say(&im->report,
                    "the target may lack writes%s. Keep the application on the source, and start over with "
-                   "--follow --delete",
-                   restored ? "" : ", and some of its keys will not expire");
-    } else if (!im->report.cli->opt.quiet) {
+                   "%s--delete",
+                   restored ? "" : ", and some of its keys will not expire", im->file == NULL ? "--follow " : "");
+    } else if (!im->report.cli->opt.quiet && im->file == NULL) {
         import_say(&im->report, "the target has every write of the source; point the application at it now");
     }
 }
 
-void import_follow(struct import *im)
+/* Returns the number of keys that --delete is going to remove. */
+static uint64_t begin_replay(struct import *im)
 {
+    im->report.replays = true;
     im->batch = write_batch_new(im);
     im->held = held_ttls_new(im);
     im->doubted = doubted_keys_new(im);
-    uint64_t own_keys = check_target_keys(im);
+    return check_target_keys(im);
+}
+
+static void end_replay(struct import *im, bool has_written)
+{
+    if (has_written) {
+        finish(im);
+    }
+    held_ttls_free(im->held);
+    doubted_keys_free(im->doubted);
+    write_batch_free(im->batch);
+}
+
+void import_follow(struct import *im)
+{
+    import_check_source_commands(im);
+    uint64_t own_keys = begin_replay(im);
     bool has_written = false;
     for (bool again = true; again && !import_stopped(&im->report); own_keys = 0) {
-        struct snapshot snapshot = {.im = im, .name = "the source's snapshot"};
+        struct input_file file = {.name = "the source's snapshot"};
+        struct snapshot snapshot = {.im = im};
         if (!im->report.cli->opt.quiet) {
             import_say(&im->report, "waiting for the source's snapshot");
         }
-        struct follower f = {.im = im, .link = replica_link_open(im, &snapshot.fd), .replay.im = im};
+        struct follower f = {.im = im, .link = replica_link_open(im, &file.fd), .replay.im = im};
         if (f.link == NULL) {
             break;
         }
         if (!has_written && !im->report.cli->opt.delete_extra) {
             check_target_keys(im); /* A key that has appeared during the transfer must not be deleted unasked. */
         }
+        *array_push(snapshot.files.list, snapshot.files.n, snapshot.files.cap) = file;
+        im->report.counts[OUTCOME_LEFT_OUT] = 0;
         has_written |= load_snapshot(im, &snapshot, own_keys);
         f.replay.database = snapshot.stream_database;
         snapshot_fini(&snapshot);
@@ -438,10 +459,59 @@ void import_follow(struct import *im)
         replica_link_close(f.link);
         again = f.replay.needs_snapshot;
     }
-    if (has_written) {
-        finish(im);
+    end_replay(im, has_written);
+}
+
+/* --- Append-only files */
+
+static bool apply_logged_command(void *arg, slice_t *argv, uint32_t argc, off_t end)
+{
+    struct replay *r = arg;
+    struct import *im = r->im;
+    (void)end;
+    replay_command(r, argv, argc);
+    if (write_batch_is_full(im->batch, r->in_transaction ? TRANSACTION_BATCHES_MAX : 1) ||
+        (!r->in_transaction && now_ms() - r->arrived_ms >= LAG_EVERY_MS)) {
+        held_ttls_commit(im->held);
+        r->arrived_ms = now_ms();
     }
-    held_ttls_free(im->held);
-    doubted_keys_free(im->doubted);
-    write_batch_free(im->batch);
+    stop_if_cancelled(im);
+    return im->doubted_batches == 0;
+}
+
+/* Returns false if the replies to a batch were lost. They may have included an error, and there is no source with
+ * which its keys could be compared. */
+static bool apply_logged_commands(struct import *im)
+{
+    const struct input_files *files = &im->file->files;
+    im->report.writes = im->doubted_batches = 0;
+    for (uint32_t i = 0; i < files->n && im->doubted_batches == 0; i++) {
+        struct replay replay = {.im = im, .arrived_ms = now_ms()};
+        append_only_read(&im->report, &files->list[i], apply_logged_command, &replay);
+        held_ttls_commit(im->held);
+        im->report.writes += replay.client_writes;
+    }
+    import_check_evictions(im);
+    return im->doubted_batches == 0;
+}
+
+void import_replay_files(struct import *im)
+{
+    const struct database_map final_databases = im->final_databases;
+    uint64_t own_keys = begin_replay(im), left_out = im->report.counts[OUTCOME_LEFT_OUT];
+    struct queue_signals signals;
+    queue_catch_signals(&signals);
+    bool has_written = load_snapshot(im, im->file, own_keys);
+    for (int attempt = 1; !apply_logged_commands(im) && !import_stopped(&im->report); attempt++) {
+        if (attempt == FILE_ATTEMPTS) {
+            import_stop(&im->report, CLI_NO_QUORUM, "the target's replies keep getting lost; check synaxis status");
+        } else {
+            import_say(&im->report, "a reply of the target was lost, and may have been an error; starting over");
+            im->final_databases = final_databases;
+            im->report.counts[OUTCOME_LEFT_OUT] = left_out;
+            load_snapshot(im, im->file, 0);
+        }
+    }
+    queue_restore_signals(&signals);
+    end_replay(im, has_written);
 }

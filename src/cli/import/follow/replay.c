@@ -16,6 +16,11 @@
 
 #include <inttypes.h>
 
+const struct resp_limits REPLAY_LIMITS = {.args_max = INT32_MAX,
+                                          .bulk_bytes_max = LIMIT_LARGE_BYTES,
+                                          .inline_bytes_max = IMPORT_WORD_BYTES,
+                                          .command_bytes_max = UINT32_MAX};
+
 /* One command of the stream. */
 struct call {
     struct replay *replay;
@@ -462,8 +467,12 @@ static void replay_flushall(struct call *c)
 
 static void replay_swapdb(struct call *c)
 {
-    if (import_target_database(c->im, number_at(c, 1)) != NOT_IMPORTED ||
-        import_target_database(c->im, number_at(c, 2)) != NOT_IMPORTED) {
+    if (c->im->file != NULL) {
+        if (!database_map_swap(&c->im->final_databases, number_at(c, 1), number_at(c, 2))) {
+            refuse(c, "the database's number is too high; import an RDB file instead");
+        }
+    } else if (import_target_database(c->im, number_at(c, 1)) != NOT_IMPORTED ||
+               import_target_database(c->im, number_at(c, 2)) != NOT_IMPORTED) {
         import_say(&c->im->report, "the source has run SWAPDB; starting over with a new snapshot");
         c->replay->needs_snapshot = true;
     }
@@ -504,6 +513,7 @@ static const struct rule RULES[] = {
     {"EXPIREAT", replay_expire, 3, 1, UNIX_SECONDS},
     {"PEXPIREAT", replay_expire, 3, 1, UNIX_MILLISECONDS},
     {"RESTORE", replay_restore, 4, 1, NO_TIME},
+    {"RESTORE-ASKING", replay_restore, 4, 1, NO_TIME},
     {"RENAME", replay_rename, 3, 0, NO_TIME},
     {"RENAMENX", replay_rename, 3, 0, NO_TIME},
     {"MOVE", replay_move, 3, 0, NO_TIME},
@@ -558,6 +568,20 @@ static const struct rule *find_rule(slice_t name)
         }
     }
     return &OTHER;
+}
+
+bool replay_translates(slice_t name)
+{
+    /* The source replicates MIGRATE as DEL, and INCREX as SET. */
+    return find_rule(name)->replay != forward || slice_ieq(name, "MIGRATE") || slice_ieq(name, "INCREX");
+}
+
+bool replay_needs_one_group(slice_t name)
+{
+    void (*replay)(struct call *) = find_rule(name)->replay;
+    return replay == move_element || replay == store_from_one || replay == store_from_rest ||
+           replay == store_from_counted || replay == store_by_option || slice_ieq(name, "BLMOVE") ||
+           slice_ieq(name, "BRPOPLPUSH");
 }
 
 void replay_command(struct replay *r, slice_t *argv, uint32_t argc)

@@ -3,6 +3,10 @@
 #define SYN_CLI_IMPORT_FOLLOW_REPLAY_H
 
 #include "cli/import/import.h"
+#include "communication/resp.h"
+
+/* The limits for parsing the source's commands. */
+extern const struct resp_limits REPLAY_LIMITS;
 
 struct replay {
     struct import *im;
@@ -19,5 +23,10 @@ struct replay {
 
 /* Replays one command, whose arguments it may overwrite. It stops the import if that is impossible. */
 void replay_command(struct replay *r, slice_t *argv, uint32_t argc);
+
+/* Returns true if a client's command can be followed even if the target has no command of that name. */
+bool replay_translates(slice_t name);
+/* Returns true if a client's command can be followed only if all its keys are in one Raft group. */
+bool replay_needs_one_group(slice_t name);
 
 #endif

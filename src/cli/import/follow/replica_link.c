@@ -2,6 +2,7 @@
 #include "cli/import/follow/replica_link.h"
 
 #include "cli/cli.h"
+#include "cli/import/files.h"
 #include "utils/alloc.h"
 #include "utils/settings/units.h"
 
@@ -68,38 +69,16 @@ __attribute__((format(printf, 3, 4))) static bool fail(struct replica_link *l, e
 
 /* --- Temporary files */
 
-static const char *temporary_directory(void)
-{
-    const char *directory = getenv("TMPDIR");
-    return directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
-}
-
 static bool fail_to_write(struct replica_link *l)
 {
     return fail(l, LINK_FAILED, "cannot write a temporary file in %s: %s; set TMPDIR to a directory with enough room",
-                temporary_directory(), strerror(errno));
+                import_temporary_directory(), strerror(errno));
 }
 
 static bool open_temporary_file(struct replica_link *l, int *fd)
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/synaxis-import-XXXXXX", temporary_directory());
-    *fd = mkostemp(path, O_CLOEXEC);
-    return (*fd >= 0 && unlink(path) == 0) || fail_to_write(l);
-}
-
-/* Writes all bytes at *at, and advances that. */
-static bool write_at(int fd, off_t *at, slice_t bytes)
-{
-    while (bytes.len > 0) {
-        ssize_t n = pwrite(fd, bytes.ptr, bytes.len, *at);
-        if (n < 0) {
-            return false;
-        }
-        *at += n;
-        bytes = slice_of(bytes.ptr + n, bytes.len - (size_t)n);
-    }
-    return true;
+    *fd = import_temporary_file();
+    return *fd >= 0 || fail_to_write(l);
 }
 
 /* --- The connection */
@@ -241,7 +220,7 @@ static bool receive_snapshot(struct replica_link *l, int fd)
             complete = end != NULL;
             len = complete ? (size_t)(end - l->in.ptr) : l->in.len > END_MARK_BYTES ? l->in.len - END_MARK_BYTES : 0;
         }
-        if (!write_at(fd, &written, slice_of(l->in.ptr, len))) {
+        if (!import_write_at(fd, &written, slice_of(l->in.ptr, len))) {
             return fail_to_write(l);
         }
         buf_consume(&l->in, len + (complete && mark != NULL ? END_MARK_BYTES : 0));
@@ -327,8 +306,8 @@ static bool spool(struct replica_link *l)
         l->spool_read = l->spool_written = 0;
     }
     off_t at = l->spool_written;
-    bool written =
-        write_at(l->spool_fd, &at, slice_of(&header, sizeof header)) && write_at(l->spool_fd, &at, buf_slice(&l->in));
+    bool written = import_write_at(l->spool_fd, &at, slice_of(&header, sizeof header)) &&
+                   import_write_at(l->spool_fd, &at, buf_slice(&l->in));
     if (written) {
         l->spool_written = at;
         l->status.received_offset += l->in.len;
@@ -423,7 +402,7 @@ static bool read_spool(struct replica_link *l, void *out, size_t len)
     ssize_t n = pread(l->spool_fd, out, len, l->spool_read);
     l->spool_read += (off_t)len;
     return n == (ssize_t)len || import_stop(&l->im->report, CLI_FAILED, "cannot read a temporary file in %s: %s",
-                                            temporary_directory(), strerror(n < 0 ? errno : EIO));
+                                            import_temporary_directory(), strerror(n < 0 ? errno : EIO));
 }
 
 bool replica_link_read(struct replica_link *l, struct buf *out, uint64_t *arrived_ms, uint32_t wait_ms)

@@ -214,6 +214,7 @@ static void deliver_uncertain(struct lane *lane)
             all_handled = false;
         }
     }
+    lane->batch->im->doubted_batches += !all_handled;
     for (struct reader in = reader_of(buf_slice(&lane->keys)); !all_handled && reader_left(&in) > 0;) {
         doubted_keys_add(lane->batch->im->doubted, lane->database, reader_bytes(&in));
     }
