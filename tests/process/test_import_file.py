@@ -1,10 +1,13 @@
 """Tests `synaxis import FILE.rdb` with files that a real Redis writes."""
+import gzip
 import pathlib
+import shutil
 import struct
+import subprocess
 import time
 
-from harness import ROOT
-from import_support import assert_same, contents, import_json, pipeline, run_import
+from harness import BINARY, ROOT, SLOW
+from import_support import assert_same, command_line, contents, import_json, pipeline, run_import
 from support.imports import HOUR, add_everything, servers
 
 
@@ -45,6 +48,37 @@ def test_the_files_of_other_versions_are_imported():
             assert counts['copied'] == counts['verified'] == len(contents(new)) and not named, path
 
 
+def test_gzip_and_pipes_work_in_both_directions():
+    def run(command, data=None):
+        return subprocess.run(command, input=data, capture_output=True, timeout=120 * SLOW, check=True).stdout
+
+    with servers() as (redis, cluster, old, new):
+        old.cmd('MSET', *range(200), 'spilled', bytes(range(251)) * 20000)
+        run(command_line('-', cluster), gzip.compress(pathlib.Path(save(redis, old)).read_bytes()))
+        export, path = [BINARY, 'export', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}'], pathlib.Path(cluster.base, 'a.gz')
+        piped = run([*export, '-', '--json'])
+        run([*export, path])
+        assert gzip.decompress(path.read_bytes()).startswith(b'REDIS')
+        for source, data in (('-', piped), (str(path), None)):
+            new.cmd('FLUSHALL')
+            run(command_line(source, cluster), data)
+            assert_same(old, new)
+
+
+def test_several_files_are_one_source():
+    with servers() as (redis, cluster, old, new):
+        paths = []
+        for name in 'abc':
+            pipeline(old, [('FLUSHALL',), ('SET', name, 1)])
+            paths.append(shutil.copy(save(redis, old), f'{cluster.base}/{name}.rdb'))
+        new.cmd('MSET', 'b', 1, 'extra', 1)
+        error = run_import(save(redis, old), cluster, *paths, '--delete', code=1).stderr
+        assert 'dump.rdb has the key "c"' in error and 'c.rdb has the key "c"' in error, error
+        assert 'all be RDB files' in run_import(redis.port, cluster, *paths, code=2).stderr
+        assert import_json(paths[0], cluster, *paths[1:], '--delete')[0] == {'copied': 2, 'unchanged': 1, 'deleted': 1, 'verified': 3}
+        assert sorted(new.cmd('KEYS', '*')) == ['a', 'b', 'c']
+
+
 def test_a_damaged_file_changes_nothing():
     with servers() as (redis, cluster, old, new):
         old.cmd('MSET', *range(6000), 'last', 'some value')
@@ -52,7 +86,8 @@ def test_a_damaged_file_changes_nothing():
         path = pathlib.Path(save(redis, old))
         whole = path.read_bytes()
         for data, words in ((whole[:-20], 'truncated'), (whole.replace(b'some value', b'same value'), 'checksum'),
-                            (whole + b'*1\r\n$4\r\nPING\r\n', 'append-only'), (b'', 'truncated')):
+                            (whole + b'*1\r\n$4\r\nPING\r\n', 'append-only'), (b'', 'truncated'),
+                            (gzip.compress(whole)[:-4], 'gzip')):
             path.write_bytes(data)
             error = run_import(str(path), cluster, '--delete', code=1).stderr
             assert words in error and 'dump.rdb' in error, error

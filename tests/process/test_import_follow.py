@@ -3,6 +3,7 @@ import contextlib
 import json
 import os
 import queue
+import re
 import signal
 import socket
 import subprocess
@@ -10,10 +11,10 @@ import threading
 import time
 
 from harness import SLOW, Skip, free_port, tls_settings, wait_for
-from import_support import Tap, assert_same, command_line, contents, pipeline, run_import
+from import_support import Tap, assert_same, command_line, contents, import_json, pipeline, run_import
 from resp import Client, encode
 from streams_compare import Redis
-from support.imports import HOUR, MIB, add_collections, add_everything, add_streams, servers
+from support.imports import HOUR, MIB, add_collections, add_everything, add_streams, run_lines, servers, write_every_kind
 from support.programs import Process, javascript
 
 AT_ONCE = ('--repl-diskless-sync-delay', '0')
@@ -52,30 +53,9 @@ class Follower(Process):
         self.child.send_signal(signal.SIGCONT)
 
 
-def run_lines(client, text):
-    pipeline(client, (command.split() for line in text.strip().splitlines() for command in line.split(';')))
-
-
 def wait_applied(source):
     """The import acknowledges only what the target has committed."""
     wait_for('the acknowledgement', lambda: source.cmd('WAIT', 1, 200) == 1, 60)
-
-
-def write_every_kind(client):
-    run_lines(client, """
-        SET a 1 EX 7200; INCR a; INCRBYFLOAT a 0.5; SETEX b 7200 v; GETEX b PERSIST; PSETEX c 7200000 v; GETSET c w
-        SETNX d 1; SET d 2 XX; EXPIRE d 50; EXPIRE d 7200 GT; APPEND d x; SETRANGE d 5 y; SETBIT {t}e 9 1; GETDEL c
-        MSET m1 1 m2 2 m3 3 m4 4; MSETNX n1 1 n2 2 n3 3 n4 4; UNLINK m1 m2 m3; BITOP NOT {t}f {t}e; EXPIRE n1 -1
-        RPUSH {t}l 5 3 4 1 2 6; BLPOP {t}l 0; BLMOVE {t}l {t}m LEFT RIGHT 0; BRPOPLPUSH {t}l {t}m 0; SORT {t}l STORE {t}o
-        SADD {t}s a b c d e; SMOVE {t}s {t}u a; SPOP {t}s 2; SUNIONSTORE {t}v {t}s {t}u; HINCRBYFLOAT h f 0.1; HSET h g 1
-        ZADD {t}z 1 a 2 b 3 c; BZPOPMIN {t}z 0; ZUNIONSTORE {t}y 2 {t}z {t}s; ZRANGESTORE {t}x {t}z 0 0; HDEL h g
-        XADD x MAXLEN ~ 5 LIMIT 10 * LIMIT 1; XADD x * a 2; XADD x * a 3; XGROUP CREATE x g 0; XGROUP CREATE x late $
-        XREADGROUP GROUP g ann COUNT 2 STREAMS x >; XAUTOCLAIM x g bob 0 0 COUNT 1; XADD x * a 4
-        XREADGROUP GROUP late c NOACK STREAMS x >; XGROUP DELCONSUMER x g ann; XSETID x 9999999999999-0
-        COPY x x1; COPY x x2; COPY x x3 DB 4; RENAME a a1; RENAME a1 a2; RENAME a2 a3; RENAME a3 a3; MOVE d 1; MOVE h 2
-        MULTI; INCR n2; INCR n3; SELECT 6; SET gone 1; FLUSHDB; SET kept 1; SELECT 0; PUBLISH news hello; EXEC
-        EVAL redis.call('SET','scripted',redis.call('TIME')[2]) 0""")
-    client.cmd('RESTORE', 'restored', 2 * HOUR * 1000, *pipeline(client, [('DUMP', 'x')]))
 
 
 def follows_every_kind(*redis_options, **cluster_options):
@@ -351,6 +331,26 @@ def test_a_command_that_the_target_refuses_stops_the_import():
                 run_lines(new, at_target)
                 run_lines(old, at_source)
                 assert words in follower.wait_to_end(1) and 'Keep the application on the source' in follower.text()
+
+
+def test_commands_that_cannot_be_applied_are_named_first():
+    with servers(*AT_ONCE, sharded=True) as (redis, cluster, old, _):
+        run_lines(old, f'PFADD h a; PFDEBUG TODENSE h; RPOPLPUSH a b; MIGRATE 127.0.0.1 {redis.port} missing 0 1; SAVE; LATENCY RESET')
+        with Follower(redis.port, cluster) as follower:
+            before = follower.cut_over().split("waiting for the source's snapshot")[0]
+        assert sorted(re.findall(r'has run (\S+)', before)) == ['pfdebug', 'rpoplpush'], before
+
+
+def test_the_check_tolerates_what_redis_does_not_replicate():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        with Follower(redis.port, cluster) as follower:
+            for key in ('reread', 'polled'):
+                run_lines(old, f'XADD {key} 1-1 a 1; XGROUP CREATE {key} g 0; XREADGROUP GROUP g ann STREAMS {key} >')
+            run_lines(old, 'XREADGROUP GROUP g ann STREAMS reread 0; XAUTOCLAIM polled g bob 600000 0')
+            follower.cut_over()
+        assert set(import_json(redis.port, cluster, '--check')[1]['tolerated']) == {'reread', 'polled'}
+        run_lines(new, 'XACK reread g 1-1; EXPIRE polled 7200')
+        assert import_json(redis.port, cluster, '--check', code=1)[0] == {'different': 2}
 
 
 def test_a_source_that_refuses_replication_is_offered_a_copy():

@@ -62,3 +62,24 @@ def add_everything(client):
     add_strings(client)
     add_streams(client)
     add_collections(client)
+
+
+def run_lines(client, text):
+    pipeline(client, (command.split() for line in text.strip().splitlines() for command in line.split(';')))
+
+
+def write_every_kind(client):
+    run_lines(client, """
+        SET a 1 EX 7200; INCR a; INCRBYFLOAT a 0.5; SETEX b 7200 v; GETEX b PERSIST; PSETEX c 7200000 v; GETSET c w
+        SETNX d 1; SET d 2 XX; EXPIRE d 50; EXPIRE d 7200 GT; APPEND d x; SETRANGE d 5 y; SETBIT {t}e 9 1; GETDEL c
+        MSET m1 1 m2 2 m3 3 m4 4; MSETNX n1 1 n2 2 n3 3 n4 4; UNLINK m1 m2 m3; BITOP NOT {t}f {t}e; EXPIRE n1 -1
+        RPUSH {t}l 5 3 4 1 2 6; BLPOP {t}l 0; BLMOVE {t}l {t}m LEFT RIGHT 0; BRPOPLPUSH {t}l {t}m 0; SORT {t}l STORE {t}o
+        SADD {t}s a b c d e; SMOVE {t}s {t}u a; SPOP {t}s 2; SUNIONSTORE {t}v {t}s {t}u; HINCRBYFLOAT h f 0.1; HSET h g 1
+        ZADD {t}z 1 a 2 b 3 c; BZPOPMIN {t}z 0; ZUNIONSTORE {t}y 2 {t}z {t}s; ZRANGESTORE {t}x {t}z 0 0; HDEL h g
+        XADD x MAXLEN ~ 5 LIMIT 10 * LIMIT 1; XADD x * a 2; XADD x * a 3; XGROUP CREATE x g 0; XGROUP CREATE x late $
+        XREADGROUP GROUP g ann COUNT 2 STREAMS x >; XAUTOCLAIM x g bob 0 0 COUNT 1; XADD x * a 4
+        XREADGROUP GROUP late c NOACK STREAMS x >; XGROUP DELCONSUMER x g ann; XSETID x 9999999999999-0
+        COPY x x1; COPY x x2; COPY x x3 DB 4; RENAME a a1; RENAME a1 a2; RENAME a2 a3; RENAME a3 a3; MOVE d 1; MOVE h 2
+        MULTI; INCR n2; INCR n3; SELECT 6; SET gone 1; FLUSHDB; SET kept 1; SELECT 0; PUBLISH news hello; EXEC
+        EVAL redis.call('SET','scripted',redis.call('TIME')[2]) 0""")
+    client.cmd('RESTORE', 'restored', 2 * HOUR * 1000, *pipeline(client, [('DUMP', 'x')]))
