@@ -256,6 +256,9 @@ static inline enum name_spread node_name_spread(const struct node *n, uint8_t se
  * database prefix. */
 static inline uint32_t node_name_group(const struct node *n, uint8_t service, slice_t name)
 {
+    if (n->layout.splits.n_splits > 0) {
+        return layout_split_group(&n->layout, service, name);
+    }
     struct group_span span = node_groups_of(n, service);
     return span.first + name_place(node_name_spread(n, service), name, span.count);
 }

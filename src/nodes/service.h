@@ -23,6 +23,7 @@
 struct conn;
 struct service_api;
 struct event;
+struct group_split;
 struct inspection;
 struct node;
 struct node_group;
@@ -354,6 +355,10 @@ struct service {
      * applying operations of the service's own (base_node/recovery/reseed.h). Called once for each group, group 0
      * first. The groups may have been saved at different moments, and the service must make them consistent. */
     void (*reseed)(struct node *n, struct node_group *g, struct reseed *r);
+
+    /* Divides a restored group's machine among the empty machines of its children (base_node/recovery/reshard.h). If it
+     * is NULL, the child that has the parent's number gets all of it. */
+    void (*split)(struct group_split *s);
 
     /* Adds rows that describe the service's machines to the output of `synaxis inspect`
      * (base_node/observability/inspection.h). Called once, and changes nothing else. */

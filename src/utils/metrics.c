@@ -10,7 +10,7 @@
 
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
-                     LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER };
+                     LABELS_CROSS_SLOT, LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER };
 
 static const char *const type_names[] = {"counter", "gauge", "histogram", "histogram", "gauge"};
 
@@ -35,6 +35,7 @@ static const struct layout {
 #define LABEL_NAMES_REQUEST_STATUS "request_type, operation, status"
 #define LABEL_NAMES_OPERATION "operation"
 #define LABEL_NAMES_LOCK_TYPE "lock_type"
+#define LABEL_NAMES_CROSS_SLOT "kind"
 #define LABEL_NAMES_DOOR "door"
 #define LABEL_NAMES_TRANSACTION "transaction"
 #define LABEL_NAMES_REFUSAL "reason"
@@ -68,6 +69,7 @@ const struct metric_info metrics_reason_info[REFUSED_COUNT] = {
 #define X(id, value) value,
 static const char *const request_values[] = {METRICS_REQUEST_TYPES(X)};
 static const char *const lock_values[] = {METRICS_LOCK_TYPES(X)};
+static const char *const cross_slot_values[] = {METRICS_CROSS_SLOT_KINDS(X)};
 static const char *const door_values[] = {METRICS_DOORS(X)};
 static const char *const transaction_values[] = {METRICS_TRANSACTIONS(X)};
 static const char *const refusal_values[] = {METRICS_REFUSALS(X)};
@@ -321,6 +323,7 @@ static void put_labels(struct buf *out, const char *node, enum metric_labels lab
         buf_append_str(out, "\"");
         break;
     case LABELS_LOCK_TYPE: buf_printf(out, ",lock_type=\"%s\"", lock_values[label]); break;
+    case LABELS_CROSS_SLOT: buf_printf(out, ",kind=\"%s\"", cross_slot_values[label]); break;
     case LABELS_DOOR: buf_printf(out, ",door=\"%s\"", door_values[label]); break;
     case LABELS_REFUSAL: buf_printf(out, ",reason=\"%s\"", refusal_values[label]); break;
     case LABELS_TRANSACTION: buf_printf(out, ",transaction=\"%s\"", transaction_values[label]); break;

@@ -146,6 +146,9 @@
     X(CACHE_MEMORY_EXPIRING, GAUGE, "synaxis_cache_memory_keys_with_expiry", NONE, "Keys that have a time to live.") \
     X(CACHE_MEMORY_EXPIRED_TOTAL, COUNTER, "synaxis_cache_memory_expired_total", NONE,                                 \
       "Keys that were deleted because they expired.")                                                                  \
+    X(CROSS_SLOT_TOTAL, COUNTER, "synaxis_cross_slot_total", CROSS_SLOT,                                               \
+      "Requests that used several hash slots of database 0. More shards can make a script, transaction or command "    \
+      "fail with CROSSGROUP. A splittable command, such as MSET, would only stop being atomic.")                       \
     X(CEILING_REACHED_TOTAL, COUNTER, "synaxis_ceiling_reached_total", NONE,                                           \
       "Scripts, commands and transactions that this node's replicas stopped at WORK_CEILING or SCRIPT_MEMORY.")        \
     X(CACHE_MEMORY_EVICTED_TOTAL, COUNTER, "synaxis_cache_memory_evicted_total", NONE, "Keys evicted because CACHE_MEMORY was full.") \
@@ -264,6 +267,8 @@
     X(QUEUE_CHANGE, "queue_change", WRITE, WORD(NOTOPIC) | WORD(TOPICEXISTS))                                             \
     X(CACHE_READ, "cache_read", READ, 0)                                                                                  \
     X(CACHE_WRITE, "cache_write", WRITE, WORD(FENCED) | WORD(STALEFILL))
+#define METRICS_CROSS_SLOT_KINDS(X)                                                                                    \
+    X(SCRIPT, "script") X(TRANSACTION, "transaction") X(COMMAND, "command") X(SPLITTABLE, "splittable")
 #define METRICS_LOCK_TYPES(X) X(SHARED, "shared") X(EXCLUSIVE, "exclusive")
 #define METRICS_DOORS(X) X(RESP, "resp") X(HTTP, "http")
 #define METRICS_TRANSACTIONS(X) X(RD, "BusRd") X(RDX, "BusRdX") X(UPGR, "BusUpgr") X(FLUSH, "Flush") X(WRITE, "write")

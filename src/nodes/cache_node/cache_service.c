@@ -406,4 +406,5 @@ const struct service CACHE_SERVICE = {
     .reply_format = reply_format,
     .inspect = cache_inspect,
     .reseed = cache_reseed,
+    .split = cache_split,
 };

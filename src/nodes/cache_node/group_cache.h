@@ -165,6 +165,7 @@ void cache_inspect(const struct node *n, struct inspection *out);
 
 /* cache_node/cache_reseed.c */
 void cache_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
+void cache_split(struct group_split *s);
 
 /* cache_node/doors/cache_door.c, cache_poll.c, track.c */
 void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp);

@@ -387,6 +387,7 @@ const struct service ENGINE_SERVICE = {
     .id = SERVICE_ENGINE,
     .extra_ids = {SERVICE_OLD_TRANSACTION},
     .machine = &ENGINE_MACHINE,
+    .split = engine_split,
     .views = {&DATABASES_VIEW, &JOBS_VIEW},
     .holds_settings = true,
     .node_bytes = sizeof(struct engine_node),

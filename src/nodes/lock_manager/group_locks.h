@@ -125,6 +125,8 @@ void locks_inspect(const struct node *n, struct inspection *out);
 /* Implements service.reseed, which adapts restored state to a new cluster: removes the group's waiters, and drops the
  * sessions that group 0 no longer has. */
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
+/* Implements service.split. */
+void locks_split(struct group_split *s);
 
 /* doors/watch.c */
 /* Pushes the events in `out` to the clients that watch their resources (LOCK.WATCH). */

@@ -409,6 +409,7 @@ const struct service LOCK_SERVICE = {
     .cron = cron,
     .inspect = locks_inspect,
     .reseed = locks_reseed,
+    .split = locks_split,
     .authorize = authorize,
     .apply = apply,
     .send_results = send_results,

@@ -207,6 +207,8 @@ void queue_put_carried(struct buf *out, const struct queue_head *h, const struct
 
 /* queue_node/queue_reseed.c */
 void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
+/* Implements service.split (queue_split.c). */
+void queue_split(struct group_split *s);
 
 /* queue_node/queue_inspect.c */
 void queue_inspect(const struct node *n, struct inspection *out);

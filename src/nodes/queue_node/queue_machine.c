@@ -74,6 +74,7 @@ static struct topics *new_topics(const struct node *n)
                                .first = span.first,
                                .count = span.count,
                                .spread = node_name_spread(n, SERVICE_QUEUE),
+                               .splits = n->layout.splits,
                                .hash_key = n->hash_key,
                                .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),

@@ -388,6 +388,7 @@ const struct service QUEUE_SERVICE = {
     .idle_limit_ms = idle_limit_ms,
     .inspect = queue_inspect,
     .reseed = queue_reseed,
+    .split = queue_split,
     .space_needed = space_needed,
     .intercept_write = intercept_write,
     .write_proposed = write_proposed,

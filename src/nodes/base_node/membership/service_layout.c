@@ -19,6 +19,9 @@
  * the cluster and its backups. */
 #define STREAMS_WITH_KEYS "streams_with_cache"
 
+/* The layout line of a resharded cluster has this in place of the classes, and older releases refuse it likewise. */
+#define SPLITS_PREFIX LAYOUT_PREFIX "all;shards="
+
 /* Returns the service that has bit `number`, or NULL if there is none. Only services with a node_type have a bit. */
 static const struct service *typed_service(uint32_t number)
 {
@@ -163,6 +166,11 @@ bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups
 
 void layout_format(const struct service_layout *s, struct buf *out)
 {
+    if (s->splits.n_splits > 0) {
+        buf_append_str(out, SPLITS_PREFIX);
+        shard_map_format(&s->splits, out);
+        buf_put_u8(out, '\n');
+    }
     for (uint32_t i = 0; i < s->n_classes; i++) {
         buf_append_str(out, i == 0 ? LAYOUT_PREFIX : ",");
         layout_service_names(s->classes[i].services, '+', out);
@@ -234,7 +242,13 @@ bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
 {
     uint32_t next = 0, seen = 0;
     *out = (struct service_layout){0};
-    if (line.len > 0) {
+    size_t prefix = strlen(SPLITS_PREFIX);
+    if (line.len > prefix && memcmp(line.ptr, SPLITS_PREFIX, prefix) == 0) {
+        line = slice_of(line.ptr + prefix, line.len - prefix);
+        if (!shard_map_parse(next_token(&line, "\n"), groups, &out->splits)) {
+            return false;
+        }
+    } else if (line.len > 0) {
         next_token(&line, "=");
         line = next_token(&line, "\n");
     }
@@ -339,4 +353,13 @@ void layout_balance(const struct service_layout *s, const struct layout_node *no
         uint32_t count = nodes_for(classes[i].services, nodes, n, ids, zones);
         balance_groups(&from, ids, zones, count, &to);
     }
+}
+
+uint32_t layout_split_group(const struct service_layout *s, uint8_t service, slice_t name)
+{
+    if (s->spread_of[service] == SPREAD_TAGGED && hash_tag(name).ptr == NULL) {
+        return 0;
+    }
+    enum name_spread spread = s->splits.shards[0] == 1 ? SPREAD_DATABASES : SPREAD_ALL;
+    return shard_map_follow(&s->splits, name_place(spread, name, s->splits.original_groups), name);
 }

@@ -10,6 +10,7 @@
 #include "nodes/node.h"
 #include "nodes/service.h"
 #include "utils/placement/balance.h"
+#include "utils/placement/shard_map.h"
 
 /* A range of consecutive group IDs. */
 struct group_span {
@@ -36,7 +37,8 @@ struct service_layout {
     /* Streams are in the queue's groups, and all other keys in different ones (keyspace/routing/split_keys.h). This
      * follows from `messages_apart`, unless the cluster was created with STREAMS_WITH=cache. */
     bool streams_apart;
-    uint8_t stream_service; /* The service whose groups hold the streams. */
+    uint8_t stream_service;  /* The service whose groups hold the streams. */
+    struct shard_map splits; /* How restores have split the groups. A layout with classes has no splits. */
 };
 
 /* A node with its NODE_TYPE and its zone, as input to the functions below. */
@@ -59,8 +61,8 @@ bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups
 /* Stores the streams of a computed layout with the other keys (STREAMS_WITH=cache), or with the queue's messages. */
 void layout_place_streams(struct service_layout *s, bool with_keys);
 
-/* Appends the layout as a line of the creation settings, with its newline. Appends nothing if the groups are not
- * divided. */
+/* Appends the layout as a line of the creation settings, with its newline. Appends nothing if the groups are neither
+ * divided nor split. */
 void layout_format(const struct service_layout *s, struct buf *out);
 
 /* Returns the layout line within the creation settings, or an empty slice if there is none. */
@@ -99,5 +101,8 @@ void layout_balance(const struct service_layout *s, const struct layout_node *no
 
 /* Appends the names of a set of services, for example "lock_manager,queue_node". */
 void layout_service_names(uint32_t services, char separator, struct buf *out);
+
+/* Implements node_name_group for a layout that has splits. */
+uint32_t layout_split_group(const struct service_layout *s, uint8_t service, slice_t name);
 
 #endif

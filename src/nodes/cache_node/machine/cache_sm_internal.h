@@ -143,6 +143,7 @@ uint64_t table_order(const struct cache_table *t, slice_t key);     /* table_wal
 /* Like table_walk, but as if the table had mask + 1 buckets, and without the cells that come before the cursor. */
 uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg);
 void table_free(struct cache_table *take_t);                        /* Frees the table and its cells. */
+void table_drain(struct cache_table *t, cell_fn take, void *arg);   /* Gives all cells away. Only table_free may follow. */
 void table_each(const struct cache_table *t, cell_fn fn, void *arg); /* every cell, once */
 void table_check(const struct cache_table *t);
 

@@ -345,22 +345,27 @@ static void free_cell(void *arg, struct cell *c)
     cell_free(c);
 }
 
-static void half_free(struct half *h)
+static void half_drain(struct half *h, cell_fn take, void *arg)
 {
     for (size_t at = 0; h->segments != NULL; at++) {
         struct bucket *b = half_bucket(h, at);
         if (b != NULL) {
-            chain_each(b, free_cell, NULL);
+            chain_each(b, take, arg);
             chain_drop(b);
         }
         half_bucket_done(h, at);
     }
 }
 
+void table_drain(struct cache_table *t, cell_fn take, void *arg)
+{
+    half_drain(&t->old, take, arg);
+    half_drain(&t->now, take, arg);
+}
+
 void table_free(struct cache_table *take_t)
 {
-    half_free(&take_t->old);
-    half_free(&take_t->now);
+    table_drain(take_t, free_cell, NULL);
     free(take_t);
 }
 

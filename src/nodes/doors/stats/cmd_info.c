@@ -120,6 +120,9 @@ static void info_synaxis(struct node *n, struct buf *b)
                "leader:%u\r\nspace_low:%d\r\n",
                n->opt.n_members, linked, n->opt.groups, led, leaderless, n->space_low);
     buf_printf(b, "keyspace_layout:%s\r\n", keyspace_layout_name(n));
+    const struct shard_map *map = &n->layout.splits;
+    buf_printf(b, "keyspace_shards:%u\r\n",
+               map->n_splits > 0 ? map->shards[map->n_splits] : database_groups(n, SERVICE_CACHE, 0).count);
     char status[320];
     node_status_line(n, status, sizeof status);
     buf_printf(b, "groups_moving:%u\r\nnode_status:%s\r\n", moving, status);

@@ -341,6 +341,7 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     c.slot = conn_alloc_slot(c.conn);
     command_stats_begin(&c, stats);
     t->commands++;
+    slot_span_add_command(&t->slots, c.cmd, argv, c.argc, c.conn->db);
     buf_clear(c.reply);
     /* Rights are checked again, because they may have been revoked since the command was queued. As in Redis, only that
      * command then fails, and the others still run. */
@@ -369,6 +370,7 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
         uint64_t index = reader_u64(&watched);
         uint8_t was = reader_u8(&watched);
         require_group(t, group, was & WATCH_UNPLACED);
+        slot_span_add(&t->slots, key, false);
         t->format->add_watch(t, key, index, was);
     }
     slice_t few[FEW_ARGUMENTS], *argv = m->max_argc < FEW_ARGUMENTS ? few : xmalloc((m->max_argc + 1) * sizeof *argv);
@@ -474,6 +476,8 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
+    metrics_add_at(&c->n->metrics, METRIC_CROSS_SLOT_TOTAL, CROSS_SLOT_TRANSACTION,
+                   t->slots.several && m->until_ms == 0);
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);
     }

@@ -2,6 +2,7 @@
 #ifndef SYN_NODES_DOORS_TRANSACTIONS_TRANSACTION_H
 #define SYN_NODES_DOORS_TRANSACTIONS_TRANSACTION_H
 
+#include "nodes/doors/stats/slot_span.h"
 #include "nodes/doors/transactions/multi.h"
 
 /* One operation of the transaction: where its result goes (see struct transaction_step), and the format that the result
@@ -36,6 +37,7 @@ struct transaction {
     bool has_group;   /* one of them requires a particular group */
     bool cross_group; /* they require different groups */
     bool unsupported; /* a command has arguments that a transaction does not support */
+    struct slot_span slots;
     /* If not empty, the error that aborted the transaction while it was prepared. Nothing is submitted. */
     struct buf error;
     struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id (txn_ops.add_op) */

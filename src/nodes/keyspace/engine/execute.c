@@ -84,6 +84,9 @@ void execute_command(struct command_context *c)
         if (c->run->current.is_tentative && c->run->tentative_wall_ms != 0 && !(c->cmd->flags & CMD_READ)) {
             c->wall_ms = c->run->tentative_wall_ms;
         }
+        if (c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+            slot_span_add_command(&c->run->current.slots, c->cmd, c->argv, c->argc, c->db);
+        }
         c->cmd->exec(c);
     }
     if (c->stop != STOP_NONE) {
@@ -545,6 +548,10 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         counters[COUNTER_KEY_HITS] = hits;
         counters[COUNTER_KEY_MISSES] = misses;
         x->script_calls.len = calls;
+    }
+    if (u->slots.several && status == UNIT_DONE && !x->is_prediction && (x->entry == NULL || group_is_primary(x->g))) {
+        metrics_add_at(&x->n->metrics, METRIC_CROSS_SLOT_TOTAL, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND,
+                       1);
     }
     end_result(x, status, out, body);
     return status;

@@ -5,6 +5,7 @@
 #define SYN_NODES_KEYSPACE_ENGINE_EXECUTION_H
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/stats/slot_span.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/engine/unit.h"
 #include "nodes/node_state.h"
@@ -61,6 +62,8 @@ struct unit_state {
     bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
     bool redirected;         /* its script must run in `other_group` instead */
     uint16_t other_group;
+    /* The slots that its scripts and patterns have used. */
+    struct slot_span slots;
     uint64_t range_bytes; /* the estimated size of the ranges for which its reply has placeholders */
     uint64_t cause;       /* what its invalidations name as their cause (write_cause.h) */
     uint64_t version;     /* the version that the key of a UNIT_LINE had */

@@ -89,6 +89,8 @@ bool key_may_read_undeclared(struct command_context *c, slice_t name, enum key_t
                              "a pattern of %s names '%.*s', which belongs to another database: nothing was done",
                              c->cmd->name, shown_length(name), (const char *)name.ptr);
     }
+    slot_span_add(&c->run->current.slots, c->argv[1], false);
+    slot_span_add(&c->run->current.slots, name, false);
     return cache_group(x->n, name) == x->g->id ||
            command_error(c, "CROSSGROUP",
                          "a pattern of %s names '%.*s', which lives in another group than its key: nothing was "
@@ -102,6 +104,7 @@ bool command_has_database(struct command_context *c, uint32_t database)
 {
     struct group_span groups = database_groups(c->run->n, SERVICE_CACHE, database);
     c->run->current.reads_cached_state = true;
+    c->run->current.slots.several |= c->in_script && (database == 0 || database == DATABASES);
     return (groups.count == 1 && groups.first == c->run->g->id && !c->run->n->layout.streams_apart) ||
            command_error(c, "ERR", SPREAD_DATABASE_TEXT, c->cmd->name);
 }

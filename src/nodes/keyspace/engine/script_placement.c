@@ -154,6 +154,7 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
     struct execution *x = c->run;
     uint8_t service = service_of_name(c, kind, name);
     uint32_t group = node_name_group(x->n, service, name);
+    slot_span_add(&x->current.slots, name, kind == NAME_RESOURCE);
     if (group == x->g->id) {
         if (in_stream_group(x)) {
             note_stream_name(&x->stream_names, name);

@@ -38,6 +38,9 @@ struct engine_machine {
 
 extern const struct machine_ops ENGINE_MACHINE;
 
+/* Implements service.split (engine_split.c). */
+void engine_split(struct group_split *s);
+
 static inline struct engine_machine *engine_machine(const struct node_group *g)
 {
     return g->machine[SERVICE_ENGINE];

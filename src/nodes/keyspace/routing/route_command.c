@@ -409,6 +409,7 @@ bool engine_find_group(struct call *c, uint32_t *group)
     struct engine_call e = engine_call_of(c);
     struct command_keys keys = route_find_keys(c->n, &e, NULL);
     *group = keys.group;
+    route_count_slots(c, &e, CROSS_SLOT_COMMAND);
     return keys_are_valid(c, &e, &keys);
 }
 
@@ -540,6 +541,9 @@ void engine_submit(struct call *c, const struct engine_call *e)
     case PATH_LEADER:
         submit_to_leader(c, e, &keys);
         break;
+    }
+    if (keys.n > 1 && e->cmd->fn != engine_handle_keys) {
+        route_count_slots(c, e, CROSS_SLOT_COMMAND);
     }
 }
 

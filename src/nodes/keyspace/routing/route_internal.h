@@ -33,4 +33,7 @@ void route_put_watch(struct transaction *t, slice_t key, uint64_t index, uint8_t
 /* Appends the transaction's complete unit to its client's queue. */
 void route_queue_transaction(struct transaction *t);
 
+/* Counts a command that has been routed in synaxis_cross_slot_total, if its keys have different slots. */
+void route_count_slots(struct call *c, const struct engine_call *e, enum metric_cross_slot kind);
+
 #endif

@@ -178,4 +178,7 @@ void engine_handle_keys(struct call *c)
         }
         break;
     }
+    if (keys.n > 1) {
+        route_count_slots(c, &e, CROSS_SLOT_SPLITTABLE);
+    }
 }

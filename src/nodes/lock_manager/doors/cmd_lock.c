@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/doors/stats/slot_span.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -329,6 +330,11 @@ static void handle_lock_acquireall(struct call *c)
         }
     }
     acquire(c, &c->argv[3], (uint32_t)count, mode, 3 + (uint32_t)count);
+    if (c->script == NULL && c->transaction == NULL && !c->again) {
+        struct slot_span span = {0};
+        slot_span_add_command(&span, c->cmd, c->argv, c->argc, c->conn->db);
+        metrics_add_at(&c->n->metrics, METRIC_CROSS_SLOT_TOTAL, CROSS_SLOT_COMMAND, span.several);
+    }
 }
 
 /* The options that RELEASE, RENEW, CONVERT and FORCE share. */

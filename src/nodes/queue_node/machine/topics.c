@@ -140,7 +140,11 @@ struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const 
     x->n_groups = t->opt.groups;
     list_init(&x->consumer_groups);
     timer_init(&x->end);
-    topic_place(t->opt.spread, name, config->partitions, t->opt.count, x->groups);
+    if (t->opt.splits.n_splits > 0) {
+        topic_place_split(&t->opt.splits, name, config->partitions, x->groups);
+    } else {
+        topic_place(t->opt.spread, name, config->partitions, t->opt.count, x->groups);
+    }
     for (uint32_t p = 0; p < config->partitions; p++) {
         x->groups[p] += t->opt.first;
     }

@@ -8,6 +8,7 @@
 
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "utils/hash_ring.h"
+#include "utils/placement/shard_map.h"
 
 enum topic_op_kind {
     TOPIC_OP_CREATE = 1,  /* name, config. Again with the same config: the same topic. MAYBE: any config of an existing one will do */
@@ -106,6 +107,7 @@ struct topics_options {
     uint32_t groups;
     uint32_t first, count; /* groups that take partitions; count 0: all of them */
     enum name_spread spread;
+    struct shard_map splits; /* If there are any, they take the place of `count` and `spread`. */
     uint64_t hash_key;
     uint64_t dedup_ms;
     uint32_t dedup_count;
@@ -139,6 +141,8 @@ void topics_confirmed(struct topics *t, const struct topic_confirm *o);
 /* Between entries, of a directory that was lost: a topic that a group has partitions of. In the order of ids; known ones stay as they are.
  * A topic whose ID, name or settings the directory could not have issued is ignored. */
 void topics_adopt(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config);
+/* Moves the partitions to the groups that they have in `layout`, a directory of the resharded cluster. */
+void topics_reshard(struct topics *t, const struct topics *layout);
 /* Makes a consumer group's future generations exceed `generation`, even if the directory does not know the group yet.
  * Call it between entries, while the group has no members. An unknown topic is ignored. */
 void topics_raise_generation(struct topics *t, uint64_t topic, slice_t group, uint64_t generation);

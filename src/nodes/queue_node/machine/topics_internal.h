@@ -138,4 +138,7 @@ void topics_load_drop(struct topics *t);
 /* Sets when a stream expires. An `end_ms` of 0 means never. */
 void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t unix_ms);
 
+/* topics_reshard.c: Works like topic_place for a cluster whose groups have been split. */
+void topic_place_split(const struct shard_map *map, slice_t name, uint32_t partitions, uint32_t *out);
+
 #endif
