@@ -3,6 +3,7 @@
 #include "cli/cli.h"
 #include "io/offline/offline_node.h"
 #include "io/offline/restore_backup.h"
+#include "io/offline/standby.h"
 #include "io/server.h"
 #include "io/startup/static_build.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -23,6 +24,7 @@ int main(int argc, char **argv)
     return cli_main(argc, argv,
                     &(struct cli_offline){.inspect = inspect_directory,
                                           .restore = restore_backup,
+                                          .contact_standby = standby_contact,
                                           .rescue = rescue_directory,
                                           .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

@@ -16,6 +16,7 @@ int cmd_export(struct cli *c);
 int cmd_inspect(struct cli *c);
 int cmd_rescue(struct cli *c);
 int cmd_restore(struct cli *c);
+int cmd_promote(struct cli *c);
 int cmd_keygen(struct cli *c);
 int cmd_lock_acquire(struct cli *c);
 int cmd_lock_release(struct cli *c);
@@ -84,6 +85,9 @@ int cli_dispatch(struct cli *c, int n, char **words);
 
 /* The flags of `synaxis server` that were given, for those who make a data directory; others of its settings stand in its file or the environment. How many words. */
 int server_flags(const struct cli *c, char *words[8]);
+/* Sets *until_ms to the Unix time of --until, or to 0. Returns an exit code, with a message in `error`. */
+struct buf;
+int parse_until(const struct cli *c, uint64_t *until_ms, struct buf *error);
 
 /* Runs `synaxis status --check`, and returns the exit code of a Nagios plugin. */
 int status_check(struct cli *c);

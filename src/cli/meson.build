@@ -6,6 +6,8 @@ cli_files = files(
   'backup/backup_pbft.c',
   'backup/backup_target.c',
   'backup/inspect_command.c',
+  'backup/past_time.c',
+  'backup/promote_command.c',
   'backup/rescue_command.c',
   'backup/restore_command.c',
   'bench/bench.c',

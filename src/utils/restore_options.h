@@ -11,13 +11,24 @@ struct restore_options {
     char *const *settings;
     int n_settings;
     uint64_t until_ms; /* --until as a Unix time, or 0 for the end of the archive */
-    bool follow;
+    bool follow, quiet;
     uint32_t shards; /* --shards, or 0 to keep the groups */
     /* True if every node is restored, and not only this one. Under Raft, each then seeds its own share of the groups.
      * It needs a cluster_time by the time that the restore finishes. */
     bool every_node;
     uint64_t cluster_time;  /* --cluster-time in Unix seconds, or 0 */
     uint64_t lock_pause_ms; /* For this long after its start, the new cluster grants no lock. */
+};
+
+/* A standby's number is small enough to be exact in JSON. */
+#define STANDBY_NUMBER_MAX ((UINT64_C(1) << 48) - 1)
+
+/* What `synaxis promote` asks of a standby. It is sent as it is, so new fields must change its size. */
+struct promotion {
+    uint64_t committed_switch;    /* the switch that the command has just committed to this standby, or 0 */
+    uint64_t old_cluster_stopped; /* 1 if the operator has confirmed it. The other fields apply only then. */
+    uint64_t until_ms, cluster_time;
+    uint64_t lock_pause_ms; /* UINT64_MAX stands for LOCK_TTL. */
 };
 
 #endif

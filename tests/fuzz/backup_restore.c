@@ -127,7 +127,9 @@ static void restore(const char *path, bool is_pbft)
     struct buf report = {0}, error = {0};
     directory = files_mem_new();
     prng_init(&random_numbers, 1);
-    int code = restore_backup(path, is_pbft ? NOW_S : 0, COUNT(settings), settings, &report, &error);
+    struct restore_options options = {path, settings, COUNT(settings), .every_node = is_pbft,
+                                      .cluster_time = is_pbft ? NOW_S : 0};
+    int code = restore_backup(&options, &report, &error);
     if (code == 0) {
         syn_assert(files_mem_size(directory, "IDENTITY") > 0 && files_mem_all_durable(directory));
         syn_assert(inspect_backup(path, &report, &error) == 0);

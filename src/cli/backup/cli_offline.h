@@ -4,20 +4,23 @@
 #define SYN_CLI_BACKUP_CLI_OFFLINE_H
 
 #include "utils/buf.h"
+#include "utils/restore_options.h"
 
 #include <stdbool.h>
 
 /* Each function returns an exit code. On failure it appends a one-line message to `error`, unless it has written a
  * `reply`. */
 struct cli_offline {
-    /* Describes a data directory or a backup file. `reply` receives a RESP map if anything could be read. */
+    /* Describes a data directory, a backup or an archive. `reply` receives a RESP map if anything could be read. */
     int (*inspect)(const char *dir, struct buf *reply, struct buf *error);
-    /* Creates a data directory from a backup file. `settings` holds n command-line arguments of `synaxis server`.
-     * `cluster_time` is --cluster-time, or 0. `report` receives text to show to the user, even on failure. */
-    int (*restore)(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
-                   struct buf *error);
+    /* Creates a data directory from a backup or an archive. `report` receives text for the user, even on failure. */
+    int (*restore)(const struct restore_options *options, struct buf *report, struct buf *error);
+    /* Promotes the running standby, or if `request` is NULL, appends its status to `reply` as a RESP map. `settings`
+     * holds n command-line arguments of `synaxis server`. */
+    int (*contact_standby)(int n, char *const *settings, const struct promotion *request, struct buf *reply,
+                           struct buf *error);
     /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
-     * what would be recovered. The other parameters are those of `restore`. */
+     * what would be recovered. The other parameters are as above. */
     int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
     /* The newest cluster version that the server in this program supports. */
     uint32_t newest_cluster_version;

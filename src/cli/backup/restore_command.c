@@ -3,6 +3,9 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/backup/cli_offline.h"
+#include "cli/backup/past_time.h"
+
+#include <time.h>
 
 static int add_flag(char **argv, int n, const char *flag, const char *value)
 {
@@ -22,12 +25,41 @@ int server_flags(const struct cli *c, char *argv[8])
     return add_flag(argv, n, "--cluster-nodes", c->opt.cluster_nodes);
 }
 
+int parse_until(const struct cli *c, uint64_t *until_ms, struct buf *error)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    const char *why = NULL;
+    if (c->opt.until == NULL) {
+        *until_ms = 0;
+    } else if (c->opt.follow) {
+        why = "a standby replays all that arrives: give the time to synaxis promote instead";
+    } else if (!past_time_parse_ago(c->opt.until, now_ms, until_ms)) {
+        why = past_time_parse_date(c->opt.until, now_ms, until_ms);
+    } else if (c->opt.cluster_time != 0) {
+        why = "that would be a different time on each node: write a date and time";
+    }
+    if (why != NULL) {
+        buf_printf(error, "--until %s: %s", c->opt.until, why);
+    }
+    return why != NULL ? CLI_USAGE : CLI_OK;
+}
+
 int cmd_restore(struct cli *c)
 {
     struct buf report = {0}, error = {0};
     char *argv[8];
-    int n = server_flags(c, argv),
-        code = c->offline->restore(c->argv[0], c->opt.cluster_time, n, argv, &report, &error);
+    struct restore_options options = {.source = c->argv[0],
+                                      .settings = argv,
+                                      .n_settings = server_flags(c, argv),
+                                      .follow = c->opt.follow,
+                                      .quiet = c->opt.quiet,
+                                      .shards = (uint32_t)c->opt.shards,
+                                      .every_node = c->opt.cluster_time != 0,
+                                      .cluster_time = c->opt.cluster_time};
+    int code = parse_until(c, &options.until_ms, &error);
+    code = code == CLI_OK ? c->offline->restore(&options, &report, &error) : code;
     if (report.len > 0 && !c->opt.quiet) {
         fwrite(report.ptr, 1, report.len, c->out);
     }

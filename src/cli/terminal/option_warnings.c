@@ -81,7 +81,7 @@ static const struct ignored {
     const char *reason;
 } IGNORED[] = {
     {"backup", "db", NULL, "a backup always contains all databases"},
-    {"restore,rescue,inspect", "db", NULL, "the command always covers all databases"},
+    {"restore,promote,rescue,inspect", "db", NULL, "the command always covers all databases"},
     {"restore,rescue,inspect,completion,version,help", CONNECTION " tls", NULL, "the command connects to no node"},
     {"keygen", CONNECTION, NULL, "the command connects to no node"},
     {"backup,restore,rescue,healthcheck,completion,help,lock run", "json", NULL, "the command has no JSON output"},
@@ -92,7 +92,7 @@ static const struct ignored {
     {"status,cluster status", "interval", without_watch, "it applies only to --watch"},
     {"lock run", "grace", with_warn, "with --warn, the command receives no signal"},
     {"lock graph", "json", with_dot, "--dot selects another format"},
-    {"queue work", "json", NULL, "the command has no JSON output"},
+    {"queue work,promote", "json", NULL, "the command has no JSON output"},
     {"queue tail", "interval", without_follow, "it applies only to --follow"},
     {"keygen", "days", without_tls, "only the certificates of --tls expire"},
     {"export", "yes", with_check, "--check changes nothing"},

@@ -73,6 +73,7 @@ static int check_file(struct backup_reader *s)
         return damaged(s, "the number of groups is invalid");
     }
     s->newest = xcalloc(s->groups, sizeof *s->newest);
+    s->index = xcalloc(s->groups, sizeof *s->index);
     buf_append_slice(&s->creation_settings, s->r.fixed_settings);
     buf_append_slice(&s->members, s->r.cluster);
     s->cluster_version = s->r.cluster_version;
@@ -83,6 +84,7 @@ static int check_file(struct backup_reader *s)
         }
         if (s->r.type == BACKUP_GROUP) {
             s->newest[s->r.group] = at;
+            s->index[s->r.group] = s->r.index;
             s->highest = s->r.index > s->highest ? s->r.index : s->highest;
         }
         at = s->at;
@@ -103,7 +105,9 @@ int backup_reader_open(struct backup_reader *s, const char *file, struct buf *er
         buf_printf(error, "cannot read %s: %s", file, strerror(errno));
         return EXIT_IO;
     }
-    return check_file(s);
+    int code = check_file(s);
+    s->is_verified = code == 0;
+    return code;
 }
 
 void backup_reader_close(struct backup_reader *s)
@@ -112,6 +116,7 @@ void backup_reader_close(struct backup_reader *s)
         fclose(s->in);
     }
     free(s->newest);
+    free(s->index);
     buf_fini(&s->creation_settings);
     buf_fini(&s->members);
     buf_fini(&s->record);

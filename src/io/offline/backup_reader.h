@@ -25,6 +25,8 @@ struct backup_reader {
     /* For each group, the file offset of its last BACKUP_GROUP record. A group has several such records if the backup
      * had to restart the download of its snapshot, and only the last one counts. */
     uint64_t *newest;
+    uint64_t *index; /* the index of each group's snapshot */
+    bool is_verified;
     struct buf creation_settings, members; /* the old cluster's fixed settings, and its members' names */
 };
 

@@ -38,7 +38,7 @@ static uint64_t begin_ms(const struct restore *r)
     return r->opt.cluster_time != 0 ? r->opt.cluster_time * 1000 + 999 : reseed_wall_ms();
 }
 
-static int check_cluster_time(const struct restore *r)
+int restore_check_cluster_time(const struct restore *r)
 {
     uint64_t now = reseed_wall_ms() / 1000, at = r->opt.cluster_time;
     if (at + CLUSTER_TIME_BEHIND_S < now || at > now + CLUSTER_TIME_AHEAD_S || at < r->newest_ms / 1000) {
@@ -91,7 +91,7 @@ static int prepare_options(struct restore *r)
     server_node_options(&r->config, &r->node_options);
     node_reseed_options(&r->node_options, created);
     int code = is_pbft(r) ? prepare_pbft(r) : 0;
-    return code == 0 && r->opt.cluster_time != 0 ? check_cluster_time(r) : code;
+    return code == 0 && r->opt.cluster_time != 0 ? restore_check_cluster_time(r) : code;
 }
 
 static int open_store(struct restore *r)
@@ -174,6 +174,10 @@ static void print_result(const struct restore *r)
         return;
     }
     data_owner_report(&r->config, r->report);
+    if (r->opt.follow) {
+        buf_append_str(r->report, "promote the standby on the other machines in the same way, then start all nodes\n");
+        return;
+    }
     buf_printf(r->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
                (unsigned long long)r->opt.cluster_time);
 }

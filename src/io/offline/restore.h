@@ -35,6 +35,9 @@ int restore_open(struct restore *r, const struct restore_options *options, struc
  * further call discards that state and loads another backup of the same cluster. */
 int restore_load(struct restore *r, const char *file);
 
+/* Fails unless opt.cluster_time is recent, and not before newest_ms. */
+int restore_check_cluster_time(const struct restore *r);
+
 /* Chooses the new cluster's ID and first index, completes the data directory, and reports the next steps. */
 int restore_finish(struct restore *r);
 

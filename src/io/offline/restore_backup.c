@@ -1,9 +1,14 @@
-/* Restores and inspects a backup file (restore_backup.h). */
+/* Restores and inspects a backup file, or hands an archive to its replay (restore_backup.h). */
 #include "io/offline/restore_backup.h"
 
 #include "communication/resp_fields.h"
+#include "io/offline/archive_replay.h"
 #include "io/offline/reseed_common.h"
-#include "io/offline/restore.h"
+#include "io/offline/standby.h"
+
+#include <sys/stat.h>
+
+enum { EXIT_USAGE = 2 };
 
 int inspect_backup(const char *file, struct buf *reply, struct buf *error)
 {
@@ -24,14 +29,34 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
     return code;
 }
 
-int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
-                   struct buf *error)
+static int restore_archive(const struct restore_options *options, struct buf *report, struct buf *error)
 {
-    struct restore_options options = {
-        .settings = settings, .n_settings = n, .every_node = cluster_time != 0, .cluster_time = cluster_time};
+    struct archive_replay p = {0};
+    if (options->every_node && options->until_ms == 0) {
+        buf_append_str(error, "all nodes must be restored to the same time: add --until, as synaxis inspect shows it");
+        return EXIT_USAGE;
+    }
+    int code = restore_open(&p.restore, options, report, error);
+    code = code == 0 ? archive_replay_to(&p, options->until_ms) : code;
+    code = code == 0 ? archive_replay_finish(&p) : code;
+    archive_replay_close(&p);
+    return code;
+}
+
+int restore_backup(const struct restore_options *options, struct buf *report, struct buf *error)
+{
+    struct stat st;
+    bool exists = stat(options->source, &st) == 0, needs_archive = options->follow || options->until_ms != 0;
+    if (exists ? S_ISDIR(st.st_mode) : needs_archive) {
+        return options->follow ? standby_run(options, report, error) : restore_archive(options, report, error);
+    }
+    if (needs_archive) {
+        buf_printf(error, "%s is a file, but --until and --follow need the directory of an archive", options->source);
+        return EXIT_USAGE;
+    }
     struct restore r;
-    int code = restore_open(&r, &options, report, error);
-    code = code == 0 ? restore_load(&r, file) : code;
+    int code = restore_open(&r, options, report, error);
+    code = code == 0 ? restore_load(&r, options->source) : code;
     code = code == 0 ? restore_finish(&r) : code;
     restore_close(&r);
     return code;

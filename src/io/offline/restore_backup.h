@@ -4,21 +4,20 @@
 #define SYN_IO_OFFLINE_RESTORE_BACKUP_H
 
 #include "utils/buf.h"
+#include "utils/restore_options.h"
 
 #include <stdbool.h>
 
-/* Creates a data directory from a backup file, and returns the exit code. `settings` holds n command-line arguments of
- * `synaxis server`; settings in the environment apply as well. `report` receives text for the operator. On failure,
- * `error` receives a one-line message. */
-int restore_backup(const char *file, uint64_t cluster_time, int n, char *const *settings, struct buf *report,
-                   struct buf *error);
+/* Creates a data directory from a backup file or an archive, and returns the exit code. `report` receives text for the
+ * operator. On failure, `error` receives a one-line message. */
+int restore_backup(const struct restore_options *options, struct buf *report, struct buf *error);
 
 /* Verifies a whole backup file, and appends a RESP map that describes it to `reply`, or a message to `error`. Returns
  * the exit code. */
 int inspect_backup(const char *file, struct buf *reply, struct buf *error);
 /* Creates a data directory from `old`, the directory of a surviving node, which is not changed. If `execute` is false,
- * it only reports what the node has and what may be missing. The other parameters and the result are those of
- * restore_backup. */
+ * it only reports what the node has and what may be missing. `settings` holds n command-line arguments of
+ * `synaxis server`. The other parameters and the result are those of restore_backup. */
 int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report,
                      struct buf *error);
 

@@ -1,6 +1,7 @@
 /* Opens a data directory or a Redis namespace as the backend of the node's store (store_backend.h). */
 #include "io/startup/store_backend.h"
 
+#include "io/offline/standby.h"
 #include "io/files_posix.h"
 #include "io/redis_store/redis_link.h"
 #include "io/redis_store/redis_witness.h"
@@ -73,6 +74,11 @@ enum store_status store_backend_open(struct config *c, uint64_t token, enum stor
 {
     *out = (struct store_backend){.phase = phase};
     out->location = embedded_location(&out->files);
+    if (phase == BACKEND_STARTING && standby_owns(config_text(c, SETTING_DATA_DIR))) {
+        buf_printf(error, "%s belongs to a standby: run synaxis promote first, or empty it to give the standby up",
+                   config_text(c, SETTING_DATA_DIR));
+        return STORE_MISMATCH;
+    }
     if (!store_backend_is_directory(c)) {
         return open_redis(c, token, out, error);
     }

@@ -1,0 +1,130 @@
+/* Implements `synaxis promote`. This file commits a planned switch at the old cluster. The standby itself decides
+ * whether it may be promoted (src/io/offline/standby.c). */
+#include "cli/backup/cli_offline.h"
+#include "cli/cli.h"
+#include "cli/cli_ask.h"
+#include "cli/commands.h"
+#include "communication/resp_fields.h"
+
+#include <poll.h>
+
+enum { POLL_MS = 50, NOTICE_MS = 3000, ARCHIVE_WAIT_MS = 10 * 60 * 1000 };
+
+struct promoting {
+    struct cli *cli;
+    struct buf reply, error; /* The reply is the standby's latest. */
+};
+
+static int contact(struct promoting *p, const struct promotion *request)
+{
+    char *argv[8];
+    int n = server_flags(p->cli, argv);
+    buf_clear(&p->reply);
+    return p->cli->offline->contact_standby(n, argv, request, &p->reply, &p->error);
+}
+
+static uint64_t number_of(slice_t map, const char *name)
+{
+    struct resp_value v = {0};
+    return resp_map_get(map, name, &v) ? (uint64_t)v.num : 0;
+}
+
+/* Waits until the standby has replayed the seal of switch `id`, or with 0, the commit of any switch. */
+static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
+{
+    for (uint64_t waited_ms = 0;; waited_ms += POLL_MS) {
+        int code = contact(p, NULL);
+        slice_t status = buf_slice(&p->reply), problem = resp_field_text(status, "problem");
+        if (code != CLI_OK || slice_ieq(resp_field_text(status, "switch"), "COMMITTED") ||
+            (id != 0 && number_of(status, "switch_id") == id)) {
+            return code;
+        }
+        if (waited_ms >= limit_ms) {
+            buf_append_str(&p->error, "the switch has not reached the standby: ");
+            buf_append_slice(&p->error, problem.len > 0 ? problem : SLICE_LIT("check the archiver, and try again"));
+            return CLI_TIMEOUT;
+        }
+        if (waited_ms == NOTICE_MS && !p->cli->opt.quiet) {
+            fputs("synaxis: waiting for the switch's final mark to arrive in the archive\n", p->cli->err);
+        }
+        poll(NULL, 0, POLL_MS);
+    }
+}
+
+/* A commit cannot be undone, so it is sent only when the standby has verified all data up to the seal. */
+static int commit_switch(struct promoting *p, struct resp_client *client, uint64_t *id)
+{
+    uint64_t limit_ms = p->cli->opt.timeout_given ? p->cli->opt.timeout_ms : ARCHIVE_WAIT_MS;
+    struct words w = {.v = {SLICE_LIT("CLUSTER.SWITCH"), SLICE_LIT("STATUS")}, .n = 2};
+    slice_t reply;
+    int code = cli_ask(p->cli, client, &w, 0, &reply);
+    if (code != CLI_OK) {
+        return code;
+    }
+    slice_t state = resp_field_text(reply, "state"), cluster = resp_field_text(buf_slice(&p->reply), "old_cluster");
+    if (number_of(buf_slice(&p->reply), "replayed_until_ms") != 0 &&
+        !slice_eq(cluster, resp_field_text(reply, "cluster"))) {
+        buf_append_str(&p->error, "the standby follows the archive of another cluster: check --nodes");
+        return CLI_FAILED;
+    }
+    if (!slice_ieq(state, "SEALING") && !slice_ieq(state, "SEALED") && !slice_ieq(state, "COMMITTED")) {
+        buf_append_str(&p->error, "the old cluster still serves clients: run synaxis switch there first");
+        return CLI_FAILED;
+    }
+    *id = number_of(reply, "id");
+    code = await_mark(p, *id, limit_ms);
+    slice_t status = buf_slice(&p->reply);
+    w.v[1] = SLICE_LIT("COMMIT");
+    words_number(&w, *id);
+    words_number(&w, number_of(status, "standby"));
+    words_bytes(&w, resp_field_text(status, "old_cluster"));
+    code = code == CLI_OK ? cli_ask(p->cli, client, &w, 0, &reply) : code;
+    return code == CLI_OK && number_of(status, "machines") > 1 ? await_mark(p, 0, limit_ms) : code;
+}
+
+static int prepare_switch(struct promoting *p, uint64_t *committed)
+{
+    struct resp_client client;
+    int code = await_mark(p, 0, p->cli->opt.nodes != NULL ? 0 : p->cli->opt.timeout_ms);
+    if (code != CLI_TIMEOUT) {
+        return code;
+    }
+    buf_clear(&p->error);
+    if (p->cli->opt.nodes == NULL) {
+        return CLI_OK; /* The standby explains what is missing. */
+    }
+    code = cli_client(p->cli, &client);
+    if (code == CLI_OK) {
+        code = commit_switch(p, &client, committed);
+        resp_client_fini(&client);
+    }
+    return code;
+}
+
+int cmd_promote(struct cli *c)
+{
+    const struct cli_options *o = &c->opt;
+    struct promoting p = {.cli = c};
+    struct promotion request = {.old_cluster_stopped = o->old_cluster_stopped,
+                                .cluster_time = o->cluster_time,
+                                .lock_pause_ms = o->lock_pause_ms};
+    int code = CLI_USAGE;
+    if (o->old_cluster_stopped && o->nodes != NULL) {
+        buf_append_str(&p.error, "use --nodes for a planned switch, or --old-cluster-stopped after a disaster");
+    } else if (o->old_cluster_stopped) {
+        code = parse_until(c, &request.until_ms, &p.error);
+    } else if (o->until != NULL || o->cluster_time != 0 || o->lock_pause_ms != CLI_UNSET) {
+        buf_append_str(&p.error, "--until, --cluster-time and --lock-pause need --old-cluster-stopped");
+    } else {
+        code = prepare_switch(&p, &request.committed_switch);
+    }
+    code = code == CLI_OK ? contact(&p, &request) : code;
+    if (code == CLI_OK && !o->quiet) {
+        fwrite(p.reply.ptr, 1, p.reply.len, c->out);
+    } else if (p.error.len > 0) {
+        fprintf(c->err, "synaxis: promote: %.*s\n", (int)p.error.len, (const char *)p.error.ptr);
+    }
+    buf_fini(&p.reply);
+    buf_fini(&p.error);
+    return code;
+}

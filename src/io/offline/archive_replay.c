@@ -1,0 +1,258 @@
+/* Implements the replay of an archive (archive_replay.h). */
+#include "io/offline/archive_replay.h"
+
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/node_state.h"
+#include "utils/instant.h"
+
+#include <limits.h>
+#include <stdlib.h>
+
+enum { EXIT_DATA = 65, EXIT_IO = 74 };
+
+static void base_path(const char *dir, const struct archive_file *base, char path[PATH_MAX])
+{
+    char name[ARCHIVE_NAME_BYTES];
+    archive_name(base, name);
+    snprintf(path, PATH_MAX, "%s/%s", dir, name);
+}
+
+bool archive_base_is_intact(const char *dir, const struct archive_file *base, struct buf *error)
+{
+    struct backup_reader reader;
+    char path[PATH_MAX];
+    base_path(dir, base, path);
+    int code = backup_reader_open(&reader, path, error);
+    backup_reader_close(&reader);
+    return code == 0;
+}
+
+/* Returns true if the segments lead up to the base's time. A copying tool may deliver the base before them. */
+static bool has_segments(const struct archive_replay *p, const struct archive_file *base, struct buf *error)
+{
+    struct archive_reader *reader = archive_open(p->restore.opt.source, base->segment, NULL, 0);
+    struct archive_step step;
+    enum archive_status status;
+    do {
+        status = archive_next_mark(reader, &step);
+    } while (status == ARCHIVE_OK && step.mark->wall_ms < base->wall_ms);
+    bool ok = status == ARCHIVE_OK && (p->cluster_id == 0 || step.cluster_id == p->cluster_id);
+    if (!ok) {
+        char path[PATH_MAX];
+        base_path(p->restore.opt.source, base, path);
+        buf_printf(error, "%s cannot be used: %s", path,
+                   status == ARCHIVE_OK    ? "it belongs to another cluster"
+                   : status == ARCHIVE_END ? "its segments are missing or incomplete"
+                                           : archive_problem(reader));
+    }
+    archive_close(reader);
+    return ok;
+}
+
+static void drop_state(struct archive_replay *p)
+{
+    archive_close(p->reader);
+    p->reader = NULL;
+    p->has_step = false;
+    p->switched = (struct switch_state){0};
+}
+
+static void load_base(struct archive_replay *p, const struct archive_file *base)
+{
+    struct restore *r = &p->restore;
+    char path[PATH_MAX];
+    base_path(r->opt.source, base, path);
+    int code = restore_load(r, path);
+    if (code == 0 && consensus_is_bft(r->node->opt.protocol)) {
+        buf_printf(r->error, "%s is from a PBFT cluster, which has no archive: restore that file alone", path);
+        code = EXIT_DATA;
+    }
+    if (code == 0) {
+        p->reader = archive_open(r->opt.source, base->segment, r->base.index, r->base.groups);
+        p->base_ms = base->wall_ms;
+    } else if (r->base.is_verified) {
+        p->fatal = code;
+    }
+}
+
+/* Returns the archive's first or last base, or zeros if there is none. */
+static struct archive_file outer_base(const struct archive_replay *p, bool last)
+{
+    struct archive_listing files = {0};
+    struct archive_file base = {0};
+    struct buf ignored = {0};
+    if (archive_list(p->restore.opt.source, &files, &ignored) && files.n_bases > 0) {
+        base = files.bases[last ? files.n_bases - 1 : 0];
+    }
+    free(files.bases);
+    buf_fini(&ignored);
+    return base;
+}
+
+int archive_replay_load(struct archive_replay *p, uint64_t until_ms)
+{
+    struct restore *r = &p->restore;
+    struct archive_listing files = {0};
+    drop_state(p);
+    p->reached_ms = p->base_ms = 0;
+    p->has_seen_uncommitted_mark = false;
+    if (!archive_list(r->opt.source, &files, r->error)) {
+        return EXIT_IO;
+    }
+    for (size_t i = files.n_bases; i-- > 0 && p->reader == NULL && p->fatal == 0;) {
+        if (r->error->len > 0) {
+            buf_printf(r->report, "trying an older base: %.*s\n", (int)r->error->len, (const char *)r->error->ptr);
+            buf_clear(r->error);
+        }
+        if (files.bases[i].wall_ms <= until_ms && has_segments(p, &files.bases[i], r->error)) {
+            load_base(p, &files.bases[i]);
+        }
+    }
+    if (p->reader == NULL && r->error->len == 0) {
+        buf_printf(r->error,
+                   "%s has no base yet: it must be a directory that synaxis backup --follow writes, or a copy",
+                   r->opt.source);
+    }
+    free(files.bases);
+    return p->reader != NULL ? 0 : p->fatal != 0 ? p->fatal : EXIT_DATA;
+}
+
+bool archive_replay_has_later_base(const struct archive_replay *p)
+{
+    struct archive_file base = outer_base(p, true);
+    struct buf ignored = {0};
+    bool found = base.wall_ms > p->reached_ms && base.wall_ms > p->base_ms && has_segments(p, &base, &ignored) &&
+                 archive_base_is_intact(p->restore.opt.source, &base, &ignored);
+    buf_fini(&ignored);
+    return found;
+}
+
+static bool apply_runs(struct archive_replay *p)
+{
+    struct restore *r = &p->restore;
+    struct archive_run run;
+    enum archive_status status;
+    while ((status = archive_next_run(p->reader, &run)) == ARCHIVE_OK) {
+        if (!r->node->groups[run.group].hosted) {
+            continue;
+        }
+        enum store_status st = node_replay(r->node, r->staged.store, run.group, run.first, run.entries, r->error);
+        if (st != STORE_OK) {
+            p->fatal = st == STORE_CORRUPT ? 0 : st == STORE_MISMATCH ? EXIT_DATA : EXIT_IO;
+            return false;
+        }
+    }
+    if (status != ARCHIVE_END) {
+        buf_append_str(r->error, archive_problem(p->reader));
+    }
+    return status == ARCHIVE_END;
+}
+
+static bool verify_digests(const struct archive_replay *p)
+{
+    const struct archive_mark *mark = p->step.mark;
+    for (uint32_t i = 0; i < p->restore.base.groups; i++) {
+        const struct node_group *g = &p->restore.node->groups[i];
+        if (g->hosted && (g->applied != mark->index[i] || group_digest(g) != mark->digest[i])) {
+            buf_printf(p->restore.error, "the digest of group %u differs from the one that the cluster had at %s", i,
+                       instant_text(mark->wall_ms).text);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The mark's own switch state is the same for all machines of a standby, and the replicas confirm it. */
+static void reach_mark(struct archive_replay *p)
+{
+    const struct archive_mark *mark = p->step.mark;
+    struct switch_state state = switch_of_replicas(p->restore.node);
+    bool is_sealed = (mark->switch_state == SWITCH_SEALED || mark->switch_state == SWITCH_COMMITTED) &&
+                     (state.phase == SWITCH_SEALED || state.phase == SWITCH_COMMITTED) && state.id == mark->switch_id;
+    p->switched = is_sealed ? state : (struct switch_state){0};
+    p->reached_ms = mark->wall_ms;
+    p->cluster_id = p->step.cluster_id;
+}
+
+enum replay_result archive_replay_step(struct archive_replay *p, uint64_t until_ms)
+{
+    enum archive_status status = p->has_step ? ARCHIVE_OK : archive_next_mark(p->reader, &p->step);
+    if (status == ARCHIVE_END) {
+        return REPLAY_AT_END;
+    }
+    if (status != ARCHIVE_OK) {
+        buf_append_str(p->restore.error, archive_problem(p->reader));
+        return REPLAY_STUCK;
+    }
+    p->has_step = p->step.restorable && p->step.mark->wall_ms > until_ms;
+    if (p->has_step) {
+        return REPLAY_AT_LIMIT;
+    }
+    if (!apply_runs(p) || (p->step.restorable && !verify_digests(p))) {
+        char name[ARCHIVE_NAME_BYTES];
+        archive_name(&(struct archive_file){.kind = ARCHIVE_SEGMENT, .segment = p->step.segment}, name);
+        buf_printf(p->restore.error, " (in %s)", name);
+        drop_state(p);
+        return REPLAY_STUCK;
+    }
+    if (p->step.restorable) {
+        reach_mark(p);
+        p->has_seen_uncommitted_mark |= p->switched.phase != SWITCH_COMMITTED;
+    }
+    return REPLAY_ADVANCED;
+}
+
+static int explain_failure(const struct archive_replay *p)
+{
+    struct buf *error = p->restore.error;
+    if (error->len == 0) {
+        buf_printf(error, "%s ends too early: it is incomplete, or the rest has not arrived yet",
+                   p->restore.opt.source);
+    }
+    if (p->reached_ms != 0 && p->fatal == 0) {
+        struct instant_text last = instant_text(p->reached_ms);
+        buf_printf(error,
+                   "; the last time that can be reached before that is %s: use --until %s, or see synaxis inspect",
+                   last.text, last.text);
+    }
+    return p->fatal != 0 ? p->fatal : EXIT_DATA;
+}
+
+int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
+{
+    uint64_t limit_ms = until_ms != 0 ? until_ms : UINT64_MAX, first_ms = outer_base(p, false).wall_ms;
+    uint64_t needed_ms = until_ms != 0 ? until_ms : outer_base(p, true).wall_ms;
+    if (p->reader == NULL || p->reached_ms > limit_ms) {
+        if (limit_ms < first_ms) {
+            buf_printf(p->restore.error, "%s begins at %s, after %s: choose a later time", p->restore.opt.source,
+                       instant_text(first_ms).text, instant_text(until_ms).text);
+            return EXIT_DATA;
+        }
+        int code = archive_replay_load(p, limit_ms);
+        if (code != 0) {
+            return code;
+        }
+    }
+    enum replay_result result = REPLAY_ADVANCED;
+    while (result == REPLAY_ADVANCED) {
+        result = p->reached_ms == limit_ms ? REPLAY_AT_LIMIT : archive_replay_step(p, limit_ms);
+    }
+    bool arrived = result == REPLAY_AT_LIMIT || (result == REPLAY_AT_END && p->reached_ms >= needed_ms);
+    return arrived && p->reached_ms != 0 ? 0 : explain_failure(p);
+}
+
+int archive_replay_finish(struct archive_replay *p)
+{
+    struct restore *r = &p->restore;
+    r->from_archive = true;
+    r->complete_ms = r->newest_ms = p->reached_ms;
+    buf_printf(r->report, "replayed the archive until %s, and verified the digests\n",
+               instant_text(p->reached_ms).text);
+    return restore_finish(r);
+}
+
+void archive_replay_close(struct archive_replay *p)
+{
+    drop_state(p);
+    restore_close(&p->restore);
+}

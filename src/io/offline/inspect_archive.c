@@ -1,0 +1,188 @@
+/* Verifies and describes an archive for `synaxis inspect` (archive_replay.h). It reads every file that a restore can
+ * use, but executes no entry, so it needs little memory. */
+#include "io/offline/archive_replay.h"
+
+#include "communication/resp_fields.h"
+#include "nodes/base_node/recovery/deletion_notes.h"
+#include "utils/array.h"
+#include "utils/instant.h"
+
+enum {
+    EXIT_DATA = 65,
+    PAUSE_MS = 10000,     /* Marks that are further apart belong to different ranges of restorable times. */
+    SAME_FLUSH_MS = 5000, /* The groups apply one flush within this time. */
+    DELETIONS_MAX = 20000,
+};
+
+struct deletion {
+    enum deletion_kind kind;
+    uint32_t database;
+    struct buf topic;
+    uint64_t before_ms, after_ms; /* the marks around it; before_ms is 0 if that one cannot be restored */
+    uint64_t groups[ARCHIVE_GROUPS_MAX / 64];
+};
+
+struct survey {
+    const char *dir;
+    struct buf ranges, problems; /* RESP maps */
+    uint32_t n_ranges, n_problems;
+    struct deletion *deletions;
+    uint32_t n_deletions, cap_deletions;
+    uint64_t omitted;
+    uint64_t from_ms, until_ms; /* the current range, or zeros */
+};
+
+static void add_problem(struct survey *s, slice_t text)
+{
+    resp_map(&s->problems, 1);
+    resp_field_bulk(&s->problems, "problem", text);
+    s->n_problems++;
+}
+
+static void end_range(struct survey *s)
+{
+    if (s->from_ms != 0) {
+        resp_map(&s->ranges, 2);
+        resp_field_str(&s->ranges, "from", instant_text(s->from_ms).text);
+        resp_field_str(&s->ranges, "until", instant_text(s->until_ms).text);
+        s->n_ranges++;
+    }
+    s->from_ms = s->until_ms = 0;
+}
+
+static void drop_oldest_deletions(struct survey *s, uint32_t count)
+{
+    for (uint32_t i = 0; i < s->n_deletions; i++) {
+        if (i < count) {
+            buf_fini(&s->deletions[i].topic);
+        } else {
+            s->deletions[i - count] = s->deletions[i];
+        }
+    }
+    s->n_deletions -= count;
+    s->omitted += count;
+}
+
+/* A flush has an entry in several groups, and is listed once, with the time of the first. */
+static void add_deletion(struct survey *s, const struct deletion_note *note, uint32_t group, uint64_t mark_ms)
+{
+    struct deletion *same = NULL;
+    uint64_t bit = UINT64_C(1) << group % 64;
+    for (uint32_t i = s->n_deletions; i-- > 0 && s->deletions[i].after_ms + SAME_FLUSH_MS >= mark_ms;) {
+        struct deletion *d = &s->deletions[i];
+        if (d->kind == note->kind && d->database == note->database && slice_eq(buf_slice(&d->topic), note->topic) &&
+            (d->kind == DELETION_UNKNOWN || (d->groups[group / 64] & bit) == 0)) {
+            same = d;
+        }
+    }
+    if (same == NULL) {
+        if (s->n_deletions == DELETIONS_MAX) {
+            drop_oldest_deletions(s, DELETIONS_MAX / 2);
+        }
+        same = array_push(s->deletions, s->n_deletions, s->cap_deletions);
+        *same = (struct deletion){note->kind, note->database, .before_ms = s->until_ms, .after_ms = mark_ms};
+        buf_append_slice(&same->topic, note->topic);
+    }
+    same->groups[group / 64] |= bit;
+}
+
+static enum archive_status read_notes(struct survey *s, struct archive_reader *reader, uint64_t mark_ms)
+{
+    struct archive_run run;
+    struct deletion_note note;
+    enum archive_status status;
+    while ((status = archive_next_run(reader, &run)) == ARCHIVE_OK) {
+        for (struct reader notes = reader_of(run.notes); deletion_notes_get(&notes, &note);) {
+            if (note.index >= run.first || note.kind == DELETION_UNKNOWN) {
+                add_deletion(s, &note, run.group, mark_ms);
+            }
+        }
+    }
+    return status == ARCHIVE_END ? ARCHIVE_OK : status;
+}
+
+/* Reads on from a base as far as possible. Returns the first segment from which another base could lead further, and
+ * sets *last_ms to the time of the last mark. */
+static uint64_t follow_base(struct survey *s, const struct archive_file *base, uint64_t *last_ms)
+{
+    struct archive_reader *reader = archive_open(s->dir, base->segment, NULL, 0);
+    struct archive_step step;
+    enum archive_status status;
+    while ((status = archive_next_mark(reader, &step)) == ARCHIVE_OK &&
+           (status = read_notes(s, reader, step.mark->wall_ms)) == ARCHIVE_OK) {
+        *last_ms = step.mark->wall_ms;
+        if (*last_ms > s->until_ms + PAUSE_MS) {
+            end_range(s);
+        }
+        if (*last_ms >= base->wall_ms) {
+            s->from_ms = s->from_ms != 0 ? s->from_ms : *last_ms;
+            s->until_ms = *last_ms;
+        }
+    }
+    end_range(s);
+    if (status != ARCHIVE_END) {
+        add_problem(s, slice_str(archive_problem(reader)));
+    }
+    archive_close(reader);
+    return status == ARCHIVE_GAP && step.segment > base->segment ? step.segment : step.segment + 1;
+}
+
+static void put_deletion(struct buf *out, const struct deletion *d)
+{
+    static const char *const COMMANDS[DELETION_KINDS] = {"unknown", "FLUSHALL", "FLUSHDB", "QUEUE.DELETE"};
+    resp_map(out, 5);
+    resp_field_str(out, "time", instant_text(d->after_ms).text);
+    resp_field_str(out, "command", COMMANDS[d->kind]);
+    if (d->kind == DELETION_FLUSHDB || d->kind == DELETION_TOPIC) {
+        resp_field_u64(out, "database", d->database);
+    } else {
+        resp_bulk_str(out, "database");
+        resp_null(out);
+    }
+    resp_field_bulk(out, "topic", buf_slice(&d->topic));
+    resp_field_str(out, "restore_until", d->before_ms != 0 ? instant_text(d->before_ms).text : "");
+}
+
+static void put_rows(struct buf *out, const char *name, uint32_t count, slice_t rows)
+{
+    resp_bulk_str(out, name);
+    resp_array(out, count);
+    buf_append_slice(out, rows);
+}
+
+int inspect_archive(const char *dir, const struct archive_listing *files, struct buf *reply)
+{
+    struct survey s = {.dir = dir};
+    uint64_t next_segment = 0, last_ms = 0;
+    for (size_t i = 0; i < files->n_bases; i++) {
+        const struct archive_file *base = &files->bases[i];
+        struct buf why = {0};
+        if (archive_base_is_intact(dir, base, &why) && base->segment >= next_segment) {
+            next_segment = follow_base(&s, base, &last_ms);
+        }
+        if (why.len == 0 && last_ms < base->wall_ms) {
+            buf_printf(&why, "the segments for the base of %s are incomplete", instant_text(base->wall_ms).text);
+        }
+        if (why.len > 0) {
+            add_problem(&s, buf_slice(&why));
+        }
+        buf_fini(&why);
+    }
+    if (files->n_bases == 0) {
+        add_problem(&s, SLICE_LIT("the archive has no base yet"));
+    }
+    resp_map(reply, 5);
+    resp_field_u64(reply, "bases", files->n_bases);
+    put_rows(reply, "restorable", s.n_ranges, buf_slice(&s.ranges));
+    put_rows(reply, "deletions", s.n_deletions, SLICE_NONE);
+    for (uint32_t i = 0; i < s.n_deletions; i++) {
+        put_deletion(reply, &s.deletions[i]);
+    }
+    resp_field_u64(reply, "older_deletions", s.omitted);
+    put_rows(reply, "problems", s.n_problems, buf_slice(&s.problems));
+    drop_oldest_deletions(&s, s.n_deletions);
+    free(s.deletions);
+    buf_fini(&s.ranges);
+    buf_fini(&s.problems);
+    return s.n_problems > 0 ? EXIT_DATA : 0;
+}

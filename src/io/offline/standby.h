@@ -1,0 +1,43 @@
+/* The standby, which replays an archive until it is promoted, and the files in DATA_DIR through which other commands
+ * reach it (docs/internals/replay.md). Functions with an int result return 0, or an exit code with a message. */
+#ifndef SYN_IO_OFFLINE_STANDBY_H
+#define SYN_IO_OFFLINE_STANDBY_H
+
+#include "utils/buf.h"
+#include "utils/restore_options.h"
+
+/* This file holds the standby's number, and is locked while the standby runs. */
+#define STANDBY_FILE "STANDBY"
+
+/* Runs a standby, which prints its progress to standard output. Returns 0 only after its promotion. */
+int standby_run(const struct restore_options *options, struct buf *report, struct buf *error);
+
+/* --- For the standby's process */
+
+/* The descriptors are -1 while they are not open. */
+struct standby_files {
+    int dir, lock, listener;
+};
+
+/* Creates and locks the files. If *number is 0, it is set to that of an earlier run, or else to a random one. */
+int standby_files_open(struct standby_files *f, const char *data_dir, uint64_t *number, struct buf *error);
+/* Replaces the status, a RESP map. If that fails, the old one remains, and its lag grows. */
+void standby_files_publish(const struct standby_files *f, slice_t status);
+/* Waits up to `wait_ms` for a request. Returns its connection, which standby_files_answer closes, or -1. */
+int standby_files_accept(const struct standby_files *f, int wait_ms, struct promotion *request);
+void standby_files_answer(int connection, int code, slice_t text);
+/* Closes the files, and deletes them if the standby was promoted. */
+void standby_files_close(struct standby_files *f, bool promoted);
+
+/* --- For other commands */
+
+/* Returns true if the directory belongs to a standby that has not been promoted. */
+bool standby_owns(const char *data_dir);
+/* Appends the status as a RESP map. Returns 1 unless the standby runs and has no problem. */
+int inspect_standby(const char *data_dir, struct buf *reply);
+/* Contacts the running standby with these settings. If `request` is NULL, it appends the status to `reply`. Otherwise
+ * it waits for the promotion, and appends text for the operator. */
+int standby_contact(int n, char *const *settings, const struct promotion *request, struct buf *reply,
+                    struct buf *error);
+
+#endif
