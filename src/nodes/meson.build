@@ -75,6 +75,8 @@ service_files += files(
   'base_node/recovery/old_copy.c',
   'base_node/recovery/replaced_disk.c',
   'base_node/recovery/reseed.c',
+  'base_node/recovery/restored_cluster.c',
+  'base_node/recovery/seed_plan.c',
   'base_node/recovery/reshard.c',
   'base_node/rejoin.c',
   'base_node/replica/apply.c',

@@ -102,7 +102,7 @@ static void node_begin(struct node *n)
         if (g->checkpoints != NULL) {
             checkpoint_publish(g);
         }
-        consensus_set_may_vote(g->consensus, !g->amnesiac);
+        consensus_set_may_vote(g->consensus, !g->amnesiac && !restored_is_dormant(n));
         rejoin_config_seen(n, g);
         group_touch(n, g);
     }
@@ -204,6 +204,7 @@ static void node_timers(struct node *n)
             }
         }
         services_node_cron(n);
+        restored_duty(n);
         divergence_duty(n);
         processors_duty(n);
         views_duty(n);

@@ -9,6 +9,7 @@
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/recovery/reseed.h"
+#include "utils/hash.h"
 
 #include <sys/stat.h>
 
@@ -90,6 +91,10 @@ static int prepare_options(struct restore *r)
     }
     server_node_options(&r->config, &r->node_options);
     node_reseed_options(&r->node_options, created);
+    if (!seed_plan_compute(&r->node_options, r->opt.every_node, &r->plan)) {
+        buf_printf(r->error, "%s: its services are malformed, or need a newer program", r->base.name);
+        return EXIT_DATA;
+    }
     int code = is_pbft(r) ? prepare_pbft(r) : 0;
     return code == 0 && r->opt.cluster_time != 0 ? restore_check_cluster_time(r) : code;
 }
@@ -128,9 +133,7 @@ static int create_node(struct restore *r, uint64_t pbft_index)
 
 static int load_raft(struct restore *r)
 {
-    bool wanted[NODE_GROUPS_MAX];
-    memset(wanted, true, sizeof wanted);
-    int code = backup_reader_import(&r->base, r->staged.store, wanted);
+    int code = backup_reader_import(&r->base, r->staged.store, r->plan.needs);
     code = code == 0 ? create_node(r, 0) : code;
     return code == 0 ? reseed_exit_code(node_restore(r->node, r->staged.store, &r->staged.recovered, r->error)) : code;
 }
@@ -178,13 +181,28 @@ static void print_result(const struct restore *r)
         buf_append_str(r->report, "promote the standby on the other machines in the same way, then start all nodes\n");
         return;
     }
-    buf_printf(r->report, "restore the other nodes from the same file with --cluster-time %llu, then start all\n",
-               (unsigned long long)r->opt.cluster_time);
+    buf_printf(r->report, "restore the other nodes %s with --cluster-time %llu, then start all\n",
+               r->from_archive ? "to the same instant" : "from the same file", (unsigned long long)r->opt.cluster_time);
+}
+
+/* Nodes that restore a share each derive the same ID if their shares fit together, and otherwise refuse each other. */
+static uint64_t shared_cluster_id(const struct restore *r)
+{
+    const uint64_t facts[] = {r->opt.cluster_time, r->opt.lock_pause_ms, r->newest_ms, node_applied(r->node, 0),
+                              node_digest(r->node, 0)};
+    uint64_t id = r->plan.hash;
+    for (size_t i = 0; i < sizeof facts / sizeof *facts; i++) {
+        id = hash_u64(id ^ facts[i]);
+    }
+    return id | 1;
 }
 
 int restore_finish(struct restore *r)
 {
-    struct reseed job = {.cluster_id = reseed_new_cluster_id(),
+    bool has_share = r->opt.every_node && !is_pbft(r);
+    struct reseed job = {.cluster_id = has_share ? shared_cluster_id(r) : reseed_new_cluster_id(),
+                         .share = has_share ? &r->plan : NULL,
+                         .awaits_replicas = r->from_archive,
                          .lock_pause_ms = r->opt.lock_pause_ms,
                          .backup_time_ms = r->newest_ms,
                          .disk = r->node_options.node_uuid,

@@ -7,6 +7,7 @@
 #include "io/offline/backup_reader.h"
 #include "io/offline/staged_store.h"
 #include "io/security/node_keys.h"
+#include "nodes/base_node/recovery/seed_plan.h"
 #include "nodes/node.h"
 #include "utils/config.h"
 #include "utils/restore_options.h"
@@ -18,6 +19,7 @@ struct restore {
     struct config config;
     struct backup_reader base;
     struct node_options node_options;
+    struct seed_plan plan;
     struct node_keys keys; /* PBFT only. It has no keys, and computes digests. */
     struct staged_store staged;
     /* The restored state. With opt.every_node, only the groups that this node needs are `hosted`. */
@@ -25,7 +27,7 @@ struct restore {
     /* The data has every write from before the Unix time complete_ms, and none from after newest_ms. A caller that
      * replays entries advances both. */
     uint64_t complete_ms, newest_ms;
-    bool from_archive; /* The caller sets it. The new cluster then serves no client before its replicas have joined. */
+    bool from_archive; /* The caller sets it. The new cluster then accepts no write before its replicas have joined. */
 };
 
 /* Reads the settings into r->config, and writes nothing. Call restore_close in any case. */

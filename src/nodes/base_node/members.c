@@ -350,7 +350,7 @@ void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t
 
 void members_announce(struct node *n, struct node_peer *to)
 {
-    if (n->members_version == 0 && n->cluster_id == 0) {
+    if ((n->members_version == 0 && n->cluster_id == 0) || restored_is_dormant(n)) {
         return;
     }
     struct buf op = {0};

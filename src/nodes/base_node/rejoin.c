@@ -100,7 +100,7 @@ bool group_is_whole(const struct node *n, const struct node_group *g)
 
 bool group_is_awaited(const struct node *n, const struct node_group *g)
 {
-    return (n->fresh || g->leader == 0) && !g->hosted && config_find(&g->placement, n->opt.self) >= 0;
+    return (n->fresh || g->leader == 0 || n->meta.restored.phase != RESTORE_OVER) && !g->hosted && config_find(&g->placement, n->opt.self) >= 0;
 }
 
 bool node_is_whole(const struct node *n)

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/memory_sharing.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/directory_cost.h"
@@ -102,6 +103,65 @@ uint64_t memory_sharing_directory_bytes(const struct node *n)
 uint64_t memory_sharing_used_bytes(const struct node *n)
 {
     return node_usage(n).bytes + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);
+}
+
+/* --- Restored data (docs/internals/backup.md, "No eviction") */
+
+static bool was_just_restored(const struct node *n)
+{
+    return n->meta.restored.phase != RESTORE_OVER;
+}
+
+static bool is_restored_for_others(const struct node *n, const struct node_group *g)
+{
+    return was_just_restored(n) && config_find(&g->placement, n->opt.self) < 0;
+}
+
+static void note_restored_excess(struct node *n, uint64_t bytes)
+{
+    if (bytes > 0 && !n->meta.restored.is_overfull) {
+        node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
+                 "the restored keys exceed this node's memory limit. They are kept, but new writes will evict as much "
+                 "as they add: raise CACHE_MEMORY, or add nodes");
+    }
+    n->meta.restored.is_overfull = bytes > 0;
+}
+
+/* Returns the restored bytes that do not count against the limit: those that are on their way to other nodes, and those
+ * that would be evicted because the rest does not fit. */
+static uint64_t measure_exempt(struct node *n)
+{
+    uint64_t limit = memory_sharing_limit(n), leaving = 0, staying = 0, staying_now = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        struct memory_sharing *s = &group_cache(g)->sharing;
+        if (cache_machine(g) == NULL || g->applied == 0 || has_only_streams(n, g->id)) {
+            s->restored_limit = 0;
+            continue;
+        }
+        uint64_t bytes = cache_sm_usage(cache_machine(g)).bytes;
+        if (s->restored_limit == 0) {
+            s->restored_limit = limit;
+            s->restored_bytes = bytes;
+        }
+        if (is_restored_for_others(n, g)) {
+            leaving += smaller(bytes, s->restored_bytes);
+        } else if (limit >= s->restored_limit) { /* An operator who lowers the limit asks for eviction. */
+            staying += s->restored_bytes;
+            staying_now += bytes;
+        }
+    }
+    uint64_t kept = smaller(staying, staying_now) + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);
+    uint64_t excess = cache_here(n)->eviction.evicts && kept > limit ? kept - limit : 0;
+    note_restored_excess(n, excess);
+    return leaving + excess;
+}
+
+static void deduct_exempt(const struct node_group *g, uint64_t exempt, struct memory_view *view)
+{
+    uint64_t of_others = smaller(exempt, view->others);
+    view->limit += exempt - of_others;
+    /* A replica that still awaits its data reports an empty node, or its leader would evict to make that data fit. */
+    view->others = g->applied > 0 ? view->others - of_others : 0;
 }
 
 /* --- Reports */
@@ -251,6 +311,8 @@ static void update_bounds(struct node *n, uint64_t ignored)
     eviction_update(n);
     ceiling_update(n);
     uint64_t live = memory_sharing_used_bytes(n) - measure_expired(n), all_evictable = node_evictable_bytes(n);
+    bool exempts = was_just_restored(n) && memory_sharing_limit(n) != 0;
+    uint64_t exempt = exempts ? measure_exempt(n) : 0;
     cache_here(n)->memory_reported = false;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
@@ -267,12 +329,15 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .evicts = cache_here(n)->eviction.evicts,
                                    .evictable = evictable,
                                    .others_evictable = all_evictable - evictable};
+        if (exempts) {
+            deduct_exempt(g, exempt, &view);
+        }
         view = has_only_streams(n, i) ? stream_group_view(n, own) : view;
         q->sharing.seen_bytes = own;
         q->sharing.seen_bound = cache_sm_bound(cache_machine(g));
         (cache_here(n)->is_bft ? vote : report_or_propose)(n, g, view, ignored);
         q->eviction.holds_writes = false;
-        if (view.evicts && view.limit != 0 && g->ready) {
+        if (view.evicts && view.limit != 0 && g->ready && !is_restored_for_others(n, g)) {
             add_reports(n, g, &view);
             eviction_relieve(n, g, view);
         }

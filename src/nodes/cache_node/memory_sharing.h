@@ -17,6 +17,9 @@ struct memory_sharing {
     /* The group's use of memory and its bound when the node last compared them with those of its other groups. */
     uint64_t seen_bytes, seen_bound;
     uint64_t expired_bytes; /* the part of seen_bytes that had expired */
+    /* In a cluster that was just restored: the size with which the replica was loaded, and the limit at that time. The
+     * limit is 0 until then. */
+    uint64_t restored_bytes, restored_limit;
     /* On a follower: the content, recipient and time of its latest report. The time is in whole report intervals. */
     uint64_t sent_bytes, sent_evictable, sent_interval;
     node_id_t sent_to;

@@ -58,6 +58,10 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: catching up with the other replicas", g->id);
         return true;
     }
+    if (group_is_whole(n, g) && restored_awaits_replicas(n, g)) {
+        snprintf(why, size, "group %u: restored, and accepts writes once more replicas have joined; start the other nodes", g->id);
+        return true;
+    }
     if (!group_is_whole(n, g)) {
         snprintf(why, size, "group %u: catching up; this replica does not count in majorities yet", g->id);
         return true;
@@ -86,7 +90,7 @@ static const char *outside(const struct node *n)
         return DIVERGED_TEXT;
     }
     if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
-        return NEWCOMER;
+        return restored_is_dormant(n) ? "this node waits for all members to be restored and started" : NEWCOMER;
     }
     return n->opt.is_gateway || node_is_member(n, n->opt.self) ? NULL : NO_MEMBER;
 }

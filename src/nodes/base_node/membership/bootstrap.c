@@ -9,6 +9,9 @@
  * that missed some proposals finds its own data directory in that reply, and bootstraps too. A node that does not find
  * its directory is new or has lost its disk, and waits until a leader admits it (base_node/rejoin.c).
  *
+ * Nodes that have each restored a share of a backup agree in the same way before they start their replicas. A node that
+ * is restored a second time is thus not in the set, and never leads a second copy of its groups.
+ *
  * Invariants:
  * - F1: Of two sets that share an existing data directory, at most one is sealed.
  * - F2: A group's first entry is the same on all nodes, because it follows from the key alone.
@@ -34,9 +37,10 @@
 #include <stdlib.h>
 
 /* A PBFT cluster that was restored from a backup answers with BOOTSTRAP_RESTORED instead of BOOTSTRAP_DONE. That
- * message has the cluster's ID in place of the key, and its first log index in place of the set's hash. */
+ * message has the cluster's ID in place of the key, and its first log index in place of the set's hash. A restored
+ * Raft cluster answers with BOOTSTRAP_DONE, and puts twice its restore_phase in place of that hash, which is odd. */
 enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, BOOTSTRAP_RESTORED = 3 };
-enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
+enum { SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000, EXIT_DATA = 65 };
 
 /* The bit in which the bootstrap keys of nodes with different values of STREAMS_WITH differ. */
 enum { STREAMS_KEY_BIT = 2 };
@@ -50,6 +54,11 @@ static int compare_by_node(const void *a, const void *b)
 static uint64_t own_disk(const struct node *n)
 {
     return n->opt.node_uuid;
+}
+
+static bool has_restored_share(const struct node *n)
+{
+    return n->meta.restored.phase == RESTORE_AGREEING;
 }
 
 /* Lists this node and the linked members that proposed the same `key` (see bootstrap_key), with their current data
@@ -68,6 +77,9 @@ static uint32_t collect_members(struct node *n, uint64_t key, struct initial_mem
                 .node = id, .disk = p->uuid, .services = p->services != 0 ? p->services : layout_all_services()};
         }
     }
+    for (uint32_t i = 0; i < count && has_restored_share(n); i++) {
+        out[i].services = layout_all_services(); /* The service layout is that of the backup. */
+    }
     qsort(out, count, sizeof *out, compare_by_node);
     return count;
 }
@@ -84,6 +96,9 @@ static uint64_t bootstrap_key(const struct node *n)
     uint64_t h = hash_u64(n->opt.replication_factor);
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         h = hash_u64(h ^ all[i].node);
+    }
+    if (has_restored_share(n)) {
+        return hash_u64(h ^ n->cluster_id) | 1; /* An empty node must not count, because its share would be missing. */
     }
     return (h | 1) ^ (n->opt.streams_with_keys ? STREAMS_KEY_BIT : 0);
 }
@@ -106,7 +121,9 @@ static void send_state(struct node *n, struct node_peer *p, uint8_t code)
     buf_put_u8(&op, ADMIN_BOOTSTRAP);
     buf_put_u8(&op, code);
     buf_put_u64(&op, code == BOOTSTRAP_RESTORED ? n->cluster_id : bootstrap_key(n));
-    buf_put_u64(&op, code == BOOTSTRAP_RESTORED ? n->meta.first_index : n->bootstrap.set_hash);
+    uint64_t phase = code == BOOTSTRAP_DONE ? n->meta.restored.phase : RESTORE_OVER;
+    uint64_t set = phase != RESTORE_OVER ? 2 * phase : n->bootstrap.set_hash;
+    buf_put_u64(&op, code == BOOTSTRAP_RESTORED ? n->meta.first_index : set);
     uint32_t count = code == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
     buf_put_u32(&op, code == BOOTSTRAP_DONE ? n->meta.replicas : (uint32_t)keyspace_layout_offer(n));
     buf_put_u32(&op, count);
@@ -151,6 +168,7 @@ static void seal(struct node *n, const struct initial_member *initial_members, u
     n->meta.n_initial_members = count;
     n->meta.replicas = replicas;
     n->bootstrap.waiting = false;
+    n->meta.restored.phase = has_restored_share(n) ? RESTORE_REPLICATING : RESTORE_OVER;
     /* A layout that was just adopted from a peer is not computed again, but its restart is still due. */
     bool needs_restart = node_types_compute_layout(n, initial_members, count) || n->bootstrap.restart_seq != 0;
     n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
@@ -225,6 +243,19 @@ static void create_groups(struct node *n)
              n->meta.n_initial_members, n_hosted, n->opt.groups, replicas, faults_tolerated(n->faults, replicas));
 }
 
+static void start_restored_groups(struct node *n)
+{
+    n->bootstrap.sealed_seq = 0;
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        if (g->hosted) {
+            rejoin_update_vote(g);
+            group_touch(n, g);
+        }
+    }
+    node_log(n, LOG_INFO, ABOUT(BOOTSTRAP), "all %u members were restored from the same backup: starting the cluster",
+             n->meta.n_initial_members);
+}
+
 /* Restarts the node once the service layout (which groups hold each service) is durable, because a running node cannot
  * change it. The next start reads it from the cluster metadata and continues the bootstrap. */
 static void request_restart(struct node *n)
@@ -264,8 +295,9 @@ void bootstrap_start(struct node *n, bool has_state)
     bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
     bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
     bool needs_reply = n->cluster_id == 0 || unanswered || consensus_is_bft(n->opt.protocol);
-    n->bootstrap = (struct bootstrap){
-        .waiting = !has_state && !sealed && needs_reply, .started_empty = !has_state, .warned_ms = n->now_ms};
+    n->bootstrap = (struct bootstrap){.waiting = (!has_state && !sealed && needs_reply) || has_restored_share(n),
+                                      .started_empty = !has_state,
+                                      .warned_ms = n->now_ms};
     /* The node stopped after it stored the initial members, but before it created its groups. */
     if (sealed && !has_state) {
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
@@ -295,9 +327,17 @@ static void warn_missing_members(struct node *n, uint32_t n_present)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         size_t len = strlen(names);
-        if (!peer_linked(p) || p->bootstrap.key == 0) {
+        if (!peer_linked(p) || p->bootstrap.key == 0 ||
+            (has_restored_share(n) && p->bootstrap.key != bootstrap_key(n))) {
             snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", p->member.name);
         }
+    }
+    if (has_restored_share(n)) {
+        node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
+                 "waiting for %s: every member must be restored from the same backup, with the same --cluster-time and "
+                 "settings. If the cluster already runs, start this node with an empty data directory instead",
+                 names[0] != '\0' ? names : "the other members to reach each other");
+        return;
     }
     node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
              "%u of %u members are ready: a new cluster is created when all are, and an existing cluster will add this "
@@ -389,7 +429,7 @@ void bootstrap_duty(struct node *n)
     }
     keyspace_layout_close_links(n);
     if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
-        create_groups(n);
+        (restored_is_dormant(n) ? start_restored_groups : create_groups)(n);
     }
     if (f->log_seq != 0 && n->log_done >= f->log_seq) {
         f->log_seq = 0;
@@ -482,6 +522,24 @@ static void on_restored_report(struct node *n, struct node_peer *p, uint64_t clu
     }
 }
 
+/* Handles a BOOTSTRAP_DONE whose `count` initial members lack this waiting node's data directory. */
+static void on_started_without_us(struct node *n, uint32_t count, uint64_t set)
+{
+    if (!has_restored_share(n)) {
+        n->bootstrap.waiting = false;
+        if (set % 2 == 0 && set / 2 > RESTORE_OVER && set / 2 < RESTORE_AGREEING) {
+            n->meta.restored.phase = (enum restore_phase)(set / 2);
+            cluster_meta_mark_dirty(n);
+        }
+    } else if (count > 0 && !n->stop_sent) { /* A peer that joined later does not know the initial members. */
+        n->stop_sent = true;
+        node_log(n, LOG_ERROR, ABOUT(BOOTSTRAP),
+                 "the cluster has already started without this restored data directory, whose data is therefore "
+                 "outdated: move it away and start this node empty, or stop and restore all nodes");
+        effects_add(n->fx, EF_STOP)->value = EXIT_DATA;
+    }
+}
+
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
     uint8_t code = reader_u8(r);
@@ -536,9 +594,9 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
         return;
     }
     p->bootstrap = (struct peer_bootstrap){0};
-    bool was_waiting = n->bootstrap.waiting;
-    n->bootstrap.waiting = false;
-    if (was_waiting && includes_us) {
+    if (n->bootstrap.waiting && !includes_us) {
+        on_started_without_us(n, count, set);
+    } else if (n->bootstrap.waiting) {
         n->opt.streams_with_keys ^= streams_differ; /* This node may have restarted since it agreed to the set. */
         seal(n, initial_members, count, replicas);
     }

@@ -3,6 +3,7 @@
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_CLUSTER_META_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_CLUSTER_META_H
 
+#include "nodes/base_node/recovery/restored_cluster.h"
 #include "nodes/node.h"
 
 /* A member with which the cluster was bootstrapped. */
@@ -20,6 +21,7 @@ struct cluster_meta {
     bool bootstrapped; /* The first entries of this node's initial groups are durable. */
     /* If this PBFT cluster was restored from a backup, the log index of the state that it started from; otherwise 0. */
     uint64_t first_index;
+    struct restored_cluster restored; /* Raft only. Only its phase is stored. */
     /* The new ID that the data directory was given when it turned out to be an outdated copy (recovery/old_copy.h); 0
      * if it still uses its original uuid. */
     uint64_t disk;

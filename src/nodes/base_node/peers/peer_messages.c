@@ -18,6 +18,9 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
+    if (restored_is_dormant(n)) {
+        return;
+    }
     struct node_group *g = &n->groups[m->group];
     struct consensus_msg_facts facts;
     consensus_msg_facts(n->opt.protocol, m, &facts);

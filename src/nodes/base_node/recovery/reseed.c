@@ -11,6 +11,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_parts.h"
+#include "nodes/base_node/recovery/seed_plan.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
@@ -19,6 +20,7 @@
 #include "utils/hash.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 enum { PIECE_BYTES = 1024 * 1024, PAIR_BYTES = 16 };
 /* No cluster reaches this log time. Below it, adding the downtime or a TTL cannot overflow. */
@@ -55,7 +57,8 @@ void node_reseed_options(struct node_options *o, slice_t settings)
              (const char *)line.ptr);
     keyspace_layout_inherit(o, settings);
     for (uint32_t i = 0; i < o->n_members; i++) {
-        o->members[i].services = o->members[i].id == o->self ? layout_all_services() : 0;
+        bool serves = o->members[i].id == o->self || !consensus_is_bft(o->protocol);
+        o->members[i].services = serves ? layout_all_services() : 0;
     }
 }
 
@@ -192,6 +195,10 @@ static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
  * reconciling uses further indexes, and a rebuilt topic directory takes its index from the other groups' topics. */
 static void check_can_continue(struct reseeding *r, const struct node_group *g, uint64_t index)
 {
+    if (r->st == STORE_OK && r->n->unreadable != NULL) {
+        r->st = STORE_CORRUPT;
+        buf_printf(r->error, "messages or stream entries of group %u cannot be read", r->n->unreadable->id);
+    }
     if (r->st == STORE_OK && (g->applied_time >= LOG_TIME_LIMIT_MS ||
                               group_machines_are_ahead(g->machine, index, g->applied_time, g->clock.downtime_ms))) {
         r->st = STORE_CORRUPT;
@@ -244,10 +251,14 @@ static void reseed_pbft_group(struct reseeding *r, struct node_group *g, uint64_
     }
 }
 
-static void write_cluster_meta(struct reseeding *r)
+static void write_cluster_meta(struct reseeding *r, const struct reseed *reseed)
 {
     struct node *n = r->n;
-    if (!consensus_is_bft(n->opt.protocol)) {
+    if (reseed->share != NULL) {
+        n->meta.restored.phase = RESTORE_AGREEING;
+    } else if (!consensus_is_bft(n->opt.protocol)) {
+        bool awaits = reseed->awaits_replicas && n->opt.n_members > 1;
+        n->meta.restored.phase = awaits ? RESTORE_REPLICATING : RESTORE_SPREADING;
         n->meta.n_initial_members = n->meta.replicas = 1;
         n->meta.initial_members[0] =
             (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
@@ -268,6 +279,11 @@ uint64_t node_reseed_highest_index(const struct node *n)
     return highest;
 }
 
+bool reseed_seeds(const struct reseed *reseed, uint32_t group)
+{
+    return reseed->share == NULL || reseed->share->seeds[group];
+}
+
 enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error)
 {
     struct reseeding r = {.n = n, .from = reseed->from, .to = to, .error = error};
@@ -276,6 +292,10 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
     if (!consensus_is_bft(n->opt.protocol)) {
         n->members_version = reseed->index;
     }
+    if (reseed->share != NULL) { /* The plan does not follow the old cluster's placement. */
+        free(n->placement.table.rows);
+        n->placement = (struct placement_record){0};
+    }
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);
@@ -283,6 +303,9 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
     }
     /* Group 0 comes first, because the other groups are reconciled with it. */
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
+        if (!reseed_seeds(reseed, i)) {
+            continue;
+        }
         services_call(reseed, n, &n->groups[i], reseed);
         run_effects(&r);
         check_can_continue(&r, &n->groups[i], reseed->index);
@@ -290,7 +313,9 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
     /* Reconciling the other groups applies further operations to group 0. */
     check_can_continue(&r, &n->groups[0], reseed->index);
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
-        if (consensus_is_bft(n->opt.protocol)) {
+        if (!reseed_seeds(reseed, i)) {
+            record_failure(&r, store_drop(to, i), to);
+        } else if (consensus_is_bft(n->opt.protocol)) {
             reseed_pbft_group(&r, &n->groups[i], reseed->index, &records);
         } else {
             reseed_group(&r, &n->groups[i], reseed->index, &records);
@@ -299,14 +324,14 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
             record_failure(&r, store_backlog_keep(to, i, NULL, 0), to);
         }
     }
-    if (r.st == STORE_OK) {
+    if (r.st == STORE_OK && records.len > 0) {
         r.st = store_append(to, buf_slice(&records));
         r.st = r.st == STORE_OK ? store_sync(to) : r.st;
         buf_append_str(error, r.st == STORE_OK ? "" : store_error(to, STORE_LOG));
     }
     if (r.st == STORE_OK) {
         n->opt.node_uuid = reseed->disk;
-        write_cluster_meta(&r);
+        write_cluster_meta(&r, reseed);
     }
     n->fx = NULL;
     effects_fini(&r.fx);

@@ -27,7 +27,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
         }
     }
     if (disk_is_overloaded(n) || group_clock_is_resuming(n, g) ||
-        (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {
+        (payload.ptr[0] == SERVICE_META ? !members_may_change(n) : restored_awaits_replicas(n, g))) {
         return FORWARD_NOT_READY;
     }
     schedule_mark(n, g->id); /* The service may start a timer even if it refuses the write. */

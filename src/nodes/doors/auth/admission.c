@@ -143,6 +143,9 @@ static void release(struct node *n, struct conn *c)
 
 const char *admission_unconfirmed_text(const struct node *n)
 {
+    if (restored_is_dormant(n)) {
+        return "this node waits for all members to be restored and started: nothing was done, retry";
+    }
     if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
         return "this node is empty and waits for all members of a new cluster to start, or for an existing cluster to "
                "add it: nothing was done, retry; synaxis status says who is missing";
