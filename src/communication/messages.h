@@ -55,6 +55,7 @@ enum forward_status {
     /* From version 9 on, these carry a long reply (nodes/base_node/routing/reply_transfer.c). */
     FORWARD_OFFER = 8, FORWARD_PULL = 9, FORWARD_PIECE = 10,
     FORWARD_WAITING = 11,  /* The request has its place among those that wait, and its reply follows. From version 9 on. */
+    FORWARD_SEALED = 12,   /* The group is sealed for a switch, and has not taken the write. From version 10 on. */
 };
 
 struct peer_forward {

@@ -39,7 +39,7 @@
     F(FORWARD, u.forward.payload, BYTES, LIMIT_FRAME_BYTES) \
     F(FORWARD, u.forward.number, U64, UINT64_MAX) \
     F(FORWARD_REPLY, u.forward_reply.req, U64, UINT64_MAX) \
-    F(FORWARD_REPLY, u.forward_reply.status, U8, FORWARD_WAITING) \
+    F(FORWARD_REPLY, u.forward_reply.status, U8, FORWARD_SEALED) \
     F(FORWARD_REPLY, u.forward_reply.leader, U32, UINT32_MAX - 1) \
     F(FORWARD_REPLY, u.forward_reply.payload, BYTES, LIMIT_FRAME_BYTES) \
     F(FORWARD_REPLY, u.forward_reply.number, U64, UINT64_MAX) \

@@ -204,6 +204,7 @@ static void node_timers(struct node *n)
             }
         }
         services_node_cron(n);
+        switch_duty(n);
         restored_duty(n);
         divergence_duty(n);
         processors_duty(n);

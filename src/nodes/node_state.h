@@ -28,6 +28,7 @@
 #include "nodes/base_node/observability/protocol_trace.h"
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/base_node/observability/server_counters.h"
+#include "nodes/base_node/recovery/switch.h"
 #include "nodes/base_node/routing/reply_transfer.h"
 #include "nodes/node.h"
 #include "nodes/service.h"
@@ -134,6 +135,7 @@ struct node {
     struct bootstrap bootstrap;
     struct replication_factor replication;
     struct divergence divergence;
+    struct switch_progress switching;
     struct costly_entries costly;
     struct busy busy;
     struct service_layout layout; /* which groups run which services */

@@ -195,6 +195,20 @@ void services_request_abandoned(struct node *n, struct request *r);
  * before that request is given its result. */
 void services_txn_part_abandoned(struct node *n, struct request *r);
 
+/* --- A planned switch (service_seal.c) */
+
+/* Returns true if a sealed group still accepts this read or write, because it serves no data to a client. */
+bool services_pass_seal(const struct node_group *g, bool is_read, slice_t payload);
+
+/* Reports that the entry `e` has changed the phase of g->switch_state. It changes the replicated state. */
+void services_seal_changed(struct node *n, struct node_group *g, const struct applied_op *e);
+
+/* On a ready leader, returns true if no node has a lease on the group's keys, and no blocking pop is unconfirmed. */
+bool services_are_drained(const struct node *n, const struct node_group *g);
+
+/* Ends this node's blocked commands and cache leases. Returns true if it has no unflushed write-back value. */
+bool services_stop_serving(struct node *n);
+
 /* --- Tracing and checks */
 
 /* Starts or stops tracing the state changes of cached copies (base_node/observability/protocol_trace.h). */

@@ -45,6 +45,9 @@
       "The node is overloaded, another node did not release a cached key in time, or the storage for messages is "     \
       "full. The command was not executed.",                                                                           \
       "Retry after a pause. If the message says that storage is full, consume or delete messages first.")              \
+    X(SEALED, 503,                                                                                                     \
+      "An administrator has sealed the cluster for a switch to a standby. The command was not executed.",              \
+      "Connect to the new cluster. This one serves again only if the switch is abandoned.")                            \
     X(LOCKED, 409,                                                                                                     \
       "Another owner holds the lock and the request did not ask to wait. With ONCE, it can also mean that the same "   \
       "owner holds the lock or waits for it, in which case the request never waits. The message names one holder "     \

@@ -28,6 +28,7 @@
     X(BOOTSTRAP, "founding", "A new cluster is being created, or is waiting for its members.")                         \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
     X(VERSION, "version", "The cluster version changed, or a node's release is too old for it.")                       \
+    X(SWITCH, "switch", "A planned switch to a standby began, or was sealed, committed or abandoned.")                 \
     X(CEILING, "ceiling", "A script, command or transaction was stopped at WORK_CEILING or SCRIPT_MEMORY.")            \
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
     X(DISK_STALL, "disk_stall", "The disk has stopped completing writes to the log, or completes them again.")         \

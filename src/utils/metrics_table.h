@@ -28,6 +28,8 @@
     X(ACTIVE_LOCKS, GAUGE, "synaxis_active_locks", LOCK_TYPE, "Locks held.")         \
     X(LOCK_RESOURCES, GAUGE, "synaxis_lock_resources", NONE, "Resources that have a holder or a waiter.")              \
     X(LOCK_WAITERS, GAUGE, "synaxis_lock_waiters", NONE, "Requests that are waiting for a lock.")                      \
+    X(LOCK_PAUSE_SECONDS, GAUGE, "synaxis_lock_pause_seconds", NONE,                                                   \
+      "The time until a standby that was promoted after a disaster grants locks.")                                     \
     X(SESSIONS, GAUGE, "synaxis_sessions", NONE, "Live sessions.")                                                        \
     X(LOCK_GRANTS_TOTAL, COUNTER, "synaxis_lock_grants_total", NONE, "Locks granted.")                                    \
     X(LOCK_RELEASES_TOTAL, COUNTER, "synaxis_lock_releases_total", NONE, "Locks released by their holders.")              \
@@ -224,6 +226,7 @@
     X(CLUSTER_VERSION, GAUGE, "synaxis_cluster_version", NONE, "The cluster version.")                                 \
     X(CLUSTER_VERSION_SUPPORTED, GAUGE, "synaxis_cluster_version_supported", NONE,                                     \
       "The version that the cluster can be raised to. It is the current one while a member is down.")                  \
+    X(SWITCH_SEALED, GAUGE, "synaxis_switch_sealed", NONE, "1 while clients are refused because of a planned switch.") \
     X(CLUSTER_QUORUM, GAUGE, "synaxis_cluster_quorum", NONE,                                                           \
       "Members needed for a quorum: a majority, or all but f under PBFT.")                                             \
     X(CLUSTER_NODES_ALIVE, GAUGE, "synaxis_cluster_nodes_alive", NONE,                                                 \

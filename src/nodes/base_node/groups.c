@@ -224,6 +224,9 @@ enum propose_result group_propose(struct node *n, struct node_group *g, slice_t 
 
 enum propose_result group_propose_versioned(struct node *n, struct node_group *g, uint32_t cluster_version, slice_t payload, uint64_t *index)
 {
+    if (switch_group_refuses(g, false, payload)) {
+        return PROPOSE_BUSY; /* The leader's own entries, such as expiries, wait until the group reopens. */
+    }
     enum propose_result r = g->clock_duty.unproposed_ms != 0 ? group_clock_propose_pause(n, g) : PROPOSE_OK;
     if (r != PROPOSE_OK) {
         return r;

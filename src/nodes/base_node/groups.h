@@ -100,6 +100,7 @@ struct node_group {
     struct group_clock clock;
     struct clock_duty clock_duty;
     struct disk_probe disk_probe;
+    struct switch_state switch_state; /* Replicated. Unless its phase is SWITCH_NONE, the group refuses clients. */
 
     /* The index and term of the last applied entry. */
     uint64_t applied, applied_term;

@@ -25,6 +25,7 @@ enum {
     META_CLOCK = 12 /* empty, or a struct group_clock (group_clock.h) */,
     META_PLACEMENT = 14 /* a table (placement_record.h) */,
     META_NODE_ZONE = 15 /* u32 member, bytes zone (zones.h) */,
+    META_SWITCH = 21 /* request ID, struct switch_state (switch.h) */,
     META_NODE_TYPE = 8 /* u32 member, u32 services (node_types.h) */
 };
 

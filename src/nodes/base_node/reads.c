@@ -145,6 +145,15 @@ static enum query_result read_execute(struct node *n, struct node_group *g, cons
 {
     const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
     *kind = REPLY_RESULT;
+    if (switch_group_refuses(g, true, buf_slice(&rd->query))) {
+        *kind = REPLY_REFUSED;
+        buf_append_slice(reply, SEALED_REPLY);
+        return QUERY_DONE;
+    }
+    if (rd->query.len == 2 && rd->query.ptr[0] == SERVICE_ADMIN && rd->query.ptr[1] == SWITCH_QUERY) {
+        switch_put_reply(n, g->switch_state, reply);
+        return QUERY_DONE;
+    }
     enum query_result r = s != NULL && s->query != NULL ? s->query(n, g, rd, reply, kind) : QUERY_UNKNOWN;
     if (rd->query.len > 1 && rd->query.ptr[0] == SERVICE_ADMIN) {
         r = rd->query.ptr[1] == DURABLE_COPIES_QUERY ? durable_copies_query(n, g, rd, reply) : backup_query(n, g, rd, reply, kind);

@@ -187,10 +187,15 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
 {
     if (r->uncertain > 0) {
         request_set_state(n, r, REQUEST_PARKED);
+        if (why == FORWARD_SEALED) { /* No retry could find out what became of the earlier attempt. */
+            request_expire(n, r);
+        }
         return;
     }
     request_set_state(n, r, REQUEST_PROPOSED);
-    if (why == FORWARD_FULL) {
+    if (why == FORWARD_SEALED) {
+        request_finish(n, r, (struct reply){REPLY_REFUSED, SEALED_REPLY});
+    } else if (why == FORWARD_FULL) {
         struct buf text = {0};
         full_disk_describe(n, &n->groups[r->group], &text);
         buf_append_str(&text, ": nothing was done, make room there and retry");
@@ -230,7 +235,7 @@ static void route_here(struct node *n, struct node_group *g, struct request *r)
         return;
     }
     r->uncertain--;
-    if (st == FORWARD_FULL || st == FORWARD_BUSY) {
+    if (st == FORWARD_FULL || st == FORWARD_SEALED || st == FORWARD_BUSY) {
         route_not_taken(n, r, st);
     } else {
         r->not_ready = st == FORWARD_NOT_READY;
@@ -528,6 +533,7 @@ void request_refused(struct node *n, uint64_t seq, enum forward_status status, n
         return;
     case FORWARD_BUSY:
     case FORWARD_FULL:
+    case FORWARD_SEALED:
         if (current) {
             route_not_taken(n, r, status);
         }

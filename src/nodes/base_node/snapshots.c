@@ -45,6 +45,9 @@ static void head_encode(const struct node *n, const struct node_group *g, struct
         buf_put_u32(&h, g->snap.cluster_version);
     }
     group_clock_save(&g->snap.clock, g->snap.cluster_version, &h);
+    if (g->switch_state.id != 0) {
+        switch_state_put(g->switch_state, &h);
+    }
     buf_put_bytes(out, buf_slice(&h));
     buf_fini(&members);
     buf_fini(&config);
@@ -59,7 +62,11 @@ static bool head_decode(slice_t bytes, struct group_install *in, slice_t *member
     slice_t config = reader_bytes(&r);
     *members = reader_bytes(&r);
     in->cluster_version = version == SNAPSHOT_VERSION_WITH_CLUSTER_VERSION ? reader_u32(&r) : CLUSTER_VERSION_FIRST;
-    return group_clock_load(&in->clock, in->cluster_version, &r) && reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_WITH_CLUSTER_VERSION) && in->cluster_version >= CLUSTER_VERSION_FIRST &&
+    bool ok = group_clock_load(&in->clock, in->cluster_version, &r);
+    if (ok && in->cluster_version >= FEATURE_SWITCH && reader_left(&r) > 0) {
+        ok = switch_state_get(&r, &in->switch_state);
+    }
+    return ok && reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_WITH_CLUSTER_VERSION) && in->cluster_version >= CLUSTER_VERSION_FIRST &&
            consensus_config_decode(config, &in->config);
 }
 
@@ -525,6 +532,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     g->applied_at_ms = n->now_ms;
     g->clock_duty.entry = (struct leader_entry){0}; /* The snapshot may cover our own tick. */
     group_clock_set(g, &in->clock);
+    g->switch_state = in->switch_state;
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
     note_saved(n, g, g->changes);
@@ -565,6 +573,7 @@ bool snapshot_restore_end(struct node *n, struct node_group *g)
         g->applied_time = g->last_time = g->install.time_ms;
         g->applied_at_ms = n->now_ms;
         group_clock_set(g, &g->install.clock);
+        g->switch_state = g->install.switch_state;
         cluster_version_advance(n, g, g->install.cluster_version, g->install.time_ms);
         space_restored(n, g, g->install.bytes);
     }

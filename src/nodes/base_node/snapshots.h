@@ -4,6 +4,7 @@
 
 #include "consensus/consensus.h"
 #include "nodes/base_node/clocks/group_clock.h"
+#include "nodes/base_node/recovery/switch_state.h"
 #include "nodes/service.h"
 #include "utils/buf.h"
 
@@ -43,6 +44,7 @@ struct group_install {         /* being received */
     struct consensus_config config;
     uint64_t time_ms;
     struct group_clock clock;
+    struct switch_state switch_state;
     uint32_t cluster_version;
 };
 

@@ -402,6 +402,7 @@ void cache_lead(struct node *n, struct node_group *g)
     io.release = home_release;
     io.written = home_written;
     q->home = home_new(&o, &io, n->now_ms, holders, count);
+    home_suspend_leases(q->home, g->switch_state.phase != SWITCH_NONE);
     for (uint32_t i = 0; i < count; i++) {
         notify_held(q, holders[i]);
     }

@@ -94,6 +94,8 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
         memory_sharing_receive(n, g, from, (struct memory_report){.others_bytes = m->version, .others_evictable = m->txn, .capacity = m->seq});
     } else if (m->kind == CACHE_MSG_USED || m->kind == CACHE_MSG_POLICIES) {
         return eviction_receive(n, m);
+    } else if (m->kind == CACHE_MSG_GRANT && switch_refuses_clients(n)) {
+        return true; /* This node may have reported that it will acknowledge no further write. */
     } else if (!for_home(m->kind)) {
         cache_here(n)->cause = m->kind == CACHE_MSG_INV || m->kind == CACHE_MSG_NOTE ? m->txn : 0;
         cache_here(n)->cause_key = m->key;

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/admission.h"
 #include "nodes/doors/gateway_doors.h"
+#include "nodes/doors/server/cmd_switch.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 
@@ -52,7 +53,8 @@ const slice_t *database_prefix_names(const struct command *cmd, const slice_t *a
 
 void call_run(struct call *c)
 {
-    if (c->n->opt.is_gateway && gateway_refuses_command(c)) {
+    if ((c->n->opt.is_gateway && gateway_refuses_command(c)) ||
+        (switch_refuses_clients(c->n) && seal_refuses_command(c))) {
         return;
     }
     if (c->conn->db == 0) {

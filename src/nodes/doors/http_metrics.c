@@ -117,6 +117,7 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));
     metrics_set(m, METRIC_CLUSTER_VERSION, n->cluster_version);
     metrics_set(m, METRIC_CLUSTER_VERSION_SUPPORTED, cluster_version_supported(n));
+    metrics_set(m, METRIC_SWITCH_SEALED, switch_refuses_clients(n));
     metrics_set(m, METRIC_CLUSTER_QUORUM, members_quorum(n));
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_RESP, doors[METRIC_DOOR_RESP]);
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_HTTP, doors[METRIC_DOOR_HTTP]);

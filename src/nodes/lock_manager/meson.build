@@ -23,6 +23,7 @@ locks_files = legacy_replay_files['locks'] + files(
   'machine/lock_sm_split.c',
   'machine/lock_snapshot.c',
   'machine/lock_summary.c',
+  'machine/lock_switch.c',
   'machine/lock_table.c',
   'machine/lock_txn.c',
   'machine/lock_wait.c',

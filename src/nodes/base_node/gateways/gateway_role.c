@@ -218,6 +218,8 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
         on_description(n, p, op);
     } else if (code == ADMIN_CLIENT_PAUSE) {
         client_pause_receive(n, p, &r);
+    } else if (code == ADMIN_SWITCH) {
+        switch_receive(n, p, &r);
     } else if (code == ADMIN_CLOCK_REPLY) {
         wall_clock_receive(n, p, op);
         wall_clock_update(n);
@@ -275,6 +277,7 @@ void gateway_duty(struct node *n)
     }
     update_login(n);
     peers_duty(n);
+    switch_duty(n);
     wall_clock_update(n);
     services_gateway_cron(n);
     busy_duty(n);

@@ -21,7 +21,7 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
         [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,   [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
         [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,    [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
-        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
+        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS, [ADMIN_SWITCH] = FEATURE_SWITCH,
     };
     uint8_t code = op.ptr[1];
     bool may_send =
@@ -43,7 +43,8 @@ bool admin_for_any_node(slice_t op)
     return op.len > 1 &&
            (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
             op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
-            op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK);
+            op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK ||
+            op.ptr[1] == ADMIN_SWITCH);
 }
 
 /* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
@@ -63,6 +64,8 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         link_health_receive(n, from, r);
     } else if (code == ADMIN_REPLACED_DISK && from != NULL) {
         replaced_disk_on_notice(n, g, from);
+    } else if (code == ADMIN_SWITCH && from != NULL) {
+        switch_receive(n, from, r);
     } else if (code == ADMIN_REFERRAL) {
         master_choice_receive_referral(n, r);
     } else {

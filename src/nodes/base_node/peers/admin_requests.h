@@ -31,6 +31,7 @@ enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entrie
 enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */, ADMIN_CONDITION = 35 /* peer_condition.h */ };
 enum { ADMIN_MASTER = 40, ADMIN_REFERRAL = 41 }; /* master_choice.h */
 enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
+enum { ADMIN_SWITCH = 48 /* switch.h */ };
 enum { ADMIN_LINKS = 52 /* link_health.h */, ADMIN_REPLACED_DISK = 53 /* replaced_disk.h */ };
 enum { ADMIN_DESCRIPTION = 60 /* cluster_description.h */, ADMIN_GATEWAY_REFUSED = 61 /* gateway_hello.h */ };
 enum { ADMIN_GATEWAY_REPORT = 62 }; /* a gateway's keepalive, with the u32 number of its clients */

@@ -36,4 +36,15 @@ struct switch_state switch_of_group(const struct node_group *g);
  * the node's replicas has applied the seal of that switch, and so has everything that was acknowledged. */
 struct switch_state switch_of_replicas(const struct node *n);
 
+/* Returns true if a group that passes through both states reaches `a` after `b`. */
+bool switch_is_later(struct switch_state a, struct switch_state b);
+
+/* Changes group 0's state as the entry at `index` requests, if the present phase allows that. Returns NULL, or the
+ * reason for refusing an administrator's request. Only the leader requests SWITCH_SEALED and SWITCH_NONE. */
+const char *switch_decide(struct switch_state *s, struct switch_state wanted, uint64_t index);
+
+/* These write and read a state. The second returns false if the bytes are malformed. */
+void switch_state_put(struct switch_state s, struct buf *out);
+bool switch_state_get(struct reader *r, struct switch_state *s);
+
 #endif

@@ -93,7 +93,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
     op->op = slice_of(r.p, reader_left(&r));
     group_update_counts(n, g, e->term == g->led_term);
     const struct service *s = service_by_id(id);
-    if (id == SERVICE_META && group_clock_apply(n, g, op)) {
+    if (id == SERVICE_META && (group_clock_apply(n, g, op) || switch_apply(n, g, op))) {
         return;
     }
     if (id == SERVICE_META && op->requester != 0) {

@@ -56,7 +56,7 @@ void route_on_forward_reply(struct node *n, struct node_peer *p, const struct pe
         request_on_forward_reply(n, f);
     } else if (f->status == FORWARD_WAITING) {
         request_is_waiting(n, f->req);
-    } else if (f->status >= FORWARD_OFFER) {
+    } else if (f->status >= FORWARD_OFFER && f->status <= FORWARD_PIECE) {
         reply_transfer_receive(n, p, f);
     } else {
         request_refused(n, f->req, f->status, f->leader, p->member.id);

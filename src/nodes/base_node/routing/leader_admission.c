@@ -18,6 +18,9 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     const struct service *s = service_by_id(payload.ptr[0]);
     enum forward_status st;
     uint64_t index;
+    if (switch_group_refuses(g, false, payload)) {
+        return g->ready ? FORWARD_SEALED : FORWARD_NOT_READY;
+    }
     if (full_disk_rations(n, g)) {
         enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
         /* Replacing the full nodes is one way out, so their disks do not prevent a change of members. */

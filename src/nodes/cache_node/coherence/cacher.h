@@ -104,6 +104,8 @@ bool cacher_use_lease(struct cacher *c, uint32_t group, uint64_t epoch);
  * Whoever promises a client that a line stays valid holds the lease, because its expiry invalidates every line. */
 void cacher_hold_lease(struct cacher *c, uint32_t group);
 void cacher_release_lease(struct cacher *c, uint32_t group);
+/* Gives up all leases, which invalidates the clean lines and flushes the dirty ones. */
+void cacher_end_leases(struct cacher *c);
 /* Listening (docs/internals/cache.md): from when cacher_hears is true, every write through of any node is told before it is answered. */
 void cacher_listen(struct cacher *c, bool on);
 bool cacher_hears(const struct cacher *c);               /* of all groups, now */

@@ -248,6 +248,15 @@ void lease_end(struct cacher *c, uint32_t group)
     restart_requests(c, group);
 }
 
+void cacher_end_leases(struct cacher *c)
+{
+    for (uint32_t i = 0; i < c->o.groups; i++) {
+        if (c->groups[i].lease_end_ms != 0) {
+            lease_end(c, i);
+        }
+    }
+}
+
 void cacher_home_changed(struct cacher *c, uint32_t group)
 {
     struct cacher_group *g = &c->groups[group];

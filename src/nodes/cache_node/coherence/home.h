@@ -112,4 +112,9 @@ struct home_stats { uint64_t keys, bytes, bus_rd, bus_rdx, bus_upgr, writes, inv
 void home_stats(const struct home *h, struct home_stats *s);
 bool home_quiet(const struct home *h);
 
+/* Stops or resumes the granting of leases. */
+void home_suspend_leases(struct home *h, bool suspended);
+/* Returns true if no lease of this home or of an earlier one is valid at `now_ms`. */
+bool home_leases_have_expired(const struct home *h, uint64_t now_ms);
+
 #endif

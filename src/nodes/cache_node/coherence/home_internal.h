@@ -63,6 +63,7 @@ struct home {
     struct home_io io;
     uint64_t now_ms, began_ms;
     bool active;
+    bool suspended;          /* No lease is granted (home_suspend_leases). */
     struct holder holders[HOME_HOLDERS_MAX];
     uint32_t n_holders;
     uint64_t vouched_ms;     /* when the newest confirmed round was begun; 0: none */

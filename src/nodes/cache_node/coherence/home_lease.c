@@ -109,7 +109,7 @@ static void vouch(struct home *h)
 
 static void try_grant(struct home *h, struct holder *o)
 {
-    if (!o->waits || !h->active || !o->reported || o->leaves) {
+    if (!o->waits || !h->active || h->suspended || !o->reported || o->leaves) {
         return;
     }
     /* A holder that renews but does not acknowledge would block writers for ever. Under write-back it keeps its lease,

@@ -76,3 +76,17 @@ bool home_quiet(const struct home *h)
 {
     return list_empty(&h->snooping) && list_empty(&h->notices);
 }
+
+void home_suspend_leases(struct home *h, bool suspended)
+{
+    h->suspended = suspended;
+}
+
+bool home_leases_have_expired(const struct home *h, uint64_t now_ms)
+{
+    bool expired = h->active;
+    for (uint32_t i = 0; i < h->n_holders; i++) {
+        expired = expired && h->holders[i].until_ms <= now_ms;
+    }
+    return expired;
+}

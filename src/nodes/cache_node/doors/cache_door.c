@@ -479,7 +479,7 @@ static void give_up(struct node *n, uint32_t i)
     }
     struct buf b = {0};
     route_no_leader(n, &b);
-    doors_cache_reply(n, cookie, buf_slice(&b));
+    doors_cache_reply(n, cookie, switch_refuses_clients(n) ? SEALED_REPLY : buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -490,7 +490,7 @@ void cache_doors_timers(struct node *n)
     list_each_safe(it, &d->waiting) {
         struct cache_ask *a = CONTAINER_OF(it, struct cache_ask, link);
         uint64_t until_ms = busy_deadline_ms(n, a->began_ms, timeout);
-        if (n->now_ms < until_ms) {
+        if (n->now_ms < until_ms && !switch_refuses_clients(n)) {
             doors_wake(n, until_ms);
             break;
         }

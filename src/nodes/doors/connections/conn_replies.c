@@ -131,6 +131,7 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
         gather_answer(n, g, part, resp3);
         return;
     }
+    resp3 = switch_refuses_clients(n) && slice_eq(resp3, UNBLOCKED_REPLY) ? SEALED_REPLY : resp3;
     resp3 = n->shutdown.draining || c->by_sentinel ? drain_filter_reply(c, slot, resp3) : resp3;
     resp3 = s->db != 0 ? reply_strip_db_prefix(n, s, resp3) : resp3;
     if (resp3.len > 0 && resp3.ptr[0] == '-') {

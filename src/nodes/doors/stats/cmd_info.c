@@ -35,6 +35,7 @@ static void info_server(struct node *n, struct buf *b)
                "# Server\r\nredis_version:%s\r\nsynaxis_version:%s\r\nredis_mode:standalone\r\nserver_name:synaxis\r\n",
                REDIS_VERSION, SYNAXIS_VERSION);
     buf_printf(b, "cluster_version:%u\r\n", n->cluster_version);
+    buf_printf(b, "switch_state:%s\r\n", switch_phase_name(n->switching.known.phase));
     buf_append_str(b, "cluster_id:");
     if (n->cluster_id != 0) { /* The field is empty until the node has learned the ID. PBFT has none. */
         buf_printf(b, "%016llx", (unsigned long long)n->cluster_id);

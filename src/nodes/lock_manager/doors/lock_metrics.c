@@ -2,6 +2,7 @@
  * sums over the groups that this node leads, so that a sum over all nodes counts each lock once. */
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/lock_manager/doors/lock_door.h"
+#include "nodes/lock_manager/machine/lock_switch.h"
 #include "nodes/state_machine/counts.h"
 
 static void sum_locks(const struct node *n, struct lock_sm_stats *sum)
@@ -12,6 +13,18 @@ static void sum_locks(const struct node *n, struct lock_sm_stats *sum)
         lock_group_stats(n, &n->groups[i], &stats);
         counts_add(sum, &stats, sizeof stats);
     }
+}
+
+/* Returns the rest of the period without grants after a promotion, rounded up to seconds. */
+static uint64_t pause_seconds(const struct node *n)
+{
+    uint64_t longest_ms = 0;
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        uint64_t until_ms = group_takes_part(n, g) ? lock_sm_paused_until_ms(lock_machine(g)) : 0;
+        uint64_t now_ms = group_log_now(n, g), left_ms = until_ms > now_ms ? until_ms - now_ms : until_ms != 0;
+        longest_ms = left_ms > longest_ms ? left_ms : longest_ms;
+    }
+    return (longest_ms + 999) / 1000;
 }
 
 void lock_metrics(struct node *n, struct buf *out)
@@ -34,6 +47,7 @@ void lock_metrics(struct node *n, struct buf *out)
     metrics_set_at(m, METRIC_ACTIVE_LOCKS, METRIC_LOCK_EXCLUSIVE, sum.held_exclusive);
     metrics_set(m, METRIC_LOCK_RESOURCES, sum.resources);
     metrics_set(m, METRIC_LOCK_WAITERS, sum.waiters);
+    metrics_set(m, METRIC_LOCK_PAUSE_SECONDS, pause_seconds(n));
     metrics_set(m, METRIC_SESSIONS, sum.sessions);
     metrics_set(m, METRIC_LOCK_GRANTS_TOTAL, counted->grants);
     metrics_set(m, METRIC_LOCK_RELEASES_TOTAL, counted->releases);
@@ -55,4 +69,5 @@ void lock_info(struct node *n, struct buf *b)
                (unsigned long long)sum.held_shared, (unsigned long long)sum.held_exclusive,
                (unsigned long long)sum.waiters, (unsigned long long)sum.sessions, (unsigned long long)sum.grants,
                (unsigned long long)sum.deadlocks, (unsigned long long)sum.expirations);
+    buf_printf(b, "lock_pause_seconds:%llu\r\n", (unsigned long long)pause_seconds(n));
 }

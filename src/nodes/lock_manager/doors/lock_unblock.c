@@ -46,7 +46,7 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
     if (r == NULL || !r->waits || r->done != door_done || r->payload.ptr[0] != SERVICE_LOCKS) {
         return observe_unblock(n, c, slot, how);
     }
-    if (how != UNBLOCK_PROBE) {
+    if (how != UNBLOCK_PROBE && !switch_refuses_clients(n)) { /* A seal ends all waits by itself. */
         r->done = how == UNBLOCK_ERROR ? done_unblocked : done_timed_out;
         /* A request that has never reached a log needs no CANCEL. */
         if (r->state == REQUEST_PARKED && r->uncertain == 0) {

@@ -126,6 +126,9 @@ uint64_t lock_sm_class_due_ms(const struct lock_sm *sm, enum deadline_class whic
 {
     const struct deadlines *d = &sm->deadlines[which];
     uint64_t at = d->n > 0 ? d->items[0].at_ms : UINT64_MAX;
+    if (which == DEADLINE_FIXED && sm->paused_until_ms != 0 && sm->paused_until_ms < at) {
+        return sm->paused_until_ms;
+    }
     return which == DEADLINE_FIXED || at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
 }
 
@@ -137,7 +140,7 @@ uint64_t lock_sm_next_due_ms(const struct lock_sm *sm)
 
 bool lock_sm_has_deadlines(const struct lock_sm *sm)
 {
-    return sm->deadlines[DEADLINE_FIXED].n > 0 || sm->deadlines[DEADLINE_RENEWABLE].n > 0 ||
+    return sm->deadlines[DEADLINE_FIXED].n > 0 || sm->deadlines[DEADLINE_RENEWABLE].n > 0 || sm->paused_until_ms != 0 ||
            (sm->opt.is_bft && !list_empty(&sm->waiters_all));
 }
 

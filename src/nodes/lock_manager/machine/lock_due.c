@@ -7,6 +7,7 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "nodes/legacy/replay/lock_due_v1.h"
+#include "nodes/lock_manager/machine/lock_switch.h"
 #include "utils/hash.h"
 
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms)
@@ -57,7 +58,7 @@ void expire_wait(struct lock_sm *sm, struct waiter *w)
 {
     struct buf text = {0};
     sm->stats.timeouts++;
-    describe_blocked(w->places[blocked_place(w)].resource, w->owner, &text);
+    describe_blocked(sm, w->places[blocked_place(w)].resource, w->owner, &text);
     buf_printf(&text, "; not granted within %llu ms, retry or wait longer", (unsigned long long)(w->until_ms - w->began_ms));
     buf_put_u8(&text, 0);
     waiter_refuse(sm, w, "TIMEOUT", (const char *)text.ptr);
@@ -112,6 +113,7 @@ void lock_end_due(struct lock_sm *sm, slice_t items)
         }
     }
     origin_timeout_expire(sm, horizon_ms, LIMIT_DUE_PER_ENTRY - i);
+    lock_end_pause(sm);
 }
 
 /* Leaders of CLUSTER_VERSION_FIRST put deadlines off for themselves: replicas do not agree on them. What is made of the rest of the state is the same. */

@@ -192,6 +192,7 @@ struct lock_sm {
     struct spares spare_holders, spare_owners;
     uint64_t origin_timeout_ms;     /* no node that something waits for was silent for LOCK_ORIGIN_TIMEOUT_MS before; no part of the replicated state */
     uint64_t lead_ms;        /* log time of the newest LOCK_OP_RESTART_TTLS (under CLUSTER_VERSION_FIRST: when this replica became leader) */
+    uint64_t paused_until_ms; /* If not 0, nothing is granted before a LOCK_OP_DUE of this log time (lock_switch.h). */
     uint64_t index, term, time_ms;
     uint64_t digest;
     uint64_t next_serial;
@@ -308,7 +309,7 @@ static inline void waits_changed(struct lock_sm *sm)
     sm->waits_ms = sm->time_ms;
 }
 /* True when nothing stands in w's way; for lock_sm_check. */
-bool waiter_grantable(struct waiter *w);
+bool waiter_grantable(const struct lock_sm *sm, struct waiter *w);
 void regrant_all(struct lock_sm *sm);
 void lock_op_cancel(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_victim(struct lock_sm *sm, const struct lock_op *op);
@@ -369,7 +370,7 @@ void lock_end_due(struct lock_sm *sm, slice_t items);
 /* The result of req: what was granted, as a map, or for ACQUIREALL (n > 1) an array of maps. */
 void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms);
 /* Who stands in the way of o at r, as the end of a sentence: "r held by b EXCLUSIVE token 7 (+ 0 more), 2 waiting". */
-void describe_blocked(const struct resource *r, const struct owner *o, struct buf *out);
+void describe_blocked(const struct lock_sm *sm, const struct resource *r, const struct owner *o, struct buf *out);
 /* lock_snapshot.c: before it changes in what a snapshot has of it. */
 void snap_resource(struct lock_sm *sm, struct resource *r);         /* its token or its queue, not its holders */
 void snap_holder(struct lock_sm *sm, struct holder *h);

@@ -37,6 +37,7 @@ static bool load_head(struct lock_sm *sm, struct reader *r)
         *counts[i] = reader_u64(r);
     }
     sm->lead_ms = reader_left(r) > 0 ? reader_u64(r) : 0; /* rules 1 have none */
+    sm->paused_until_ms = sm->cluster_version >= FEATURE_SWITCH && reader_left(r) > 0 ? reader_u64(r) : 0;
     return reader_done(r) && sm->floor <= TOKEN_MAX;
 }
 

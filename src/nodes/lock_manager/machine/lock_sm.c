@@ -354,7 +354,7 @@ static uint64_t hash_session(const struct session *s)
 
 uint64_t lock_sm_state_hash(const struct lock_sm *sm)
 {
-    uint64_t sum = sm->floor;
+    uint64_t sum = sm->floor + sm->paused_until_ms;
     struct lock_view v;
     const struct list *lists[] = {&sm->resources_all, &sm->retained};
     for (int i = 0; i < 2; i++) {
@@ -406,7 +406,7 @@ static void check_waiters(const struct lock_sm *sm)
         syn_assert(w->serial > before && w->owner->waits->n > 0);
         syn_assert(w->session == NULL || !w->session->ended);
         syn_assert(w->converts == NULL || (w->converts->owner == w->owner && w->n == 1));
-        syn_assert(!waiter_grantable(w));
+        syn_assert(!waiter_grantable(sm, w));
         before = w->serial;
     }
 }

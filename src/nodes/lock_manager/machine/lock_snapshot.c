@@ -211,6 +211,9 @@ static void write_head(struct lock_sm *sm)
     if (!sm->snap.whole) {
         buf_put_u64(out, sm->lead_ms);
     }
+    if (sm->paused_until_ms != 0) {
+        buf_put_u64(out, sm->paused_until_ms);
+    }
     record_end(out, at);
 }
 

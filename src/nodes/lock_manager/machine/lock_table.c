@@ -219,8 +219,13 @@ static const struct holder *first_holder(const struct resource *r, const struct 
     return h->owner == o && r->n_holders > 1 ? CONTAINER_OF(h->in_resource.next, struct holder, in_resource) : h;
 }
 
-void describe_blocked(const struct resource *r, const struct owner *o, struct buf *out)
+void describe_blocked(const struct lock_sm *sm, const struct resource *r, const struct owner *o, struct buf *out)
 {
+    if (sm->paused_until_ms != 0) {
+        buf_printf(out, "%.*s may still be in use: this cluster was promoted after a disaster, and grants no lock for another %llu ms", (int)r->name_len,
+                   (const char *)r->name, (unsigned long long)(sm->paused_until_ms > sm->time_ms ? sm->paused_until_ms - sm->time_ms : 1));
+        return;
+    }
     if (r->n_holders == 0) {
         buf_printf(out, "%.*s is free, but %u that came earlier wait for it", (int)r->name_len, (const char *)r->name, r->n_places);
         return;
@@ -234,7 +239,7 @@ void describe_blocked(const struct resource *r, const struct owner *o, struct bu
 static void refuse_locked(struct lock_sm *sm, const struct lock_op *op, const struct resource *r, const struct owner *o)
 {
     struct buf text = {0};
-    describe_blocked(r, o, &text);
+    describe_blocked(sm, r, o, &text);
     reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s; retry or use WAIT", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
 }
@@ -436,7 +441,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         rs[i] = resource_get(sm, op->resources[i]);
     }
     o->n_holds++; /* keeps it while the operation runs */
-    struct resource *blocked = first_blocked(rs, op->n, (uint8_t)op->mode, op->permits, o);
+    struct resource *blocked = sm->paused_until_ms != 0 ? rs[0] : first_blocked(rs, op->n, (uint8_t)op->mode, op->permits, o);
     const struct resource *has = op->once ? owner_has(o, rs, op->n) : NULL;
     if (has != NULL) {
         reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,
@@ -445,7 +450,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         refuse_limit(sm, op, bound_of(sm->opt.bounds, BOUND_SHARERS), "share");
     } else if (blocked == NULL) {
         grant_now(sm, op, rs, o, s);
-    } else if (op->wait_ms == 0) {
+    } else if (op->wait_ms == 0 || (sm->paused_until_ms != 0 && holder_of(blocked, o) != NULL)) { /* A re-entry cannot wait. */
         refuse_locked(sm, op, blocked, o);
     } else {
         wait_or_refuse(sm, op, rs, o, s);
@@ -515,7 +520,9 @@ static void reply_converted(struct lock_sm *sm, const struct lock_op *op, struct
 static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder *h)
 {
     struct resource *r = h->resource;
-    if (h->mode == op->mode) {
+    if (sm->paused_until_ms != 0) {
+        refuse_locked(sm, op, r, h->owner);
+    } else if (h->mode == op->mode) {
         reply_converted(sm, op, h);
     } else if (op->mode == LOCK_SHARED) {
         snap_holder(sm, h);

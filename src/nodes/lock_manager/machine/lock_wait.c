@@ -272,7 +272,7 @@ uint64_t lock_sm_waits(const struct lock_sm *sm, uint64_t *since_ms)
     return list_empty(&sm->waiters_all) ? 0 : sm->waits + 1;
 }
 
-bool waiter_grantable(struct waiter *w)
+bool waiter_grantable(const struct lock_sm *sm, struct waiter *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {
         struct place *p = &w->places[i];
@@ -284,7 +284,7 @@ bool waiter_grantable(struct waiter *w)
             return false;
         }
     }
-    return true;
+    return sm->paused_until_ms == 0;
 }
 
 static void waiter_grant(struct lock_sm *sm, struct waiter *w)
@@ -316,7 +316,7 @@ static void regrant(struct lock_sm *sm, struct resource *r)
 {
     while (!list_empty(&r->places)) {
         struct waiter *w = CONTAINER_OF(r->places.next, struct place, in_resource)->waiter;
-        if (!waiter_grantable(w)) {
+        if (!waiter_grantable(sm, w)) {
             return;
         }
         waiter_grant(sm, w);
@@ -328,7 +328,7 @@ static bool recheck_one(struct lock_sm *sm, struct owner *o)
 {
     list_each(it, &o->waits->list) {
         struct waiter *w = CONTAINER_OF(it, struct waiter, in_owner);
-        if (waiter_grantable(w)) {
+        if (waiter_grantable(sm, w)) {
             waiter_grant(sm, w);
             return true;
         }
