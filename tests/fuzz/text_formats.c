@@ -298,6 +298,8 @@ static void check_setting_values(slice_t input)
         layout_format(&layout, &line);
         syn_assert(layout_parse(layout_find_line(buf_slice(&line)), GROUPS, &again));
         syn_assert(layout.n_classes == again.n_classes);
+        uint32_t group = shard_map_follow(&layout.splits, 0, input);
+        syn_assert(group < GROUPS && shard_map_ancestor(&again.splits, group, 0) == 0);
     }
     buf_fini(&line);
 }
