@@ -1,5 +1,8 @@
 # The command line tool; the executable itself is linked by src/meson.build.
 cli_files = files(
+  'backup/archive_bases.c',
+  'backup/archive_follow.c',
+  'backup/archive_writer.c',
   'backup/backup_command.c',
   'backup/backup_directory.c',
   'backup/backup_file.c',

@@ -10,6 +10,8 @@
  * then requests a new snapshot of that group, and of the groups that come last.
  *
  * A PBFT cluster has only one group, which backup_pbft.c downloads. */
+#include "cli/backup/backup_command.h"
+
 #include "cli/backup/backup_pbft.h"
 #include "cli/backup/backup_target.h"
 #include "cli/cli.h"
@@ -35,7 +37,9 @@ struct backup_part {
 
 struct backup {
     struct cli *c;
-    struct resp_client client;
+    /* For the base of an archive, these are its file and its cluster. Otherwise the path is NULL. */
+    const char *base_path;
+    uint64_t cluster_id;
     struct backup_source source;
     bool pbft;
     struct backup_file file;
@@ -53,7 +57,7 @@ struct backup {
     bool retaken;
 };
 
-static uint64_t wall_ms(void)
+uint64_t backup_wall_ms(void)
 {
     struct timespec t;
     clock_gettime(CLOCK_REALTIME, &t);
@@ -67,7 +71,7 @@ static void poll_pause(void)
 
 static int send_request(struct backup *b, const struct words *w, slice_t *reply)
 {
-    return cli_ask_on(b->c, &b->client, w->v, w->n, 0, now_ms() + REQUEST_TIMEOUT_MS, reply);
+    return cli_ask_on(b->c, b->source.client, w->v, w->n, 0, now_ms() + REQUEST_TIMEOUT_MS, reply);
 }
 
 static int bad_reply(struct backup *b)
@@ -88,7 +92,7 @@ static void show_progress(struct backup *b, bool last)
 {
     uint64_t now = now_ms();
     bool terminal = isatty(fileno(b->c->err)) == 1;
-    if (b->c->opt.quiet || (!last && (!terminal || now - b->shown_ms < SHOW_MS))) {
+    if (b->c->opt.quiet || b->base_path != NULL || (!last && (!terminal || now - b->shown_ms < SHOW_MS))) {
         return;
     }
     b->shown_ms = now;
@@ -116,6 +120,19 @@ static bool read_last(struct backup *b, slice_t reply, int64_t groups)
         b->last[b->n_last++] = (uint32_t)v.num;
     }
     return ok;
+}
+
+static int open_base(struct backup *b, slice_t settings)
+{
+    char id[17];
+    struct resp_value v;
+    snprintf(id, sizeof id, "%016" PRIx64, b->cluster_id);
+    if (!resp_map_get(settings, "cluster_id", &v) || !slice_eq(v.str, slice_str(id))) {
+        fputs("synaxis: backup: a node is not in the archive's cluster: check --nodes\n", b->c->err);
+        resp_client_leave(b->source.client);
+        return CLI_FAILED;
+    }
+    return backup_file_open(&b->file, b->base_path) ? CLI_OK : write_failed(b);
 }
 
 /* Reads the cluster's settings, and opens the file, whose name may depend on them. */
@@ -149,7 +166,7 @@ static int begin_backup(struct backup *b)
         fputs("synaxis: backup: this backup trusts one node; use --verify with all nodes in --nodes\n", b->c->err);
     }
     b->snapshots = xcalloc(b->groups, sizeof *b->snapshots);
-    return backup_target_open(b->c, reply, &b->directory, &b->file);
+    return b->base_path != NULL ? open_base(b, reply) : backup_target_open(b->c, reply, &b->directory, &b->file);
 }
 
 static bool next_number(struct reader *r, uint64_t *out)
@@ -317,7 +334,7 @@ static int write_all(struct backup *b)
     struct backup_record head = {.type = BACKUP_HEAD,
                                  .groups = b->groups,
                                  .cluster_version = b->version,
-                                 .wall_ms = wall_ms(),
+                                 .wall_ms = backup_wall_ms(),
                                  .fixed_settings = buf_slice(&b->settings),
                                  .cluster = buf_slice(&b->members)};
     int code = b->pbft ? CLI_OK : make_all_snapshots(b);
@@ -328,34 +345,48 @@ static int write_all(struct backup *b)
         code = b->pbft ? backup_pbft_download(&b->source, &b->file) : read_all(b);
     }
     if (code == CLI_OK &&
-        (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = wall_ms()}) ||
+        (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = backup_wall_ms()}) ||
          !backup_file_finish(&b->file))) {
         return write_failed(b);
     }
     return code;
 }
 
+static int take_backup(struct backup *b, struct resp_client *client)
+{
+    struct cli *c = b->c;
+    b->file.fd = -1;
+    b->began_ms = now_ms();
+    b->source = (struct backup_source){.c = c, .client = client};
+    int code = c->opt.verify ? quorum_open(c, client, &b->source.quorum) : CLI_OK;
+    code = code == CLI_OK ? begin_backup(b) : code;
+    code = code == CLI_OK ? write_all(b) : code;
+    if (code == CLI_OK && b->base_path == NULL) {
+        show_progress(b, true);
+        code = backup_target_completed(c, client, b->pbft, &b->directory);
+    }
+    backup_file_close(&b->file);
+    quorum_close(b->source.quorum);
+    buf_fini(&b->settings);
+    buf_fini(&b->members);
+    free(b->snapshots);
+    return code;
+}
+
+int backup_write_base(struct cli *c, struct resp_client *client, const char *path, uint64_t cluster_id)
+{
+    return take_backup(&(struct backup){.c = c, .base_path = path, .cluster_id = cluster_id}, client);
+}
+
 int cmd_backup(struct cli *c)
 {
-    struct backup b = {.c = c, .file.fd = -1, .began_ms = now_ms()};
+    struct resp_client client;
     int code = backup_target_check(c);
-    code = code == CLI_OK ? cli_client(c, &b.client) : code;
+    code = code == CLI_OK ? cli_client(c, &client) : code;
     if (code != CLI_OK) {
         return code;
     }
-    b.source = (struct backup_source){.c = c, .client = &b.client};
-    code = c->opt.verify ? quorum_open(c, &b.client, &b.source.quorum) : CLI_OK;
-    code = code == CLI_OK ? begin_backup(&b) : code;
-    code = code == CLI_OK ? write_all(&b) : code;
-    if (code == CLI_OK) {
-        show_progress(&b, true);
-        code = backup_target_completed(c, &b.client, b.pbft, &b.directory);
-    }
-    backup_file_close(&b.file);
-    quorum_close(b.source.quorum);
-    resp_client_fini(&b.client);
-    buf_fini(&b.settings);
-    buf_fini(&b.members);
-    free(b.snapshots);
+    code = c->opt.follow ? archive_follow(c, &client) : take_backup(&(struct backup){.c = c}, &client);
+    resp_client_fini(&client);
     return code;
 }

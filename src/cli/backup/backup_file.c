@@ -10,6 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* One sync of gigabytes would hold up the other writers on the disk, such as an archive's marks. */
+enum { SYNC_BYTES = 16 * 1024 * 1024 };
+
 static bool failed(struct backup_file *f, const char *what, const char *path)
 {
     int err = errno;
@@ -76,8 +79,9 @@ bool backup_file_write(struct backup_file *f, slice_t bytes)
         }
         at += n > 0 ? (size_t)n : 0;
     }
+    bool sync_is_due = !is_stdout(f) && f->bytes % SYNC_BYTES + bytes.len >= SYNC_BYTES;
     f->bytes += bytes.len;
-    return true;
+    return !sync_is_due || fdatasync(f->fd) == 0 || failed(f, "write", f->temporary);
 }
 
 /* Syncs the directory that contains the file `name`. Errors are ignored: some network file systems cannot sync a

@@ -8,7 +8,13 @@
 int backup_target_check(struct cli *c)
 {
     const char *mistake = NULL;
-    if (c->opt.dir == NULL && c->opt.keep > 0) {
+    if (c->opt.follow && (c->opt.dir != NULL || c->opt.keep > 0 || c->opt.verify)) {
+        mistake = "--follow takes its directory as the operand, and cannot be combined with --dir, --keep or --verify";
+    } else if (c->opt.follow && (c->argc == 0 || strcmp(c->argv[0], "-") == 0)) {
+        mistake = "--follow needs a directory";
+    } else if (!c->opt.follow && c->opt.retain_ms != 0) {
+        mistake = "--retain needs --follow";
+    } else if (c->opt.dir == NULL && c->opt.keep > 0) {
         mistake = "--keep needs --dir";
     } else if (c->opt.dir == NULL && c->argc == 0) {
         mistake = "too few operands: name a file, or a directory with --dir";

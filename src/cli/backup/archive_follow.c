@@ -1,0 +1,389 @@
+/* Implements `synaxis backup --follow` (docs/internals/archive.md, "Writing").
+ *
+ * Each round requests a mark, and fetches the entries up to it. Twice a second, a round also stores its mark and moves
+ * the hold. Under load there are more rounds, so that the entries are still in the node's memory. */
+#include "cli/backup/archive_bases.h"
+#include "cli/backup/backup_command.h"
+#include "cli/cli.h"
+#include "cli/cli_output.h"
+#include "cli/queue_output.h"
+#include "communication/resp.h"
+#include "utils/alloc.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+enum {
+    MARK_INTERVAL_MS = 500,
+    MARK_LEAD_MS = 50, /* Marks are requested this long before a whole second, which is what people restore to. */
+    /* A round should fetch about a quarter of the bytes and of the entries that a group keeps in memory. */
+    ROUND_BYTES = 1024 * 1024,
+    ROUND_ENTRIES = 5000,
+    RETRY_MS = 250,
+    GAP_PATIENCE_MS = 5000, /* A replica that is just restarting may have the entries that the others lack. */
+    STOP_PATIENCE_MS = 5000,
+    WARNING_INTERVAL_MS = 60000,
+    CLOCK_SLACK_MS = 10000,
+};
+
+struct archiver {
+    struct cli *c;
+    struct resp_client *client;
+    struct archive_writer writer;
+    struct archive_bases bases;
+    struct archive_mark target;
+    uint64_t trusted_wall_ms; /* The earlier of this machine's and the cluster's time, or 0 before the first mark. */
+    uint64_t gap_wall_ms;
+    uint64_t load; /* What this round has fetched, in bytes, with a surcharge for each entry. */
+    /* These times are by now_ms(). */
+    uint64_t mark_due_ms, hold_due_ms, missing_since_ms, stop_by_ms, next_warning_ms, next_notice_ms;
+    bool interrupted;
+    int failure; /* The exit code for what ended this round, or CLI_OK. */
+    bool fatal;
+};
+
+/* Ends the round for a reason that may pass, and returns false. */
+static bool interrupt(struct archiver *a, int code, slice_t why)
+{
+    if (!a->interrupted || now_ms() >= a->next_warning_ms) {
+        fputs("synaxis: backup: the archive is falling behind: ", a->c->err);
+        output_text(a->c->err, why);
+        fputs("; retrying\n", a->c->err);
+        a->next_warning_ms = now_ms() + WARNING_INTERVAL_MS;
+    }
+    a->interrupted = true;
+    a->failure = code;
+    return false;
+}
+
+static bool write_failed(struct archiver *a)
+{
+    return interrupt(a, CLI_IO, slice_str(a->writer.why));
+}
+
+/* Ends the command, and returns false. */
+static bool give_up(struct archiver *a, int code)
+{
+    a->failure = code;
+    a->fatal = true;
+    return false;
+}
+
+/* Prints a warning about a lasting condition, at most once a minute. */
+static void notice(struct archiver *a, slice_t text)
+{
+    if (now_ms() >= a->next_notice_ms) {
+        a->next_notice_ms = now_ms() + WARNING_INTERVAL_MS;
+        fputs("synaxis: backup: ", a->c->err);
+        output_text(a->c->err, text);
+        fputc('\n', a->c->err);
+    }
+}
+
+static struct resp_value value_of(slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value v = {0};
+    resp_next(&r, &v);
+    return v;
+}
+
+static bool call(struct archiver *a, const struct words *w, slice_t *reply)
+{
+    enum call_status status = resp_call(a->client, now_ms() + a->c->opt.timeout_ms, w->v, w->n, reply);
+    if (status != CALL_OK && !a->client->has_replied && channel_is_tls_refusal(a->client->why)) {
+        return give_up(a, cli_no_answer(a->c, a->client, status, a->c->opt.timeout_ms));
+    }
+    return status == CALL_OK || interrupt(a, CLI_NO_QUORUM, slice_str(a->client->why));
+}
+
+/* Handles an unexpected reply, and returns false. Once archiving has begun, only a loss of rights ends it. */
+static bool refused(struct archiver *a, slice_t reply)
+{
+    slice_t word = resp_error_word(reply);
+    bool lacks_rights = slice_ieq(word, "NOAUTH") || slice_ieq(word, "WRONGPASS") || slice_ieq(word, "NOPERM");
+    if (word.len == 0 || lacks_rights || (a->trusted_wall_ms == 0 && !resp_worth_retrying(reply))) {
+        give_up(a, cli_refused(a->c, reply));
+        if (memmem(reply.ptr, reply.len, "syntax error", strlen("syntax error")) != NULL) {
+            fputs("  The node's release is too old for --follow: upgrade all nodes.\n", a->c->err);
+        }
+        return false;
+    }
+    interrupt(a, CLI_NO_QUORUM, value_of(reply).str);
+    resp_client_leave(a->client);
+    return false;
+}
+
+static void begin_command(struct words *w, const char *subcommand)
+{
+    w->n = 0;
+    words_add(w, "CLUSTER.BACKUP");
+    words_add(w, subcommand);
+}
+
+static bool request_mark(struct archiver *a)
+{
+    const struct archive_mark *last = &a->writer.mark;
+    struct words w;
+    slice_t reply;
+    begin_command(&w, "MARK");
+    if (!call(a, &w, &reply)) {
+        return false;
+    }
+    if (!archive_get_mark(value_of(reply).str, &a->target)) {
+        return refused(a, reply);
+    }
+    if (last->cluster_id != 0 && (a->target.cluster_id != last->cluster_id || a->target.groups != last->groups)) {
+        fprintf(a->c->err,
+                "synaxis: backup: %s is the archive of another cluster (%016" PRIx64 ", not %016" PRIx64
+                "); a restored or reinstalled cluster needs a new directory, so move this one away\n",
+                a->writer.path, last->cluster_id, a->target.cluster_id);
+        return give_up(a, CLI_DATA);
+    }
+    uint64_t ours = backup_wall_ms(), theirs = a->target.wall_ms;
+    if (ours > theirs + CLOCK_SLACK_MS || theirs > ours + CLOCK_SLACK_MS) {
+        notice(a, SLICE_LIT("this machine's clock, which dates the archive, differs from the cluster's: check both"));
+    }
+    a->trusted_wall_ms = ours < theirs ? ours : theirs;
+    a->target.wall_ms = ours + 1; /* The clock was rounded down, and a mark must not precede its entries. */
+    return true;
+}
+
+/* Group 0 is read last, so a mark that shows a new state of the switch may have the other groups from before it. */
+static bool choose_target(struct archiver *a)
+{
+    for (;;) {
+        uint64_t id = a->target.switch_id;
+        uint8_t state = a->target.switch_state;
+        if (!request_mark(a)) {
+            return false;
+        }
+        if (a->target.switch_id == id && a->target.switch_state == state) {
+            return true;
+        }
+        a->mark_due_ms = 0;
+    }
+}
+
+static bool renew_hold(struct archiver *a)
+{
+    struct words w;
+    struct buf mark = {0};
+    slice_t reply;
+    archive_put_mark(&mark, &a->writer.mark);
+    begin_command(&w, "HOLD");
+    words_number(&w, a->writer.head.archive_id);
+    words_number(&w, archive_bases_reach_mark(&a->bases) ? a->writer.mark.wall_ms : 0);
+    words_number(&w, a->gap_wall_ms);
+    words_bytes(&w, buf_slice(&mark));
+    bool answered = call(a, &w, &reply);
+    buf_fini(&mark);
+    a->hold_due_ms = now_ms() + 2 * MARK_INTERVAL_MS;
+    if (answered && resp_is_error(reply)) {
+        notice(a, value_of(reply).str);
+    }
+    return answered;
+}
+
+static void log_command(const struct archiver *a, uint32_t group, struct words *w)
+{
+    begin_command(w, "LOG");
+    words_number(w, a->target.cluster_id);
+    words_number(w, group);
+    words_number(w, a->writer.written[group] + 1);
+    words_number(w, a->target.index[group]);
+}
+
+/* Writes the entries in a reply to LOG. Returns false if the reply has none that come next. */
+static bool take_entries(struct archiver *a, slice_t reply)
+{
+    struct archive_run run;
+    slice_t record = value_of(reply).str;
+    if (record.len > ARCHIVE_RECORD_MAX || !archive_get_run(record, &run) || run.group >= a->target.groups ||
+        run.first != a->writer.written[run.group] + 1 || run.first + run.count - 1 > a->target.index[run.group]) {
+        return false;
+    }
+    if (archive_writer_put_run(&a->writer, &run, record) || write_failed(a)) {
+        a->bases.log_bytes += record.len;
+        a->load += record.len + (uint64_t)run.count * (ROUND_BYTES / ROUND_ENTRIES);
+    }
+    return true;
+}
+
+static void on_prefetched(void *archiver, uint32_t number, slice_t reply)
+{
+    (void)number;
+    take_entries(archiver, reply);
+}
+
+/* Requests the next entries of all groups in one round trip. What fails here is left to fetch_group. */
+static void prefetch(struct archiver *a)
+{
+    struct buf commands = {0};
+    struct words w;
+    uint32_t count = 0;
+    slice_t refusal;
+    for (uint32_t g = 0; g < a->target.groups; g++) {
+        if (a->writer.written[g] < a->target.index[g]) {
+            log_command(a, g, &w);
+            resp_command(&commands, w.v, w.n);
+            count++;
+        }
+    }
+    if (count > 1) {
+        uint64_t deadline_ms = now_ms() + a->c->opt.timeout_ms;
+        resp_pipeline(a->client, deadline_ms, buf_slice(&commands), count, on_prefetched, a, &refusal);
+    }
+    buf_fini(&commands);
+}
+
+static bool is_out_of_time(struct archiver *a)
+{
+    if (queue_stop != 0 && a->stop_by_ms == 0) {
+        a->stop_by_ms = now_ms() + STOP_PATIENCE_MS;
+    }
+    return queue_stop == QUEUE_STOP_NOW || (a->stop_by_ms != 0 && now_ms() >= a->stop_by_ms);
+}
+
+/* A group is fetched to the end before the next one, because a node's store has few readers for its log. */
+static bool fetch_group(struct archiver *a, uint32_t group)
+{
+    struct words w;
+    slice_t reply;
+    while (a->failure == CLI_OK && a->writer.written[group] < a->target.index[group]) {
+        if (is_out_of_time(a)) {
+            return give_up(a, CLI_FAILED);
+        }
+        log_command(a, group, &w);
+        if ((now_ms() >= a->hold_due_ms && !renew_hold(a)) || !call(a, &w, &reply)) {
+            return false;
+        }
+        if (value_of(reply).type == RT_NULL) {
+            a->missing_since_ms = a->missing_since_ms != 0 ? a->missing_since_ms : now_ms();
+            a->writer.needs_chain = a->writer.needs_chain || now_ms() - a->missing_since_ms >= GAP_PATIENCE_MS;
+            return interrupt(a, CLI_FAILED, SLICE_LIT("no reachable node has the entries that come next"));
+        }
+        if (!take_entries(a, reply)) {
+            return refused(a, reply);
+        }
+    }
+    return a->failure == CLI_OK;
+}
+
+/* A cluster goes back in its history if all its data directories are replaced with older copies. */
+static bool history_was_rewound(const struct archiver *a)
+{
+    const struct archive_mark *last = &a->writer.mark, *next = &a->target;
+    for (uint32_t g = 0; g < last->groups; g++) {
+        if (next->index[g] < a->writer.written[g] ||
+            (next->index[g] == last->index[g] && next->digest[g] != last->digest[g])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool begin_chain(struct archiver *a)
+{
+    bool is_gap = a->writer.head.segment != a->writer.head.chain || a->writer.fd >= 0;
+    if (is_gap && a->gap_wall_ms <= a->writer.mark.wall_ms) {
+        a->gap_wall_ms = a->target.wall_ms;
+        fprintf(a->c->err,
+                "synaxis: backup: the archive has a gap, because entries are lost from it or were not fetched in time; "
+                "it continues with a new base, and synaxis inspect %s lists the times that can be restored\n",
+                a->writer.path);
+    }
+    return (archive_writer_begin_chain(&a->writer, &a->target) || write_failed(a)) && renew_hold(a);
+}
+
+static bool store_mark(struct archiver *a)
+{
+    if (!archive_writer_put_mark(&a->writer, &a->target)) {
+        return write_failed(a);
+    }
+    if (a->interrupted && !a->c->opt.quiet) {
+        fputs("the archive has caught up\n", a->c->err);
+    }
+    a->interrupted = false;
+    a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (backup_wall_ms() + MARK_LEAD_MS) % MARK_INTERVAL_MS;
+    if (archive_bases_publish(&a->bases)) {
+        struct words w;
+        slice_t reply;
+        begin_command(&w, "DONE");
+        call(a, &w, &reply);
+    }
+    renew_hold(a);
+    return true;
+}
+
+static bool run_round(struct archiver *a)
+{
+    a->failure = CLI_OK;
+    a->load = 0;
+    if (a->trusted_wall_ms != 0 && queue_stop == 0) {
+        archive_bases_poll(&a->bases, a->trusted_wall_ms);
+    }
+    /* Entries are shipped on time even if no mark follows them, as when the cluster is lost. */
+    if (a->interrupted && a->writer.has_marked_entries && !archive_writer_close_segment(&a->writer)) {
+        return write_failed(a);
+    }
+    if (!choose_target(a) || ((a->writer.needs_chain || history_was_rewound(a)) && !begin_chain(a))) {
+        return false;
+    }
+    prefetch(a);
+    for (uint32_t g = 0; g < a->target.groups; g++) {
+        if (!fetch_group(a, g)) {
+            return false;
+        }
+    }
+    a->missing_since_ms = 0;
+    return (now_ms() < a->mark_due_ms && queue_stop == 0 && a->bases.state != BASES_DOWNLOADED) || store_mark(a);
+}
+
+/* Runs rounds until one that began after a signal has stored its mark, and then returns true. */
+static bool run(struct archiver *a)
+{
+    for (uint64_t previous_ms = now_ms(); !a->fatal;) {
+        uint64_t began_ms = now_ms();
+        bool is_last = queue_stop != 0, ok = run_round(a);
+        if (is_last || a->fatal) {
+            return ok;
+        }
+        uint64_t paced_ms = began_ms + (began_ms - previous_ms + 1) * ROUND_BYTES / (a->load + 1), now = now_ms();
+        uint64_t next_ms = !ok ? now + RETRY_MS : paced_ms < a->mark_due_ms ? paced_ms : a->mark_due_ms;
+        previous_ms = began_ms;
+        if (next_ms > now && queue_stop == 0) {
+            nanosleep(&(struct timespec){.tv_nsec = (long)(next_ms - now) * 1000000}, NULL);
+        }
+    }
+    return false;
+}
+
+int archive_follow(struct cli *c, struct resp_client *client)
+{
+    struct archiver *a = xcalloc(1, sizeof *a);
+    struct queue_signals signals;
+    int code = CLI_IO;
+    a->c = c;
+    a->client = client;
+    client->stays = false;
+    queue_catch_signals(&signals);
+    bool has_files = archive_writer_open(&a->writer, c->argv[0]);
+    if (has_files) {
+        archive_bases_init(&a->bases, c, &a->writer, client);
+        if (!run(a) && queue_stop != 0) {
+            fputs("synaxis: backup: stopped without a final mark, so the archive may lack the last writes\n", c->err);
+        }
+        code = a->fatal && queue_stop == 0 ? a->failure : CLI_OK;
+        archive_bases_fini(&a->bases);
+        has_files = archive_writer_close_segment(&a->writer);
+    }
+    if (!has_files) {
+        fprintf(c->err, "synaxis: backup: %s\n", a->writer.why);
+    }
+    queue_restore_signals(&signals);
+    archive_writer_fini(&a->writer);
+    free(a);
+    return has_files ? code : CLI_IO;
+}

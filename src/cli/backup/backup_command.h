@@ -1,0 +1,18 @@
+/* What `synaxis backup` and its option --follow need of each other. */
+#ifndef SYN_CLI_BACKUP_BACKUP_COMMAND_H
+#define SYN_CLI_BACKUP_BACKUP_COMMAND_H
+
+#include "cli/cli_ask.h"
+
+/* Returns the Unix time in ms. */
+uint64_t backup_wall_ms(void);
+
+/* Writes a backup of the cluster with this ID to `path`, without showing progress. Returns an exit code, after printing
+ * any error. It may run on any thread. */
+int backup_write_base(struct cli *c, struct resp_client *client, const char *path, uint64_t cluster_id);
+
+/* Archives continuously into the directory that the command line names, until a signal or a refusal ends that. Returns
+ * an exit code, after printing any error. */
+int archive_follow(struct cli *c, struct resp_client *client);
+
+#endif
