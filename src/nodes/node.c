@@ -7,6 +7,7 @@
  * consensus keeps such messages back until EV_LOG_DONE); log time and clocks never fall inside a node. */
 #include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
@@ -207,6 +208,7 @@ static void node_timers(struct node *n)
         switch_duty(n);
         restored_duty(n);
         divergence_duty(n);
+        archive_duty(n);
         processors_duty(n);
         views_duty(n);
         doors_update_watchers(n);

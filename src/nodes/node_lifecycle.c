@@ -144,6 +144,7 @@ void node_free(struct node *n)
     wheel_fini(&n->wheel);
     route_fini(n);
     reply_transfers_fini(&n->transfers);
+    archive_holds_clear(&n->archives);
     free(n->placement.table.rows);
     doors_free(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {

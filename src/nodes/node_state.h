@@ -23,6 +23,7 @@
 #include "nodes/base_node/gateways/gateway_table.h"
 #include "nodes/base_node/groups.h"
 #include "nodes/base_node/membership/cluster_meta.h"
+#include "nodes/base_node/recovery/archive_holds.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/observability/protocol_trace.h"
@@ -132,6 +133,7 @@ struct node {
     /* The term in which this node, as leader of group 0, last proposed a newer cluster version. */
     uint64_t upgrade_term;
     struct cluster_meta meta;
+    struct archive_holds archives;
     struct bootstrap bootstrap;
     struct replication_factor replication;
     struct divergence divergence;

@@ -206,6 +206,10 @@
       "Unix time at which this node's certificate expires, or 0 if it has none.")                                      \
     X(BACKUP_LAST_SUCCESS, GAUGE, "synaxis_backup_last_success_timestamp_seconds", NONE,                                  \
       "Unix time at which the last backup was completed. Absent until one completes after this node's start.")            \
+    X(ARCHIVE_LAST_MARK, GAUGE, "synaxis_archive_last_mark_timestamp_seconds", NONE,                                   \
+      "The latest Unix time to which an archive can be restored. 0 until an archiver reports to this process.")        \
+    X(ARCHIVE_LAST_GAP, GAUGE, "synaxis_archive_last_gap_timestamp_seconds", NONE,                                     \
+      "Unix time at which an archiver last found a gap in its archive. 0 if none has reported one to this process.")   \
     X(TLS_CHAIN_EXPIRY, GAUGE, "synaxis_tls_chain_expiry_timestamp_seconds", PART,                                     \
       "Unix time at which the leaf certificate, the first intermediate and the first CA in use expire. Absent "        \
       "without TLS.")                                                                                                  \

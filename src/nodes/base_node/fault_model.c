@@ -3,13 +3,18 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_messages.h"
+#include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/snapshots/snapshot_receiver.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 static void on_catch_up_read(struct node *n, struct node_group *g, const struct event *ev)
 {
-    (ev->type == EV_LOG_READ ? entries_on_read : snapshot_receiver_on_read)(n, g, ev);
+    if (ev->type == EV_LOG_READ) {
+        (ev->seq != 0 ? archive_on_log_read : entries_on_read)(n, g, ev);
+    } else {
+        snapshot_receiver_on_read(n, g, ev);
+    }
 }
 
 static const struct fault_model CRASH_FAULTS = {

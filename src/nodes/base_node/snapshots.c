@@ -206,7 +206,8 @@ void snapshot_trim(struct node *n)
     struct effect *e = effects_add(n->fx, EF_TRIM);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
-        buf_put_u64(&e->data, !g->hosted ? UINT64_MAX : g->snap.trimmed ? g->snap.index : g->holds.holds_log ? g->holds.log_floor : g->snapshot_index);
+        uint64_t floor = g->holds.holds_log ? g->holds.log_floor : g->snapshot_index, archived = archive_holds_floor(&n->archives, i);
+        buf_put_u64(&e->data, !g->hosted ? UINT64_MAX : g->snap.trimmed ? g->snap.index : archived < floor ? archived : floor);
     }
 }
 
@@ -545,6 +546,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     }
     if (in->index > 0) {
         log_put_snapshot_mark(&n->log_buf, g->id, in->index, in->term, true);
+        g->holds.installed_index = in->index;
     }
     consensus_installed(g->consensus, in->index, in->term, &in->config);
     metrics_add(&n->metrics, METRIC_SNAPSHOT_INSTALLS_TOTAL, 1);

@@ -151,12 +151,13 @@ static uint64_t last_committed(const struct log_reader *r, uint64_t upto)
 /* Reads blocks until the reader has a committed entry to return, or the segment ends. */
 static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint64_t upto)
 {
-    uint64_t size, number;
+    uint64_t size, number, base = r->held.base;
     int fd = open_segment(s, r->at.segment, &size);
     enum next st = fd < 0 ? NEXT_BAD : NEXT_BLOCK;
     while (st == NEXT_BLOCK && last_committed(r, upto) <= r->held.base) {
         st = next_block(s, &r->at, fd, size, &number);
-        st = st == NEXT_BLOCK && !apply_records(s, r, number) ? NEXT_BAD : st;
+        /* The base moves if a received snapshot has replaced the requested entries. */
+        st = st == NEXT_BLOCK && (!apply_records(s, r, number) || r->held.base != base) ? NEXT_BAD : st;
     }
     if (fd >= 0) {
         s->files.close(s->files.ctx, fd);

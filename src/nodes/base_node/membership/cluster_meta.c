@@ -21,7 +21,7 @@
  * META_FORMAT_SINGLE has the same fields, and likewise keeps out releases that do not know KEYSPACE=single.
  * META_FORMAT_RESTORED adds first_index, and is used by PBFT clusters that were restored from a backup. */
 enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, META_FORMAT_SINGLE = 3, META_FORMAT_RESTORED = 4 };
-enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_DIVERGED = 64 };
+enum { RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2, FLAG_ARCHIVED = 128, FLAG_DIVERGED = 64 };
 enum { PROCESSOR_SHIFT = 2, PROCESSOR_MASK = 3 }; /* Two of the flags hold an enum processor. */
 enum { PHASE_SHIFT = 4, PHASE_MASK = 3 };         /* Two others hold an enum restore_phase. */
 
@@ -79,9 +79,10 @@ static void encode(struct node *n, struct buf *out)
     if (format == META_FORMAT_RESTORED) {
         buf_put_u64(out, n->meta.first_index);
     }
-    buf_put_u8(out, (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
-                              n->processors.directory << PROCESSOR_SHIFT | n->meta.restored.phase << PHASE_SHIFT |
-                              (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
+    buf_put_u8(out,
+               (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) | n->processors.directory << PROCESSOR_SHIFT |
+                         n->meta.restored.phase << PHASE_SHIFT | (archive_holds_any(&n->archives) ? FLAG_ARCHIVED : 0) |
+                         (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
     buf_put_u32(out, n->meta.replicas);
     buf_put_u32(out, n->meta.n_initial_members);
     for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
@@ -200,6 +201,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     uint8_t flags = reader_u8(&r);
     n->meta.bootstrapped = flags & FLAG_BOOTSTRAPPED;
     n->meta.restored.phase = flags >> PHASE_SHIFT & PHASE_MASK;
+    n->archives.restarted = flags & FLAG_ARCHIVED;
     n->divergence.found = flags & FLAG_DIVERGED;
     n->acl_version = flags & FLAG_HAS_USERS ? 1 : 0;
     decode_initial_members(n, &r, version != META_FORMAT);

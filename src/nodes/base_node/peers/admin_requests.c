@@ -2,6 +2,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 
 #include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_condition.h"
@@ -21,7 +22,7 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
         [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,   [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
         [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,    [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
-        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS, [ADMIN_SWITCH] = FEATURE_SWITCH,
+        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS, [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE, [ADMIN_SWITCH] = FEATURE_SWITCH,
     };
     uint8_t code = op.ptr[1];
     bool may_send =
@@ -37,7 +38,8 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
 bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
-                       op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL)) {
+                       op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
+                       op.ptr[1] == ADMIN_ARCHIVE_HOLD)) {
         return true;
     }
     return op.len > 1 &&
@@ -56,6 +58,8 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         costly_on_peer_pause(n);
     } else if (code == ADMIN_BACKUP_DONE) {
         backup_notice_receive(n);
+    } else if (code == ADMIN_ARCHIVE_HOLD && from != NULL) {
+        archive_on_hold(n, r);
     } else if (code == ADMIN_CONDITION && from != NULL) {
         peer_condition_receive(n, from, r);
     } else if (code == ADMIN_MASTER && from != NULL) {

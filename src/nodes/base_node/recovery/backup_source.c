@@ -9,6 +9,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 
@@ -144,14 +145,25 @@ enum query_result backup_query(struct node *n, struct node_group *g, const struc
         uint64_t index = reader_u64(&r);
         return reader_done(&r) ? query_snapshot(n, g, index, reply, kind) : QUERY_UNKNOWN;
     }
+    if (code == BACKUP_MARK && reader_done(&r)) {
+        archive_query_mark(n, g, reply);
+        return QUERY_DONE;
+    }
+    if (code == BACKUP_LOG) {
+        return archive_query_log(n, g, rd, &r, reply);
+    }
     return code == BACKUP_READ ? read_piece(n, g, rd, &r, reply) : QUERY_UNKNOWN;
 }
 
 node_id_t backup_read_source(const struct node *n, slice_t query)
 {
     struct reader r = reader_of(query);
-    if (reader_u8(&r) != SERVICE_ADMIN || reader_u8(&r) != BACKUP_READ || consensus_is_bft(n->opt.protocol)) {
+    uint8_t code = reader_u8(&r) == SERVICE_ADMIN ? reader_u8(&r) : 0;
+    if ((code != BACKUP_READ && code != BACKUP_LOG) || consensus_is_bft(n->opt.protocol)) {
         return 0;
+    }
+    if (code == BACKUP_LOG) {
+        return reader_u32(&r);
     }
     uint64_t source = reader_u64(&r);
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -167,10 +179,14 @@ void backup_read_here(struct node *n, struct node_group *g, uint64_t request, no
 {
     struct reader r = reader_of(slice_of(query.ptr + 2, query.len - 2));
     struct buf reply = {0};
-    if (!g->hosted ||
-        read_piece(n, g, &(struct pending_read){.req = request, .from = from}, &r, &reply) != QUERY_LATER) {
-        buf_clear(&reply);
+    struct pending_read rd = {.req = request, .from = from};
+    enum query_result result =
+        g->hosted ? (query.ptr[1] == BACKUP_LOG ? archive_query_log : read_piece)(n, g, &rd, &r, &reply)
+                  : QUERY_UNKNOWN;
+    if (result == QUERY_UNKNOWN) {
         resp_null(&reply);
+    }
+    if (result != QUERY_LATER) {
         reads_answer(n, request, from, (struct reply){REPLY_RESULT, buf_slice(&reply)});
     }
     buf_fini(&reply);

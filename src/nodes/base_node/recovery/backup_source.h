@@ -30,8 +30,9 @@ enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_MANIFEST = 3, BACKUP_PART = 
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind);
 
-/* Returns the node that must serve the query if that is a BACKUP_READ whose source is this node or a linked peer.
- * Otherwise it returns 0, and the query goes to the leader. A download thus outlasts a change of leader. */
+/* Returns the node that must serve the query if that is a BACKUP_READ whose source is this node or a linked peer, or
+ * a BACKUP_LOG that names a node. Otherwise it returns 0, and the query goes to the leader. A download thus outlasts a
+ * change of leader. */
 node_id_t backup_read_source(const struct node *n, slice_t query);
 
 /* Serves a query for which backup_read_source has returned this node, whether or not it leads the group. `from` is the

@@ -27,6 +27,7 @@ struct snapshot_holds {
     struct buf indexes; /* The held snapshots as the store last learned them, as u64. */
     bool holds_log;     /* The log must be kept from before the newest snapshot, after `log_floor`. */
     uint64_t log_floor;
+    uint64_t installed_index; /* The last snapshot that was received since the start. The log continues from it. */
 };
 
 /* Ends the holds that have expired or that the disk has no space for, and informs the store of all changes. */

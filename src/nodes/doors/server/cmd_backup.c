@@ -4,6 +4,7 @@
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/doors/door.h"
+#include "nodes/doors/server/cmd_archive.h"
 
 /* Appends the groups that a backup must snapshot after all others, in that order. Services that run on the same nodes
  * form a "class" and share a range of groups. The last groups to snapshot are the first of each range, ending with
@@ -107,7 +108,7 @@ static bool handle_common(struct call *c)
         backup_notice_broadcast(c->n);
         resp_simple(c->reply, "OK");
     } else {
-        return false;
+        return archive_handle_subcommand(c);
     }
     return true;
 }
@@ -120,7 +121,8 @@ static void handle_raft(struct call *c)
         request_read(c);
     } else if (!handle_common(c)) {
         call_error(c, "ERR",
-                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, or DONE");
+                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, DONE, "
+                   "MARK, LOG cluster group first last, or HOLD archive mark-time gap-time mark");
     }
 }
 
@@ -147,8 +149,10 @@ static void handle_backup(struct call *c)
 static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
      "Serves synaxis backup. It returns the cluster's settings, takes a snapshot of a Raft group, reads part of that "
-     "snapshot, or reports a complete backup to the nodes' metrics.",
-     "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE", "0.4.0",
-     NO_NAMES},
+     "snapshot, or reports a complete backup to the nodes' metrics. For a continuous archive, it returns a mark or "
+     "committed entries, and holds the log.",
+     "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE | MARK | "
+     "LOG cluster group first last | HOLD archive mark-time gap-time mark",
+     "0.4.0", NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);
