@@ -24,6 +24,7 @@ fuzz_node_lib = static_library('fuzz_node', 'fuzz_node.c', include_directories :
 fuzz_node_dep = declare_dependency(link_with : [fuzz_node_lib, one_node_lib], include_directories : '../nodes',
   dependencies : [nodes_dep, storage_dep, fast_start_dep])
 fuzz_targets = {
+  'append_only_files' : [cli_dep],
   'backup_restore' : [io_dep, fast_start_dep, wraps['backup_restore']],
   'binary_formats' : [fuzz_node_dep, fake_host_dep, tls_dep],
   'cache_memory' : [cache_dep, cache_ops_dep],
