@@ -115,6 +115,7 @@ static int code_of(enum error_word e)
     case ERROR_UNCERTAIN:
     case ERROR_NOQUORUM:
     case ERROR_NOREPLICAS:
+    case ERROR_SEALED:
         return CLI_NO_QUORUM;
     case ERROR_LOCKED:
     case ERROR_TIMEOUT:

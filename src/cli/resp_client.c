@@ -457,7 +457,7 @@ bool resp_lacks_quorum(slice_t reply)
 
 bool resp_worth_retrying(slice_t reply)
 {
-    static const char *const words[] = {"LOADING", "UNCERTAIN", "NOQUORUM", "NOREPLICAS", "BUSY"};
+    static const char *const words[] = {"LOADING", "UNCERTAIN", "NOQUORUM", "NOREPLICAS", "BUSY", "SEALED"};
     slice_t word = resp_error_word(reply);
     for (uint32_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (slice_ieq(word, words[i])) {

@@ -13,7 +13,8 @@ from support.gateways import behind_gateways
 MIB = 1 << 20
 # These are all the commands and subcommands that a gateway refuses.
 OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause', 'client|tracking',
-              'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.transfer', 'cluster.upgrade', 'lock.watch'}
+              'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.switch', 'cluster.transfer', 'cluster.upgrade',
+              'lock.watch'}
 
 
 def linked(member):

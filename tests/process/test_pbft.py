@@ -181,7 +181,8 @@ def test_a_liar_changes_nothing_for_the_others():
 
 def test_members_and_leaders_are_not_changed_by_command():
     with Cluster(4, pbft=True) as cluster, cluster.all[0].client() as client:
-        for command in (['CLUSTER.ADD', 'n9@127.0.0.1:9999'], ['CLUSTER.REMOVE', 'n2'], ['CLUSTER.TRANSFER', 0, 'n2'], ['CLUSTER.REBALANCE']):
+        for command in (['CLUSTER.ADD', 'n9@127.0.0.1:9999'], ['CLUSTER.REMOVE', 'n2'], ['CLUSTER.TRANSFER', 0, 'n2'], ['CLUSTER.REBALANCE'],
+                        ['CLUSTER.SWITCH', 'BEGIN']):
             assert 'pbft' in expect_error('ERR', client.cmd, *command)
 
 

@@ -41,7 +41,7 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
     'LOCKED': LockedError, 'TIMEOUT': LockedError,
     'STALE': LockLostError, 'FENCED': LockLostError,
     'LOADING': UnavailableError, 'NOQUORUM': UnavailableError, 'BUSY': UnavailableError,
-    'NOREPLICAS': UnavailableError,
+    'NOREPLICAS': UnavailableError, 'SEALED': UnavailableError,
     'UNCERTAIN': UnknownOutcomeError,
     'NOAUTH': DeniedError, 'WRONGPASS': DeniedError, 'NOPERM': DeniedError,
 }

@@ -148,6 +148,21 @@ static void add_pending_upgrade(const struct view *view, struct buf *summary)
     }
 }
 
+/* Appends `text` with the first value of an INFO field that is not `usual`. Returns true if a member has such a value.
+ */
+static bool add_unusual(const struct view *view, const char *field, const char *usual, const char *text,
+                        struct buf *summary)
+{
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        slice_t value = m->state == NODE_UP && m->report != NULL ? node_report_info(m->report, field) : SLICE_NONE;
+        if (value.len > 0 && !slice_eq(value, slice_str(usual))) {
+            buf_printf(summary, "; %s %.*s", text, (int)value.len, (const char *)value.ptr);
+            return true;
+        }
+    }
+    return false;
+}
+
 enum health view_health(const struct view *view, struct buf *summary)
 {
     struct problems p = {.unknown = view->worst_lag == VIEW_UNKNOWN};
@@ -170,10 +185,12 @@ enum health view_health(const struct view *view, struct buf *summary)
     if (p.count > PROBLEMS_SHOWN) {
         buf_printf(summary, "; and %u more", p.count - PROBLEMS_SHOWN);
     }
+    bool is_sealed = add_unusual(view, "switch_state", "none", "clients are refused, because a switch is", summary);
+    add_unusual(view, "lock_pause_seconds", "0", "seconds until locks are granted:", summary);
     add_pending_upgrade(view, summary);
     buf_fini(&p.shown);
     buf_fini(&p.rest);
-    if (view->n_led + unknown < view->n_groups) {
+    if (is_sealed || view->n_led + unknown < view->n_groups) {
         return HEALTH_NOT_SERVING;
     }
     if (p.degraded && unknown == 0) { /* DEGRADED promises that every group serves. */

@@ -8,7 +8,7 @@
 enum health {
     HEALTH_OK = 0,
     HEALTH_DEGRADED = 1,    /* Every group serves, but a node or link has a problem, or redundancy is lost. */
-    HEALTH_NOT_SERVING = 2, /* Some group has no leader. */
+    HEALTH_NOT_SERVING = 2, /* Some group has no leader, or the cluster is sealed. */
     HEALTH_UNKNOWN = 3,     /* Nothing is known to be wrong, but some node could not be queried. */
 };
 

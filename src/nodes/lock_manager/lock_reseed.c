@@ -5,6 +5,7 @@
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/lock_manager/group_locks.h"
+#include "nodes/lock_manager/machine/lock_switch.h"
 
 /* `v` is a list of u64 IDs, either of node processes (origins) or of sessions. `sessions` is the state machine of group
  * 0, which decides whether a session exists. */
@@ -47,12 +48,27 @@ static void apply_each(struct node *n, struct node_group *g, struct ids *ids, st
     buf_fini(&bytes);
 }
 
+/* After a disaster, a session may have locks that this state lacks. Its client learns of their loss only if it ends. */
+static void pause_grants(struct node *n, struct node_group *g, const struct reseed *reseed, struct ids *ids)
+{
+    lock_sm_pause(lock_machine(g), &(struct lock_pause){.from_ms = g->applied_time,
+                                                        .duration_ms = reseed->lock_pause_ms,
+                                                        .token = reseed->index,
+                                                        .sessions = lock_machine(&n->groups[0])});
+    if (g->id == 0) {
+        lock_sm_sessions(lock_machine(g), collect_session, ids);
+        apply_each(n, g, ids, (struct lock_op){.kind = LOCK_OP_SESSION_END});
+    }
+}
+
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
 {
     struct ids ids = {.sessions = lock_machine(&n->groups[0])};
-    (void)reseed;
     lock_sm_waiting(lock_machine(g), collect_origin, &ids);
     apply_each(n, g, &ids, (struct lock_op){.kind = LOCK_OP_ORIGIN_GONE});
+    if (reseed->lock_pause_ms != 0) {
+        pause_grants(n, g, reseed, &ids);
+    }
     if (g->id != 0) {
         lock_sm_sessions(lock_machine(g), collect_session, &ids);
         apply_each(n, &n->groups[0], &ids, (struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .group = g->id});

@@ -176,6 +176,7 @@ static void host_empty(struct node *n, struct node_group *g)
         g->hosted = true;
     }
     cluster_version_advance(n, g, n->opt.version_max, g->applied_time);
+    g->switch_state = (struct switch_state){0}; /* Only the old cluster stays sealed. */
 }
 
 /* A backup from a cluster version before FEATURE_CLOCK does not record the Unix time of its entries. This function
