@@ -9,6 +9,7 @@ int cmd_cluster_add(struct cli *c);
 int cmd_cluster_remove(struct cli *c);
 int cmd_cluster_transfer(struct cli *c);
 int cmd_cluster_upgrade(struct cli *c);
+int cmd_switch(struct cli *c);
 int cmd_healthcheck(struct cli *c);
 int cmd_backup(struct cli *c);
 int cmd_import(struct cli *c);

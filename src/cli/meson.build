@@ -43,6 +43,7 @@ cli_files = files(
   'cluster/status_check.c',
   'cluster/survey.c',
   'cluster/survival.c',
+  'cluster/switch_command.c',
   'connection/cli_config.c',
   'connection/cli_tls.c',
   'connection/quorum.c',

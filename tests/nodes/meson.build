@@ -90,3 +90,4 @@ test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', l
 test('slow_primary', executable('test_slow_primary', 'test_slow_primary.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')
+test('switch', executable('test_switch', 'test_switch.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)

@@ -202,7 +202,7 @@ class _Request:
             self._maybe_executed = True
         if error.code or isinstance(error, TlsError):
             self._refusal = error
-        if not self._sent or isinstance(error, LinkError) or error.code in ('NOQUORUM', 'NOREPLICAS'):
+        if not self._sent or isinstance(error, LinkError) or error.code in ('NOQUORUM', 'NOREPLICAS', 'SEALED'):
             self._cluster.leave(self._node, str(error))
         else:  # A node that keeps refusing is checked like one that does not reply.
             self._cluster.suspect(self._node, self._began)

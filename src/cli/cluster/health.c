@@ -148,8 +148,7 @@ static void add_pending_upgrade(const struct view *view, struct buf *summary)
     }
 }
 
-/* Appends `text` with the first value of an INFO field that is not `usual`. Returns true if a member has such a value.
- */
+/* Appends `text` with the first value of an INFO field that is not `usual`. Returns true if there is one. */
 static bool add_unusual(const struct view *view, const char *field, const char *usual, const char *text,
                         struct buf *summary)
 {
