@@ -16,6 +16,7 @@
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/keyspace/routing/script_control.h"
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/lock_manager/batcher.h"
 #include "nodes/lock_manager/group_locks.h"
@@ -62,6 +63,7 @@ void services_node_cron(struct node *n)
     claims_renew(n);
     access_cron(n);
     memory_sharing_update(n);
+    script_control_repair(n);
     pubsub_cron(n);
 }
 

@@ -69,6 +69,12 @@ uint32_t eviction_key_events(struct node *n);
 /* Returns the reason why this cluster cannot have keyspace notifications, or NULL if it can. */
 const char *services_why_no_key_events(const struct node *n);
 
+/* Returns the work ceiling that is in effect, as far as this node knows. */
+uint32_t ceiling_work_ms(const struct node *n);
+
+/* Implements CONFIG SET work-ceiling at a member. 0 selects WORK_CEILING again. */
+void script_control_set_ceiling(struct call *c, uint32_t work_ms);
+
 /* Implements CONFIG SET for replicated settings, and replies once every group has the change. */
 void eviction_set_policies(struct call *c, const struct policy_changes *changes);
 

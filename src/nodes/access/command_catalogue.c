@@ -138,6 +138,7 @@ static const struct {
     {"PUBSUB", "channels numpat numsub shardchannels shardnumsub", C(PUBSUB) | C(SLOW)},
     {"PUBSUB", "help", C(SLOW)},
     {"SCRIPT", "debug exists flush help kill load", C(SCRIPTING) | C(SLOW)},
+    {"SCRIPT", "allow denied deny", DANGER},
     {"SENTINEL", "ckquorum get-master-addr-by-name master masters myid replicas sentinels slaves",
      C(CONNECTION) | C(SLOW)},
     {"SLOWLOG", "get len reset", DANGER},
@@ -307,6 +308,12 @@ uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command
         }
     }
     return command;
+}
+
+bool access_controls_scripts(slice_t command, slice_t sub)
+{
+    return slice_ieq(command, "SCRIPT") &&
+           (slice_ieq(sub, "ALLOW") || slice_ieq(sub, "DENIED") || slice_ieq(sub, "DENY"));
 }
 
 void access_entry_name(const struct access_entry *e, char *out)

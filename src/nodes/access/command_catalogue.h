@@ -88,4 +88,8 @@ void access_put_category(const struct access_catalogue *c, enum access_category 
 /* Returns a checker that accepts the commands and categories of `c`, which must outlive it. */
 struct access_name_checker access_name_checker_of(const struct access_catalogue *c);
 
+/* Returns true for the subcommands of SCRIPT that are for administrators. Applications commonly have the rule +script,
+ * which therefore does not grant them. */
+bool access_controls_scripts(slice_t command, slice_t sub);
+
 #endif

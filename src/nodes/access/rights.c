@@ -78,7 +78,7 @@ static void apply_command(struct rights_selector *s, const struct access_catalog
     if (bar == NULL) {
         set_bit(s, number, allow);
         for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
-            set_bit(s, i, allow);
+            set_bit(s, i, allow && (has_bit(s, i) || !access_controls_scripts(name, c->entries[i].sub)));
         }
         drop_first_args(s, number);
         return;

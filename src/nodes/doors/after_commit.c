@@ -1,6 +1,7 @@
 /* Implements after_commit.h. */
 #include "nodes/doors/after_commit.h"
 
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/gateway_doors.h"
@@ -78,6 +79,7 @@ static bool begin_next(const struct call *exec, struct progress *p)
     c.argv = argv;
     c.cmd = command_find(c.n->doors, argv[0]);
     buf_clear(c.reply);
+    audit_watch(&c);
     if (c.conn->held_bytes > client_memory_per_request(c.n)) {
         call_error(&c, "LIMIT",
                    "the transaction's replies need more memory than one client may use (CLIENT_MEMORY): this command "

@@ -66,6 +66,8 @@ enum command_flags {
     CMD_BATCHABLE = 262144,
     /* One argument, the value, may be longer than LIMIT_VALUE_BYTES (struct long_arg_ops in service_api.h). */
     CMD_LONG_ARG = 524288,
+    /* Like CMD_AUDITED, for a command that is not one request. Its line is written from its reply (audit_watch). */
+    CMD_REPLY_AUDITED = 1 << 21,
     /* Pipelined calls of this command reach the log in the order in which they were sent, so one may begin before the
      * previous one is answered (pipeline_order.c). */
     CMD_SELF_ORDERED = 1 << 22,

@@ -382,12 +382,13 @@ bool command_execute(struct call *c)
         conn->non_client_commands += !c->again && !(c->cmd->flags & CMD_KEEPS_CACHING) && !conn->multi; /* what was said before MULTI is about all up to EXEC */
     }
     if (c->again) {
+        audit_slot(n, conn, c->slot, SLICE_NONE);
         conn_big_reply_cancel(conn, c->slot);
         conn->next_slot--;
         return true;
     }
     if (!c->later) {
-        if (c->cmd != NULL && c->cmd->flags & CMD_AUDITED) {
+        if (c->cmd != NULL && c->cmd->flags & (CMD_AUDITED | CMD_REPLY_AUDITED)) {
             audit_call(c);
         }
         slice_t reply = buf_slice(c->reply);

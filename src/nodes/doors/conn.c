@@ -472,6 +472,7 @@ void doors_closed(struct node *n, conn_id_t id)
     }
     for (uint64_t i = c->first_slot; i < c->next_slot; i++) {
         struct door_slot *s = conn_slot(c, i);
+        audit_slot(n, c, i, SLICE_LIT("-UNCERTAIN the client disconnected before the reply\r\n"));
         if (!s->done && s->slowlog_position != 0) {
             slowlog_ended(n, c, s);
             slowlog_collect(n, 0);

@@ -64,6 +64,7 @@ struct door_slot {
     bool reads, reads_many;
     uint8_t db;         /* the connection's database when the slot was reserved */
     uint8_t subcommand; /* the part of `stats` that counts the command (command_stats_subcommand) */
+    bool audited;       /* its reply completes an audit line (audit_watch) */
     /* True once the slot has been filled. */
     bool done;
     /* If true, nothing is sent for this slot: its reply is part of another reply, was discarded (exec.c), or was

@@ -7,6 +7,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/admission.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/gateway_doors.h"
 #include "nodes/doors/server/cmd_switch.h"
 #include "utils/database.h"
@@ -53,6 +54,9 @@ const slice_t *database_prefix_names(const struct command *cmd, const slice_t *a
 
 void call_run(struct call *c)
 {
+    if (c->cmd->flags & CMD_REPLY_AUDITED) {
+        audit_watch(c);
+    }
     if ((c->n->opt.is_gateway && gateway_refuses_command(c)) ||
         (switch_refuses_clients(c->n) && seal_refuses_command(c))) {
         return;

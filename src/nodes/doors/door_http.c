@@ -153,7 +153,7 @@ void http_command_as(struct http_call *h, const struct command *cmd, const slice
     }
     syn_assert(!c.again); /* only locks of a RESP connection's own session are put off */
     if (!c.later) {
-        if (cmd->flags & CMD_AUDITED) {
+        if (cmd->flags & (CMD_AUDITED | CMD_REPLY_AUDITED)) {
             audit_call(&c);
         }
         metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, command_operation(cmd), buf_slice(c.reply), 0);

@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 enum {
     INTERVAL_MS_MAX = 100,
@@ -247,7 +248,7 @@ uint64_t node_busy_interval_ms(const struct node *n)
 
 uint64_t node_busy_limit_ms(const struct node *n)
 {
-    uint64_t limit_ms = (uint64_t)n->opt.work_ceiling_ms * CEILING_FACTOR;
+    uint64_t limit_ms = (uint64_t)ceiling_work_ms(n) * CEILING_FACTOR;
     return limit_ms > LIMIT_MS_MIN ? limit_ms : LIMIT_MS_MIN;
 }
 

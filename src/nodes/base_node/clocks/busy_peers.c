@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 enum {
     /* A peer counts as slow while its lateness exceeds SLOW_MS. Lateness is the time that the peer has spent in pauses
@@ -79,7 +80,8 @@ static bool is_single_command(const struct node *n, const struct busy_peer *p)
     if (p->is_shared) { /* The peer may take twice as long as this node. */
         return n->now_ms < own->until_ms + (own->until_ms - own->from_ms);
     }
-    uint64_t ceiling_ms = n->opt.work_ceiling_ms > DEFAULT_CEILING_MS ? n->opt.work_ceiling_ms : DEFAULT_CEILING_MS;
+    uint64_t ceiling_ms = ceiling_work_ms(n);
+    ceiling_ms = ceiling_ms > DEFAULT_CEILING_MS ? ceiling_ms : DEFAULT_CEILING_MS;
     return !consensus_is_bft(n->opt.protocol) && n->now_ms - p->from_ms < COMMAND_CEILINGS * ceiling_ms;
 }
 

@@ -1,4 +1,4 @@
-/* Writes an audit line for every command that has CMD_AUDITED. For example:
+/* Writes an audit line for every command that has CMD_AUDITED or CMD_REPLY_AUDITED. For example:
  *
  *   done user=default addr=10.0.0.7:40312 name=deploy: LOCK.FORCE report REASON "holder is gone"
  *   refused user=default addr=10.0.0.7:40312 error="ERR no such member: see CLUSTER.NODES": CLUSTER.REMOVE n9
@@ -21,7 +21,9 @@ enum { ARG_BYTES = 256, LINE_BYTES = 1536 };
 struct audit {
     struct list link; /* in doors.audits */
     bool has_request;
-    uint64_t seq; /* the request's sequence number */
+    uint64_t seq;            /* the request's sequence number */
+    const struct conn *conn; /* with `slot`, the reply that audit_watch() awaits; otherwise NULL */
+    uint64_t slot;
     struct buf who, what;
 };
 
@@ -63,6 +65,31 @@ void audit_who(struct buf *b, const struct conn *c)
     }
 }
 
+void audit_database(struct buf *b, uint32_t db)
+{
+    if (db != 0) {
+        buf_printf(b, " db=%u", db);
+    }
+}
+
+/* Returns true for a setting that CONFIG SET can change. None of them is a secret. */
+static bool is_public_setting(slice_t name)
+{
+    static const char *const prefixes[] = {"maxmemory", "notify-", "slowlog-", "latency-", "request-", "work-"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes && !found; i++) {
+        found = name.len >= strlen(prefixes[i]) && slice_ieq(slice_of(name.ptr, strlen(prefixes[i])), prefixes[i]);
+    }
+    return found;
+}
+
+/* Returns true if an argument of CONFIG SET may be a password. A later name could be the second word of one. */
+static bool is_secret_setting(const struct call *c, uint32_t i)
+{
+    bool is_first_name = i == 2 && c->argc > 3;
+    return strcmp(c->cmd->name, "CONFIG") == 0 && i >= 2 && !is_first_name && !is_public_setting(c->argv[i - i % 2]);
+}
+
 /* Returns true if the argument is an ACL rule that contains a secret: `>password`, `<password`, `#hash` or `!hash`. */
 static bool is_secret(const struct command *cmd, slice_t arg)
 {
@@ -81,24 +108,29 @@ void audit_what(struct buf *b, const struct call *c)
         if (is_secret(c->cmd, c->argv[i])) {
             buf_put_u8(b, c->argv[i].ptr[0]);
             buf_append_str(b, "***");
+        } else if (is_secret_setting(c, i)) {
+            buf_append_str(b, "***");
         } else {
             put_arg(b, c->argv[i]);
         }
     }
 }
 
-/* An error reply is logged as "refused", except UNCERTAIN, which is logged as "unknown" because the command may have
- * taken effect. */
-void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
+/* An error reply is logged as "refused", or as "unknown" if the command may have taken effect. That is so after
+ * UNCERTAIN, and after most errors of a command that `has_parts`, because its other parts may have succeeded. */
+static void write_line(struct node *n, slice_t reply, slice_t who, slice_t what, bool has_parts)
 {
     bool failed = reply.len > 0 && reply.ptr[0] == '-';
+    enum error_word word;
+    bool unknown =
+        failed && error_find(reply, &word) &&
+        (has_parts ? word != ERROR_ERR && word != ERROR_NOPERM && word != ERROR_NOTOPIC && word != ERROR_NOGROUP
+                   : word == ERROR_UNCERTAIN);
     uint64_t suppressed = 0;
-    if (failed && !log_limit_pass(&n->doors->audit_refused, n->now_ms, &suppressed)) {
+    if (failed && !unknown && !log_limit_pass(&n->doors->audit_refused, n->now_ms, &suppressed)) {
         return;
     }
     struct buf line = {0};
-    enum error_word word;
-    bool unknown = failed && error_find(reply, &word) && word == ERROR_UNCERTAIN;
     buf_append_str(&line, unknown ? "unknown" : failed ? "refused" : "done");
     buf_append_slice(&line, who);
     if (failed) {
@@ -115,6 +147,11 @@ void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
     buf_fini(&line);
 }
 
+void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
+{
+    write_line(n, reply, who, what, false);
+}
+
 static void audit_record_free(struct audit *a)
 {
     list_remove(&a->link);
@@ -127,6 +164,7 @@ struct audit *audit_begin(const struct call *c)
 {
     struct audit *a = xcalloc(1, sizeof *a);
     audit_who(&a->who, c->conn);
+    audit_database(&a->who, c->cmd->flags & CMD_REPLY_AUDITED ? c->conn->db : 0);
     audit_what(&a->what, c);
     list_push_back(&c->n->doors->audits, &a->link);
     return a;
@@ -158,18 +196,51 @@ void audit_attach(struct call *c, struct request *r)
     r->done = audit_done;
 }
 
+/* Returns true for the forms of audited commands that applications and monitors send routinely. */
+static bool is_routine(const struct call *c)
+{
+    slice_t sub = c->argc > 1 ? c->argv[1] : SLICE_NONE;
+    return (strcmp(c->cmd->name, "CONFIG") == 0 && !slice_ieq(sub, "SET")) ||
+           (strcmp(c->cmd->name, "SCRIPT") == 0 && !slice_ieq(sub, "DENY") && !slice_ieq(sub, "ALLOW")) ||
+           (strcmp(c->cmd->name, "QUEUE.CANCEL") == 0 && c->argc <= 3);
+}
+
+void audit_watch(const struct call *c)
+{
+    struct door_slot *s = conn_slot(c->conn, c->slot);
+    if (c->cmd->flags & CMD_REPLY_AUDITED && !s->audited && !is_routine(c)) {
+        struct audit *a = audit_begin(c);
+        a->conn = c->conn;
+        a->slot = c->slot;
+        s->audited = true;
+    }
+}
+
+void audit_slot(struct node *n, struct conn *c, uint64_t slot, slice_t reply)
+{
+    struct door_slot *s = conn_slot(c, slot);
+    for (struct list *it = n->doors->audits.next; s->audited;) {
+        syn_assert(it != &n->doors->audits);
+        struct audit *a = CONTAINER_OF(it, struct audit, link);
+        it = it->next;
+        if (a->conn == c && a->slot == slot) {
+            if (reply.len > 0) {
+                write_line(n, reply, buf_slice(&a->who), buf_slice(&a->what), true);
+            }
+            audit_record_free(a);
+            s->audited = false;
+        }
+    }
+}
+
 void audit_call(struct call *c)
 {
-    struct buf who = {0}, what = {0};
+    audit_slot(c->n, c->conn, c->slot, SLICE_NONE);
+    bool is_queued = slice_eq(buf_slice(c->reply), SLICE_LIT("+QUEUED\r\n"));
     /* Attempts by unauthenticated clients are only counted, in synaxis_refused_total. */
-    if (c->skip_audit || !c->conn->authenticated) {
-        return;
+    if (!c->skip_audit && c->conn->authenticated && !is_queued && !is_routine(c)) {
+        audit_end(c->n, audit_begin(c), buf_slice(c->reply));
     }
-    audit_who(&who, c->conn);
-    audit_what(&what, c);
-    audit_write(c->n, buf_slice(c->reply), buf_slice(&who), buf_slice(&what));
-    buf_fini(&who);
-    buf_fini(&what);
 }
 
 void audit_free(struct doors *d)

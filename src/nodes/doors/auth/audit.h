@@ -17,8 +17,17 @@ void audit_done(struct node *n, struct request *r, struct reply answer);
 struct audit *audit_begin(const struct call *c);
 void audit_end(struct node *n, struct audit *take_a, slice_t reply);
 
-/* Writes the audit line of a command that was answered immediately, with its reply in c->reply. */
+/* Writes the audit line of a command of either kind that was answered immediately, with its reply in c->reply. */
 void audit_call(struct call *c);
+
+/* Records a CMD_REPLY_AUDITED call with its reply slot, unless that was done before or its arguments are harmless. */
+void audit_watch(const struct call *c);
+
+/* Writes the line of a slot, if it has one. An empty `reply` says that the command has not run, and writes nothing. */
+void audit_slot(struct node *n, struct conn *c, uint64_t slot, slice_t reply);
+
+/* Appends the field for a database other than 0. It follows those of audit_who(). */
+void audit_database(struct buf *b, uint32_t db);
 
 /* Appends the client's user, address and name. A handler whose reply does not come from a single request calls
  * audit_who() and audit_what() when the command arrives, and audit_write() when it has the reply. */

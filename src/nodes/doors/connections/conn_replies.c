@@ -1,6 +1,7 @@
 /* Manages a connection's reply slots. Each command reserves a slot, and the slots may be filled in any order.
  *
  * Invariant: replies are sent in the order of their commands. pipeline_order.c decides when a command may begin. */
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
@@ -124,6 +125,9 @@ static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t e
 void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
     const struct door_slot *s = conn_slot(c, slot);
+    if (s->audited) {
+        audit_slot(n, c, slot, resp3);
+    }
     if (s->part_of != NULL) {
         struct gather *g = s->part_of;
         uint32_t part = s->part;
@@ -165,6 +169,9 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     syn_assert(!s->done);
     s->done = true;
     s->req = 0;
+    if (s->audited) { /* Only a success bypasses conn_reply(). */
+        audit_slot(n, c, slot, SLICE_LIT("+"));
+    }
     if (s->slowlog_position != 0) {
         slowlog_ended(n, c, s);
     }
@@ -209,6 +216,7 @@ void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)
     struct door_slot *s = conn_slot(c, slot);
     syn_assert(slot != c->first_slot);
     if (!s->done) {
+        audit_slot(n, c, slot, SLICE_NONE);
         s->stats = NULL;
         conn_answer(n, c, slot, SLICE_NONE);
     }

@@ -21,6 +21,7 @@
 #define AT_CREATION(setting) "it is fixed when the cluster is created, by the setting " setting
 #define KEY_EVENTS_NAME "notify-keyspace-events"
 #define PERCENTILES_NAME "latency-tracking-info-percentiles"
+#define WORK_CEILING_NAME "work-ceiling"
 #define ON_DISKS "acknowledged writes are always on a majority of disks"
 #define EVERY_NODE "every node accepts every command"
 
@@ -191,6 +192,9 @@ static void config_get(struct call *c)
     append_latency_options(&l, c->n->doors->latency);
     append_slowlog_options(&l, slowlog_options(c->n));
     visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
+    if (!c->n->opt.is_gateway && c->n->cluster_version >= FEATURE_SCRIPT_CONTROL) {
+        visit_number(&l, append_if_matched, WORK_CEILING_NAME, ceiling_work_ms(c->n), NULL);
+    }
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
     for (uint32_t i = 0; i <= POLICY_OF_CLUSTER; i++) {
         enum eviction_policy policy = eviction_policy_of(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
@@ -388,6 +392,10 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
     if (slice_ieq(l.name, "maxmemory")) {
         return may_set_max_memory(c, i, &changes->cluster.max_memory);
     }
+    if (slice_ieq(l.name, WORK_CEILING_NAME)) {
+        refuse(c, l.name, "it cannot change atomically with other settings: set it by itself");
+        return false;
+    }
     if (slice_ieq(l.name, "latency-tracking")) {
         return may_set_bool(c, i, &changes->latency.enabled);
     }
@@ -415,6 +423,19 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
     return false;
 }
 
+static void set_work_ceiling(struct call *c)
+{
+    uint64_t ms = 0;
+    if (c->n->opt.is_gateway) {
+        refuse(c, c->argv[2], "it is " NOT_AT_A_GATEWAY);
+    } else if (!slice_ieq(c->argv[3], "default") &&
+               (!units_ms(c->argv[3], &ms) || ms < 10 || ms > LIMIT_WORK_CEILING_MS)) {
+        refuse(c, c->argv[2], "argument must be a duration from 10 ms to 10 minutes, or 'default'");
+    } else if (arg_needs_version(c, "CONFIG SET " WORK_CEILING_NAME, FEATURE_SCRIPT_CONTROL) && call_alone(c)) {
+        script_control_set_ceiling(c, (uint32_t)ms);
+    }
+}
+
 /* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
 static void config_set(struct call *c)
 {
@@ -426,6 +447,10 @@ static void config_set(struct call *c)
                                      .slowlog = slowlog_options(c->n)};
     if (c->argc % 2 != 0) {
         call_error(c, "ERR", "syntax error");
+        return;
+    }
+    if (c->argc == 4 && slice_ieq(c->argv[2], WORK_CEILING_NAME)) {
+        set_work_ceiling(c);
         return;
     }
     for (uint32_t i = 2; i < c->argc; i += 2) {
@@ -473,6 +498,7 @@ static void config_help(struct call *c)
                                         "SET maxmemory <bytes | 0 | default>",
                                         "SET maxmemory-policy[-db<number>] <policy>",
                                         "SET notify-keyspace-events <classes>",
+                                        "SET work-ceiling <milliseconds | default>",
                                         "RESETSTAT"};
     resp_array(c->reply, sizeof lines / sizeof lines[0]);
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
@@ -507,9 +533,9 @@ static void handle_config(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CONFIG", -2, CMD_ADMIN, handle_config, "server",
+    {"CONFIG", -2, CMD_ADMIN | CMD_REPLY_AUDITED, handle_config, "server",
      "Shows settings, and changes this node's request-timeout and its slowlog-* and latency-* settings, or the "
-     "cluster's maxmemory, "
+     "cluster's maxmemory, work-ceiling, "
      "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
      "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},

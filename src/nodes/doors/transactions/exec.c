@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/after_commit.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/gather.h"
 #include "nodes/service_calls.h"
@@ -267,6 +268,9 @@ void transaction_finish(struct transaction *take_t, struct reply a, bool watch_f
         reply_all(n, c, t, a.bytes);
     } else {
         notify_refused(n, t);
+        for (uint32_t i = 0; c != NULL && !watch_failed && !should_retry(t, a) && i < t->commands; i++) {
+            audit_slot(n, c, t->first + i, a.bytes);
+        }
         discard_replies(n, c, t);
         if (c != NULL && should_retry(t, a)) {
             retry(n, c, t);

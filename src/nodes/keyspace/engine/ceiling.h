@@ -40,6 +40,21 @@ void ceiling_update(struct node *n);
 /* The `exec` function of a vote. Its argument is u32 milliseconds of work and u32 bytes of memory. */
 void ceiling_vote_command(struct command_context *c);
 
+/* The internal command of this name changes a group's struct script_rules, and replies with them. Its argument is one
+ * of these bytes and an operand. Group 0 accepts all but RULES_COPY, and the other groups only that. */
+#define CEILING_RULES_NAME "CEILING.RULES"
+enum rules_change {
+    RULES_READ = 1,
+    RULES_DENY,        /* a SHA */
+    RULES_ALLOW,       /* a SHA */
+    RULES_SET_CEILING, /* u32 milliseconds, or 0 for the default; under PBFT it changes only the sender's vote */
+    RULES_COPY,        /* encoded rules, which replace older ones */
+};
+void ceiling_rules_command(struct command_context *c);
+
+/* Returns the newest rules that this node has seen, or NULL if it has no replica. */
+const struct script_rules *ceiling_known_rules(const struct node *n);
+
 /* Counts and logs that the current unit has reached the ceiling, unless that was done before. `sha` names the script
  * that has reached it, or is NULL. */
 void ceiling_report(struct execution *x, const char *setting, const char *sha);
@@ -62,6 +77,13 @@ struct script_call {
     const slice_t *argv;
     uint32_t n_keys, argc;
 };
+
+/* Reads the arguments of EVAL: its name, the script, the number of keys, the keys and the script's other arguments. */
+bool script_call_parse(const slice_t *argv, uint32_t argc, const char *sha, struct script_call *call);
+
+/* Returns true, and appends the error, if the current unit has a call that is denied or refused. This is decided before
+ * the unit begins, so that a transaction is refused as a whole. */
+bool runaways_refuse_unit(struct execution *x, struct buf *out);
 
 /* Returns true if any call may be restrained at the log time `now_ms`. */
 static inline bool runaways_exist(const struct ceiling_state *s, uint64_t now_ms)

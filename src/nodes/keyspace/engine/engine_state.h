@@ -4,6 +4,7 @@
 #define SYN_NODES_KEYSPACE_ENGINE_ENGINE_STATE_H
 
 #include "nodes/base_node/routing/write_pacer.h"
+#include "nodes/keyspace/machine/ceiling_state.h"
 #include "nodes/node_state.h"
 
 struct command;
@@ -29,6 +30,8 @@ struct engine_group {
     struct open_batch *filling[BATCH_CLASSES]; /* the batches that client_queues_flush() is filling */
     bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
     uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
+    /* The version of the script rules that the group has confirmed to this node, and when they may next be sent. */
+    uint64_t rules_version, rules_retry_ms;
     struct unit_upload upload;
     struct client_queue *shared_queue; /* see client_queue_add_shared() */
     /* With write-back, the u64 index, u64 term and declared keys (as `bytes`) of each BATCH_UPLOADED that this leader
@@ -59,6 +62,7 @@ struct engine_node {
     bool offered;             /* client_queues_flush() has run since the last queue became ready */
     struct list spare_units;  /* allocations that pending_unit_new() reuses */
     uint32_t n_spare_units;
+    struct script_rules script_rules; /* the newest that group 0 has replied with */
     struct sent_scripts sent_scripts;
     uint64_t skipped_stream_lookups; /* for scripts, because the group was down; the simulator reads this */
     struct long_reply *long_replies; /* newest first; only in cluster version 8 (legacy_handlers.h) */

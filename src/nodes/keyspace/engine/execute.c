@@ -10,6 +10,7 @@
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
+#include "nodes/keyspace/engine/unit_notes.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -88,6 +89,9 @@ void execute_command(struct command_context *c)
             slot_span_add_command(&c->run->current.slots, c->cmd, c->argv, c->argc, c->db);
         }
         c->cmd->exec(c);
+        if (c->run->saw_topic || c->cmd->flags & CMD_REPLY_AUDITED) {
+            unit_notes_add_command(c);
+        }
     }
     if (c->stop != STOP_NONE) {
         /* A script must not catch the error if it has written, or if its limit would be higher in an entry. */
@@ -150,6 +154,7 @@ void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
     buf_fini(&x->script_calls);
+    buf_fini(&x->notes);
     buf_fini(&x->stream_names);
     buf_fini(&x->open_names);
     buf_fini(&x->undo.records);
@@ -478,6 +483,7 @@ static inline size_t begin_result(struct execution *x, struct buf *out)
 {
     buf_reserve(out, RESULT_HEAD_BYTES);
     buf_clear(&x->keys_read);
+    buf_clear(&x->notes);
     return out->len += RESULT_HEAD_BYTES;
 }
 
@@ -498,6 +504,10 @@ static inline void end_result(const struct execution *x, enum unit_status status
     if (u->unit->flags & UNIT_TRACKED) {
         /* A single byte is no valid list. It makes the client's node invalidate everything. */
         buf_put_bytes(out, x->keys_read.len <= KEYS_READ_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
+    }
+    if (x->notes.len > 0) {
+        out->ptr[body - RESULT_HEAD_BYTES] |= UNIT_HAS_NOTES;
+        buf_put_bytes(out, buf_slice(&x->notes));
     }
 }
 

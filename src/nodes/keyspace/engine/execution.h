@@ -131,6 +131,7 @@ struct execution {
     struct buf open_names;   /* see redirection.names */
     slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
     struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED or a prediction */
+    struct buf notes;        /* of the current unit (unit_notes.h) */
     struct buf script_calls; /* of the scripts that have run outside the log (script_calls.h) */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */

@@ -5,6 +5,7 @@
  * that has written. */
 #include "nodes/keyspace/engine/ceiling.h"
 
+#include "nodes/keyspace/engine/scripting.h"
 #include "utils/hash.h"
 
 enum { SAME_CALL, SAME_KEYS, SAME_ARGUMENTS, SAME_SCRIPT, SIGNATURES };
@@ -104,6 +105,49 @@ enum restraint runaways_restraint(const struct ceiling_state *s, const struct sc
         restraint = count >= THRESHOLDS[i].trial ? RESTRAINT_TRIAL : restraint;
     }
     return restraint;
+}
+
+bool script_call_parse(const slice_t *argv, uint32_t argc, const char *sha, struct script_call *call)
+{
+    uint64_t n_keys;
+    if (argc < 3 || !digits_u64(argv[2], &n_keys) || n_keys > argc - 3) {
+        return false;
+    }
+    *call = (struct script_call){sha, argv + 3, (uint32_t)n_keys, argc - 3};
+    return true;
+}
+
+bool runaways_refuse_unit(struct execution *x, struct buf *out)
+{
+    const struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    struct reader steps = reader_of(x->current.unit->steps);
+    bool refused = false, checks = state->rules.n_denied > 0 || runaways_exist(state, x->now_ms);
+    for (struct step s; checks && !refused && step_next(&steps, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND && s.argc > 1 ? engine_find_command(x->n, s.few[0]) : NULL;
+        if (cmd == NULL || !(cmd->traits & TRAIT_RUNS_SCRIPT)) {
+            continue;
+        }
+        char sha[SCRIPT_SHA_BYTES + 1];
+        struct step_arguments args;
+        struct script_call call;
+        step_arguments_init(&args, &s);
+        if (cmd->exec == eval_command) {
+            script_sha(args.argv[1], sha);
+        }
+        bool valid = (cmd->exec == eval_command || script_sha_parse(args.argv[1], sha)) &&
+                     script_call_parse(args.argv, s.argc, sha, &call);
+        if (valid && script_rules_find(&state->rules, sha) >= 0) {
+            refused = true;
+            resp_error(out, "NOPERM",
+                       "an administrator has denied this script: nothing was done, see SCRIPT ALLOW. script: %s", sha);
+        } else if (valid && runaways_exist(state, x->now_ms) &&
+                   runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE) {
+            refused = true;
+            runaways_put_error(sha, out);
+        }
+        step_arguments_fini(&args);
+    }
+    return refused;
 }
 
 void runaways_put_error(const char *sha, struct buf *out)

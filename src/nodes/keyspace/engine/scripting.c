@@ -16,6 +16,7 @@
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/script_stand_ins.h"
 #include "nodes/keyspace/engine/space_need.h"
+#include "nodes/keyspace/engine/unit_notes.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -76,47 +77,6 @@ static bool put_missing_scripts(struct execution *x, size_t count_max, struct bu
     return out->len > start;
 }
 
-/* Reads the arguments of EVAL: its name, the script, the number of keys, the keys and the script's other arguments. */
-static bool parse_call(const slice_t *argv, uint32_t argc, const char *sha, struct script_call *call)
-{
-    uint64_t n_keys;
-    if (argc < 3 || !digits_u64(argv[2], &n_keys) || n_keys > argc - 3) {
-        return false;
-    }
-    *call = (struct script_call){sha, argv + 3, (uint32_t)n_keys, argc - 3};
-    return true;
-}
-
-/* Returns true, and appends the error, if the unit has a call that may not run. This is decided before the unit begins,
- * so that a transaction is refused as a whole. */
-static bool refuse_runaways(struct execution *x, struct buf *out)
-{
-    const struct ceiling_state *state = &engine_machine(x->g)->ceiling;
-    struct reader steps = reader_of(x->current.unit->steps);
-    bool refused = false;
-    for (struct step s; !refused && step_next(&steps, &s);) {
-        const struct command *cmd = s.kind == STEP_COMMAND && s.argc > 1 ? engine_find_command(x->n, s.few[0]) : NULL;
-        if (cmd == NULL || !(cmd->traits & TRAIT_RUNS_SCRIPT)) {
-            continue;
-        }
-        char sha[SCRIPT_SHA_BYTES + 1];
-        struct step_arguments args;
-        struct script_call call;
-        step_arguments_init(&args, &s);
-        if (cmd->exec == eval_command) {
-            script_sha(args.argv[1], sha);
-        }
-        refused = (cmd->exec == eval_command || script_sha_parse(args.argv[1], sha)) &&
-                  parse_call(args.argv, s.argc, sha, &call) &&
-                  runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE;
-        if (refused) {
-            runaways_put_error(sha, out);
-        }
-        step_arguments_fini(&args);
-    }
-    return refused;
-}
-
 static bool compile_rules(struct execution *x, slice_t rules)
 {
     struct access_user user;
@@ -174,7 +134,7 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
         resp_error(out, "ERR", "the script request is malformed: nothing was done");
         return UNIT_REFUSED;
     }
-    if (runaways_exist(&engine_machine(x->g)->ceiling, x->now_ms) && refuse_runaways(x, out)) {
+    if (runaways_refuse_unit(x, out)) {
         return UNIT_REFUSED;
     }
     return !(flags & SCRIPT_INFO_SEARCHED) && put_missing_scripts(x, limits->missing_scripts, out) ? UNIT_NEEDS_SCRIPTS
@@ -279,6 +239,8 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
     const struct execution *x = v->eval->run;
     const struct script_caller *caller = &x->current.caller;
     const struct access_entry *e = existing_command(x, argv[0]);
+    /* Older cluster versions know no such subcommand, and so check SCRIPT itself. */
+    bool is_too_new = x->version < FEATURE_SCRIPT_CONTROL && argc > 1 && access_controls_scripts(argv[0], argv[1]);
     struct access_refusal refusal;
     uint64_t work = (uint64_t)caller->rule_bytes * argc;
     scripts_add_work(v->lua, work);
@@ -288,9 +250,10 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
         resp_error(reply, "ERR", "Wrong number of args for redis.acl_check_cmd()");
     } else {
         /* A script that cannot pay for the check ends before it sees the result. */
-        resp_bool(reply, caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
-                                                    access_rights_allow(caller->rights, access_catalogue_of(x->n),
-                                                                        e->cmd, argv, argc, &refusal)));
+        resp_bool(reply,
+                  caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
+                                             access_rights_allow(caller->rights, access_catalogue_of(x->n), e->cmd,
+                                                                 argv, is_too_new ? 1 : argc, &refusal)));
     }
 }
 
@@ -449,6 +412,7 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.work = &left;
     if (x->limits->runs_to_end) {
         request.ceiling = group_ceiling(x->g);
+        request.charges_math_in_full = x->version >= FEATURE_SCRIPT_CONTROL;
     }
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
@@ -484,7 +448,9 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
         if (x->version >= FEATURE_BOUNDED_PAUSES) {
             runaways_allow_for_pause(state, x->now_ms);
         }
-        ceiling_report(x, why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY", call->sha);
+        const char *setting = why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY";
+        ceiling_report(x, setting, call->sha);
+        unit_notes_add_runaway(c, call->sha, setting);
     }
 }
 
@@ -514,7 +480,7 @@ static void note_run(const struct command_context *c, struct stored_script *s)
 bool eval_run_script(struct command_context *c, struct stored_script *s)
 {
     struct script_call call;
-    if (!parse_call(c->argv, c->argc, s->sha, &call)) {
+    if (!script_call_parse(c->argv, c->argc, s->sha, &call)) {
         command_syntax_error(c);
         return false;
     }

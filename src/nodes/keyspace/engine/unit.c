@@ -214,7 +214,8 @@ bool step_next(struct reader *r, struct step *s)
 
 bool unit_result_next(struct reader *r, uint8_t unit_flags, struct unit_result *result)
 {
-    *result = (struct unit_result){.status = reader_u8(r)};
+    uint8_t status = reader_u8(r);
+    *result = (struct unit_result){.status = status & (UNIT_HAS_NOTES - 1)};
     result->body = reader_bytes(r);
     if (unit_flags & UNIT_LINE) {
         result->line = reader_u8(r);
@@ -223,6 +224,9 @@ bool unit_result_next(struct reader *r, uint8_t unit_flags, struct unit_result *
     }
     if (unit_flags & UNIT_TRACKED) {
         result->keys_read = reader_bytes(r);
+    }
+    if (status & UNIT_HAS_NOTES) {
+        result->notes = reader_bytes(r);
     }
     return r->ok && result->status < UNIT_UNREGISTERED && result->line <= LINE_OUTCOME_OVERWRITE;
 }

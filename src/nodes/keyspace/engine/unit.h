@@ -94,6 +94,9 @@ enum unit_status {
     UNIT_UNREGISTERED,  /* The group does not know the client's session. This status never leaves the replica. */
 };
 
+/* This bit of an encoded status says that the result ends with notes (unit_notes.h). */
+enum { UNIT_HAS_NOTES = 128 };
+
 /* What the result of a UNIT_LINE says about the sender's cached copy. */
 enum line_outcome {
     LINE_OUTCOME_UNKNOWN,   /* The sender cannot compute the key's new state, and must drop its copy. */
@@ -107,6 +110,7 @@ struct unit_result {
     enum line_outcome line; /* this and the two versions are present only for UNIT_LINE */
     uint64_t before, version;
     slice_t keys_read; /* length-prefixed; present only for UNIT_TRACKED */
+    slice_t notes;
 };
 
 /* The encoders append to `out`. A decoder returns false if its input is malformed, and its result points into it. */

@@ -13,6 +13,8 @@ static const struct command ROWS[EVICTION_REQUESTS] = {
     [EVICTION_EVICT_KEYS] = {"EVICTION.EVICT", 2, CMD_WRITE, .exec = evict_keys_command, .traits = TRAIT_NO_TOUCH},
     [EVICTION_VOTE_CEILING] = {CEILING_VOTE_NAME, 2, CMD_WRITE, .exec = ceiling_vote_command,
                                .cluster_version = FEATURE_LONG_COMMANDS},
+    [EVICTION_SCRIPT_RULES] = {CEILING_RULES_NAME, 2, CMD_WRITE, .exec = ceiling_rules_command,
+                               .cluster_version = FEATURE_SCRIPT_CONTROL},
 };
 
 const struct command *eviction_command(slice_t name, uint32_t cluster_version)

@@ -32,6 +32,7 @@ enum eviction_request {
     EVICTION_EVICT_KEYS,
     /* The ceiling is replicated in the same way as the policies (keyspace/engine/ceiling.h). */
     EVICTION_VOTE_CEILING,
+    EVICTION_SCRIPT_RULES,
     EVICTION_REQUESTS,
 };
 

@@ -12,6 +12,40 @@ bool ceiling_setting_is_valid(struct ceiling_setting setting)
                                           setting.memory_bytes <= (uint32_t)LIMIT_SCRIPT_MEMORY_MIB << 20));
 }
 
+int script_rules_find(const struct script_rules *rules, const char *sha)
+{
+    int i = (int)rules->n_denied - 1;
+    while (i >= 0 && memcmp(rules->denied[i], sha, SCRIPT_SHA_BYTES) != 0) {
+        i--;
+    }
+    return i;
+}
+
+void script_rules_encode(const struct script_rules *rules, struct buf *out)
+{
+    buf_put_u64(out, rules->version);
+    for (size_t i = 0; i < CEILING_VOTERS; i++) {
+        buf_put_u32(out, rules->work_ms[i]);
+    }
+    buf_put_bytes(out, slice_of(rules->denied, (size_t)rules->n_denied * SCRIPT_SHA_BYTES));
+}
+
+bool script_rules_read(struct reader *r, struct script_rules *rules)
+{
+    *rules = (struct script_rules){.version = reader_u64(r)};
+    for (size_t i = 0; i < CEILING_VOTERS; i++) {
+        rules->work_ms[i] = reader_u32(r);
+        r->ok = r->ok && rules->work_ms[i] <= LIMIT_WORK_CEILING_MS;
+    }
+    slice_t denied = reader_bytes(r);
+    bool valid = reader_done(r) && denied.len <= sizeof rules->denied && denied.len % SCRIPT_SHA_BYTES == 0;
+    if (valid && denied.len > 0) {
+        memcpy(rules->denied, denied.ptr, denied.len);
+        rules->n_denied = (uint32_t)(denied.len / SCRIPT_SHA_BYTES);
+    }
+    return valid;
+}
+
 static void put_setting(struct buf *out, struct ceiling_setting setting)
 {
     buf_put_u32(out, setting.work_ms);
@@ -37,6 +71,9 @@ void ceiling_state_encode(const struct ceiling_state *s, struct buf *out)
         buf_put_u32(out, s->runaways[i].count);
     }
     buf_put_u64(out, s->restrains_until_ms);
+    if (s->rules.version != 0) {
+        script_rules_encode(&s->rules, out);
+    }
 }
 
 bool ceiling_state_decode(slice_t body, struct ceiling_state *s)
@@ -52,8 +89,9 @@ bool ceiling_state_decode(slice_t body, struct ceiling_state *s)
         s->runaways[i].count = reader_u32(&r);
     }
     s->restrains_until_ms = reader_u64(&r);
+    bool valid = reader_done(&r) || (script_rules_read(&r, &s->rules) && s->rules.version != 0);
     ceiling_state_changed(s);
-    return reader_done(&r);
+    return valid;
 }
 
 void ceiling_state_changed(struct ceiling_state *s)

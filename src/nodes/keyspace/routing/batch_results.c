@@ -1,19 +1,56 @@
 /* Handles the reply to a batch: delivers the result of each unit, or returns the unit to its client's queue. */
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/engine/script_calls.h"
 #include "nodes/keyspace/engine/script_placement.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "nodes/keyspace/engine/space_need.h"
+#include "nodes/keyspace/engine/unit_notes.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/keyspace/routing/poll_history.h"
+#include "utils/hash.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+void client_queue_note_sender(struct client_queue *q)
+{
+    enum { SENDERS_BYTES = 8192 };
+    const struct conn *c = conn_find(q->n, q->conn);
+    uint64_t hash = c == NULL          ? 0
+                    : c->name.len == 0 ? (uintptr_t)c->account
+                                       : hash_bytes((uintptr_t)c->account, buf_slice(&c->name));
+    if (c == NULL || hash == q->sender_hash) {
+        return;
+    }
+    struct reader old = reader_of(buf_slice(&q->senders));
+    while (reader_left(&old) > (client_queue_is_busy(c) ? SENDERS_BYTES : 0)) {
+        reader_u64(&old);
+        reader_bytes(&old);
+    }
+    buf_consume(&q->senders, q->senders.len - reader_left(&old));
+    struct buf who = {0};
+    audit_who(&who, c);
+    buf_put_u64(&q->senders, q->added);
+    buf_put_bytes(&q->senders, buf_slice(&who));
+    buf_fini(&who);
+    q->sender_hash = hash;
+}
+
+static slice_t sender_of(const struct pending_unit *u)
+{
+    slice_t who = SLICE_LIT(" user=? addr=?");
+    for (struct reader r = reader_of(buf_slice(&u->queue->senders));
+         reader_left(&r) > 0 && reader_u64(&r) <= u->number;) {
+        who = reader_bytes(&r);
+    }
+    return who;
+}
 
 static void return_unit(struct pending_unit *u)
 {
@@ -365,6 +402,9 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
             /* The leader treats a resent request as a new write, which invalidates this node's copy. */
             grant = line_grant_read(&in);
             grant.owned = grant.owned && !resent;
+        }
+        if (result.notes.len > 0) {
+            unit_notes_log(n, b->group, result.notes, sender_of(u));
         }
         if (u->poll != 0) {
             poll_history_record(n, u->poll, b->class != CLASS_READS, &result);

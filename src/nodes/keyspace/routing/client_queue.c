@@ -29,6 +29,7 @@ static void free_if_abandoned(struct client_queue *q)
 {
     if (q->conn == 0 && !q->is_shared && !is_busy(q)) {
         list_remove(&q->link);
+        buf_fini(&q->senders);
         buf_fini(&q->keys_read);
         buf_fini(&q->handed_back_result);
         free(q);
@@ -181,7 +182,11 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
     if (c != NULL && cache_conn(c)->track_noloop && !n->opt.cache_back && !(unit->flags & UNIT_LINE)) {
         sent.keys = SLICE_NONE;
     }
-    add_unit(n, queue_of(n, conn), &sent, route);
+    struct client_queue *q = queue_of(n, conn);
+    if (unit->flags & (UNIT_SCRIPTS | UNIT_TRANSACTION) || (!route->reads_only && !(unit->flags & UNIT_LINE))) {
+        client_queue_note_sender(q);
+    }
+    add_unit(n, q, &sent, route);
 }
 
 void client_queue_add_shared(struct node *n, const struct unit *unit, const struct unit_route *route)
@@ -519,6 +524,7 @@ void client_queues_close(struct node *n)
         free_units(&q->waiting);
         free_units(&q->returned);
         free_units(&q->fetching);
+        buf_fini(&q->senders);
         buf_fini(&q->keys_read);
         buf_fini(&q->handed_back_result);
         free(q);

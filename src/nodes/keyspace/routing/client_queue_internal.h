@@ -41,6 +41,10 @@ struct client_queue {
     /* The result and the number of the unit that was handed back last. */
     struct buf handed_back_result;
     uint64_t handed_back_unit;
+    /* The client may leave, or become another user, before a result arrives. This has the u64 number of the first unit
+     * and the audit_who(), as `bytes`, of each of its recent identities. */
+    struct buf senders;
+    uint64_t sender_hash; /* of the last of them */
     struct deferred_reply resume;
     struct node *n;
 };
@@ -83,6 +87,9 @@ struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit 
 
 /* Frees a unit that is in no list. Its queue must still exist. */
 void pending_unit_free(struct pending_unit *take_u);
+
+/* Records who sends the next unit of a queue, for the notes in its result. */
+void client_queue_note_sender(struct client_queue *q);
 
 /* Sets q->stalled. The units of a stalled queue count against CLIENT_MEMORY instead of throttling other clients. */
 void client_queue_set_stalled(struct client_queue *q, bool stalled);

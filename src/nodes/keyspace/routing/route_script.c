@@ -12,9 +12,11 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/transaction.h"
+#include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
+#include "nodes/keyspace/routing/script_control.h"
 #include "nodes/keyspace/routing/split_script.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/alloc.h"
@@ -183,7 +185,9 @@ static bool run_natively(struct call *c, const struct script_args *w, slice_t sh
         needed = cache_group(c->n, w->keys[i]) != cache_group(c->n, w->keys[0]);
     }
     const struct known_script *k = text == NULL ? known_script_by_sha(sha) : needed ? known_script_of(*text) : NULL;
-    if (k == NULL || !may_run_natively(c, w)) {
+    const struct script_rules *rules = k != NULL && text != NULL ? ceiling_known_rules(c->n) : NULL;
+    if (k == NULL || !may_run_natively(c, w) ||
+        (rules != NULL && script_rules_find(rules, (const char *)sha.ptr) >= 0)) {
         return false;
     }
     if (text != NULL) {
@@ -416,6 +420,12 @@ static void submit_subcommand(struct call *c, bool writes, uint8_t info_flags)
 static void handle_script(struct call *c)
 {
     static const char *const help[] = {
+        "ALLOW <sha1>",
+        "    Let a denied script run again.",
+        "DENIED",
+        "    List the denied scripts.",
+        "DENY <sha1>",
+        "    Refuse every call of a script in the cluster.",
         "EXISTS <sha1> [<sha1> ...]",
         "    Return information about the existence of the scripts in the script cache.",
         "FLUSH [ASYNC|SYNC]",
@@ -445,6 +455,8 @@ static void handle_script(struct call *c)
         submit_subcommand(c, true, SCRIPT_INFO_FLUSHES);
     } else if (slice_ieq(sub, "FLUSH") && c->argc == 3) {
         call_error(c, "ERR", "SCRIPT FLUSH only support SYNC|ASYNC option");
+    } else if (access_controls_scripts(c->argv[0], sub) && c->argc == (slice_ieq(sub, "DENIED") ? 2 : 3)) {
+        script_control_handle(c);
     } else if (slice_ieq(sub, "HELP") && c->argc == 2) {
         command_help(c->reply, "SCRIPT", help, sizeof help / sizeof help[0]);
     } else if (slice_ieq(sub, "KILL") && c->argc == 2) {
@@ -478,10 +490,11 @@ static const struct command ROWS[] = {
     {"EVALSHA_RO", -3, KEY_READ | CMD_MANY_ARGS, handle_eval, "script",
      "Runs a script that may not write, by the SHA-1 of its text.", "sha1" SCRIPT_ARGS, "0.4.0", SCRIPT_KEYS,
      evalsha_command, TRAIT_RUNS_SCRIPT},
-    {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script, "script",
-     "Stores a script in the cluster, checks whether scripts are stored, or removes all of them.",
-     "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP>", "0.3.0", NO_NAMES, script_command,
-     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
+    {"SCRIPT", -2, CMD_READ | CMD_REPLY_AUDITED | CMD_TXN_OK, handle_script, "script",
+     "Stores a script in the cluster, checks whether scripts are stored, or removes all of them. Administrators can "
+     "also deny scripts.",
+     "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | DENY sha1 | ALLOW sha1 | DENIED | KILL | HELP>",
+     "0.3.0", NO_NAMES, script_command, TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
     {"FUNCTION", -2, CMD_READ, handle_function, "script", "Not supported: always returns an error.",
      "subcommand [arg [arg ...]]", "0.4.0", NO_NAMES},
     {"FCALL", -3, CMD_WRITE, handle_function, "script", "Not supported: always returns an error.",

@@ -263,12 +263,13 @@ static void handle_queue_resume(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.CANCEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_cancel, "queue",
+    {"QUEUE.CANCEL", -3, CMD_WRITE | CMD_REPLY_AUDITED | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_cancel,
+     "queue",
      "Deletes up to 10,000 delayed, waiting or dead messages for all consumer groups, and returns how many. It skips "
      "those in flight. "
      "After an error, some may have been deleted.",
      "topic id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_discard, "queue",
+    {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_discard, "queue",
      "Deletes the dead letters of a consumer group, or at most COUNT of them, and returns how many. "
      "After an error, some may have been deleted.",
      "topic GROUP group [COUNT count]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
