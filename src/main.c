@@ -3,7 +3,7 @@
 #include "cli/cli.h"
 #include "io/offline/offline_node.h"
 #include "io/offline/restore_backup.h"
-#include "io/offline/standby.h"
+#include "io/offline/archive_standby.h"
 #include "io/server.h"
 #include "io/startup/static_build.h"
 #include "nodes/base_node/membership/cluster_version.h"

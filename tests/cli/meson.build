@@ -8,6 +8,7 @@ cli_tests = {
   'cli_client_parts' : files('test_client_parts.c', 'fake_server.c'),
   'cli_commands' : files('test_commands.c', 'fake_server.c'),
   'cli_lock_run' : files('test_lock_run.c', 'fake_server.c'),
+  'cli_past_time' : files('test_past_time.c'),
   'cli_queue_commands' : files('test_queue_commands.c', 'fake_server.c'),
   'cli_resp_client' : files('test_resp_client.c', 'fake_server.c'),
 }

@@ -4,6 +4,7 @@
 #include "fuzz_input.h"
 
 #include "cli/backup/backup_directory.h"
+#include "cli/backup/past_time.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/resp_client.h"
@@ -424,6 +425,18 @@ static void check_job_text(slice_t input)
     buf_fini(&name);
 }
 
+/* The input is the value of --until, which must never become 0, the end of the archive. */
+static void check_past_time(slice_t input)
+{
+    uint64_t now_ms = UINT64_C(1795446000000), ms;
+    struct buf text = {0};
+    buf_append_slice(&text, input);
+    buf_put_u8(&text, 0);
+    syn_assert(!past_time_parse_ago((const char *)text.ptr, now_ms, &ms) || (ms > 0 && ms <= now_ms));
+    syn_assert(past_time_parse_date((const char *)text.ptr, now_ms, &ms) != NULL || ms > 0);
+    buf_fini(&text);
+}
+
 static const struct fuzz_case CASES[] = {
     {'s', check_settings},         {'c', check_command_line},      {'u', check_addresses},
     {'a', check_acl_file},         {'r', check_acl_rules},         {'k', check_key_file},
@@ -431,6 +444,7 @@ static const struct fuzz_case CASES[] = {
     {'v', check_setting_values},   {'i', check_redis_info},        {'j', check_console_parts},
     {'m', check_cgroup_files},     {'w', check_command_search},    {'f', check_data_file_name},
     {'b', check_backup_directory}, {'d', check_systemd_variables}, {'q', check_job_text},
+    {'t', check_past_time},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

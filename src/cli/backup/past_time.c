@@ -63,7 +63,6 @@ static bool take_date_and_time(const char **text, struct tm *tm)
                                           "%b %d %R",        "%Y%m%dT%H%M%S",  "%F",          "%R"};
     for (size_t i = 0; i < sizeof FORMATS / sizeof *FORMATS; i++) {
         if (take(text, FORMATS[i], tm)) {
-            take(text, ":%S", tm);
             return true;
         }
     }
@@ -106,10 +105,11 @@ const char *past_time_parse_date(const char *text, uint64_t now_ms, uint64_t *wa
     tzset();
     localtime_r(&(time_t){(time_t)(now_ms / 1000)}, &tm);
     tm = (struct tm){.tm_year = tm.tm_year, .tm_mon = tm.tm_mon, .tm_mday = tm.tm_mday};
+    bool may_end_with_year = isalpha((unsigned char)*text);
     if (!take_date_and_time(&text, &tm)) {
         return MALFORMED;
     }
-    uint64_t fraction_ms = take_fraction_ms(&text);
+    uint64_t fraction_ms = take(&text, ":%S", &tm) ? take_fraction_ms(&text) : 0;
     text = skip_spaces(text);
     bool is_pm = toupper((unsigned char)*text) == 'P';
     if (tm.tm_hour <= 12 && take(&text, "%p ", &tm)) {
@@ -118,7 +118,7 @@ const char *past_time_parse_date(const char *text, uint64_t now_ms, uint64_t *wa
     bool has_offset = take(&text, "%z", &tm) || take(&text, "UTC", &tm) || take(&text, "GMT", &tm);
     slice_t zone = slice_of(text, has_offset ? 0 : strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"));
     text += zone.len;
-    if (has_offset || zone.len > 0) {
+    if (may_end_with_year) {
         take(&text, " %Y", &tm); /* date(1) prints the year last. */
     }
     if (*skip_spaces(text) != '\0') {

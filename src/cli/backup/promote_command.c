@@ -1,5 +1,5 @@
 /* Implements `synaxis promote`. This file commits a planned switch at the old cluster. The standby itself decides
- * whether it may be promoted (src/io/offline/standby.c). */
+ * whether it may be promoted (src/io/offline/archive_standby.c). */
 #include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"

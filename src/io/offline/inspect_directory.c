@@ -4,7 +4,7 @@
 
 #include "io/offline/archive_replay.h"
 #include "io/offline/restore_backup.h"
-#include "io/offline/standby.h"
+#include "io/offline/archive_standby.h"
 #include "nodes/base_node/observability/inspection.h"
 
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "communication/resp_fields.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/reseed_common.h"
-#include "io/offline/standby.h"
+#include "io/offline/archive_standby.h"
 
 #include <sys/stat.h>
 

@@ -1,7 +1,7 @@
-/* Implements the standby's files in DATA_DIR (standby.h). The status is a file, so that it can be read while the
- * standby loads a base, or has crashed. Requests use a socket, so that none outlives the process. A request is a struct
- * promotion, and its answer is an exit code of one byte, followed by text. */
-#include "io/offline/standby.h"
+/* Implements the standby's files in DATA_DIR (archive_standby.h). The status is a file, so that it can be read while
+ * the standby loads a base, or has crashed. Requests use a socket, so that none outlives the process. A request is a
+ * struct promotion, and its answer is an exit code of one byte, followed by text. */
+#include "io/offline/archive_standby.h"
 
 #include "communication/resp_fields.h"
 #include "io/offline/reseed_common.h"

@@ -1,7 +1,7 @@
 /* Opens a data directory or a Redis namespace as the backend of the node's store (store_backend.h). */
 #include "io/startup/store_backend.h"
 
-#include "io/offline/standby.h"
+#include "io/offline/archive_standby.h"
 #include "io/files_posix.h"
 #include "io/redis_store/redis_link.h"
 #include "io/redis_store/redis_witness.h"

@@ -1,7 +1,7 @@
 /* The standby, which replays an archive until it is promoted, and the files in DATA_DIR through which other commands
  * reach it (docs/internals/replay.md). Functions with an int result return 0, or an exit code with a message. */
-#ifndef SYN_IO_OFFLINE_STANDBY_H
-#define SYN_IO_OFFLINE_STANDBY_H
+#ifndef SYN_IO_OFFLINE_ARCHIVE_STANDBY_H
+#define SYN_IO_OFFLINE_ARCHIVE_STANDBY_H
 
 #include "utils/buf.h"
 #include "utils/restore_options.h"

@@ -1,6 +1,6 @@
-/* Runs the standby, and decides whether it may be promoted (standby.h). Its state is in memory, so it starts over from
- * the newest base after a crash. */
-#include "io/offline/standby.h"
+/* Runs the standby, and decides whether it may be promoted (archive_standby.h). Its state is in memory, so it starts
+ * over from the newest base after a crash. */
+#include "io/offline/archive_standby.h"
 
 #include "communication/resp_fields.h"
 #include "io/offline/archive_replay.h"
@@ -17,7 +17,7 @@
 enum { EXIT_FAILED = 1, EXIT_USAGE = 2 };
 enum { POLL_MS = 100, RETRY_MS = 500, LAG_LINE_MS = 10000, CLOCK_WAIT_MS = 10000 };
 
-struct standby {
+struct archive_standby {
     struct archive_replay replay;
     struct standby_files files;
     uint64_t number;
@@ -42,7 +42,7 @@ static uint64_t shared_number(const struct restore *r)
     return (sum & STANDBY_NUMBER_MAX) | 1;
 }
 
-static void publish_status(struct standby *s)
+static void publish_status(struct archive_standby *s)
 {
     const struct archive_replay *p = &s->replay;
     struct buf status = {0};
@@ -63,7 +63,7 @@ static void publish_status(struct standby *s)
     buf_fini(&status);
 }
 
-static void report_progress(struct standby *s)
+static void report_progress(struct archive_standby *s)
 {
     const struct archive_replay *p = &s->replay;
     struct buf *report = p->restore.report;
@@ -86,7 +86,7 @@ static void report_progress(struct standby *s)
 }
 
 /* Makes the replay's error, which may be empty, the standby's current problem. */
-static void take_problem(struct standby *s)
+static void take_problem(struct archive_standby *s)
 {
     struct buf *error = s->replay.restore.error;
     if (error->len > 0 && !slice_eq(buf_slice(error), buf_slice(&s->problem))) {
@@ -97,7 +97,7 @@ static void take_problem(struct standby *s)
     buf_clear(error);
 }
 
-static void start_over(struct standby *s, uint64_t until_ms)
+static void start_over(struct archive_standby *s, uint64_t until_ms)
 {
     struct archive_replay *p = &s->replay;
     if (archive_replay_load(p, until_ms) == 0) {
@@ -109,7 +109,7 @@ static void start_over(struct standby *s, uint64_t until_ms)
 }
 
 /* Replays up to the next mark, or looks for a way past a problem. Returns true if more work may follow at once. */
-static bool advance(struct standby *s)
+static bool advance(struct archive_standby *s)
 {
     struct archive_replay *p = &s->replay;
     uint64_t began_ms = monotonic_ms();
@@ -140,7 +140,7 @@ static bool advance(struct standby *s)
     return s->problem.len == 0;
 }
 
-static int refuse_other_standby(const struct standby *s)
+static int refuse_other_standby(const struct archive_standby *s)
 {
     const struct switch_state *state = &s->replay.switched;
     if (state->phase != SWITCH_COMMITTED || state->standby == s->number) {
@@ -153,7 +153,7 @@ static int refuse_other_standby(const struct standby *s)
     return EXIT_FAILED;
 }
 
-static int prepare_after_switch(struct standby *s, const struct promotion *request)
+static int prepare_after_switch(struct archive_standby *s, const struct promotion *request)
 {
     const struct archive_replay *p = &s->replay;
     struct restore *r = &s->replay.restore;
@@ -174,7 +174,7 @@ static int prepare_after_switch(struct standby *s, const struct promotion *reque
     return EXIT_FAILED;
 }
 
-static int prepare_after_disaster(struct standby *s, const struct promotion *request)
+static int prepare_after_disaster(struct archive_standby *s, const struct promotion *request)
 {
     struct archive_replay *p = &s->replay;
     struct restore *r = &p->restore;
@@ -200,7 +200,7 @@ static int prepare_after_disaster(struct standby *s, const struct promotion *req
 }
 
 /* Returns 0 if the state is ready for the promotion. After a refusal, the standby continues. */
-static int prepare_promotion(struct standby *s, const struct promotion *request)
+static int prepare_promotion(struct archive_standby *s, const struct promotion *request)
 {
     struct archive_replay *p = &s->replay;
     int code = refuse_other_standby(s);
@@ -215,7 +215,7 @@ static int prepare_promotion(struct standby *s, const struct promotion *request)
 }
 
 /* Returns the connection of the request that promotes the standby, or -1 after a fatal error. */
-static int follow(struct standby *s)
+static int follow(struct archive_standby *s)
 {
     struct restore *r = &s->replay.restore;
     while (s->replay.fatal == 0) {
@@ -249,7 +249,7 @@ static void exit_on_signal(int number)
 
 int standby_run(const struct restore_options *options, struct buf *report, struct buf *error)
 {
-    struct standby s = {.files = {-1, -1, -1}, .late_base_ms = UINT64_MAX};
+    struct archive_standby s = {.files = {-1, -1, -1}, .late_base_ms = UINT64_MAX};
     struct restore *r = &s.replay.restore;
     int connection = -1, code = restore_open(r, options, report, error);
     if (getpid() == 1) { /* The first process of a container has no default actions. */
