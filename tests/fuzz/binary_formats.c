@@ -4,6 +4,7 @@
 #include "fuzz_input.h"
 #include "fuzz_node.h"
 
+#include "communication/archive_codec.h"
 #include "communication/backup_codec.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
@@ -47,6 +48,48 @@ static void check_backup(slice_t input)
         backup_put(&again, &record, &written);
         syn_assert(slice_eq(buf_slice(&bytes), buf_slice(&again)));
     }
+    buf_fini(&bytes);
+    buf_fini(&again);
+}
+
+static int64_t read_buffer(void *file, void *bytes, size_t n, uint64_t offset)
+{
+    const struct buf *b = file;
+    if (offset + n > b->len) {
+        return 0;
+    }
+    memcpy(bytes, b->ptr + offset, n);
+    return (int64_t)n;
+}
+
+/* Does the same for a segment of an archive, and also reads the input as a file's name. */
+static void check_segment(slice_t input)
+{
+    struct buf bytes = {0}, again = {0};
+    struct archive_scan scan = {.read = read_buffer, .file = &bytes, .segment = 1};
+    for (struct reader r = reader_of(input); reader_left(&r) > 0 && r.ok;) {
+        buf_put_u8(&again, reader_u8(&r));
+        buf_put_bytes(&again, take_record(&r));
+        append_checksum(&again);
+        buf_append_slice(&bytes, buf_slice(&again));
+        buf_clear(&again);
+    }
+    while (scan.why == NULL && !archive_scan_is_at_tail(&scan)) {
+        enum archive_record type = archive_scan_next(&scan);
+        if (type == ARCHIVE_RECORD_MARK) {
+            archive_put_mark(&again, &scan.mark);
+        } else if (type == ARCHIVE_RECORD_RUN) {
+            archive_put_run(&again, &scan.run);
+            archive_run_skip(&scan.run, UINT64_MAX);
+            syn_assert(scan.run.entries.len == 0);
+        }
+        syn_assert(again.len == 0 || slice_eq(buf_slice(&again), buf_slice(&scan.record)));
+        buf_clear(&again);
+    }
+    buf_append_slice(&again, input);
+    buf_put_u8(&again, 0);
+    archive_parse_name((const char *)again.ptr, &(struct archive_file){0});
+    buf_fini(&scan.record);
     buf_fini(&bytes);
     buf_fini(&again);
 }
@@ -322,9 +365,10 @@ static void check_struct(slice_t input)
 }
 
 static const struct fuzz_case CASES[] = {
-    {'b', check_backup}, {'f', check_small_files},   {'m', check_cluster_meta}, {'s', check_snapshot},
-    {'c', check_chunk},  {'g', check_group_records}, {'p', check_msgpack},      {'j', check_json},
-    {'t', check_struct}, {'x', check_tls_files},     {'a', check_authority},    {'h', check_handshake},
+    {'b', check_backup},  {'f', check_small_files},   {'m', check_cluster_meta}, {'s', check_snapshot},
+    {'c', check_chunk},   {'g', check_group_records}, {'p', check_msgpack},      {'j', check_json},
+    {'t', check_struct},  {'x', check_tls_files},     {'a', check_authority},    {'h', check_handshake},
+    {'A', check_segment},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -2,6 +2,7 @@
 one_node_lib = static_library('one_node', files('one_node.c'), dependencies : [nodes_dep, storage_dep])
 foreach t : [
   'access',
+  'archive_holds',
   'audit',
   'bad_input',
   'bootstrap',

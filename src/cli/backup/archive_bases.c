@@ -175,7 +175,7 @@ bool archive_bases_publish(struct archive_bases *b)
     }
     b->state = BASES_IDLE;
     archive_name(&base, name);
-    if (b->job.chain != w->head.chain || renameat(w->dir, DOWNLOAD_NAME, w->dir, name) < 0) {
+    if (w->needs_chain || b->job.chain != w->head.chain || renameat(w->dir, DOWNLOAD_NAME, w->dir, name) < 0) {
         unlinkat(w->dir, DOWNLOAD_NAME, 0);
         retry_later(b);
         return false;

@@ -53,6 +53,7 @@ static bool interrupt(struct archiver *a, int code, slice_t why)
         a->next_warning_ms = now_ms() + WARNING_INTERVAL_MS;
     }
     a->interrupted = true;
+    a->missing_since_ms = code == CLI_FAILED ? a->missing_since_ms : 0;
     a->failure = code;
     return false;
 }
@@ -321,14 +322,21 @@ static bool run_round(struct archiver *a)
 {
     a->failure = CLI_OK;
     a->load = 0;
+    if (archive_writer_is_displaced(&a->writer)) {
+        fprintf(a->c->err, "synaxis: backup: %s was moved or deleted: start the archiver again\n", a->writer.path);
+        return give_up(a, CLI_IO);
+    }
     if (a->trusted_wall_ms != 0 && queue_stop == 0) {
         archive_bases_poll(&a->bases, a->trusted_wall_ms);
     }
     /* Entries are shipped on time even if no mark follows them, as when the cluster is lost. */
-    if (a->interrupted && a->writer.has_marked_entries && !archive_writer_close_segment(&a->writer)) {
-        return write_failed(a);
+    if (a->interrupted && a->writer.has_marked_entries) {
+        archive_writer_close_segment(&a->writer); /* The next write repeats and reports a failure. */
     }
     if (!choose_target(a) || ((a->writer.needs_chain || history_was_rewound(a)) && !begin_chain(a))) {
+        return false;
+    }
+    if (now_ms() >= a->hold_due_ms && !renew_hold(a)) {
         return false;
     }
     prefetch(a);

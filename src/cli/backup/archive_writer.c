@@ -7,11 +7,14 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define LOCK_NAME "archive.lock"
 
 /* Only closed segments are shipped, so these times trade a remote standby's lag against the number of files. */
 enum { BUSY_SEGMENT_MS = 5000, IDLE_SEGMENT_MS = 60000, SEGMENT_BYTES = 64 * 1024 * 1024 };
@@ -131,7 +134,7 @@ bool archive_writer_open(struct archive_writer *w, const char *path)
         return failed(w, "create");
     }
     w->dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    w->lock = w->dir < 0 ? -1 : openat(w->dir, "archive.lock", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    w->lock = w->dir < 0 ? -1 : openat(w->dir, LOCK_NAME, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (w->lock < 0) {
         return failed(w, "write");
     }
@@ -154,6 +157,14 @@ void archive_writer_fini(struct archive_writer *w)
         }
     }
     buf_fini(&w->record);
+}
+
+bool archive_writer_is_displaced(const struct archive_writer *w)
+{
+    char path[PATH_MAX + sizeof LOCK_NAME];
+    struct stat named, locked;
+    snprintf(path, sizeof path, "%s/" LOCK_NAME, w->path);
+    return stat(path, &named) < 0 ? errno == ENOENT : fstat(w->lock, &locked) == 0 && named.st_ino != locked.st_ino;
 }
 
 static bool append(struct archive_writer *w, slice_t bytes)

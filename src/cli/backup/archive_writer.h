@@ -31,6 +31,9 @@ bool archive_each_file(int dir, void (*visit)(void *arg, const struct archive_fi
 bool archive_writer_open(struct archive_writer *w, const char *path);
 void archive_writer_fini(struct archive_writer *w);
 
+/* Returns true if the path no longer leads to the directory that this writer has locked. */
+bool archive_writer_is_displaced(const struct archive_writer *w);
+
 /* Starts a segment at this mark that does not continue the previous one. */
 bool archive_writer_begin_chain(struct archive_writer *w, const struct archive_mark *mark);
 
