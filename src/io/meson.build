@@ -53,7 +53,7 @@ io_files = files(
   'offline/offline_node.c',
   'offline/rescue_directory.c',
   'offline/reseed_common.c',
-  'offline/restore.c',
+  'offline/restore.c', 'offline/restore_shards.c',
   'offline/restore_backup.c',
   'offline/staged_store.c',
   'offline/standby_files.c',

@@ -4,11 +4,13 @@
 
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
+#include "io/offline/restore_shards.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/keyspace_layout.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/recovery/reseed.h"
+#include "nodes/base_node/recovery/reshard.h"
 #include "utils/hash.h"
 
 #include <sys/stat.h>
@@ -80,12 +82,14 @@ static int prepare_pbft(struct restore *r)
 static int prepare_options(struct restore *r)
 {
     slice_t created = buf_slice(&r->base.creation_settings);
-    if (!config_adopt_fixed(&r->config, created, r->error) ||
+    if ((r->opt.shards != 0 && restore_plan_shards(r, &created) != 0) ||
+        !config_adopt_fixed(&r->config, created, r->error) ||
         !config_adopt_fixed(&r->config, layout_streams_line(created), r->error) ||
         !config_adopt_fixed(&r->config, keyspace_layout_line(created), r->error)) {
         return EXIT_USAGE;
     }
-    if (config_number(&r->config, SETTING_GROUPS) != r->base.groups || (is_pbft(r) && r->base.groups != 1)) {
+    if ((r->opt.shards == 0 && config_number(&r->config, SETTING_GROUPS) != r->base.groups) ||
+        (is_pbft(r) && r->base.groups != 1)) {
         buf_printf(r->error, "%s, offset 0: the number of groups contradicts the cluster's settings", r->base.name);
         return EXIT_DATA;
     }
@@ -122,10 +126,11 @@ static int create_node(struct restore *r, uint64_t pbft_index)
     staged_store_close(&r->staged);
     int code = open_store(r);
     if (code == 0) {
-        r->node_options.node_uuid = r->staged.recovered.node_uuid;
-        r->node_options.incarnation = r->staged.recovered.incarnation;
-        r->node_options.log_blocks = r->staged.recovered.blocks;
-        r->node = node_new(&r->node_options, &r->staged.recovered, 1, begin_ms(r));
+        struct node_options *o = restore_splits(r) ? &r->old_options : &r->node_options;
+        o->node_uuid = r->staged.recovered.node_uuid;
+        o->incarnation = r->staged.recovered.incarnation;
+        o->log_blocks = r->staged.recovered.blocks;
+        r->node = node_new(o, &r->staged.recovered, 1, begin_ms(r));
         node_reseed_begin(r->node, pbft_index);
     }
     return code;
@@ -133,7 +138,11 @@ static int create_node(struct restore *r, uint64_t pbft_index)
 
 static int load_raft(struct restore *r)
 {
-    int code = backup_reader_import(&r->base, r->staged.store, r->plan.needs);
+    bool wanted[NODE_GROUPS_MAX] = {0};
+    for (uint32_t g = 0; g < r->node_options.groups; g++) {
+        wanted[restore_splits(r) ? reshard_parent(&r->node_options, g) : g] |= r->plan.needs[g];
+    }
+    int code = backup_reader_import(&r->base, r->staged.store, wanted);
     code = code == 0 ? create_node(r, 0) : code;
     return code == 0 ? reseed_exit_code(node_restore(r->node, r->staged.store, &r->staged.recovered, r->error)) : code;
 }
@@ -172,6 +181,10 @@ static void print_result(const struct restore *r)
     reseed_format_time(r->complete_ms, made);
     buf_printf(r->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&r->config)->name,
                (int)r->base.members.len, (const char *)r->base.members.ptr, made);
+    if (restore_splits(r)) {
+        buf_printf(r->report, "database 0 now has %u shards, and the cluster has %u groups\n", r->opt.shards,
+                   r->node_options.groups);
+    }
     if (!r->opt.every_node) {
         reseed_print_next_steps(&r->config, r->report);
         return;
@@ -205,11 +218,12 @@ int restore_finish(struct restore *r)
                          .awaits_replicas = r->from_archive,
                          .lock_pause_ms = r->opt.lock_pause_ms,
                          .backup_time_ms = r->newest_ms,
-                         .disk = r->node_options.node_uuid,
+                         .disk = r->staged.recovered.node_uuid,
                          .from = r->staged.store};
     uint64_t applied = node_reseed_highest_index(r->node);
     uint64_t highest = applied > r->base.highest ? applied : r->base.highest;
     int code = reseed_first_index(begin_ms(r), r->newest_ms, highest, &job.index, r->error);
+    code = code == 0 && restore_splits(r) ? restore_split(r, begin_ms(r)) : code;
     code = code == 0 ? reseed_exit_code(node_reseed(r->node, &job, r->staged.store, r->error)) : code;
     code = code == 0 ? reseed_exit_code(staged_store_finish(&r->staged, true, r->error)) : code;
     if (code == 0) {
@@ -223,4 +237,6 @@ void restore_close(struct restore *r)
     unload(r);
     staged_store_finish(&r->staged, false, r->error);
     config_fini(&r->config);
+    config_fini(&r->old_config);
+    buf_fini(&r->new_settings);
 }

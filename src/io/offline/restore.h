@@ -20,6 +20,10 @@ struct restore {
     struct backup_reader base;
     struct node_options node_options;
     struct seed_plan plan;
+    /* With --shards: the old cluster's settings, under which `node` runs until restore_finish, and the new one's. */
+    struct config old_config;
+    struct node_options old_options;
+    struct buf new_settings;
     struct node_keys keys; /* PBFT only. It has no keys, and computes digests. */
     struct staged_store staged;
     /* The restored state. With opt.every_node, only the groups that this node needs are `hosted`. */

@@ -96,12 +96,12 @@ static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_ent
 /* Replays all groups in a single pass over the log, because the log may be as large as their whole state. */
 static void replay(struct restoring *r, const struct store_recovery *rec)
 {
-    uint32_t groups = r->n->opt.groups;
+    uint32_t groups = rec->n_groups; /* Before a resharding, the store has more groups than the node. */
     uint64_t *from = xcalloc(groups, sizeof *from), *upto = xcalloc(groups, sizeof *upto);
     for (uint32_t i = 0; i < groups; i++) {
         const struct store_group *sg = &rec->groups[i];
         from[i] = sg->snapshot_index + 1;
-        upto[i] = r->n->groups[i].hosted && sg->first_index > 0 ? sg->first_index - 1 : 0;
+        upto[i] = i < r->n->opt.groups && r->n->groups[i].hosted && sg->first_index > 0 ? sg->first_index - 1 : 0;
     }
     struct log_receiver to = {on_entries, r};
     enum store_status st = store_log_replay(r->s, from, upto, &to);
