@@ -199,7 +199,7 @@ static void run_seed(uint64_t seed)
 {
     struct client clients[FOUR][2] = {0};
     struct prng random;
-    prng_seed(&random, seed);
+    prng_init(&random, seed);
     start(seed % 3 == 0);
     int victim = seed % 4 == 0 ? follower : leader;
     uint64_t fault_ms = 400 + prng_u64(&random) % (seed % 2 ? 40 : 500) * STEP_MS, digest = 0;

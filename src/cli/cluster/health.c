@@ -148,14 +148,14 @@ static void add_pending_upgrade(const struct view *view, struct buf *summary)
     }
 }
 
-/* Appends `text` with the first value of an INFO field that is not `usual`. Returns true if there is one. */
-static bool add_unusual(const struct view *view, const char *field, const char *usual, const char *text,
-                        struct buf *summary)
+/* Returns true if the cluster is sealed. A node that is cut off may not know that a switch was abandoned. */
+static bool add_switch(const struct view *view, struct buf *summary)
 {
     for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
-        slice_t value = m->state == NODE_UP && m->report != NULL ? node_report_info(m->report, field) : SLICE_NONE;
-        if (value.len > 0 && !slice_eq(value, slice_str(usual))) {
-            buf_printf(summary, "; %s %.*s", text, (int)value.len, (const char *)value.ptr);
+        bool is_current = m->state == NODE_UP && m->report != NULL;
+        slice_t state = is_current ? node_report_info(m->report, "switch_state") : SLICE_NONE;
+        if (state.len > 0 && !slice_eq(state, SLICE_LIT("none"))) {
+            buf_printf(summary, "; a switch refuses all clients (%.*s)", (int)state.len, (const char *)state.ptr);
             return true;
         }
     }
@@ -184,8 +184,7 @@ enum health view_health(const struct view *view, struct buf *summary)
     if (p.count > PROBLEMS_SHOWN) {
         buf_printf(summary, "; and %u more", p.count - PROBLEMS_SHOWN);
     }
-    bool is_sealed = add_unusual(view, "switch_state", "none", "clients are refused, because a switch is", summary);
-    add_unusual(view, "lock_pause_seconds", "0", "seconds until locks are granted:", summary);
+    bool is_sealed = add_switch(view, summary);
     add_pending_upgrade(view, summary);
     buf_fini(&p.shown);
     buf_fini(&p.rest);
