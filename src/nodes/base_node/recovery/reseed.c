@@ -315,6 +315,7 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
     check_can_continue(&r, &n->groups[0], reseed->index);
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         if (!reseed_seeds(reseed, i)) {
+            log_put_hard_state(&records, i, 0, 0, STORE_ENDED);
             record_failure(&r, store_drop(to, i), to);
         } else if (consensus_is_bft(n->opt.protocol)) {
             reseed_pbft_group(&r, &n->groups[i], reseed->index, &records);
@@ -325,7 +326,7 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
             record_failure(&r, store_backlog_keep(to, i, NULL, 0), to);
         }
     }
-    if (r.st == STORE_OK && records.len > 0) {
+    if (r.st == STORE_OK) {
         r.st = store_append(to, buf_slice(&records));
         r.st = r.st == STORE_OK ? store_sync(to) : r.st;
         buf_append_str(error, r.st == STORE_OK ? "" : store_error(to, STORE_LOG));
