@@ -46,6 +46,7 @@ fuzz_targets = {
   'replication_stream' : [cli_dep, wraps['replication_stream']],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [communication_dep, utils_dep, jansson_dep],
+  'script_rules' : [nodes_dep],
   'scripts' : [fake_host_dep],
   'service_requests' : [fuzz_node_dep],
   'snapshot_load' : [storage_dep],

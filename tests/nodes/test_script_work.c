@@ -151,6 +151,7 @@ static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
 {
     (void)state;
     begin(low_ceiling);
+    one_ask(&o, 1, "SCRIPT DENY e0e1f9fabfc9d4800c877a703b823ac0578ff8db");
     one_ask(&o, 1, "EVAL \"while true do end\" 0");
     one_run(&o, 100);
     uint32_t restraining = 0;
@@ -163,6 +164,7 @@ static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
         assert_true(ENGINE_MACHINE.restore_piece(copy, id, buf_slice(&piece)) && ENGINE_MACHINE.restore_end(copy));
         assert_int_equal(copy->ceiling.chosen.work_ms, o.options.work_ceiling_ms);
         assert_int_equal(ENGINE_MACHINE.digest(copy), ENGINE_MACHINE.digest(m));
+        assert_int_equal(copy->ceiling.rules.n_denied, 1);
         restraining += runaways_exist(&copy->ceiling, copy->now_ms);
         ENGINE_MACHINE.free(copy);
         buf_fini(&piece);
@@ -189,6 +191,24 @@ static void test_a_persistent_runaway_is_refused_for_longer(void **state)
     }
 }
 
+static void low_ceiling_of_version_9(struct node_options *n)
+{
+    n->work_ceiling_ms = 10;
+    n->version_max = FEATURE_SCRIPT_CONTROL - 1;
+}
+
+static void test_version_9_keeps_its_charges_and_has_no_rules(void **state)
+{
+    (void)state;
+    begin(low_ceiling_of_version_9);
+    one_send(&o, 1, "EVAL \"for i = 1, 50000 do math.sin(0) end return 1\" 0\r\n");
+    one_run(&o, 1000);
+    assert_string_equal(one_take(&o, 1), ":1\r\n");
+    assert_non_null(strstr(one_ask(&o, 1, "SCRIPT DENIED"), "-LOADING"));
+    assert_non_null(strstr(one_ask(&o, 1, "CONFIG SET work-ceiling 20"), "-LOADING"));
+    one_stop(&o);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +217,7 @@ int main(void)
         cmocka_unit_test(test_compiling_is_spread_over_turns),
         cmocka_unit_test(test_a_persistent_runaway_is_refused_for_longer),
         cmocka_unit_test(test_a_snapshot_holds_the_ceiling_and_its_restraints),
+        cmocka_unit_test(test_version_9_keeps_its_charges_and_has_no_rules),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
