@@ -474,10 +474,11 @@ static void pause_until(uint64_t at_ms)
     }
 }
 
-/* Returns true if the node cannot reach a majority and the client has another address, whose node may. */
+/* Returns true if the node cannot reach a majority and the client has another address, whose node may. A sealed node is always left, because its
+ * host name may stand for the new cluster by now. */
 static bool should_ask_another(const struct resp_client *c, slice_t reply)
 {
-    return c->n_endpoints > 1 && resp_lacks_quorum(reply);
+    return (c->n_endpoints > 1 && resp_lacks_quorum(reply)) || slice_ieq(resp_error_word(reply), "SEALED");
 }
 
 void resp_client_leave(struct resp_client *c)

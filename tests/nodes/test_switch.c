@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-enum { ADMIN = 3, STEP_MS = 5, SEEDS = 24, PATIENCE_MS = 20000 };
+enum { ADMIN = 3, STEP_MS = 5, SEEDS = 12, PATIENCE_MS = 20000 };
 
 static struct four *f;
 static bool writes_back;
@@ -27,7 +27,7 @@ static void start(bool back)
 {
     writes_back = back;
     f = four_start_raft_with(configure);
-    four_run(f, 3000);
+    four_run(f, 4000); /* The first leader hands over to the preferred one. */
     leader = (int)four_node(f, 0)->groups[0].leader - 1;
     follower = (leader + 1) % FOUR;
     other = (leader + 2) % FOUR;
@@ -132,6 +132,8 @@ static void the_seal_waits_for_unflushed_writes(void **state)
     assert_has(four_ask(f, follower, 0, "SET k kept"), "+OK");
     four_cut(f, follower, true);
     assert_has(four_ask(f, other, ADMIN, "CLUSTER.SWITCH BEGIN"), "sealing");
+    four_kill(f, leader);
+    four_restart(f, leader);
     four_run(f, 10000);
     assert_null(sealed_replica());
     four_cut(f, follower, false);

@@ -226,7 +226,8 @@ void home_left(struct home *h, node_id_t node)
 /* A home that begins without it waits for no lease of it: there must be none, of this home or an earlier one. */
 static uint64_t forget_at(const struct home *h, const struct holder *o)
 {
-    bool late = h->o.back && h->o.unholds && !h->active && !o->reported;
+    /* While leases are suspended nobody reads, so a silent holder's writes can still be waited for. */
+    bool late = h->o.back && h->o.unholds && !h->active && !o->reported && !h->suspended;
     if (!o->held || !(late || o->leaves)) {
         return UINT64_MAX;
     }
