@@ -88,6 +88,11 @@ static uint64_t term_at(const struct replay *g, uint64_t index)
     return le64_get(g->run.ptr + g->at[index - g->base - 1]);
 }
 
+bool replay_holds(const struct replay *g, uint64_t index, uint64_t term)
+{
+    return index > g->base && index <= replay_last(g) && term_at(g, index) == term;
+}
+
 static void restart_after(struct replay *g, uint64_t index)
 {
     g->count = 0;

@@ -36,4 +36,7 @@ const char *replay_join_snapshot(struct replay *g, uint64_t index, uint64_t term
 void replay_restart(struct replay *g, uint64_t index, uint64_t term);
 static inline uint64_t replay_last(const struct replay *g) { return g->base + g->count; }
 
+/* Returns true if the entry at `index` is held, and has this term. */
+bool replay_holds(const struct replay *g, uint64_t index, uint64_t term);
+
 #endif

@@ -79,6 +79,10 @@ static bool apply_record(struct log_reader *r, const struct log_record *rec, uin
     }
     bool ours = block > r->ended_block || (block == r->ended_block && r->begun),
          old = rec->type == LOG_SNAPSHOT_MARK && rec->index <= r->held.mark_index;
+    /* A start also logs a mark for the node's own snapshot. An archive may still need the entries before it. */
+    if (ours && rec->type == LOG_SNAPSHOT_MARK && replay_holds(&r->held, rec->index, rec->term)) {
+        return true;
+    }
     return !ours || old || rec->type == LOG_NOTES || replay_apply(&r->held, rec, false) == NULL;
 }
 
