@@ -6,6 +6,7 @@
 #include "nodes/doors/server/cmd_switch.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
+#include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/received_batch.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_switch.h"
@@ -15,7 +16,8 @@
 static bool step_passes(const struct step *s)
 {
     if (s->kind == STEP_COMMAND) {
-        return slice_eq(s->few[0], SLICE_LIT("EVICTION.CHANGE")) || slice_eq(s->few[0], SLICE_LIT("EVICTION.COPY"));
+        return slice_eq(s->few[0], SLICE_LIT("EVICTION.CHANGE")) || slice_eq(s->few[0], SLICE_LIT("EVICTION.COPY")) ||
+               slice_eq(s->few[0], SLICE_LIT(CEILING_RULES_NAME));
     }
     return s->kind == STEP_HANDOVER && s->bytes.len > 0 && s->bytes.ptr[0] != HANDOVER_POP;
 }
@@ -23,7 +25,7 @@ static bool step_passes(const struct step *s)
 static bool batch_passes(const struct node_group *g, slice_t payload)
 {
     struct received_batch in;
-    if (is_wait_or_end_request(payload) || !batch_receive(g, g->cluster_version, batch_operation(payload), &in) ||
+    if (!batch_receive(g, g->cluster_version, batch_operation(payload), &in) ||
         in.b.flags & (BATCH_PART | BATCH_UPLOADED | BATCH_POPS)) {
         return false;
     }
@@ -54,7 +56,7 @@ bool services_pass_seal(const struct node_group *g, bool is_read, slice_t payloa
         return is_read ? kind == CACHE_QUERY_VOUCH
                        : kind == CACHE_ENTRY_FLUSH || kind == CACHE_ENTRY_FENCE || kind == CACHE_ENTRY_UNHOLD;
     case SERVICE_ENGINE:
-        return is_read ? is_wait_or_end_request(payload) : batch_passes(g, payload);
+        return is_wait_or_end_request(payload) ? is_read : batch_passes(g, payload);
     default:
         return false;
     }

@@ -1,4 +1,4 @@
-"""Tests what clients and administrators see of a cluster that is sealed for a switch."""
+"""Tests what clients and administrators see of a cluster that is sealed for a switch, or promoted after a disaster."""
 import contextlib
 import json
 import os
@@ -7,16 +7,19 @@ import threading
 from command_table import all_calls
 from harness import RETRY_WORDS, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
 from resp import RespError, as_map, encode
+from support.archiver import Archiver
 from support.backups import back_up, restore, tool
 from support.blocking import wait_blocked
 from support.gateways import behind_gateways
+from test_replay import Standby
 
 # These are all the commands that may succeed in a sealed cluster, apart from subcommands that print help.
 WITHOUT_DATA = set("""
 acl auth cache.stats client cluster cluster.backup cluster.groups cluster.nodes cluster.rebalance cluster.switch
 cluster.transfer cluster.upgrade command config discard echo hello info latency lock.unwatch memory|doctor
 memory|malloc-stats memory|purge memory|stats module monitor multi ping pubsub punsubscribe quit reset role select
-sentinel slowlog sunsubscribe time unsubscribe unwatch wait waitaof""".split())
+script|allow script|denied script|deny sentinel slowlog sunsubscribe time unsubscribe unwatch wait waitaof""".split())
+DISRUPTIVE = {'acl|setuser', 'acl|deluser', 'client|kill', 'client|pause', 'cluster.add', 'shutdown'}
 BLOCKING = [['BLPOP', 'list', 0], ['BLMOVE', '{l}1', '{l}2', 'LEFT', 'LEFT', 0], ['XREAD', 'BLOCK', 0, 'STREAMS', 's', '$'],
             ['XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>'], ['QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 600000],
             ['LOCK.ACQUIRE', 'held', 'EXCLUSIVE', 'WAIT', 600000], ['CACHE.LEASE', 'missing', 'WAIT', 60000]]
@@ -63,7 +66,7 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
     with started(1, 1) as (cluster, gateway), contextlib.ExitStack() as stack:
         nodes = [cluster.nodes[0], gateway]
         client = stack.enter_context(nodes[0].client())
-        calls = [call for call in all_calls(client) if call.name not in ('shutdown', 'cluster.add', 'client|kill', 'client|pause')]
+        calls = [call for call in all_calls(client) if call.name not in DISRUPTIVE]
         lock = acquire(client, 'held', 'TTL', 600000)
         for words in (['SET', 'k', 'v'], ['GET', 'k'], ['QUEUE.CREATE', 't'], ['XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM'],
                       ['CACHE.LEASE', 'missing', 'FILL', 600000]):
@@ -83,10 +86,12 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
         for node in nodes:
             served = {name for name in served_calls(node, calls) if not {name, *name.split('|')} & {'help', *WITHOUT_DATA}}
             assert not served, served
-            for request in (['GET', '/cache/k'], ['PUT', '/cache/k', {'value': 'w'}], ['GET', '/locks'], ['GET', '/topics']):
+            for request in (['GET', '/cache/k'], ['POST', '/session', {}], ['GET', '/locks'], ['GET', '/topics']):
                 status, body = node.request(*request)[:2]
                 assert status == 503 and 'SEALED' in str(body), (request, body)
         assert client.cmd('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru') == 'OK'
+        client.cmd('SCRIPT', 'DENY', 'b' * 40)
+        assert 'b' * 40 in client.cmd('SCRIPT', 'DENIED')
         assert 'switch_state:sealed' in client.cmd('INFO') and '(sealed)' in run(cluster, 'status', '--check', code=2)
         assert switch(cluster, '--abandon')['state'] == 'none'
         wait_sealed(nodes, 0)
@@ -162,3 +167,38 @@ def test_the_cluster_finishes_an_interrupted_step():
         wait_sealed(cluster.nodes, 0)
         for node in cluster.nodes:
             assert ask(node, 'FLUSHALL') == 'OK'
+
+
+def promote(archive, cluster, pause):
+    with Standby(archive.path, cluster.nodes[0]) as standby:
+        standby.reach(archive.catch_up())
+        standby.promote('--old-cluster-stopped', '--lock-pause', pause)
+    cluster.start()
+
+
+def check_no_lock_is_granted(client, session, held):
+    expect_error('NOSESSION', retry, client.cmd, 'SESSION.KEEPALIVE', session)
+    for name, lock in held.items():
+        expect_error('STALE', retry, client.cmd, 'LOCK.RENEW', name, lock['lock_id'], 600000)
+        expect_error('STALE', retry, client.cmd, 'LOCK.CONVERT', name, lock['lock_id'], 'SHARED')
+        expect_error('LOCKED', retry, acquire, client, name, 'OWNER', 'ann')
+        expect_error('LOCKED', retry, acquire, client, name + 'free')
+    expect_error('LOCKED', retry, client.cmd, 'EVAL', "return redis.call('LOCK.ACQUIRE', KEYS[1], 'SHARED', 'OWNER', 'bob')", 1, '{s}')
+
+
+def test_a_promotion_after_a_disaster_pauses_lock_grants():
+    with started(0, 1, sharded=True) as (old,), Archiver(old) as archive, old.nodes[0].client() as client:
+        session = client.cmd('SESSION.CREATE', 'TTL', 600000)
+        held = {f'{{{i}}}': acquire(client, f'{{{i}}}', 'OWNER', 'ann', 'SESSION', session) for i in range(4)}
+        with Cluster(1, start=False) as new:
+            promote(archive, new, '1h')
+            new.nodes[0].kill()
+            new.start()
+            check_no_lock_is_granted(new.nodes[0].client(), session, held)
+            assert new.nodes[0].metric('synaxis_lock_pause_seconds') > 3000
+        with Cluster(3, start=False) as new:
+            promote(archive, new, '2s')
+            with new.nodes[1].client(timeout=90) as waiter:
+                for name, lock in held.items():
+                    assert retry(acquire, waiter, name + 'free', 'OWNER', 'bob', 'WAIT', 60000)['token'] > lock['token']
+                    assert 'ann (unconfirmed)' in expect_error('LOCKED', retry, acquire, waiter, name, 'OWNER', 'ann')
