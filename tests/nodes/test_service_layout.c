@@ -252,9 +252,35 @@ static void a_node_with_all_services_announces_no_layout(void **state)
     one_stop(&o);
 }
 
+static void the_shards_of_a_formerly_single_keyspace_are_balanced(void **state)
+{
+    struct service_layout s;
+    struct layout_node nodes[6];
+    uint32_t ring[11 * 3] = {0}, rows[11 * 3] = {0}, again[11 * 3] = {0}, replicas[7] = {0}, led[7] = {0};
+    (void)state;
+    for (uint32_t i = 0; i < 6; i++) {
+        nodes[i] = (struct layout_node){.id = i + 1, .services = layout_all_services()};
+    }
+    assert_true(layout_parse(SLICE_LIT("NODE_TYPES=all;shards=1>6\n"), 11, &s));
+    layout_place(&s, nodes, 6, 128, 11, 3, ring);
+    layout_balance(&s, nodes, 6, &(struct replica_table){11, 3, ring}, &(struct replica_table){11, 3, rows});
+    for (uint32_t i = 0; i < 11 * 3; i++) {
+        bool is_shard = i / 3 == 0 || i / 3 >= 6;
+        replicas[rows[i]] += is_shard;
+        led[rows[i]] += is_shard && i % 3 == 0;
+    }
+    for (uint32_t id = 1; id <= 6; id++) {
+        assert_int_equal(replicas[id], 3);
+        assert_int_equal(led[id], 1);
+    }
+    layout_balance(&s, nodes, 6, &(struct replica_table){11, 3, rows}, &(struct replica_table){11, 3, again});
+    assert_memory_equal(rows, again, sizeof rows);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_shards_of_a_formerly_single_keyspace_are_balanced),
         cmocka_unit_test(service_names_match_the_setting),
         cmocka_unit_test(groups_are_divided_in_proportion),
         cmocka_unit_test(a_line_is_read_as_it_was_written),

@@ -7,6 +7,7 @@
 
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
@@ -343,9 +344,37 @@ static struct replica_table table_part(const struct replica_table *t, struct gro
     return (struct replica_table){groups.count, t->width, &t->rows[(size_t)groups.first * t->width]};
 }
 
+static void swap_with_first_row(const struct replica_table *t, uint32_t group)
+{
+    for (uint32_t i = 0, *row = &t->rows[(size_t)group * t->width]; i < t->width; i++) {
+        uint32_t id = row[i];
+        row[i] = t->rows[i];
+        t->rows[i] = id;
+    }
+}
+
+/* In a cluster that began with KEYSPACE=single, the groups 1 to `last` are not shards, and may be almost empty. The
+ * shards are therefore balanced as a class of their own, for which group 0 is moved next to the appended groups. */
+static void balance_shards_apart(uint32_t last, const struct layout_node *nodes, uint32_t n,
+                                 const struct replica_table *before, struct replica_table *out)
+{
+    const struct service_layout apart = {.n_classes = 2,
+                                         .classes = {{.groups = {0, last}}, {.groups = {last, out->groups - last}}}};
+    size_t bytes = (size_t)before->groups * before->width * sizeof *before->rows;
+    struct replica_table from = {before->groups, before->width, memcpy(xmalloc(bytes), before->rows, bytes)};
+    swap_with_first_row(&from, last);
+    layout_balance(&apart, nodes, n, &from, out);
+    swap_with_first_row(out, last);
+    free(from.rows);
+}
+
 void layout_balance(const struct service_layout *s, const struct layout_node *nodes, uint32_t n,
                     const struct replica_table *before, struct replica_table *out)
 {
+    if (s->splits.original_groups > s->splits.shards[0]) {
+        balance_shards_apart(s->splits.original_groups - 1, nodes, n, before, out);
+        return;
+    }
     const struct layout_class all = {.groups = {0, out->groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
     uint32_t ids[NODE_MEMBERS_MAX] = {0}, zones[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
