@@ -42,6 +42,8 @@ void restored_duty(struct node *n)
     if (r->quiet_checks >= QUIET_CHECKS && next != r->phase) {
         r->phase = next;
         cluster_meta_mark_dirty(n);
+    }
+    if (r->quiet_checks == QUIET_CHECKS) {
         node_log(n, LOG_INFO, ABOUT(BOOTSTRAP), "the restored groups of this node have all their replicas");
     }
 }
