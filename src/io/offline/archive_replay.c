@@ -195,7 +195,8 @@ enum replay_result archive_replay_step(struct archive_replay *p, uint64_t until_
         drop_state(p);
         return REPLAY_STUCK;
     }
-    if (p->step.restorable) {
+    /* An idle cluster's earlier marks may match the base too, but --until would not find the base for them. */
+    if (p->step.restorable && (p->reached_ms != 0 || p->step.mark->wall_ms >= p->base_ms)) {
         reach_mark(p);
         p->has_seen_uncommitted_mark |= p->switched.phase != SWITCH_COMMITTED;
     }

@@ -192,6 +192,10 @@ static int prepare_after_disaster(struct archive_standby *s, const struct promot
                    instant_text(p->reached_ms).text, reseed_wall_ms() / 1000);
         return EXIT_USAGE;
     }
+    if (code == 0 && p->switched.phase == SWITCH_SEALED) {
+        buf_append_str(r->report, "warning: the archive ends during a switch; if that has promoted another standby, "
+                                  "do not start this one\n");
+    }
     r->newest_ms = p->reached_ms;
     r->opt.cluster_time = request->cluster_time;
     r->opt.lock_pause_ms = request->lock_pause_ms != UINT64_MAX ? request->lock_pause_ms : r->node_options.lock_ttl_ms;

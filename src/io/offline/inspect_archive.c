@@ -67,8 +67,8 @@ static void drop_oldest_deletions(struct survey *s, uint32_t count)
 static void add_deletion(struct survey *s, const struct deletion_note *note, uint32_t group, uint64_t mark_ms)
 {
     struct deletion *same = NULL;
-    uint64_t bit = UINT64_C(1) << group % 64;
-    for (uint32_t i = s->n_deletions; i-- > 0 && s->deletions[i].after_ms + SAME_FLUSH_MS >= mark_ms;) {
+    uint64_t bit = UINT64_C(1) << group % 64, earliest_ms = s->until_ms != 0 ? s->until_ms : mark_ms;
+    for (uint32_t i = s->n_deletions; i-- > 0 && s->deletions[i].after_ms + SAME_FLUSH_MS >= earliest_ms;) {
         struct deletion *d = &s->deletions[i];
         if (d->kind == note->kind && d->database == note->database && slice_eq(buf_slice(&d->topic), note->topic) &&
             (d->kind == DELETION_UNKNOWN || (d->groups[group / 64] & bit) == 0)) {

@@ -21,6 +21,9 @@
 enum { EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 enum { MESSAGE_BYTES = 16 * 1024, REQUEST_WAIT_MS = 5000 };
 
+/* The standby locks these bytes of STANDBY_FILE: one at once, and one when the files of its last run are replaced. */
+enum { BYTE_STARTED, BYTE_RUNNING };
+
 #define STATUS_FILE STANDBY_FILE ".status"
 #define NEW_STATUS_FILE STANDBY_FILE ".new"
 #define SOCKET_FILE STANDBY_FILE ".socket"
@@ -43,6 +46,11 @@ static struct sockaddr_un socket_address(int dir)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" SOCKET_FILE, dir);
     return address;
+}
+
+static bool lock_byte(int fd, off_t byte)
+{
+    return fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK, .l_start = byte, .l_len = 1}) == 0;
 }
 
 /* The number must survive a crash, because a switch may already have been committed to it. */
@@ -73,11 +81,11 @@ int standby_files_open(struct standby_files *f, const char *data_dir, uint64_t *
         return EXIT_DATA;
     }
     f->lock = f->dir >= 0 ? openat(f->dir, STANDBY_FILE, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600) : -1;
-    if (f->lock >= 0 && fcntl(f->lock, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK}) != 0) {
+    if (f->lock >= 0 && !lock_byte(f->lock, BYTE_STARTED)) {
         buf_printf(error, "another standby is running in %s", data_dir);
         return EXIT_UNAVAILABLE;
     }
-    if (f->lock < 0 || !keep_number(f, number) || !listen_for_requests(f)) {
+    if (f->lock < 0 || !keep_number(f, number) || !listen_for_requests(f) || !lock_byte(f->lock, BYTE_RUNNING)) {
         buf_printf(error, "cannot write in the data directory %s: %s", data_dir, strerror(errno));
         return EXIT_IO;
     }
@@ -140,7 +148,7 @@ bool standby_owns(const char *data_dir)
 
 static bool is_running(int dir)
 {
-    struct flock lock = {.l_type = F_RDLCK};
+    struct flock lock = {.l_type = F_RDLCK, .l_start = BYTE_RUNNING, .l_len = 1};
     int fd = dir >= 0 ? openat(dir, STANDBY_FILE, O_RDONLY | O_CLOEXEC) : -1;
     bool running = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
     close_if_open(fd);
