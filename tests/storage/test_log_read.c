@@ -260,11 +260,35 @@ static void test_trimmed_entries_cannot_be_read(void **state)
     files_mem_free(p.disk);
 }
 
+/* A mark with the term of the log's own entry confirms the entries before it. Any other mark replaces them. */
+static void test_entries_before_a_snapshot_mark(void **state)
+{
+    (void)state;
+    static struct play p;
+    for (uint64_t term = 1; term <= 2; term++) {
+        struct buf records = {0}, run = {0};
+        uint32_t n = 0;
+        p = (struct play){.disk = files_mem_new()};
+        p.store = open_empty(p.disk);
+        model_entries(&p.m, &records, 0, 1, 5, 1);
+        log_put_snapshot_mark(&records, 0, 5, term, true);
+        model_entries(&p.m, &records, 0, 6, 2, 2);
+        append_sync(p.store, &records);
+        assert_int_equal(store_log_read(p.store, 0, 2, 7, &run, &n), term == 1 ? STORE_OK : STORE_CORRUPT);
+        expect(&p, 0, 2, term == 1 ? 6 : 0, buf_slice(&run));
+        buf_fini(&records);
+        buf_fini(&run);
+        store_abandon(p.store);
+        files_mem_free(p.disk);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_committed_entries_come_back),
         cmocka_unit_test(test_trimmed_entries_cannot_be_read),
+        cmocka_unit_test(test_entries_before_a_snapshot_mark),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
