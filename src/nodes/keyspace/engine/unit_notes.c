@@ -52,7 +52,9 @@ void unit_notes_add_command(const struct command_context *c)
             argv[i] = c->db != 0 && i == c->cmd->names[0].first ? database_name(c->argv[i]) : c->argv[i];
             argv[i].len = argv[i].len < NOTE_ARGUMENT_BYTES ? argv[i].len : NOTE_ARGUMENT_BYTES;
         }
-        argv[argc - 1] = argc < c->argc ? SLICE_LIT("...") : argv[argc - 1];
+        if (argc < c->argc) {
+            argv[NOTE_ARGUMENTS - 1] = SLICE_LIT("...");
+        }
         add_note(c, argv, argc);
     }
 }
