@@ -1,6 +1,6 @@
 /* Tests the times that --until accepts and refuses. */
 #include "cli/backup/past_time.h"
-#include "utils/instant.h"
+#include "io/offline/instant.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

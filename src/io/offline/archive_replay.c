@@ -1,9 +1,9 @@
 /* Implements the replay of an archive (archive_replay.h). */
 #include "io/offline/archive_replay.h"
 
+#include "io/offline/instant.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/node_state.h"
-#include "utils/instant.h"
 
 #include <limits.h>
 #include <stdlib.h>

@@ -5,9 +5,9 @@
 #include "communication/resp_fields.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/data_owner.h"
+#include "io/offline/instant.h"
 #include "io/offline/reseed_common.h"
 #include "utils/hash.h"
-#include "utils/instant.h"
 
 #include <inttypes.h>
 #include <signal.h>

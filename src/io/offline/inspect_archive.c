@@ -3,9 +3,9 @@
 #include "io/offline/archive_replay.h"
 
 #include "communication/resp_fields.h"
+#include "io/offline/instant.h"
 #include "nodes/base_node/recovery/deletion_notes.h"
 #include "utils/array.h"
-#include "utils/instant.h"
 
 enum {
     EXIT_DATA = 65,

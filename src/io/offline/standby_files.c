@@ -4,10 +4,10 @@
 #include "io/offline/archive_standby.h"
 
 #include "communication/resp_fields.h"
+#include "io/offline/instant.h"
 #include "io/offline/reseed_common.h"
 #include "io/server.h"
 #include "utils/config.h"
-#include "utils/instant.h"
 
 #include <errno.h>
 #include <fcntl.h>

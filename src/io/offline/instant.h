@@ -1,6 +1,6 @@
 /* Formats Unix times. */
-#ifndef SYN_UTILS_INSTANT_H
-#define SYN_UTILS_INSTANT_H
+#ifndef SYN_IO_OFFLINE_INSTANT_H
+#define SYN_IO_OFFLINE_INSTANT_H
 
 #include <stdint.h>
 #include <stdio.h>
