@@ -137,6 +137,23 @@ def restored(machine):
     is_back(machine)
 
 
+def archived(machine):
+    """Runs the archiver's unit through a crash, and restores the archive to before a flush."""
+    archive = '/var/backups/synaxis/archive'
+    assert machine.says('systemctl is-enabled synaxis-archive')[1] == 'disabled'
+    assert machine.run('systemd-analyze verify --man=no synaxis-archive.service') == ''
+    machine.run('systemctl enable --now synaxis-archive')
+    machine.wait('a base', f'ls {archive}/base-*.backup')
+    machine.run('systemctl kill --signal=KILL synaxis-archive && redis-cli -p 7379 FLUSHALL')
+    machine.wait('the flush to be archived', f'synaxis inspect {archive} | grep FLUSHALL')
+    until = machine.run(f'synaxis inspect {archive} | grep FLUSHALL').split()[-1]
+    machine.run('systemctl stop synaxis-archive synaxis && rm -r /var/lib/synaxis/*')
+    machine.run(f'synaxis restore {archive} --until {until} --config /etc/synaxis/synaxis.conf && systemctl start synaxis synaxis-archive')
+    is_back(machine)
+    machine.wait("the refusal of the old cluster's directory", 'systemctl is-failed synaxis-archive')
+    machine.run('systemctl reset-failed synaxis-archive && systemctl disable synaxis-archive')
+
+
 def upgrade(machine, folder):
     """Upgrades the package. Local configuration changes must survive, and the service must be restarted."""
     machine.run('echo CACHE_SIZE=32mb >>/etc/synaxis/synaxis.conf; chmod 600 /etc/synaxis/synaxis.conf; chown synaxis /etc/synaxis/synaxis.conf')
@@ -189,6 +206,7 @@ def use_all(lab, folder):
     step('a program uses the library packages', use_library, alone, folder)
     step('killed, it comes back', killed, alone)
     step('a backup is restored', restored, alone)
+    step('the archive undoes a flush', archived, alone)
     step('an upgrade keeps settings and data', upgrade, alone, folder)
     step('removed, then purged', remove, alone)
     three = [lab.start(name) for name in lab.names[:3]]

@@ -18,7 +18,7 @@ from harness import ROOT, SLOW, Cluster, Skip, needs_namespaces, wait_for
 from kubelet import Kubelet
 
 CLONE_NEWNET = 0x40000000
-CONTROLLERS = 'statefulset,job,cronjob,disruption,serviceaccount,garbagecollector,pvc-protection'
+CONTROLLERS = 'statefulset,deployment,replicaset,job,cronjob,disruption,serviceaccount,garbagecollector,pvc-protection'
 
 
 def tool(name, step='kubernetes'):

@@ -56,7 +56,8 @@ def test_unsafe_and_mistyped_values_are_refused():
     assert helm('lint', '--strict', CHART).returncode == 0
     for value, named in {'image.tag=latest': 'tag', 'replicas=2': 'replicas', 'tls.secrets=a': 'secrets', 'tls.authClients=true': 'tls.secret',
                          'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep',
-                         'settings.GATEWAY_SECRET=a': 'GATEWAY_SECRET',
+                         'settings.GATEWAY_SECRET=a': 'GATEWAY_SECRET', 'archive.retain=7': 'retain', 'archive.directory=../a': 'directory',
+                         'restore.until=latest': 'restore.file', 'archive.enabled=true,restore.file=archive,restore.until=latest': 'a new name',
                          'zones.topologyKey=rack': 'zones.lookup', r'podLabels.app\.kubernetes\.io/name=a': 'podLabels'}.items():
         done = helm('template', 'orders', CHART, '--set', value)
         assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
@@ -134,6 +135,24 @@ def test_every_claim_has_a_consumer_before_helm_waits_for_it():
                    if key[0] == 'Job' and 'helm.sh/hook' not in document['metadata'].get('annotations', {})}
         mounted = {volume['persistentVolumeClaim']['claimName'] for pod in pods_of(at_once).values() for volume in pod['spec']['volumes']}
         assert set() < {name for kind, name in documents if kind == 'PersistentVolumeClaim'} <= mounted, values
+
+
+def test_the_archiver_is_admitted_and_a_restore_reads_its_claim():
+    def claims(pod):
+        return {volume['persistentVolumeClaim']['claimName'] for volume in pod['spec']['volumes'] if 'persistentVolumeClaim' in volume}
+    name = 'orders-synaxis-archive'
+    documents = render('archive.enabled=true', 'archive.retain=36h', 'podLabels.team=7')
+    archiver = documents['Deployment', name]['spec']
+    labels, job_labels = (pod['metadata']['labels'].items() for pod in (archiver['template'], pods_of(documents)['orders-synaxis-upgrade']))
+    selector = archiver['selector']['matchLabels'].items()
+    assert job_labels < labels and selector <= labels and selector - job_labels
+    assert archiver['template']['spec']['containers'][0]['command'][-1].endswith('backup --follow /archive/archive --retain 36h')
+    assert claims(archiver['template']) == {name} and ('PersistentVolumeClaim', name) in documents
+
+    restoring = render('archive.enabled=true', 'archive.claim=own', 'restore.file=old', 'restore.until=latest')
+    assert [claims(pod) for pod in pods_of(restoring).values() if claims(pod)] == [{'own', 'data-orders-synaxis-0'}] * 2
+    # With --reuse-values, an upgrade from a release without the archive lacks the whole value.
+    assert ('Deployment', name) not in {**restoring, **render('archive=null')}
 
 
 def test_the_memory_request_covers_the_settings():

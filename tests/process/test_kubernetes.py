@@ -1,4 +1,5 @@
 """Installs, upgrades, scales and restores clusters as docs/kubernetes.md describes, against a real API server and controller manager."""
+import json
 import pathlib
 import re
 import signal
@@ -279,6 +280,31 @@ def test_a_backup_of_the_cronjob_is_restored():
         for name in NODES:
             cluster.check_keys(name)
         assert '3 of 3 nodes up' in cluster.kubelet.pod('synaxis-0').execute('synaxis', 'status').stdout
+
+
+def test_the_archive_is_restored_to_before_a_flush():
+    def inspected(directory):
+        pod = cluster.kubelet.pod('synaxis-archive')
+        return json.loads(pod.execute('synaxis', 'inspect', f'/archive/{directory}', '--json').stdout) if pod and pod.process else {}
+
+    def next_mark(after):
+        return wait_for('a mark', lambda: [row['until'] for row in inspected('archive').get('restorable', []) if row['until'] > after], 60)[-1]
+    values = ['tls.secret=synaxis-tls', 'tls.authClients=true', 'archive.enabled=true']
+    with Deployment() as cluster:
+        cluster.put_certificate()
+        cluster.helm('install', *values, flags=['--wait'])
+        cluster.write_keys()
+        next_mark(next_mark(next_mark('')))  # The first two may have been requested before the last write.
+        cluster.command('FLUSHALL')
+        until = wait_for('the flush to be listed', lambda: inspected('archive')['deletions'])[0]['restore_until']
+
+        cluster.run('helm', 'uninstall', 'synaxis')
+        cluster.kubectl('delete', 'pvc', '-l', 'app.kubernetes.io/name=synaxis')
+        values.append('archive.directory=second')
+        cluster.helm('install', *values, 'restore.file=archive', f'restore.until={until}', flags=['--wait'])
+        cluster.helm('upgrade', *values, 'restore.file=', flags=['--wait'])
+        cluster.check_keys()
+        wait_for('the new archive', lambda: inspected('second').get('restorable'), 60)
 
 
 def test_a_lost_volume_and_a_restore_without_helm():

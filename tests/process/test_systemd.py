@@ -88,7 +88,7 @@ def test_a_node_drops_unneeded_privileges():
 def test_the_units_have_low_exposure_scores():
     if not shutil.which('systemd-analyze'):
         raise Skip('there is no systemd-analyze here')
-    for unit in [UNIT.replace('synaxis.service', f'synaxis{kind}.service') for kind in ('', '-gateway', '-backup')]:
+    for unit in [UNIT.replace('synaxis.service', f'synaxis{kind}.service') for kind in ('', '-gateway', '-backup', '-archive')]:
         done = subprocess.run(['systemd-analyze', 'security', '--offline=true', '--no-pager', unit], capture_output=True, text=True, check=False)
         if 'offline' in done.stderr:
             raise Skip('systemd-analyze is too old for files')

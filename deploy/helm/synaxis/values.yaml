@@ -29,7 +29,7 @@ auth:
   secret: ""
   # If true, the nodes also accept the keys requirepass-old and peer-secret-old.
   acceptOld: false
-  # The user that the upgrade and backup jobs log in as, and the key of its password in the Secret.
+  # The user that the jobs and the archiver log in as, and the key of its password in the Secret.
   jobUser: default
   jobPasswordKey: requirepass
 
@@ -74,9 +74,26 @@ backup:
   size: 50Gi
   className: ""
 
+# A continuous archive, which can be restored to any second. It needs cluster version 10.
+archive:
+  enabled: false
+  retain: 7d
+  # The archive's directory in its claim. A restored or reinstalled cluster needs a new one.
+  directory: archive
+  # An existing claim. Without one, the chart creates NAME-archive, which `helm uninstall` keeps.
+  claim: ""
+  size: 100Gi
+  className: ""
+  # The limit leaves room for the largest command.
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 1Gi}
+
 restore:
   # A file in the backups' claim, or "latest". `helm install` then restores it, and starts no nodes.
   file: ""
+  # A time, or "latest". If it is set, `file` names a directory in the archive's claim instead.
+  until: ""
 
 networkPolicy:
   enabled: true

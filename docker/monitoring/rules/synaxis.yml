@@ -39,6 +39,14 @@ groups:
               or last_over_time(synaxis:cluster:last_backup_timestamp_seconds[1d])
           ) and synaxis:cluster:last_seen_timestamp_seconds
 
+      # Nodes also forget the archive when they restart. One that has been silent for seven days counts as retired.
+      - record: synaxis:cluster:last_archive_mark_timestamp_seconds
+        expr: |
+          max by (cluster, namespace, job) (
+            (synaxis_archive_last_mark_timestamp_seconds > 0) < time() + 60
+              or last_over_time(synaxis:cluster:last_archive_mark_timestamp_seconds[1d])
+          ) > time() - 7 * 86400
+
       - alert: SynaxisClusterDown
         expr: time() - synaxis:cluster:last_seen_timestamp_seconds unless on (cluster, namespace, job) synaxis_ready
         for: 1m
@@ -199,6 +207,23 @@ groups:
         annotations:
           summary: cluster {{ or $labels.cluster $labels.job }} has no known backup from the last 25 hours
           description: Run synaxis backup, and check the timer or CronJob that should have run it.
+          runbook_url: *runbook
+
+      - alert: SynaxisArchiveStalled
+        expr: time() - synaxis:cluster:last_archive_mark_timestamp_seconds > 120 and on (cluster, namespace, job) synaxis_ready
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: the archive of cluster {{ or $labels.cluster $labels.job }} is {{ $value | humanizeDuration }} behind
+          description: Newer writes cannot be restored, and reach no standby. Check that the archiver runs, its log, and its disk.
+          runbook_url: *runbook
+
+      - alert: SynaxisArchiveGap
+        expr: time() - max by (cluster, namespace, job) (max_over_time(synaxis_archive_last_gap_timestamp_seconds[1d]) > 0) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: the archive of cluster {{ or $labels.cluster $labels.job }} got a gap {{ $value | humanizeDuration }} ago
+          description: The times in the gap cannot be restored. Run synaxis inspect on the archive, and find out why the archiver fell behind.
           runbook_url: *runbook
 
       # Releases before 0.6.0 export only the expiry of the leaf certificate, which is 0 without TLS.

@@ -66,3 +66,28 @@ tests:
         eval_time: 30h
         exp_samples:
           - {labels: '{job="one"}', value: 1}
+
+  - name: a gap is reported for a day, and a stalled archive for seven
+    interval: 1h
+    input_series:
+      - {series: 'synaxis_ready{job="retired",instance="n1"}', values: 1+0x200}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="retired",instance="n1"}', values: 1 0+0x199}
+      - {series: 'synaxis_archive_last_gap_timestamp_seconds{job="none",instance="n1"}', values: 0+0x30}
+      - {series: 'synaxis_archive_last_gap_timestamp_seconds{job="gap",instance="n1"}', values: 0 3600+0x30}
+      - {series: 'synaxis_archive_last_gap_timestamp_seconds{job="restarted",instance="n1"}', values: 0 3600 0+0x30}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveGap"})
+        eval_time: 20h
+        exp_samples:
+          - {labels: '{job="gap"}', value: 1}
+          - {labels: '{job="restarted"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveGap"})
+        eval_time: 26h
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveStalled"})
+        eval_time: 6d
+        exp_samples:
+          - {labels: '{job="retired"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveStalled"})
+        eval_time: 8d
+        exp_samples: []

@@ -465,3 +465,30 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing",cluster="a"})
         eval_time: 30m
         exp_samples: []
+
+  - name: an archive stalls, and neither a restart nor a wrong clock hides that
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{job="none",instance="n1"}', values: 1+0x20}
+      - {series: 'synaxis_ready{job="running",instance="n1"}', values: 1+0x20}
+      - {series: 'synaxis_ready{job="resumed",instance="n1"}', values: 1+0x20}
+      - {series: 'synaxis_ready{job="restarted",instance="n1"}', values: 1+0x20}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="none",instance="n1"}', values: 0+0x20}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="running",instance="n1"}', values: 1+60x20}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="running",instance="n2"}', values: 1+0x20}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="resumed",instance="n1"}', values: 1+0x9 600+60x10}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="restarted",instance="n1"}', values: 1 0+0x19}
+      - {series: 'synaxis_archive_last_mark_timestamp_seconds{job="restarted",instance="n2"}', values: 90000+0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveStalled"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveStalled"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{job="restarted"}', value: 1}
+          - {labels: '{job="resumed"}', value: 1}
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="SynaxisArchiveStalled"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{job="restarted"}', value: 1}

@@ -16,6 +16,11 @@ the disruption budget select by it too, so the pods of jobs and the backups' cla
 {app.kubernetes.io/name: {{ include "synaxis.name" . }}-job}
 {{- end }}
 
+{{/* The network policy admits the archiver by the label of jobs. */}}
+{{- define "synaxis.archiveLabels" -}}
+{app.kubernetes.io/name: {{ include "synaxis.name" . }}-job, synaxis-archiver: "true"}
+{{- end }}
+
 {{/* The labels of a pod. The argument is a list of the chart's context and the template of the chart's own labels. */}}
 {{- define "synaxis.podLabels" -}}
 {{- $context := index . 0 -}}
@@ -32,6 +37,21 @@ the disruption budget select by it too, so the pods of jobs and the backups' cla
 
 {{- define "synaxis.backupClaim" -}}
 {{ .Values.backup.claim | default (printf "%s-backups" (include "synaxis.name" .)) }}
+{{- end }}
+
+{{- define "synaxis.archiveClaim" -}}
+{{ (.Values.archive).claim | default (printf "%s-archive" (include "synaxis.name" .)) }}
+{{- end }}
+
+{{/* The claim that a restore reads. Without a restore, it is that of the backups. */}}
+{{- define "synaxis.sourceClaim" -}}
+{{ include (ternary "synaxis.archiveClaim" "synaxis.backupClaim" (all .Values.restore.file .Values.restore.until)) . }}
+{{- end }}
+
+{{/* The RESP addresses of all nodes. */}}
+{{- define "synaxis.addresses" -}}
+{{- $name := include "synaxis.name" . -}}
+{{- range until (int .Values.replicas) }}{{ if . }},{{ end }}{{ $name }}-{{ . }}.{{ $name }}-nodes:7379{{ end -}}
 {{- end }}
 
 {{/* The fields that every pod of the chart has. */}}

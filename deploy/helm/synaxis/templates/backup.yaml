@@ -39,10 +39,8 @@ spec:
                 - -c
                 - SYNAXIS_PASSWORD=$(head -n 1 "$PASSWORD_FILE") exec synaxis backup --dir /backup --keep {{ int .Values.backup.keep }}
               env:
-                {{- $nodes := list }}
-                {{- range until (int .Values.replicas) }}{{ $nodes = append $nodes (printf "%s-%d.%s-nodes:7379" $name . $name) }}{{ end }}
                 - name: SYNAXIS_NODES
-                  value: {{ join "," $nodes }}
+                  value: {{ include "synaxis.addresses" . }}
                 {{- include "synaxis.clientEnv" . | nindent 16 }}
               resources: {{- toYaml .Values.jobResources | nindent 16 }}
               volumeMounts:

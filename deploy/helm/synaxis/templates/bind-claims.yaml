@@ -1,7 +1,7 @@
 {{- /* A storage class with WaitForFirstConsumer binds a claim only when a pod uses it, and `helm --wait` waits until all
 claims are bound. The nightly backup and the restore hook come too late for that, so this job mounts their claims once. */}}
 {{- define "synaxis.bindPod" -}}
-{{- $claims := list (include "synaxis.backupClaim" .) }}
+{{- $claims := list (include "synaxis.sourceClaim" .) }}
 {{- if .Values.restore.file }}{{ $claims = append $claims (printf "data-%s-0" (include "synaxis.name" .)) }}{{ end -}}
 metadata:
   labels: {{ include "synaxis.podLabels" (list . "synaxis.jobLabels") }}

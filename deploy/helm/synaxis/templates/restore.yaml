@@ -1,4 +1,10 @@
+{{- if and .Values.restore.until .Release.IsInstall (has .Values.restore.file (list "" "latest")) }}
+{{- fail "restore.until needs the archive's directory: set restore.file to the old cluster's archive.directory" }}
+{{- end }}
 {{- if .Values.restore.file }}
+{{- if and .Values.restore.until .Values.archive.enabled (eq .Values.restore.file .Values.archive.directory) }}
+{{- fail "the restored cluster cannot continue the old archive: give archive.directory a new name in your values" }}
+{{- end }}
 {{- $name := include "synaxis.name" . }}
 {{- if .Release.IsUpgrade }}
 {{- fail "restore.file works only with `helm install`. To start the nodes after a restore, add --set restore.file=" }}
@@ -46,9 +52,11 @@ spec:
               cd /backup
               ls -l
               [ "$FILE" != latest ] || FILE=$(printf '%s\n' synaxis-*.backup | tail -n 1)
-              exec synaxis restore "$FILE"
+              [ "$UNTIL" != latest ] || UNTIL=
+              exec synaxis restore "$FILE" ${UNTIL:+--until "$UNTIL"}
           env:
             - {name: FILE, value: {{ .Values.restore.file | quote }}}
+            - {name: UNTIL, value: {{ .Values.restore.until | default "" | quote }}}
             - {name: SYNAXIS_NODE_ID, value: {{ $name }}-0}
             {{- include "synaxis.nodeEnv" . | nindent 12 }}
           resources: {{- include "synaxis.resources" . | nindent 12 }}
@@ -60,6 +68,6 @@ spec:
         - name: data
           persistentVolumeClaim: {claimName: data-{{ $name }}-0}
         - name: backup
-          persistentVolumeClaim: {claimName: {{ include "synaxis.backupClaim" . }}}
+          persistentVolumeClaim: {claimName: {{ include "synaxis.sourceClaim" . }}}
         {{- include "synaxis.secretVolumes" . | nindent 8 }}
 {{- end }}
