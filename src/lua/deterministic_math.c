@@ -11,14 +11,8 @@
 #include "lua/metered_libc.h"
 
 /* These functions are up to 50 times as slow as the C library's. Charging what they cost in Redis would let an endless
- * loop pause a node for minutes. */
-enum { WORK_REAL = 500, WORK_REAL_OF_VERSION_9 = 200, WORK_REAL_IN_FULL = 1000 };
-
-/* Returns the charge for one function under a ceiling. */
-static uint64_t real_work(void)
-{
-    return meter->charges_math_in_full ? WORK_REAL_IN_FULL : WORK_REAL_OF_VERSION_9;
-}
+ * loop pause a node for minutes, so the charge under a ceiling lies between the two. */
+enum { WORK_REAL = 500, WORK_REAL_UNDER_CEILING = 200 };
 
 /* A double-double number, whose value is high + low. */
 struct pair {
@@ -222,7 +216,7 @@ static double rounded(struct pair a, int power)
 
 double metered_exp(double x)
 {
-    meter_charge_by_version(WORK_REAL, real_work());
+    meter_charge_by_version(WORK_REAL, WORK_REAL_UNDER_CEILING);
     if (isnan(x) || fabs(x) > 1000) {
         return isnan(x) ? x : x > 0 ? INFINITY : 0;
     }
@@ -235,7 +229,7 @@ double metered_exp(double x)
  * *value is the logarithm of x: an infinity or NaN. */
 static bool has_logarithm(double x, double *value)
 {
-    meter_charge_by_version(WORK_REAL, real_work());
+    meter_charge_by_version(WORK_REAL, WORK_REAL_UNDER_CEILING);
     *value = isnan(x) || x == INFINITY ? x : x == 0 ? -INFINITY : NAN;
     return x > 0 && x < INFINITY;
 }
@@ -286,7 +280,7 @@ double metered_pow(double x, double y)
     if (x == -1 || (x < 0 && !is_whole)) {
         return !is_whole ? NAN : is_odd ? -1 : 1;
     }
-    meter_charge_by_version(0, 2 * real_work());
+    meter_charge_by_version(0, 2 * WORK_REAL_UNDER_CEILING);
     struct pair log = logarithm(fabs(x));
     if (fabs(log.high * y) > 1000) {
         return special_power(x, y, is_odd);
@@ -300,7 +294,7 @@ double metered_pow(double x, double y)
 /* Counts the work of a trigonometric function towards the script's limit, and returns true if x is finite. */
 static bool begin_trigonometric(double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     return !isnan(x) && !isinf(x);
 }
 
@@ -348,7 +342,7 @@ static double signed_angle(struct pair a, double y, bool is_left)
 
 double metered_atan2(double y, double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     double a = fabs(y), b = fabs(x);
     if (isnan(a) || isnan(b)) {
         return NAN;
@@ -373,7 +367,7 @@ double metered_atan(double x)
 /* Returns sqrt(1 - x^2), the other coordinate of a point on the unit circle. */
 static struct pair unit_circle_coordinate(double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     return square_root(multiply(exact_sum(1, x), exact_sum(1, -x)));
 }
 
@@ -403,7 +397,7 @@ static double half_sum(double x, int sign)
 
 double metered_sinh(double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     if (isnan(x) || fabs(x) < 0.5) {
         return isnan(x) || is_tiny(x) ? x : rounded(series(pair_of(x), 1, false), 0);
     }
@@ -412,13 +406,13 @@ double metered_sinh(double x)
 
 double metered_cosh(double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     return isnan(x) ? x : half_sum(fabs(x), 1);
 }
 
 double metered_tanh(double x)
 {
-    meter_charge_by_version(4 * WORK_REAL, real_work());
+    meter_charge_by_version(4 * WORK_REAL, WORK_REAL_UNDER_CEILING);
     if (isnan(x) || is_tiny(x) || fabs(x) > 25) {
         return isnan(x) || is_tiny(x) ? x : copysign(1, x);
     }

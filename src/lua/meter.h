@@ -20,8 +20,7 @@ struct meter {
     /* The remaining work is the sum of these two. The run is aborted when `left` becomes negative. `reserve` is
      * withheld until scripts_end_trial(). */
     int64_t left, reserve;
-    bool has_ceiling;          /* the run follows cluster version 9 (script_request.ceiling) */
-    bool charges_math_in_full; /* false while compiling, because images serve all cluster versions with a ceiling */
+    bool has_ceiling; /* the run follows cluster version 9 (script_request.ceiling) */
     struct arena *arena;
     bool libraries_read_only;        /* changing a library's table raises an error */
     bool gc_running;                 /* false at first: most runs end before they need a collection */

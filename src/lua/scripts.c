@@ -420,7 +420,6 @@ static void try_run(struct scripts *s, const struct script_request *request, str
         s->meter.left -= s->meter.reserve;
     }
     s->command_work = request->command_work;
-    s->meter.charges_math_in_full = request->charges_math_in_full;
     int why = setjmp(s->meter.abort_jump);
     if (why == SCRIPT_NOT_ABORTED) {
         run(s, request, reply);
@@ -428,7 +427,6 @@ static void try_run(struct scripts *s, const struct script_request *request, str
         reply->len = from;
         put_abort_error(s, (enum script_abort_reason)why, request->text, reply);
     }
-    s->meter.charges_math_in_full = false;
     int64_t left = scripts_work_left(s);
     s->work_done += (uint64_t)(budget - left);
     if (request->work != NULL) {

@@ -81,8 +81,6 @@ struct script_request {
     struct ceiling ceiling;
     /* If this is not 0, the script is given up, without a reply, after this much work (scripts_end_trial). */
     int64_t trial_work;
-    /* From cluster version 10 on, the mathematical functions are charged the time that they take here. */
-    bool charges_math_in_full;
 };
 
 /* The reason why a run was aborted. */

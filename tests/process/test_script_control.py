@@ -87,7 +87,6 @@ def test_the_log_names_the_sender_of_a_runaway_who_has_left():
             client.send(encode('EVAL', LOOP, 0, BEYOND_10_MS))
         line = f'{sha_of(LOOP)} reached WORK_CEILING, and was sent by user=default addr=127.0.0.1:{port} name=worker db=3'
         wait_for('the log line', lambda: line in gateway.log())
-        assert 'WORK_CEILING' in expect_error('ERR', admin.cmd, 'EVAL', 'for i = 1, 50000 do math.sin(0) end', 0)
         admin.cmd('CONFIG', 'SET', 'work-ceiling', 'default')
         assert ceiling(admin) == 5000 and admin.cmd('EVAL', LOOP, 0, BEYOND_10_MS + 1) == 1
 

@@ -412,7 +412,6 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.work = &left;
     if (x->limits->runs_to_end) {
         request.ceiling = group_ceiling(x->g);
-        request.charges_math_in_full = x->version >= FEATURE_SCRIPT_CONTROL;
     }
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
