@@ -42,6 +42,7 @@ def assert_as_redis_loads(directory, target):
 def imports_every_kind(preamble, **cluster_options):
     with servers(*LOGGING, '--aof-use-rdb-preamble', preamble, **cluster_options) as (redis, cluster, old, new):
         add_streams(old)
+        old.cmd('XACK', 'trimmed', 'g', '5-5')  # Otherwise Redis 7.0 itself loses the consumer in a base of commands.
         run_lines(old, 'SELECT 7; SET seven 7 EX 7200; SELECT 8; SET eight 8; SELECT 0')
         rewrite(old)
         write_every_kind(old)

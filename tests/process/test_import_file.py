@@ -54,7 +54,8 @@ def test_gzip_and_pipes_work_in_both_directions():
 
     with servers() as (redis, cluster, old, new):
         old.cmd('MSET', *range(200), 'spilled', bytes(range(251)) * 20000)
-        run(command_line('-', cluster), gzip.compress(pathlib.Path(save(redis, old)).read_bytes()))
+        mark = b'0f' * 20  # The output of `redis-cli --rdb -` ends with this.
+        run(command_line('-', cluster), gzip.compress(pathlib.Path(save(redis, old)).read_bytes() + mark))
         export, path = [BINARY, 'export', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}'], pathlib.Path(cluster.base, 'a.gz')
         piped = run([*export, '-', '--json'])
         run([*export, path])

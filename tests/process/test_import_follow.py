@@ -346,8 +346,9 @@ def test_the_check_tolerates_what_redis_does_not_replicate():
         with Follower(redis.port, cluster) as follower:
             for key in ('reread', 'polled'):
                 run_lines(old, f'XADD {key} 1-1 a 1; XGROUP CREATE {key} g 0; XREADGROUP GROUP g ann STREAMS {key} >')
-            run_lines(old, 'XREADGROUP GROUP g ann STREAMS reread 0; XAUTOCLAIM polled g bob 600000 0')
+            run_lines(old, 'XREADGROUP GROUP g ann STREAMS reread 0')
             follower.cut_over()
+        old.cmd('XGROUP', 'CREATECONSUMER', 'polled', 'g', 'bob')  # In Redis 8, XAUTOCLAIM does this without replication.
         assert set(import_json(redis.port, cluster, '--check')[1]['tolerated']) == {'reread', 'polled'}
         run_lines(new, 'XACK reread g 1-1; EXPIRE polled 7200')
         assert import_json(redis.port, cluster, '--check', code=1)[0] == {'different': 2}

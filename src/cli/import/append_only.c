@@ -260,7 +260,7 @@ static void classify(struct snapshot *s, struct input_file *file)
         first == '*' || first == '#' || (file->is_append_only && is_empty) || (listed && file > s->files.list);
     file->is_append_only |= file->lacks_snapshot;
     bool is_part = !file->lacks_snapshot && snapshot_find_commands(s, file);
-    if (!listed && (is_part || strstr(name, ".base.aof") != NULL || strstr(name, ".incr.aof") != NULL)) {
+    if (!listed && (is_part || fnmatch("*.[0-9]*.base.*", name, 0) == 0 || strstr(name, ".incr.aof") != NULL)) {
         import_report_left_out(&s->im->report, NULL,
                                "warning: %s is only a part of an append-only directory, and lacks the writes in its "
                                "other files. To get all data, import the directory",

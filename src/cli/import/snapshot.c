@@ -69,6 +69,20 @@ static const struct rdb_item *next_item(struct pass *p)
     return p->file->lacks_snapshot || import_stopped(&p->snapshot->im->report) ? NULL : rdb_next(p->reader);
 }
 
+static off_t consumed_bytes(const struct pass *p)
+{
+    return p->offset - (off_t)rdb_reader_rest(p->reader).len;
+}
+
+/* In a pipe, `redis-cli --rdb -` cannot remove the mark with which the server ends the transfer. That is not data. */
+static bool has_more_data(const struct pass *p)
+{
+    enum { MARK_BYTES = 40 };
+    char rest[MARK_BYTES + 2] = {0};
+    ssize_t n = pread(p->file->fd, rest, MARK_BYTES + 1, consumed_bytes(p));
+    return n != 0 && (n != MARK_BYTES || strspn(rest, "0123456789abcdef") != MARK_BYTES);
+}
+
 /* Frees the pass. If the reader has failed, it stops the import with a message that ends in `advice`. */
 static void end_pass(struct pass *p, const char *advice)
 {
@@ -76,8 +90,7 @@ static void end_pass(struct pass *p, const char *advice)
     enum rdb_status status = rdb_reader_status(p->reader);
     if (status != RDB_DONE && status != RDB_READING) {
         import_stop(&s->im->report, CLI_FAILED, "%s: %s. %s", p->file->name, rdb_reader_error(p->reader), advice);
-    } else if (status == RDB_DONE && !p->file->is_append_only &&
-               (rdb_reader_rest(p->reader).len > 0 || read_more(p).len > 0)) {
+    } else if (status == RDB_DONE && !p->file->is_append_only && has_more_data(p)) {
         import_stop(&s->im->report, CLI_FAILED, "%s: more data follows the snapshot, as in an append-only file. %s",
                     p->file->name, advice);
     }
@@ -96,7 +109,7 @@ bool snapshot_find_commands(struct snapshot *s, struct input_file *file)
             file->is_append_only |= is_base || slice_ieq(item->aux.name, "aof-preamble");
         }
     }
-    file->commands_from = p->offset - (off_t)rdb_reader_rest(p->reader).len;
+    file->commands_from = consumed_bytes(p);
     is_base =
         is_base && rdb_reader_status(p->reader) == RDB_DONE && file->commands_from == lseek(file->fd, 0, SEEK_END);
     end_pass(p, NOTHING_IMPORTED);
