@@ -55,6 +55,8 @@ nav:
       - docs/zones.md
       - docs/upgrading.md
       - docs/backup.md
+      - docs/archive.md
+      - docs/standby.md
       - docs/recovery.md
       - docs/troubleshooting.md
   - Secure:
