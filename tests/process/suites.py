@@ -328,6 +328,7 @@ START_FIRST = [
     'test_job_sizes_failover.test_rq_dependents',
     'test_combined',
     'test_console',
+    'test_drill',
     'test_install',
     'test_cluster_lifecycle',
     'test_monitoring',
@@ -339,7 +340,7 @@ START_FIRST = [
 
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
-    test_legacy test_install.test_a_clone_is_installed_and_works_without_its_sources
+    test_drill test_legacy test_install.test_a_clone_is_installed_and_works_without_its_sources
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths
     test_upgrade test_upgrade_layouts test_compat_layouts test_compat_data.test_stored_by_a_cluster_whose_members_changed

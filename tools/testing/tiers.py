@@ -159,6 +159,8 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'large-unit': ('unit tests with tables filled to their limits (12 GB of memory)', [Unit('unit', slow=10, env=LARGEST_SIZES)]),
     'large-raft': ('process tests at their largest sizes, on disk', [Processes('process', '--tier full', env=LARGEST_SIZES)]),
     'large-pbft': ('the same under PBFT', [Processes('process-pbft', '--tier full --consensus pbft', env=LARGEST_SIZES)]),
+    'large-drill': ('the recovery drill with 1 GB of data (14 GB of memory, 30 GB of disk)',
+                    [ServerScript('drill', ('env', 'SYN_DRILL_MB=1024', 'python3', 'tests/process/test_drill.py'), needs=('process', 'drivers'))]),
     'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
     'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
     'kubernetes': ('the Helm chart against a Kubernetes API server (needs root)', [Processes('process-kubernetes', '--tier long --jobs 2')]),

@@ -1,0 +1,187 @@
+"""The recovery drill: one data set goes through a flush, the loss of its cluster, and a switch to more shards.
+
+Clients write and leaders are killed in each act, and each new cluster is compared with the clients' journals.
+SYN_DRILL_MB sets the size of the data; 1024 needs about 14 GB of memory. Run this file itself to see the progress.
+"""
+import contextlib
+import itertools
+import json
+import math
+import os
+import shutil
+import time
+
+from drill_clients import Cut, Entries, Jobs, Locks, Messages, Strings, Users, ask
+from drill_tools import PATIENCE_SECONDS, Repeating, Standby, addresses, marks_of, restored_instant, seconds_of, ship, start
+from harness import HEAVY, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from resp import as_map, text
+from soak_loads import Keys
+from support.archiver import Archiver
+from support.backups import tool
+from support.programs import leader_of_database_0
+from support.status import status
+
+MEGABYTES = int(os.environ.get('SYN_DRILL_MB', '4'))
+KILLS = 1 if MEGABYTES < 100 else 3
+LOCK_TTL_SECONDS = 3 + MEGABYTES // 35
+SETTINGS = {**HEAVY, 'CACHE_MEMORY': f'{256 + 2 * MEGABYTES}mb', 'LOCK_TTL': f'{LOCK_TTL_SECONDS}s'}
+SHARDS = 12
+
+
+def report(message):
+    print(time.strftime('%T'), message, flush=True)
+
+
+def archiver_of(cluster):
+    archiver = Archiver(cluster)
+    archiver.env = {'SYNAXIS_USER': 'backup', 'SYNAXIS_PASSWORD': 'secret'}
+    return archiver
+
+
+def wait_redundant(cluster):
+    for node in cluster.nodes:
+        wait_for(f'the cluster to do without {node.name}', lambda node=node: status(cluster, '--can-stop', node.name)[0] == 0, PATIENCE_SECONDS)
+
+
+def destroy(cluster):
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        shutil.rmtree(node.data)
+
+
+def cut_at(instant, archiver, disaster=False):
+    """A mark is dated when it arrives, and is requested after the previous one, so it has all that preceded that one."""
+    return Cut(max(mark for mark in marks_of(archiver) if mark < instant) - 0.002, instant, disaster)
+
+
+class Drill:
+    def __init__(self, cluster):
+        self.jobs = Jobs()
+        self.journals = [Strings(), Entries(), Messages(), Locks(), Users(), self.jobs]
+        wait_raised(cluster)
+        ask(cluster, [Messages.CREATE, ('ACL', 'SETUSER', 'backup', 'on', '>secret', '%R~*', '+cluster.backup')])
+        self.bulk = Keys(cluster.nodes, 0, MEGABYTES << 20)
+        self.bulk.fill()
+        report(f'stored {MEGABYTES} MB')
+
+    @contextlib.contextmanager
+    def clients(self, cluster):
+        with contextlib.ExitStack() as stack:
+            for journal in self.journals:
+                stack.enter_context(journal.running(cluster))
+            self.wait_for_writes()
+            yield
+
+    def wait_for_writes(self):
+        now = time.time()
+        for journal in self.journals:
+            wait_for(f'new {journal.name}', lambda journal=journal: journal.has_written(now), PATIENCE_SECONDS)
+
+    def kill_leaders(self, cluster):
+        """Also overwrites the bulk of the data meanwhile, at up to 1 % or 1 MB a second."""
+        with Repeating(self.bulk.step, 25 / max(MEGABYTES, 100)):
+            for _ in range(KILLS):
+                wait_redundant(cluster)
+                leader_of_database_0(cluster).kill()
+                self.wait_for_writes()
+                start(cluster)
+        self.jobs.wait_for_restored(cluster)
+        report('killed and restarted leaders')
+
+    def compare(self, cluster, cut):
+        self.bulk.nodes, self.bulk.client = itertools.cycle(cluster.nodes), None
+        report(', '.join([*(journal.compare(cluster, cut) for journal in self.journals), self.bulk.verify()]))
+
+    def undo_a_flush(self, old, new):
+        with archiver_of(old) as archiver, self.clients(old):
+            archiver.catch_up()
+            self.kill_leaders(old)
+            second = math.ceil(archiver.catch_up() / 1000)
+            wait_for('the next second', lambda: time.time() > second)
+            ask(old, [('FLUSHALL',)])
+            assert ask(old, [('EXISTS', 'key:0')]) == [0]
+            self.wait_for_writes()
+            archiver.catch_up()
+        assert any('flushall' in node.log().lower() for node in old.nodes), 'the flush left no audit line'
+        destroy(old)
+        listed = json.loads(tool('inspect', archiver.path, '--json'))
+        assert len(listed['restorable']) == 1 and {row['command'] for row in listed['deletions']} == {'FLUSHALL'}, listed
+        until = time.strftime('%F %T +00:00', time.gmtime(second))
+        instant = restored_instant(tool('restore', archiver.path, '--until', until, env=new.nodes[0].env))
+        assert instant == max(mark for mark in marks_of(archiver) if mark <= second)
+        start(new)
+        report(f'restored to {second - instant:.2f} s before the second of the flush')
+        self.compare(new, cut_at(instant, archiver))
+
+    def survive_a_disaster(self, old, new):
+        copy = f'{new.base}/copy'
+        with archiver_of(old) as archiver, Standby(copy, new.nodes[:1]) as standby:
+            with self.clients(old):
+                archiver.catch_up()
+                with Repeating(lambda: ship(archiver.path, copy), 0.2):
+                    self.kill_leaders(old)
+                    standby.wait_until(archiver.catch_up())
+                self.wait_for_writes()  # These writes and their tokens never reach the standby.
+                archiver.kill()
+                lost_at = time.time()
+                destroy(old)
+            assert 'may still grant locks' in tool('promote', '--timeout', '100ms', code=1, env=new.nodes[0].env)
+            instant = restored_instant(standby.promote('--old-cluster-stopped'))
+        [shipped] = json.loads(tool('inspect', copy, '--json'))['restorable']
+        assert instant == seconds_of(shipped['until']), 'the standby has not used all that it received'
+        started = time.monotonic()
+        start(new)
+        report(f'promoted the standby, which lacks the last {lost_at - instant:.1f} s')
+        for resource in ('probe', '{probe}'):
+            wait_for('the first grant', lambda resource=resource: ask(new, [('LOCK.ACQUIRE', resource, 'SHARED')]), PATIENCE_SECONDS)
+            assert time.monotonic() - started >= LOCK_TTL_SECONDS, 'a lock was granted during the pause'
+        self.compare(new, cut_at(instant, archiver, disaster=True))
+
+    def switch_to_shards(self, old, new):
+        copy = f'{new.base}/copy'
+        with archiver_of(old) as archiver, Standby(copy, new.nodes, '--shards', str(SHARDS)) as standby, self.clients(old):
+            first = archiver.catch_up()
+            with Repeating(lambda: ship(archiver.path, copy), 0.2):
+                self.kill_leaders(old)
+                standby.wait_until(first)
+                assert not any(node.metric('synaxis_cross_slot_total') for node in old.nodes)
+                wait_redundant(old)
+                leader = old.leader()
+                tool('switch', '--nodes', addresses(old), '--timeout', f'{PATIENCE_SECONDS}s')
+                sealed = time.time()
+                leader.kill()
+                standby.promote('--nodes', addresses(old), '--timeout', f'{PATIENCE_SECONDS}s')
+            start(new)
+            report(f'switched in {time.time() - sealed:.1f} s')
+            leader.start()
+            wait_for('the old leader to listen', leader.client, PATIENCE_SECONDS)
+            for node, command in itertools.product(old.nodes, ['GET key:0', 'SET a b', 'LOCK.ACQUIRE a SHARED', 'QUEUE.PUBLISH orders a']):
+                expect_error('SEALED', retry, node.client(timeout=60).cmd, *command.split(), timeout=PATIENCE_SECONDS)
+        destroy(old)
+        self.compare(new, Cut(math.inf, sealed))
+        states = text(ask(new, [('CACHE.STATE', f'key:{number}') for number in range(200)]))
+        assert len({as_map(state)['group'] for state in states}) == SHARDS
+
+    def carry_on(self, cluster):
+        with self.clients(cluster):
+            self.kill_leaders(cluster)
+        self.compare(cluster, Cut(math.inf, math.inf))
+
+
+def test_a_flush_a_disaster_and_a_switch_to_six_sharded_nodes():
+    needs_raft('there is no archive')
+    needs_one_program('an archive needs cluster version 10', since=10)
+    with contextlib.ExitStack() as stack:
+        first, restored, promoted, sharded = (stack.enter_context(Cluster(count, env=SETTINGS, start=False)) for count in (3, 3, 3, 6))
+        start(first)
+        drill = Drill(first)
+        drill.undo_a_flush(first, restored)
+        drill.survive_a_disaster(restored, promoted)
+        drill.switch_to_shards(promoted, sharded)
+        drill.carry_on(sharded)
+
+
+if __name__ == '__main__':
+    test_a_flush_a_disaster_and_a_switch_to_six_sharded_nodes()
+    print('drill: passed')
