@@ -413,6 +413,9 @@ static void request_give_up(struct node *n, struct request *r)
     if (r->uncertain) {
         services_request_failed(n, r);
         request_fail(n, r, REPLY_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
+    } else if (r->not_ready && n->groups[r->group].hosted && restored_awaits_replicas(n, &n->groups[r->group])) {
+        request_fail(n, r, REPLY_REFUSED, "NOQUORUM", "the cluster was just restored, and accepts writes once more replicas have joined: "
+                                                       "nothing was done, start the other nodes and retry");
     } else if (is_settling(r) && group_leader_hint(n, &n->groups[r->group]) != 0) {
         request_fail(n, r, REPLY_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, the leader is new, "
                                                    "or long scripts keep the group busy: nothing was done, retry");
