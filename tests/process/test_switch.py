@@ -179,7 +179,7 @@ def promote(archive, cluster, pause):
 def check_no_lock_is_granted(client, session, held):
     expect_error('NOSESSION', retry, client.cmd, 'SESSION.KEEPALIVE', session)
     for name, lock in held.items():
-        expect_error('STALE', retry, client.cmd, 'LOCK.RENEW', name, lock['lock_id'], 600000)
+        expect_error('STALE', retry, client.cmd, 'LOCK.RENEW', name, lock['lock_id'], 'TTL', 600000)
         expect_error('STALE', retry, client.cmd, 'LOCK.CONVERT', name, lock['lock_id'], 'SHARED')
         expect_error('LOCKED', retry, acquire, client, name, 'OWNER', 'ann')
         expect_error('LOCKED', retry, acquire, client, name + 'free')

@@ -18,11 +18,17 @@
 bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t op)
 {
     static const uint8_t FIRST_VERSION[UINT8_MAX + 1] = {
-        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,         [ADMIN_DIGESTS] = FEATURE_DIGESTS,
-        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
-        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,   [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
-        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,    [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
-        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS, [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE, [ADMIN_SWITCH] = FEATURE_SWITCH,
+        [ADMIN_CLOCK_REQUEST] = FEATURE_CLOCK,
+        [ADMIN_DIGESTS] = FEATURE_DIGESTS,
+        [ADMIN_PAUSES] = FEATURE_SCRIPT_BUDGET,
+        [ADMIN_BACKUP_DONE] = FEATURE_ENGINE,
+        [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,
+        [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
+        [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,
+        [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
+        [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
+        [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE,
+        [ADMIN_SWITCH] = FEATURE_SWITCH,
     };
     uint8_t code = op.ptr[1];
     bool may_send =
@@ -42,11 +48,10 @@ bool admin_for_any_node(slice_t op)
                        op.ptr[1] == ADMIN_ARCHIVE_HOLD)) {
         return true;
     }
-    return op.len > 1 &&
-           (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
-            op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
-            op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK ||
-            op.ptr[1] == ADMIN_SWITCH);
+    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
+                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY ||
+                          op.ptr[1] == ADMIN_CLIENT_PAUSE || op.ptr[1] == ADMIN_LINKS ||
+                          op.ptr[1] == ADMIN_REPLACED_DISK || op.ptr[1] == ADMIN_SWITCH);
 }
 
 /* Handles a request that only informs this node. Returns false if it is of another kind. `from` may be NULL. */
