@@ -430,6 +430,7 @@ int import_connect(struct import *im)
     }
     read_source_clock(im);
     im->target_is_sharded = !slice_ieq(info_field(&target_info, "keyspace_layout:"), "single");
+    im->target_shards = info_number(&target_info, "keyspace_shards:");
     im->target_evictions = info_number(&target_info, "evicted_keys:");
     buf_fini(&target_info);
     return ready ? CLI_OK : im->report.stop_code;

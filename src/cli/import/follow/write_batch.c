@@ -76,7 +76,10 @@ struct write_batch *write_batch_new(struct import *im)
         import_select(&b->servers[i], i);
     }
     bool sharded = im->target_is_sharded && im->target_database <= 0;
-    int64_t shards = sharded ? group_of_slot(b, RING_SLOTS - 1) - group_of_slot(b, 0) + 1 : 1;
+    int64_t shards = sharded ? (int64_t)im->target_shards : 1;
+    if (shards == 0) { /* A release that does not report its shards numbers their groups consecutively. */
+        shards = group_of_slot(b, RING_SLOTS - 1) - group_of_slot(b, 0) + 1;
+    }
     b->shards = shards >= 1 && shards <= RING_SLOTS ? (uint32_t)shards : 1;
     b->n_lanes = b->shards + DATABASES - 1;
     b->lanes = xcalloc(b->n_lanes, sizeof *b->lanes);
