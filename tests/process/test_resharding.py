@@ -10,6 +10,7 @@ from support.archiver import Archiver
 from support.backups import back_up, inspect, rescue, tool
 from support.gateways import GatewayCluster, behind_gateways
 from support.layouts import typed
+from test_replay import Standby
 from test_schedules import HOUR, SCRIPT as SCHEDULE
 
 TAGS = ['{b}', '{f}', '{c}', '{g}', '{d}', '{a}']  # Their slots lie in all four quarters.
@@ -191,12 +192,12 @@ def test_a_sharded_cluster_is_resharded_twice_and_rescued():
         data.use_up(third.nodes[0])
 
 
-def test_an_archive_is_replayed_before_the_split():
+def test_a_planned_switch_reshards_what_the_standby_has_replayed():
     needs_resharding()
     with Cluster(1, {'KEYSPACE': 'single'}) as old, Cluster(2, start=False) as new:
         wait_raised(old)
-        with Archiver(old) as archive:
-            archive.catch_up()
+        with Archiver(old) as archive, Standby(archive.path, new.nodes[0], '--shards', '5') as standby:
+            standby.reach(archive.catch_up())
             data = Data(old)
             say = speaker(old.nodes[0])
             say('COPY', '{b}large', '{a}large', 'REPLACE')  # Two shards now share one value.
@@ -204,12 +205,12 @@ def test_an_archive_is_replayed_before_the_split():
             say('COPY', 'moved', '{b}stream')
             say('EVAL', "redis.call('MSET', 'a', 1, 'b', 2) return redis.call('SCAN', 0)", 0)
             data.expected = data.read(say)
-            archive.catch_up()
-            archive.stop()
-        reshard(archive.path, new.nodes[0], 5)
+            entries, address = say('XRANGE', 'moved', '-', '+'), f'127.0.0.1:{old.nodes[0].resp}'
+            tool('switch', '--nodes', address)
+            standby.promote('--nodes', address)
         new.start()
         data.check(new.nodes[1], 5)
-        assert speaker(new.nodes[1])('XRANGE', 'moved', '-', '+') == say('XRANGE', 'moved', '-', '+')
+        assert speaker(new.nodes[1])('XRANGE', 'moved', '-', '+') == entries
         data.use_up(new.nodes[1])
 
 

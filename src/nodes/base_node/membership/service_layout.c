@@ -7,7 +7,6 @@
 
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
-#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
