@@ -5,11 +5,13 @@ import time
 
 from compat_data import speaker
 from harness import Cluster, blocked, expect_error, needs_one_program, needs_raft, wait_for, wait_raised
-from resp import encode
+from resp import Client, encode
+from streams_compare import Redis
 from support.archiver import Archiver
 from support.backups import back_up, inspect, rescue, tool
 from support.gateways import GatewayCluster, behind_gateways
 from support.layouts import typed
+from test_import_follow import AT_ONCE, Follower
 from test_replay import Standby
 from test_schedules import HOUR, SCRIPT as SCHEDULE
 
@@ -234,6 +236,18 @@ def test_an_unconfirmed_pop_and_a_contended_lock_follow_their_slot():
         say('LOCK.RELEASE', '{a}', held['lock_id'])
         for name in ('{a}', '{b}'):
             assert int(say('LOCK.ACQUIRE', name, 'EXCLUSIVE')['token']) > int(held['token'])
+
+
+def test_an_import_follows_into_a_resharded_cluster():
+    needs_resharding()
+    with Cluster(1, {'KEYSPACE': 'single'}) as old, Cluster(1, start=False) as new, Redis(*AT_ONCE) as redis:
+        wait_raised(old)
+        reshard(backup_of(old), new.nodes[0], 3)
+        new.start()
+        with Follower(redis.port, new) as follower, Client(redis.port) as source:
+            source.cmd('MSET', *range(400))
+            follower.cut_over()
+        assert speaker(new.nodes[0])('DBSIZE') == 200
 
 
 def test_what_cannot_be_resharded_is_refused():
