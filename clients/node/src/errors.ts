@@ -44,6 +44,7 @@ const CLASS_OF_CODE = new Map([
   ['STALE', LockLostError], ['FENCED', LockLostError],
   ['LOADING', UnavailableError], ['NOQUORUM', UnavailableError], ['BUSY', UnavailableError],
   ['NOREPLICAS', UnavailableError],
+  ['SEALED', UnavailableError],
   ['UNCERTAIN', UnknownOutcomeError],
   ['NOAUTH', DeniedError], ['WRONGPASS', DeniedError], ['NOPERM', DeniedError],
 ]);

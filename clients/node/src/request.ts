@@ -177,7 +177,9 @@ class Attempts {
     this.maybeExecuted ||= this.sent && [LinkError, UnknownOutcomeError, StoppedError].some((c) => error instanceof c);
     if (!isTransient(error) || error instanceof DescriptorError) return;
     if (error.code || error instanceof TlsError) this.refusal = error;
-    if (!this.sent || error instanceof LinkError || hasCode(error, 'NOQUORUM', 'NOREPLICAS')) this.cluster.leave(node);
+    if (!this.sent || error instanceof LinkError || hasCode(error, 'NOQUORUM', 'NOREPLICAS', 'SEALED')) {
+      this.cluster.leave(node);
+    }
     else this.cluster.suspect(node, this.began); // A node that keeps refusing is checked like one that does not reply.
   }
 
