@@ -56,6 +56,12 @@ void archive_run_skip(struct archive_run *run, uint64_t index)
     run->entries = slice_of(r.p, reader_left(&r));
 }
 
+uint32_t archive_run_last_entry(struct archive_run run)
+{
+    archive_run_skip(&run, run.first + run.count - 2);
+    return crc32c(0, run.entries.ptr, run.entries.len);
+}
+
 static size_t begin_record(struct buf *out, enum archive_record type)
 {
     buf_put_u8(out, (uint8_t)type);
@@ -102,6 +108,7 @@ void archive_put_mark(struct buf *out, const struct archive_mark *mark)
     buf_put_u8(out, mark->switch_state);
     for (uint32_t g = 0; g < mark->groups; g++) {
         buf_put_u64(out, mark->index[g]);
+        buf_put_u32(out, mark->last_entry[g]);
         buf_put_u64(out, mark->digest[g]);
     }
     end_record(out, at);
@@ -150,6 +157,7 @@ bool archive_get_mark(slice_t record, struct archive_mark *mark)
     mark->switch_state = reader_u8(&r);
     for (mark->groups = 0; r.ok && reader_left(&r) > 0 && mark->groups < ARCHIVE_GROUPS_MAX; mark->groups++) {
         mark->index[mark->groups] = reader_u64(&r);
+        mark->last_entry[mark->groups] = reader_u32(&r);
         mark->digest[mark->groups] = reader_u64(&r);
         r.ok = r.ok && mark->index[mark->groups] < INT64_MAX;
     }

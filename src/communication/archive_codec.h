@@ -30,6 +30,7 @@ struct archive_mark {
     uint8_t switch_state;
     uint32_t groups;
     uint64_t index[ARCHIVE_GROUPS_MAX], digest[ARCHIVE_GROUPS_MAX]; /* Each group's applied index and group_digest. */
+    uint32_t last_entry[ARCHIVE_GROUPS_MAX]; /* The CRC-32C of the entry at that index, or 0 if it is not known. */
 };
 
 /* Consecutive committed entries of one group, in the encoding of consensus.h. */
@@ -42,6 +43,9 @@ struct archive_run {
 
 /* Removes a run's entries up to and including `index`. The run must be valid. */
 void archive_run_skip(struct archive_run *run, uint64_t index);
+
+/* Returns the CRC-32C of the last entry of a valid run. */
+uint32_t archive_run_last_entry(struct archive_run run);
 
 /* The first record of a segment. */
 struct archive_head {

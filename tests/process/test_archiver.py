@@ -4,6 +4,7 @@ import errno
 import os
 import pathlib
 import shutil
+import signal
 
 from faults import Faults
 from harness import CALM, HEAVY, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
@@ -136,6 +137,29 @@ def test_a_gap_is_reported_and_followed_by_a_base():
         archiver.start()
         wait_for('a base after the damage', lambda: len(archiver.files('base-*')) == 3)
         check_restores(archiver, within='the gap')
+
+
+def test_a_cluster_that_was_set_back_causes_a_gap_and_a_signal_a_base():
+    with started(1) as cluster:
+        [node], archiver = cluster.nodes, Archiver(cluster)
+        node.terminate()
+        shutil.copytree(node.data, node.data + '.old')
+        cluster.start()
+        with archiver:
+            archiver.catch_up()
+            say(node, 'SET', 'history', 'first')
+            archiver.stop()
+            node.terminate()
+            shutil.rmtree(node.data)
+            os.rename(node.data + '.old', node.data)
+            cluster.start()
+            for i in range(200):
+                say(node, 'SET', 'history', i)
+            archiver.start()
+            wait_for('the alert and a base', lambda: node.metric(LAST_GAP) and len(archiver.files('base-*')) == 2)
+            archiver.proc.send_signal(signal.SIGUSR1)
+            wait_for('the requested base', lambda: len(archiver.files('base-*')) == 3)
+            check_restores(archiver, history='199')
 
 
 def test_a_failing_disk_only_delays_the_archive():

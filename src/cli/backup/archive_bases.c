@@ -21,6 +21,15 @@ enum {
     BACKOFF_MAX_MS = 10 * 60 * 1000,
 };
 
+/* The operator can ask for a base with SIGUSR1, for example after a file was damaged. */
+static _Atomic bool base_is_requested;
+
+static void request_base(int signal_number)
+{
+    (void)signal_number;
+    base_is_requested = true;
+}
+
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -62,6 +71,7 @@ void archive_bases_init(struct archive_bases *b, struct cli *c, struct archive_w
     b->retain_ms = c->opt.retain_ms != 0 ? c->opt.retain_ms : DEFAULT_RETAIN_MS;
     resp_client_init(&b->client, client->endpoints, client->n_endpoints, client->login);
     b->client.stop = &b->stop;
+    sigaction(SIGUSR1, &(struct sigaction){.sa_handler = request_base, .sa_flags = SA_RESTART}, NULL);
     unlinkat(writer->dir, DOWNLOAD_NAME, 0);
     unlinkat(writer->dir, DOWNLOAD_NAME BACKUP_UNFINISHED, 0);
     b->newest = newest_base(b, UINT64_MAX);
@@ -127,13 +137,15 @@ static bool base_is_due(const struct archive_bases *b)
 {
     const struct archive_writer *w = b->writer;
     return w->fd >= 0 && !w->must_close && !w->needs_chain && now_ms() >= b->next_attempt_ms &&
-           (!archive_bases_reach_mark(b) || (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes) ||
+           (base_is_requested || !archive_bases_reach_mark(b) ||
+            (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes) ||
             w->mark.wall_ms >= b->newest.wall_ms + min_u64(b->retain_ms / 2, DAY_MS));
 }
 
 static void retry_later(struct archive_bases *b)
 {
     b->backoff_ms = min_u64(2 * b->backoff_ms + BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+    base_is_requested = true;
     b->next_attempt_ms = now_ms() + b->backoff_ms;
     fprintf(b->c->err, "synaxis: backup: a new base failed, and is retried in %u s\n", (unsigned)b->backoff_ms / 1000);
 }
@@ -156,6 +168,9 @@ void archive_bases_poll(struct archive_bases *b, uint64_t wall_ms)
                                .segment = w->head.segment,
                                .retain_from_ms = wall_ms - min_u64(wall_ms, b->retain_ms),
                                .takes_base = base_is_due(b)};
+    if (b->job.takes_base) {
+        base_is_requested = false;
+    }
     b->next_pruning_ms = now_ms() + PRUNING_INTERVAL_MS;
     if (pthread_create(&b->thread, NULL, work, b) == 0) {
         b->state = BASES_WORKING;

@@ -21,6 +21,7 @@ enum {
     ROUND_BYTES = 1024 * 1024,
     ROUND_ENTRIES = 5000,
     RETRY_MS = 250,
+    PAUSE_MS = 2000,
     GAP_PATIENCE_MS = 5000, /* A replica that is just restarting may have the entries that the others lack. */
     STOP_PATIENCE_MS = 5000,
     WARNING_INTERVAL_MS = 60000,
@@ -187,13 +188,13 @@ static bool renew_hold(struct archiver *a)
     return answered;
 }
 
-static void log_command(const struct archiver *a, uint32_t group, struct words *w)
+static void log_command(const struct archiver *a, uint32_t group, uint64_t first, uint64_t last, struct words *w)
 {
     begin_command(w, "LOG");
     words_number(w, a->target.cluster_id);
     words_number(w, group);
-    words_number(w, a->writer.written[group] + 1);
-    words_number(w, a->target.index[group]);
+    words_number(w, first);
+    words_number(w, last);
 }
 
 /* Writes the entries in a reply to LOG. Returns false if the reply has none that come next. */
@@ -227,7 +228,7 @@ static void prefetch(struct archiver *a)
     slice_t refusal;
     for (uint32_t g = 0; g < a->target.groups; g++) {
         if (a->writer.written[g] < a->target.index[g]) {
-            log_command(a, g, &w);
+            log_command(a, g, a->writer.written[g] + 1, a->target.index[g], &w);
             resp_command(&commands, w.v, w.n);
             count++;
         }
@@ -256,7 +257,7 @@ static bool fetch_group(struct archiver *a, uint32_t group)
         if (is_out_of_time(a)) {
             return give_up(a, CLI_FAILED);
         }
-        log_command(a, group, &w);
+        log_command(a, group, a->writer.written[group] + 1, a->target.index[group], &w);
         if ((now_ms() >= a->hold_due_ms && !renew_hold(a)) || !call(a, &w, &reply)) {
             return false;
         }
@@ -285,21 +286,52 @@ static bool history_was_rewound(const struct archiver *a)
     return false;
 }
 
+/* A rewound cluster may have passed its old indexes again, so after a pause each group's last archived entry is
+ * compared with the cluster's. A checksum that is not known yet is adopted. Returns false if the round must end. */
+static bool compare_last_entries(struct archiver *a)
+{
+    struct archive_writer *writer = &a->writer;
+    for (uint32_t g = 0; g < a->target.groups && !writer->needs_chain; g++) {
+        uint64_t index = writer->written[g];
+        uint32_t archived = writer->last_entry[g];
+        struct archive_run run;
+        struct words w;
+        slice_t reply;
+        if (index == 0 || (archived != 0 && index >= a->target.index[g])) {
+            continue;
+        }
+        log_command(a, g, index, index, &w);
+        if (!call(a, &w, &reply)) {
+            return false;
+        }
+        if (archive_get_run(value_of(reply).str, &run)) {
+            writer->last_entry[g] = archive_run_last_entry(run);
+            writer->needs_chain = archived != 0 && archived != writer->last_entry[g];
+        } else if (value_of(reply).type != RT_NULL) {
+            return refused(a, reply);
+        }
+    }
+    return true;
+}
+
 static bool begin_chain(struct archiver *a)
 {
     bool is_gap = a->writer.head.segment != a->writer.head.chain || a->writer.fd >= 0;
     if (is_gap && a->gap_wall_ms <= a->writer.mark.wall_ms) {
         a->gap_wall_ms = a->target.wall_ms;
         fprintf(a->c->err,
-                "synaxis: backup: the archive has a gap, because entries are lost from it or were not fetched in time; "
-                "it continues with a new base, and synaxis inspect %s lists the times that can be restored\n",
+                "synaxis: backup: the archive has a gap, because entries were lost or not fetched in time, or the "
+                "cluster was set back; it continues with a new base, and synaxis inspect %s lists the times that can "
+                "be restored\n",
                 a->writer.path);
     }
-    return (archive_writer_begin_chain(&a->writer, &a->target) || write_failed(a)) && renew_hold(a);
+    return (archive_writer_begin_chain(&a->writer, &a->target) || write_failed(a)) && renew_hold(a) &&
+           compare_last_entries(a);
 }
 
 static bool store_mark(struct archiver *a)
 {
+    memcpy(a->target.last_entry, a->writer.last_entry, sizeof a->target.last_entry);
     if (!archive_writer_put_mark(&a->writer, &a->target)) {
         return write_failed(a);
     }
@@ -318,6 +350,11 @@ static bool store_mark(struct archiver *a)
     return true;
 }
 
+static bool has_paused(const struct archiver *a)
+{
+    return a->interrupted || a->mark_due_ms == 0 || now_ms() >= a->hold_due_ms + PAUSE_MS;
+}
+
 static bool run_round(struct archiver *a)
 {
     a->failure = CLI_OK;
@@ -333,7 +370,8 @@ static bool run_round(struct archiver *a)
     if (a->interrupted && a->writer.has_marked_entries) {
         archive_writer_close_segment(&a->writer); /* The next write repeats and reports a failure. */
     }
-    if (!choose_target(a) || ((a->writer.needs_chain || history_was_rewound(a)) && !begin_chain(a))) {
+    if (!choose_target(a) || (has_paused(a) && !compare_last_entries(a)) ||
+        ((a->writer.needs_chain || history_was_rewound(a)) && !begin_chain(a))) {
         return false;
     }
     if (now_ms() >= a->hold_due_ms && !renew_hold(a)) {

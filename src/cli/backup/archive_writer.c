@@ -41,6 +41,7 @@ bool archive_each_file(int dir, void (*visit)(void *arg, const struct archive_fi
 static bool return_to_mark(struct archive_writer *w)
 {
     memcpy(w->written, w->mark.index, sizeof w->written);
+    memcpy(w->last_entry, w->mark.last_entry, sizeof w->last_entry);
     w->bytes = w->marked_bytes;
     return w->fd < 0 || ftruncate(w->fd, (off_t)w->bytes) == 0;
 }
@@ -121,6 +122,7 @@ static bool recover(struct archive_writer *w)
     w->needs_chain = w->needs_chain || w->mark.cluster_id == 0 || w->head.segment + 1 < s.next;
     w->head.segment = s.next;
     memcpy(w->written, w->mark.index, sizeof w->written);
+    memcpy(w->last_entry, w->mark.last_entry, sizeof w->last_entry);
     return ok || failed(w, "read");
 }
 
@@ -267,6 +269,7 @@ bool archive_writer_put_run(struct archive_writer *w, const struct archive_run *
     }
     syn_assert(run->first == w->written[run->group] + 1);
     w->written[run->group] += run->count;
+    w->last_entry[run->group] = archive_run_last_entry(*run);
     w->first_entry_ms = w->first_entry_ms != 0 ? w->first_entry_ms : now_ms();
     return append(w, record) || failed(w, "write");
 }

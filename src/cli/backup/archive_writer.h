@@ -14,10 +14,11 @@ struct archive_writer {
     struct archive_mark mark; /* The last durable mark. Its cluster ID is 0 if the archive has none. */
     /* The archive cannot continue from `mark`, because it is new, or has lost or missed entries. */
     bool needs_chain;
-    uint64_t written[ARCHIVE_GROUPS_MAX]; /* Each group's last entry, including those after the mark. */
-    uint64_t bytes, marked_bytes;         /* The open segment's size now, and after the mark. */
-    uint64_t opened_ms, first_entry_ms;   /* by now_ms(); the latter is 0 if the segment has no entries */
-    bool has_marked_entries;              /* The open segment may have entries before its last mark. */
+    uint64_t written[ARCHIVE_GROUPS_MAX];    /* Each group's last entry, including those after the mark. */
+    uint32_t last_entry[ARCHIVE_GROUPS_MAX]; /* The checksums of those entries, as in a mark. */
+    uint64_t bytes, marked_bytes;            /* The open segment's size now, and after the mark. */
+    uint64_t opened_ms, first_entry_ms;      /* by now_ms(); the latter is 0 if the segment has no entries */
+    bool has_marked_entries;                 /* The open segment may have entries before its last mark. */
     bool must_close; /* A reader may have seen a mark that was lost, so the segment must not grow again. */
     struct buf record;
     char why[4400];
