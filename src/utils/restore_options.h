@@ -20,8 +20,14 @@ struct restore_options {
     uint64_t lock_pause_ms; /* For this long after its start, the new cluster grants no lock. */
 };
 
-/* A standby's number is small enough to be exact in JSON. */
-#define STANDBY_NUMBER_MAX ((UINT64_C(1) << 48) - 1)
+/* A standby's number is a multiple of this prime, so that a typing error is noticed before a switch is committed. */
+enum { STANDBY_NUMBER_FACTOR = 997 };
+
+/* Derives a standby's number from random bits. It is not 0, and is small enough to be exact in JSON. */
+static inline uint64_t standby_number(uint64_t bits)
+{
+    return (bits % (UINT64_C(1) << 43) + 1) * STANDBY_NUMBER_FACTOR;
+}
 
 /* What `synaxis promote` asks of a standby. It is sent as it is, so new fields must change its size. */
 struct promotion {

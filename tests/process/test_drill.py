@@ -105,11 +105,10 @@ class Drill:
             archiver.catch_up()
         assert any('flushall' in node.log().lower() for node in old.nodes), 'the flush left no audit line'
         destroy(old)
-        listed = json.loads(tool('inspect', archiver.path, '--json'))
-        assert len(listed['restorable']) == 1 and {row['command'] for row in listed['deletions']} == {'FLUSHALL'}, listed
+        flush = next(row for row in json.loads(tool('inspect', archiver.path, '--json'))['deletions'] if row['command'] == 'FLUSHALL')
         until = time.strftime('%F %T +00:00', time.gmtime(second))
         instant = restored_instant(tool('restore', archiver.path, '--until', until, env=new.nodes[0].env))
-        assert instant == max(mark for mark in marks_of(archiver) if mark <= second)
+        assert instant == max(mark for mark in marks_of(archiver) if mark <= second) <= seconds_of(flush['restore_until'])
         start(new)
         report(f'restored to {second - instant:.2f} s before the second of the flush')
         self.compare(new, cut_at(instant, archiver))
@@ -128,7 +127,7 @@ class Drill:
                 destroy(old)
             assert 'may still grant locks' in tool('promote', '--timeout', '100ms', code=1, env=new.nodes[0].env)
             instant = restored_instant(standby.promote('--old-cluster-stopped'))
-        [shipped] = json.loads(tool('inspect', copy, '--json'))['restorable']
+        *_, shipped = json.loads(tool('inspect', copy, '--json'))['restorable']
         assert instant == seconds_of(shipped['until']), 'the standby has not used all that it received'
         started = time.monotonic()
         start(new)

@@ -11,7 +11,7 @@ import subprocess
 from compat_data import speaker
 from harness import BINARY, Cluster, acquire, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for
 from manual_pages import ROOT
-from support.archiver import Archiver
+from support.archiver import Archiver, mark_times
 from support.backups import consume_all, fill, tool
 
 
@@ -127,6 +127,15 @@ def test_damage_is_named_with_the_last_time_that_can_be_restored():
             archive.stop()
             archive.start()
         archive.kill()
+        base = pathlib.Path(archive.files('base-*.backup')[-1])
+        prefix, time_ms = base.stem.rsplit('-', 1)
+        broken = base.with_stem(f'{prefix}-{int(time_ms) + 1}')
+        broken.write_bytes(base.read_bytes()[:-1])
+        assert broken.name in inspect(archive.path, code=65)['problems'][0]['problem']
+        with Cluster(1, start=False) as other:  # The older base leads to the end too.
+            assert broken.name in tool('restore', archive.path, env=other.nodes[0].env)
+        broken.unlink()
+
         segment, = (path for path in map(pathlib.Path, archive.files('*.segment')) if b'second' in path.read_bytes())
         whole = segment.read_bytes()
         for problem, content in (('digest', forged(whole, b'second', b'forged')), ('damaged', whole.replace(b'second', b'broken')),
@@ -146,6 +155,23 @@ def test_damage_is_named_with_the_last_time_that_can_be_restored():
             standby.promote('--old-cluster-stopped', '--until', last)
         new.start()
         assert speaker(new.nodes[0])('GET', 'key') == 'first'
+
+
+def test_marks_from_the_future_neither_commit_a_switch_nor_stand_for_earlier_times():
+    with source() as old, Archiver(old) as archive, Cluster(1, start=False) as new:
+        archive.catch_up()
+        tool('switch', *address(old))
+        archive.catch_up()
+        archive.stop()
+        segment = pathlib.Path(archive.files('log-*')[-1])
+        last_ms = mark_times(segment)[-1]
+        segment.write_bytes(forged(segment.read_bytes(), struct.pack('<Q', last_ms), struct.pack('<Q', last_ms + 3600000)))
+        assert 'interrupted' in tool('restore', archive.path, '--until', iso(last_ms + 60000), env=new.nodes[0].env, code=65)
+        with Standby(archive.path, new.nodes[0]) as standby:
+            standby.wait(lambda status: 'from the future' in status['problem'])
+            for options in (address(old), ['--old-cluster-stopped']):
+                assert 'from the future' in standby.promote(*options, code=1)
+        tool('switch', '--abandon', *address(old))
 
 
 def test_a_standby_survives_a_crash_and_a_gap_and_is_promoted_after_a_disaster():
@@ -171,6 +197,8 @@ def test_a_standby_survives_a_crash_and_a_gap_and_is_promoted_after_a_disaster()
             assert 'may still grant locks' in standby.promote('--timeout', '1ms', code=1)
             unarchived = acquire(old.nodes[0].client(), 'payroll')
             old.nodes[0].kill()
+            shutil.rmtree(copy)  # The standby now has the only copy, and must keep it.
+            standby.promote('--old-cluster-stopped', '--until', '1h ago', code=74)
             standby.promote('--old-cluster-stopped')
         new.start()
         assert speaker(node)('LRANGE', 'list', 0, -1) == ['before', 'after']
@@ -227,6 +255,12 @@ def test_the_machines_of_a_standby_agree_in_a_switch():
         shutil.copytree(later.path, archive.path, dirs_exist_ok=True)
         second.start().wait(lambda status: status['switch'] == 'committed')
         second.promote()
+        os.rename(second.node.data, second.node.data + '.promoted')
+        second.start().wait(lambda status: status['switch'] == 'committed')
+        assert 'may already have promoted' in second.promote(code=1)
+        second.kill()
+        shutil.rmtree(second.node.data)
+        os.rename(second.node.data + '.promoted', second.node.data)
     promote_two_machines(promote)
 
 

@@ -74,12 +74,17 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
     *id = number_of(reply, "id");
     code = await_mark(p, *id, limit_ms);
     slice_t status = buf_slice(&p->reply);
+    if (code == CLI_OK && resp_field_text(status, "problem").len > 0) {
+        buf_append_str(&p->error, "the switch was not committed, because the standby has a problem: ");
+        buf_append_slice(&p->error, resp_field_text(status, "problem"));
+        return CLI_FAILED;
+    }
     w.v[1] = SLICE_LIT("COMMIT");
     words_number(&w, *id);
     words_number(&w, number_of(status, "standby"));
     words_bytes(&w, resp_field_text(status, "old_cluster"));
     code = code == CLI_OK ? cli_ask(p->cli, client, &w, 0, &reply) : code;
-    return code == CLI_OK && number_of(status, "machines") > 1 ? await_mark(p, 0, limit_ms) : code;
+    return code == CLI_OK && number_of(status, "every_node") != 0 ? await_mark(p, 0, limit_ms) : code;
 }
 
 static int prepare_switch(struct promoting *p, uint64_t *committed)

@@ -5,8 +5,10 @@
 #include "cli/cluster/survey.h"
 #include "cli/commands.h"
 #include "communication/resp_fields.h"
+#include "utils/restore_options.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 enum { WAIT_DEFAULT_MS = 60000, POLL_MS = 50 };
 
@@ -80,6 +82,11 @@ int cmd_switch(struct cli *c)
     if ((c->opt.abandon && c->opt.commit) || c->opt.commit != (c->argc == 1)) {
         fputs("synaxis: switch: give either --abandon, or --commit with the ID that the standby prints, or neither\n",
               c->err);
+        return CLI_USAGE;
+    }
+    if (c->opt.commit && strtoull(c->argv[0], NULL, 10) % STANDBY_NUMBER_FACTOR != 0) {
+        fprintf(c->err, "synaxis: switch: %s is not the ID of a standby: copy it from synaxis inspect DATA_DIR there\n",
+                c->argv[0]);
         return CLI_USAGE;
     }
     struct switch_run run = {.c = c,

@@ -57,11 +57,18 @@ static void drop_state(struct archive_replay *p)
     p->switched = (struct switch_state){0};
 }
 
-static void load_base(struct archive_replay *p, const struct archive_file *base)
+static bool load_base(struct archive_replay *p, const struct archive_file *base)
 {
     struct restore *r = &p->restore;
     char path[PATH_MAX];
     base_path(r->opt.source, base, path);
+    /* A standby's state may be the last copy of the data. */
+    if (p->reader != NULL && !archive_base_is_intact(r->opt.source, base, r->error)) {
+        return false;
+    }
+    drop_state(p);
+    p->reached_ms = p->base_ms = 0;
+    p->has_seen_uncommitted_mark = false;
     int code = restore_load(r, path);
     if (code == 0 && consensus_is_bft(r->node->opt.protocol)) {
         buf_printf(r->error, "%s is from a PBFT cluster, which has no archive: restore that file alone", path);
@@ -73,6 +80,7 @@ static void load_base(struct archive_replay *p, const struct archive_file *base)
     } else if (r->base.is_verified) {
         p->fatal = code;
     }
+    return code == 0;
 }
 
 /* Returns the archive's first or last base, or zeros if there is none. */
@@ -93,28 +101,26 @@ int archive_replay_load(struct archive_replay *p, uint64_t until_ms)
 {
     struct restore *r = &p->restore;
     struct archive_listing files = {0};
-    drop_state(p);
-    p->reached_ms = p->base_ms = 0;
-    p->has_seen_uncommitted_mark = false;
+    bool loaded = false;
     if (!archive_list(r->opt.source, &files, r->error)) {
         return EXIT_IO;
     }
-    for (size_t i = files.n_bases; i-- > 0 && p->reader == NULL && p->fatal == 0;) {
+    for (size_t i = files.n_bases; i-- > 0 && !loaded && p->fatal == 0;) {
         if (r->error->len > 0) {
             buf_printf(r->report, "trying an older base: %.*s\n", (int)r->error->len, (const char *)r->error->ptr);
             buf_clear(r->error);
         }
         if (files.bases[i].wall_ms <= until_ms && has_segments(p, &files.bases[i], r->error)) {
-            load_base(p, &files.bases[i]);
+            loaded = load_base(p, &files.bases[i]);
         }
     }
-    if (p->reader == NULL && r->error->len == 0) {
+    if (!loaded && r->error->len == 0) {
         buf_printf(r->error,
                    "%s has no base yet: it must be a directory that synaxis backup --follow writes, or a copy",
                    r->opt.source);
     }
     free(files.bases);
-    return p->reader != NULL ? 0 : p->fatal != 0 ? p->fatal : EXIT_DATA;
+    return loaded ? 0 : p->fatal != 0 ? p->fatal : EXIT_DATA;
 }
 
 bool archive_replay_has_later_base(const struct archive_replay *p)
@@ -238,6 +244,11 @@ int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
     while (result == REPLAY_ADVANCED) {
         result = p->reached_ms == limit_ms ? REPLAY_AT_LIMIT : archive_replay_step(p, limit_ms);
     }
+    if (p->has_step && p->reached_ms != limit_ms && p->step.mark->wall_ms > p->reached_ms + ARCHIVE_PAUSE_MS) {
+        buf_printf(p->restore.error, "the archiver was interrupted at that time, and its next mark is of %s",
+                   instant_text(p->step.mark->wall_ms).text);
+        return explain_failure(p);
+    }
     bool arrived = result == REPLAY_AT_LIMIT || (result == REPLAY_AT_END && p->reached_ms >= needed_ms);
     return arrived && p->reached_ms != 0 ? 0 : explain_failure(p);
 }
@@ -249,6 +260,10 @@ int archive_replay_finish(struct archive_replay *p)
     r->complete_ms = r->newest_ms = p->reached_ms;
     buf_printf(r->report, "replayed the archive until %s, and verified the digests\n",
                instant_text(p->reached_ms).text);
+    if (!r->opt.follow && p->switched.phase != SWITCH_NONE) {
+        buf_append_str(r->report, "warning: the cluster was being switched to a standby; if that is running, both "
+                                  "clusters will grant the same locks\n");
+    }
     return restore_finish(r);
 }
 

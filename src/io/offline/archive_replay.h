@@ -8,6 +8,9 @@
 #include "io/offline/restore.h"
 #include "nodes/base_node/recovery/switch_state.h"
 
+/* If two marks are further apart, the archiver was away, and the times between them cannot be restored. */
+enum { ARCHIVE_PAUSE_MS = 10000 };
+
 /* The caller zeroes it, and calls restore_open on `restore`. */
 struct archive_replay {
     struct restore restore;
@@ -29,7 +32,7 @@ enum replay_result {
     REPLAY_STUCK, /* restore.error says why. */
 };
 
-/* Discards the state, and loads the newest usable base that is not later than `until_ms`. */
+/* Loads the newest usable base that is not later than `until_ms`. If there is none, the state is kept. */
 int archive_replay_load(struct archive_replay *p, uint64_t until_ms);
 /* Applies the entries up to the next mark, unless that is later than `until_ms`, and verifies the digests. It needs a
  * usable state. */

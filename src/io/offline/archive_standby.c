@@ -39,7 +39,15 @@ static uint64_t shared_number(const struct restore *r)
         const struct config_member *m = &r->config.members[i];
         sum += hash_bytes(hash_bytes(m->port, slice_str(m->name)), slice_str(m->host));
     }
-    return (sum & STANDBY_NUMBER_MAX) | 1;
+    return standby_number(sum);
+}
+
+static const char CLOCK_PROBLEM[] = "the archive's marks are from the future: correct the clock of the archiver or of "
+                                    "this machine, from which the new fencing tokens are derived";
+
+static bool is_clock_behind(const struct archive_replay *p)
+{
+    return p->reached_ms > reseed_wall_ms() + CLOCK_WAIT_MS;
 }
 
 static void publish_status(struct archive_standby *s)
@@ -51,11 +59,11 @@ static void publish_status(struct archive_standby *s)
     resp_map(&status, 7);
     resp_field_u64(&status, "replayed_until_ms", p->reached_ms);
     resp_field_u64(&status, "standby", s->number);
-    resp_field_u64(&status, "machines", p->restore.opt.every_node ? p->restore.config.n_members : 1);
+    resp_field_u64(&status, "every_node", p->restore.opt.every_node);
     resp_field_str(&status, "old_cluster", cluster);
     resp_field_str(&status, "switch", switch_phase_name(p->switched.phase));
     resp_field_u64(&status, "switch_id", p->switched.id);
-    resp_field_bulk(&status, "problem", buf_slice(&s->problem));
+    resp_field_bulk(&status, "problem", is_clock_behind(p) ? slice_str(CLOCK_PROBLEM) : buf_slice(&s->problem));
     if (!slice_eq(buf_slice(&status), buf_slice(&s->published))) {
         standby_files_publish(&s->files, buf_slice(&status));
         buf_swap(&status, &s->published);
@@ -126,6 +134,7 @@ static bool advance(struct archive_standby *s)
             p->base_ms < s->late_base_ms) {
             s->late_base_ms = p->base_ms;
             start_over(s, p->base_ms - 1);
+            buf_clear(&s->problem); /* Without an older base, all machines stay at this mark. */
         }
         if (result != REPLAY_STUCK) {
             return result == REPLAY_ADVANCED;
@@ -157,7 +166,14 @@ static int prepare_after_switch(struct archive_standby *s, const struct promotio
 {
     const struct archive_replay *p = &s->replay;
     struct restore *r = &s->replay.restore;
-    bool is_alone = !r->opt.every_node || r->config.n_members == 1;
+    bool is_alone = !r->opt.every_node;
+    /* A derived number can be reproduced, and a second promotion would issue the same tokens again. */
+    if (!is_alone && p->switched.phase == SWITCH_COMMITTED && s->files.created_ms > p->reached_ms) {
+        buf_append_str(r->error,
+                       "this directory is newer than the commit of the switch, which may already have promoted "
+                       "a cluster: stop that one too, and promote all machines with --old-cluster-stopped");
+        return EXIT_FAILED;
+    }
     if (p->switched.phase == SWITCH_COMMITTED ||
         (is_alone && p->switched.phase == SWITCH_SEALED && p->switched.id == request->committed_switch)) {
         /* The old cluster has issued no token since the mark, and all machines know that time. */
@@ -212,7 +228,11 @@ static int prepare_promotion(struct archive_standby *s, const struct promotion *
         code = request->old_cluster_stopped ? prepare_after_disaster(s, request) : prepare_after_switch(s, request);
     }
     /* A restore refuses data from the future, and the archiver's clock may be slightly ahead. */
-    while (code == 0 && reseed_wall_ms() < p->reached_ms && p->reached_ms < reseed_wall_ms() + CLOCK_WAIT_MS) {
+    while (code == 0 && reseed_wall_ms() < p->reached_ms) {
+        if (is_clock_behind(p)) {
+            buf_append_str(p->restore.error, CLOCK_PROBLEM);
+            return EXIT_FAILED;
+        }
         uv_sleep(POLL_MS);
     }
     return code;
@@ -253,7 +273,7 @@ static void exit_on_signal(int number)
 
 int standby_run(const struct restore_options *options, struct buf *report, struct buf *error)
 {
-    struct archive_standby s = {.files = {-1, -1, -1}, .late_base_ms = UINT64_MAX};
+    struct archive_standby s = {.files = {.dir = -1, .lock = -1, .listener = -1}, .late_base_ms = UINT64_MAX};
     struct restore *r = &s.replay.restore;
     int connection = -1, code = restore_open(r, options, report, error);
     if (getpid() == 1) { /* The first process of a container has no default actions. */

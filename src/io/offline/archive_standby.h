@@ -6,7 +6,7 @@
 #include "utils/buf.h"
 #include "utils/restore_options.h"
 
-/* This file holds the standby's number, and is locked while the standby runs. */
+/* This file holds the standby's number and first start, and is locked while the standby runs. */
 #define STANDBY_FILE "STANDBY"
 
 /* Runs a standby, which prints its progress to standard output. Returns 0 only after its promotion. */
@@ -17,6 +17,7 @@ int standby_run(const struct restore_options *options, struct buf *report, struc
 /* The descriptors are -1 while they are not open. */
 struct standby_files {
     int dir, lock, listener;
+    uint64_t created_ms; /* the Unix time of the standby's first start in this directory */
 };
 
 /* Creates and locks the files. If *number is 0, it is set to that of an earlier run, or else to a random one. */
@@ -33,7 +34,7 @@ void standby_files_close(struct standby_files *f, bool promoted);
 
 /* Returns true if the directory belongs to a standby that has not been promoted. */
 bool standby_owns(const char *data_dir);
-/* Appends the status as a RESP map. Returns 1 unless the standby runs and has no problem. */
+/* Appends the status as a RESP map. Returns 1 unless the standby runs, has no problem, and lags under five minutes. */
 int inspect_standby(const char *data_dir, struct buf *reply);
 /* Contacts the running standby with these settings. If `request` is NULL, it appends the status to `reply`. Otherwise
  * it waits for the promotion, and appends text for the operator. */

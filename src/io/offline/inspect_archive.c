@@ -9,7 +9,6 @@
 
 enum {
     EXIT_DATA = 65,
-    PAUSE_MS = 10000,     /* Marks that are further apart belong to different ranges of restorable times. */
     SAME_FLUSH_MS = 5000, /* The groups apply one flush within this time. */
     DELETIONS_MAX = 20000,
 };
@@ -111,7 +110,7 @@ static uint64_t follow_base(struct survey *s, const struct archive_file *base, u
     while ((status = archive_next_mark(reader, &step)) == ARCHIVE_OK &&
            (status = read_notes(s, reader, step.mark->wall_ms)) == ARCHIVE_OK) {
         *last_ms = step.mark->wall_ms;
-        if (*last_ms > s->until_ms + PAUSE_MS) {
+        if (*last_ms > s->until_ms + ARCHIVE_PAUSE_MS) {
             end_range(s);
         }
         if (*last_ms >= base->wall_ms) {

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 enum { EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
-enum { MESSAGE_BYTES = 16 * 1024, REQUEST_WAIT_MS = 5000 };
+enum { MESSAGE_BYTES = 16 * 1024, REQUEST_WAIT_MS = 5000, HEALTHY_LAG_MS = 5 * 60 * 1000 };
 
 /* The standby locks these bytes of STANDBY_FILE: one at once, and one when the files of its last run are replaced. */
 enum { BYTE_STARTED, BYTE_RUNNING };
@@ -54,13 +54,18 @@ static bool lock_byte(int fd, off_t byte)
 }
 
 /* The number must survive a crash, because a switch may already have been committed to it. */
-static bool keep_number(const struct standby_files *f, uint64_t *number)
+static bool keep_number(struct standby_files *f, uint64_t *number)
 {
-    if (*number != 0 || (pread(f->lock, number, sizeof *number, 0) == sizeof *number && *number != 0)) {
-        return true;
+    struct {
+        uint64_t number, created_ms;
+    } kept;
+    if (pread(f->lock, &kept, sizeof kept, 0) != sizeof kept || kept.number == 0) {
+        kept.number = standby_number(reseed_new_cluster_id());
+        kept.created_ms = reseed_wall_ms();
     }
-    *number = reseed_new_cluster_id() & STANDBY_NUMBER_MAX;
-    return pwrite(f->lock, number, sizeof *number, 0) == sizeof *number && fsync(f->lock) == 0 && fsync(f->dir) == 0;
+    *number = *number != 0 ? *number : kept.number;
+    f->created_ms = kept.created_ms;
+    return pwrite(f->lock, &kept, sizeof kept, 0) == sizeof kept && fsync(f->lock) == 0 && fsync(f->dir) == 0;
 }
 
 static bool listen_for_requests(struct standby_files *f)
@@ -178,7 +183,8 @@ int inspect_standby(const char *data_dir, struct buf *reply)
         resp_field_str(reply, "replayed_until", instant_text(reached_ms).text);
     }
     buf_append(reply, fields.p, valid ? reader_left(&fields) : 0);
-    return running && has_lag && resp_field_text(status, "problem").len == 0 ? 0 : EXIT_FAILED;
+    bool is_recent = has_lag && reseed_wall_ms() < (uint64_t)reached.num + HEALTHY_LAG_MS;
+    return running && is_recent && resp_field_text(status, "problem").len == 0 ? 0 : EXIT_FAILED;
 }
 
 static int send_request(int dir, const struct promotion *request, struct buf *reply, struct buf *error)
