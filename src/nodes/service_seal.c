@@ -12,12 +12,15 @@
 #include "nodes/lock_manager/machine/lock_switch.h"
 #include "nodes/service_calls.h"
 
-/* Returns true for a change of the replicated settings, and for a report about an element that was popped earlier. */
+/* Returns true for a step that reads the replicated settings or copies them between groups, and for a report about an
+ * element that was popped earlier. A change of the settings would not reach the standby. */
 static bool step_passes(const struct step *s)
 {
+    if (s->kind == STEP_COMMAND && slice_eq(s->few[0], SLICE_LIT(CEILING_RULES_NAME))) {
+        return s->argc == 2 && s->few[1].len > 0 && (s->few[1].ptr[0] == RULES_READ || s->few[1].ptr[0] == RULES_COPY);
+    }
     if (s->kind == STEP_COMMAND) {
-        return slice_eq(s->few[0], SLICE_LIT("EVICTION.CHANGE")) || slice_eq(s->few[0], SLICE_LIT("EVICTION.COPY")) ||
-               slice_eq(s->few[0], SLICE_LIT(CEILING_RULES_NAME));
+        return slice_eq(s->few[0], SLICE_LIT("EVICTION.COPY"));
     }
     return s->kind == STEP_HANDOVER && s->bytes.len > 0 && s->bytes.ptr[0] != HANDOVER_POP;
 }
@@ -49,9 +52,10 @@ bool services_pass_seal(const struct node_group *g, bool is_read, slice_t payloa
     switch (payload.ptr[0]) {
     case SERVICE_META:
     case SERVICE_ADMIN:
-    case SERVICE_ACCESS:
     case SERVICE_CLAIM_CANCEL:
         return true;
+    case SERVICE_ACCESS:
+        return is_read;
     case SERVICE_CACHE:
         return is_read ? kind == CACHE_QUERY_VOUCH
                        : kind == CACHE_ENTRY_FLUSH || kind == CACHE_ENTRY_FENCE || kind == CACHE_ENTRY_UNHOLD;

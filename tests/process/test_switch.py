@@ -18,7 +18,7 @@ WITHOUT_DATA = set("""
 acl auth cache.stats client cluster cluster.backup cluster.groups cluster.nodes cluster.rebalance cluster.switch
 cluster.transfer cluster.upgrade command config discard echo hello info latency lock.unwatch memory|doctor
 memory|malloc-stats memory|purge memory|stats module monitor multi ping pubsub punsubscribe quit reset role select
-script|allow script|denied script|deny sentinel slowlog sunsubscribe time unsubscribe unwatch wait waitaof""".split())
+script|denied sentinel slowlog sunsubscribe time unsubscribe unwatch wait waitaof""".split())
 DISRUPTIVE = {'acl|setuser', 'acl|deluser', 'client|kill', 'client|pause', 'cluster.add', 'shutdown'}
 BLOCKING = [['BLPOP', 'list', 0], ['BLMOVE', '{l}1', '{l}2', 'LEFT', 'LEFT', 0], ['XREAD', 'BLOCK', 0, 'STREAMS', 's', '$'],
             ['XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>'], ['QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 600000],
@@ -89,9 +89,9 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
             for request in (['GET', '/cache/k'], ['POST', '/session', {}], ['GET', '/locks'], ['GET', '/topics']):
                 status, body = node.request(*request)[:2]
                 assert status == 503 and 'SEALED' in str(body), (request, body)
-        assert client.cmd('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru') == 'OK'
-        client.cmd('SCRIPT', 'DENY', 'b' * 40)
-        assert 'b' * 40 in client.cmd('SCRIPT', 'DENIED')
+        for change in ('CONFIG SET maxmemory-policy allkeys-lru', 'CONFIG SET work-ceiling 1000', f'SCRIPT DENY {"b" * 40}', 'ACL SETUSER late on'):
+            expect_error('SEALED', client.cmd, *change.split())
+        assert client.cmd('SCRIPT', 'DENIED') == []
         assert 'switch_state:sealed' in client.cmd('INFO') and '(sealed)' in run(cluster, 'status', '--check', code=2)
         assert switch(cluster, '--abandon')['state'] == 'none'
         wait_sealed(nodes, 0)
@@ -102,22 +102,26 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
 
 def test_an_administrator_commits_a_switch_once():
     with started(0, 1) as (cluster,), cluster.nodes[0].client() as client, cluster.nodes[0].client() as subscriber:
+        client.cmd('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '+@all', '-@admin')
         subscriber.cmd('SUBSCRIBE', 'news')
-        assert 'no switch has begun' in run(cluster, 'switch', '--commit', '7', code=1)
+        assert 'no switch has begun' in run(cluster, 'switch', '--commit', '997', code=1)
         abandoned = switch(cluster)['id']
         assert switch(cluster, '--abandon') == switch(cluster, '--abandon')
         current = switch(cluster)['id']
         assert switch(cluster)['id'] == current > abandoned
         assert 'abandoned' in expect_error('ERR', client.cmd, 'CLUSTER.SWITCH', 'COMMIT', abandoned, 7)
         assert 'another cluster' in expect_error('ERR', client.cmd, 'CLUSTER.SWITCH', 'COMMIT', current, 7, 1)
-        assert switch(cluster, '--commit', '7')['standby'] == switch(cluster, '--commit', '7')['standby'] == 7
-        assert 'another standby' in run(cluster, 'switch', '--commit', '8', code=1)
+        assert 'not the ID of a standby' in run(cluster, 'switch', '--commit', '979', code=2)
+        assert cluster.nodes[0].ready()
+        assert switch(cluster, '--commit', '997')['standby'] == switch(cluster, '--commit', '997')['standby'] == 997
+        assert 'another standby' in run(cluster, 'switch', '--commit', '1994', code=1)
         assert 'is committed' in run(cluster, 'switch', '--abandon', code=1)
         assert subscriber.closed_by_server(30)
-        client.cmd('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '+@all', '-@admin')
+        assert cluster.nodes[0].request('GET', '/servez')[0] == 503
+        expect_error('SEALED', client.cmd, 'ACL', 'DELUSER', 'app')
         client.cmd('AUTH', 'app', 'pw')
         expect_error('NOPERM', client.cmd, 'CLUSTER.SWITCH', 'ABANDON')
-        wait_for('the audit line', lambda: f'CLUSTER.SWITCH COMMIT {current} 7' in cluster.nodes[0].log())
+        wait_for('the audit line', lambda: f'CLUSTER.SWITCH COMMIT {current} 997' in cluster.nodes[0].log())
 
 
 def count_until_sealed(node, key, counts):

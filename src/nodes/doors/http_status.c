@@ -89,6 +89,9 @@ static const char *outside(const struct node *n)
     if (n->divergence.found) {
         return DIVERGED_TEXT;
     }
+    if (n->switching.known.phase == SWITCH_COMMITTED) {
+        return "this cluster has been switched to a standby";
+    }
     if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
         return restored_is_dormant(n) ? "this node waits for all members to be restored and started" : NEWCOMER;
     }

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 
-/* Some of the commands that may begin use data, as EXEC and FLUSHALL do. Their leaders refuse them. */
+/* EXEC, FLUSHALL and a few other commands pass this check although they use data. The leaders refuse those. */
 bool seal_refuses_command(struct call *c)
 {
     static const char *const GROUPS_AND_NAMES[] = {

@@ -255,7 +255,7 @@ static void update_group(struct node *n, struct node_group *g)
     bool decides = decides_policies(n, g);
     bool is_current = decides ? same_choices(&table->configured, &n->opt.eviction_policies)
                               : table->version >= eviction_here(n)->policies.version;
-    if (is_current || state->updating_policies) {
+    if (is_current || state->updating_policies || g->switch_state.phase != SWITCH_NONE) {
         return;
     }
     struct request *r = request_new(n, g->id, REQUEST_WRITE, false, update_done);
