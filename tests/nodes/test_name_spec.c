@@ -102,7 +102,8 @@ static const char OTHER_ARGUMENTS[] =
     "password pattern payload priority protover reason receipt rule script seconds secret "
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
     "username value height latitude longitude member1 member2 radius width "
-    "element encoding len limit max member min num-matches numfields pivot rank score stop weight ";
+    "element encoding len limit max member min num-matches numfields pivot rank score stop weight "
+    "archive cluster first gap-time last mark mark-time standby switch ";
 
 /* A command generated from its syntax, and the names that were put into it. */
 struct generated {
