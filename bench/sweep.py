@@ -201,13 +201,20 @@ class Server:
 
 
 @contextlib.contextmanager
-def start_synaxis() -> Iterator[tuple[int, int]]:
+def start_synaxis(nodes: int = 3) -> Iterator[tuple[int, int]]:
     """Yields the port and the process of the leader. With a single group, it leads all keys, locks and topics."""
-    with harness.Cluster(3, env={**harness.CALM, 'GROUPS': '1', 'CACHE_MEMORY': '2gb'}) as cluster:
+    with harness.Cluster(nodes, env={**harness.CALM, 'GROUPS': '1', 'CACHE_MEMORY': '2gb'}) as cluster:
         harness.wait_raised(cluster)
-        cluster.wait_placed()
+        cluster.wait_placed(min(nodes, 3))
         leader = cluster.leader()
         yield leader.resp, leader.proc.pid
+
+
+def find_redis() -> str:
+    redis = os.environ.get('REDIS_SERVER', os.path.join(ROOT, '.run', 'tools', 'redis-server.env', 'bin', 'redis-server'))
+    if not os.access(redis, os.X_OK):
+        sys.exit(f'{redis} is missing: run tools/setup.sh bench, or set REDIS_SERVER')
+    return redis
 
 
 @contextlib.contextmanager
@@ -268,9 +275,7 @@ def main() -> int:
     parser.add_argument('--pipeline', type=int, default=1, help='the depth for the cases that consist of one command')
     parser.add_argument('pattern', nargs='?', default=os.environ.get('BENCH_ROWS', ''))
     args = parser.parse_args()
-    redis = os.environ.get('REDIS_SERVER', os.path.join(ROOT, '.run', 'tools', 'redis-server.env', 'bin', 'redis-server'))
-    if not os.access(redis, os.X_OK):
-        sys.exit(f'{redis} is missing: run tools/setup.sh bench, or set REDIS_SERVER')
+    redis = find_redis()
     harness.Cluster.place = os.environ.get('BENCH_TMP', '/var/tmp')
     cases = read_cases()
     rows = [case for case in cases.rows if re.search(args.pattern, case.label)]
