@@ -49,7 +49,9 @@ struct connection {
     int fd;
     size_t due; /* reply lines still expected */
     char line[LINE_KEPT + 1];
-    size_t line_length; /* `line` has the beginning of a line whose end has not arrived. */
+    size_t line_length;        /* `line` has the beginning of a line whose end has not arrived. */
+    char field[LINE_KEPT + 1]; /* This is the value of the mode's field, or empty once it has been used. */
+    uint32_t lines_until_field;
 };
 
 /* A lane has one pipeline in flight at a time. */
@@ -194,6 +196,31 @@ static void send_request(struct connection *c, struct request *r)
     c->due += r->replies;
 }
 
+/* Sends a request whose text ends with "^". It is encoded each time, because the length of the field varies. */
+static void send_with_field(struct connection *c, const char *text)
+{
+    static struct request r;
+    char filled[256];
+    if (c->field[0] == '\0') {
+        die("a reply has no field %s", options.mode->field);
+    }
+    snprintf(filled, sizeof filled, "%.*s%s", (int)strlen(text) - 1, text, c->field);
+    c->field[0] = '\0';
+    r.length = r.replies = r.number_count = 0;
+    encode(&r, filled, 1);
+    send_request(c, &r);
+}
+
+/* Keeps the value of the mode's field, which is the second line after its name. */
+static void keep_field(struct connection *c, const char *line)
+{
+    if (c->lines_until_field > 0 && --c->lines_until_field == 0) {
+        snprintf(c->field, sizeof c->field, "%.*s", (int)strcspn(line, "\r"), line);
+    } else if (strncmp(line, options.mode->field, strlen(options.mode->field)) == 0) {
+        c->lines_until_field = 2;
+    }
+}
+
 /* Checks and counts a line of a reply. No value contains a newline or begins with a type character of RESP, so an array
  * or a bulk string only announces further lines. */
 static void count_line(struct connection *c, const char *line)
@@ -202,6 +229,10 @@ static void count_line(struct connection *c, const char *line)
     bool announces = line[0] == '$' || line[0] == '*';
     bool valid = only != NULL ? strncmp(line, only, strlen(only)) == 0
                               : line[0] != '-' && !(announces && (line[1] == '-' || line[1] == '0'));
+    if (options.mode->field != NULL) {
+        valid = line[0] != '-' && !(c->lane->step + 1 == load.request_count && line[1] == '0');
+        keep_field(c, line);
+    }
     if (!valid || c->due == 0) {
         die("unexpected reply: %.*s", (int)strcspn(line, "\r"), line);
     }
@@ -278,7 +309,11 @@ static void begin_due_pipelines(uint64_t now)
 static void advance(struct lane *l, uint64_t now)
 {
     if (!is_mix() && ++l->step < load.request_count) {
-        send_request(&l->sender, &load.requests[l->step]);
+        if (options.mode->field != NULL && l->step + 1 == load.request_count) {
+            send_with_field(&l->sender, options.mode->requests[l->step]);
+        } else {
+            send_request(&l->sender, &load.requests[l->step]);
+        }
         return;
     }
     hist_record(&load.latencies, now - l->began_us);
@@ -390,7 +425,7 @@ static void read_options(int argc, char **argv)
     }
     if (!valid || options.mode == NULL || options.port_count == 0 || options.connections == 0 ||
         options.connections > CONNECTIONS_MAX || options.pipeline == 0 || options.keys == 0 ||
-        options.keys > 100000000 || options.bytes == 0) {
+        options.keys > 100000000 || options.bytes == 0 || (options.mode->field != NULL && options.pipeline > 1)) {
         die("usage: see the head of bench/rate_driver.c");
     }
 }

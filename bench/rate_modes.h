@@ -22,6 +22,9 @@ struct mode {
      * receive something. It is sent before each operation, or only once if it subscribes. */
     const char *waiter;
     bool subscribes;
+    /* If this is set, the last request has "^" in place of the value that this field had in an earlier reply. Such a
+     * mode takes no pipelines, and its replies may contain nil and empty arrays. */
+    const char *field;
 };
 
 static const struct mode modes[] = {
@@ -38,6 +41,13 @@ static const struct mode modes[] = {
     {"evalsha", .requests = {"EVALSHA @ 1 key:0000######## *"}},
     {"multi", .requests = {"MULTI;SET key:0000######## *;SET key:0000######## *;EXEC"}},
     {"lock", .requests = {"SET lock:%%%%%%%% 1 NX PX 30000", "DEL lock:%%%%%%%%"}},
+    {"native-lock",
+     .requests = {"LOCK.ACQUIRE lock:%%%%%%%% EXCLUSIVE OWNER %%%%%%%% TTL 30000", "LOCK.RELEASE lock:%%%%%%%% ^"},
+     .field = "lock_id"},
+    {"native-queue",
+     .requests = {"QUEUE.PUBLISH work *", "QUEUE.CONSUME work GROUP workers CONSUMER %%%%%%%% SHARED BLOCK 5000",
+                  "QUEUE.ACK work GROUP workers ^"},
+     .field = "receipt"},
 
     /* The remaining modes use the data that speed_cloud.sh stores. */
     {"mixed",

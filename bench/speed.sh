@@ -3,6 +3,7 @@
 #
 #   bench/speed.sh                            5 alternating rounds with 1 s for each measurement, about 7 minutes
 #   bench/speed.sh --profile cloud            3 rounds with a slow disk and network, about 6 minutes
+#   bench/speed.sh --profile cpu              5 rounds of CPU time per operation, about 1 minute
 #   bench/speed.sh --rounds 3 --seconds 5
 #   BENCH_ROWS='set|get' bench/speed.sh
 #
@@ -13,6 +14,8 @@
 #   set-1, set-16, locks, bullmq, mixed, written-{new,again},
 #   latency-{hget,zrange,xrange,eval-ro,rpop,set-nx,del,blpop,publish,set},
 #   pipeline-{exists,ttl,type,xreadgroup,xclaim,script-load}
+# The profile "cpu" measures the leader and the followers apart, with all clients at the leader. Its rows are
+#   set-1, set-16, bullmq, locks, queue
 #
 # BENCH_ROWS     a regular expression that selects rows
 # BENCH_NODE     where the clients of keys and BullMQ connect: leader (default) or follower. The clients of locks and
@@ -37,8 +40,8 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-declare -A default_rounds=([local]=5 [cloud]=3)
-[[ $profile =~ ^(local|cloud)$ ]] || die "--profile must be local or cloud"
+declare -A default_rounds=([local]=5 [cloud]=3 [cpu]=5)
+[[ $profile =~ ^(local|cloud|cpu)$ ]] || die "--profile must be local, cloud or cpu"
 bench_times --rounds "${default_rounds[$profile]}" --seconds 1 "${times[@]}"
 raw=$results/speed-$profile.jsonl
 client=$bin
@@ -84,15 +87,20 @@ key_load() {
     drive -pipeline "${@:2}" -ms 200 "$1" >/dev/null && drive -pipeline "${@:2}" -ms $((seconds * 1000)) "$1"
 }
 
-bullmq_load() { run_jobs bullmq server "$bullmq_jobs" && printf '{"jobs_per_s":%s}' "$rate"; }
+bullmq_load() { run_jobs bullmq server "$bullmq_jobs" && printf '{"jobs_per_s":%s,"messages":%s}' "$rate" "$bullmq_jobs"; }
+
+# Starts a worker, warms it up, and sets $worker to its process id.
+start_bullmq_worker() {
+    program_of bullmq server
+    launch "$work/bullmq-server.log" "${command[@]}" work
+    worker=$pid
+    run_jobs bullmq server 2000
+}
 
 measure_bullmq() {
     local worker
     local -x JOBS_WAITAOF=$waitaof
-    program_of bullmq server
-    launch "$work/bullmq-server.log" "${command[@]}" work
-    worker=$pid
-    run_jobs bullmq server 2000 # This starts the worker and warms it up.
+    start_bullmq_worker
     record bullmq bullmq_load
     quit TERM "$worker"
 }

@@ -1,4 +1,4 @@
-# The cloud profile of speed.sh, which sources this file and provides the functions that both profiles use.
+# The cloud profile of speed.sh, which sources this file and provides the functions that all profiles use.
 # shellcheck shell=bash disable=SC2034,SC2154
 
 flush_us=2000 keys=${BENCH_KEYS:-1000000} bullmq_jobs=$((4000 * seconds))

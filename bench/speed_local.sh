@@ -1,4 +1,4 @@
-# The local profile of speed.sh, which sources this file and provides the functions that both profiles use.
+# The local profile of speed.sh, which sources this file and provides the functions that all profiles use.
 # shellcheck shell=bash disable=SC2034,SC2154
 
 keys=10000 stored_keys=1000000 bullmq_jobs=$((8000 * seconds))

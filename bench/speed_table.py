@@ -41,6 +41,12 @@ def written_per_byte(result: Any) -> float:
     return float(result['written_bytes'] / result['stored_bytes'])
 
 
+def cpu_us(servers: slice) -> Figure:
+    """Returns a function that gives the mean CPU time per operation of some servers. The first server is the leader."""
+    return lambda result: statistics.fmean((after - before) / 1000 / result['messages']
+                                           for before, after in zip(result['before_ns'][servers], result['after_ns'][servers]))
+
+
 class Row(NamedTuple):
     title: str
     load: str
@@ -75,6 +81,13 @@ CLOUD_ROWS = {
     'mixed': Row('commands per second on hashes and sorted sets, 90% reads', 'mixed', RATE, REDIS),
     'written-new': Row('bytes written per byte stored, new values of 100 kB', 'written-new', written_per_byte, REDIS, lower_is_better=True),
     'written-again': Row('bytes written per byte stored, overwrites of 1 kB', 'written-again', written_per_byte, REDIS, lower_is_better=True),
+}
+CPU_TITLES = {
+    'set-1': 'SET',
+    'set-16': 'SET, pipelines of 16',
+    'bullmq': 'BullMQ job',
+    'locks': 'lock pair',
+    'queue': 'publish, consume and acknowledgement',
 }
 LATENCY_TITLES = {
     'latency-hget': 'HGET',
@@ -159,6 +172,23 @@ class Report:
         head = ['figure', 'Synaxis', 'compared with', 'its figure', 'ratio'] + ['other build', 'ratio'] * len(self.builds[1:])
         return [head, *map(self.comparison, rows)]
 
+    def cpu_times(self, names: list[str]) -> list[list[str]]:
+        leader, follower = cpu_us(slice(1)), cpu_us(slice(1, None))
+        others = [system for system in dict.fromkeys(system for system, _ in self.entries) if system not in ('machine', 'Synaxis')]
+        table = [['CPU per operation, µs', 'leader', 'follower']]
+        for system in others:
+            table[0] += ['other build' if system == 'before' else system.replace('with replicas', 'primary'), 'its replica', 'ratio']
+        for name in names:
+            cells = [CPU_TITLES[name], self.cell('Synaxis', name, leader), self.cell('Synaxis', name, follower)]
+            for system in others:
+                if (system, name) in self.entries:
+                    ratio = self.median('Synaxis', name, leader) / self.median(system, name, leader)
+                    cells += [self.cell(system, name, leader), self.cell(system, name, follower), f'{ratio:.2f}']
+                else:
+                    cells += [''] * 3
+            table.append(cells)
+        return table
+
     def latencies(self, names: list[str]) -> list[list[str]]:
         peer = next(system for system, load in self.entries if load == f'{names[0]} at server')
         columns = [('at the leader', 'Synaxis', 'leader'), ('at a follower', 'Synaxis', 'follower'), (f'one {peer}', peer, 'server')]
@@ -197,21 +227,24 @@ def print_table(table: list[list[str]]) -> None:
 def main() -> None:
     profiles = {'local': LOCAL_ROWS, 'cloud': CLOUD_ROWS}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--profile', required=True, choices=profiles)
+    parser.add_argument('--profile', required=True, choices=[*profiles, 'cpu'])
     parser.add_argument('--node', required=True, help='where the clients of keys connected')
     parser.add_argument('--seconds', required=True, help='the length of one measurement')
     parser.add_argument('file', type=Path)
-    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *LATENCY_TITLES])
+    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *CPU_TITLES, *LATENCY_TITLES])
     args = parser.parse_args()
     entries = read_entries(args.file)
     report = Report(entries)
-    if rows := [profiles[args.profile][name] for name in args.rows if name not in LATENCY_TITLES]:
+    if args.profile == 'cpu':
+        print_table(report.cpu_times(args.rows))
+    elif rows := [profiles[args.profile][name] for name in args.rows if name not in LATENCY_TITLES]:
         print_table(report.comparisons(rows))
     if names := [name for name in args.rows if name in LATENCY_TITLES]:
         print_table(report.latencies(names))
     rounds = max(len(found) for (system, _), found in report.entries.items() if system == 'Synaxis')
-    print(f'Figures are medians of {rounds} rounds of {args.seconds} s. In parentheses is the range of the rounds as a share of the median.\n'
-          f'For rates, clients of keys and BullMQ connected to the {args.node}, and those of locks and queues to all nodes.')
+    print(f'Figures are medians of {rounds} rounds of {args.seconds} s. In parentheses is the range of the rounds as a share of the median.')
+    if args.profile != 'cpu':
+        print(f'For rates, clients of keys and BullMQ connected to the {args.node}, and those of locks and queues to all nodes.')
     print(report.describe_machine())
     print(f'The hypervisor stole {stolen_share(entries):.1%} of the CPU time.')
     if report.noise:
