@@ -13,6 +13,7 @@ from harness import BINARY, Cluster, acquire, expect_error, free_port, needs_one
 from manual_pages import ROOT
 from support.archiver import Archiver, mark_times
 from support.backups import consume_all, fill, tool
+from support.deployment import nodes_in_redis
 
 
 def source(count=1, **options):
@@ -316,3 +317,22 @@ def test_the_manuals_recipe_brings_one_database_back():
             assert run('GET key', 'GET later', 'XLEN stream', 'XGROUP DESTROY stream workers', 'PERSIST key') == ['old', 'kept', 1, 1, 1]
             run('DEL key stream')
         assert run('SELECT 0', 'GET other')[1] == 'new'
+
+
+def test_a_standby_in_redis_leaves_a_running_node_of_the_same_name_alone():
+    with source() as old, Archiver(old) as archiver, nodes_in_redis(1, start=False) as (new, redis):
+        node = new.nodes[0]
+        node.env['DATA_DIR'] = node.data
+        speaker(old.nodes[0])('SET', 'key', 'value')
+        with Standby(archiver.path, node) as standby:
+            standby.reach(archiver.catch_up())
+            tool('switch', *address(old))
+            tool('promote', *address(old), env=node.env)
+        new.start()
+        owner = redis.ask('HGET', 'synaxis:{n1}', 'owner')
+        for options in ([], ['--follow']):
+            assert 'already holds' in tool('restore', archiver.path, *options, code=65, env=node.env)
+        assert redis.ask('HGET', 'synaxis:{n1}', 'owner') == owner
+        assert node.terminate() == 0
+        new.start()
+        assert speaker(node)('GET', 'key') == 'value'

@@ -276,6 +276,7 @@ int standby_run(const struct restore_options *options, struct buf *report, struc
     struct archive_standby s = {.files = {.dir = -1, .lock = -1, .listener = -1}, .late_base_ms = UINT64_MAX};
     struct restore *r = &s.replay.restore;
     int connection = -1, code = restore_open(r, options, report, error);
+    bool is_new = code == 0 && !standby_owns(config_text(&r->config, SETTING_DATA_DIR)), withdraws = false;
     if (getpid() == 1) { /* The first process of a container has no default actions. */
         signal(SIGTERM, exit_on_signal);
         signal(SIGINT, exit_on_signal);
@@ -285,13 +286,18 @@ int standby_run(const struct restore_options *options, struct buf *report, struc
         data_owner_assign(&r->config, NULL, options->n_settings, options->settings);
         code = standby_files_open(&s.files, config_text(&r->config, SETTING_DATA_DIR), &s.number, error);
     }
+    if (code == 0 && !store_backend_is_directory(&r->config)) {
+        /* Only Redis knows whether DATA_DIR belongs to a node, which the standby's files would keep from starting. */
+        code = reseed_exit_code(staged_store_create(&r->staged, &r->config, error));
+        withdraws = code != 0 && is_new;
+    }
     if (code == 0) {
         buf_printf(report, "standby %" PRIu64 " follows %s\n", s.number, options->source);
         connection = follow(&s);
         code = connection >= 0 ? archive_replay_finish(&s.replay) : s.replay.fatal;
     }
     archive_replay_close(&s.replay); /* The server will need the memory. */
-    standby_files_close(&s.files, code == 0);
+    standby_files_close(&s.files, code == 0 || withdraws);
     if (connection >= 0) {
         standby_files_answer(connection, code, buf_slice(code == 0 ? report : error));
     }

@@ -27,8 +27,8 @@ void standby_files_publish(const struct standby_files *f, slice_t status);
 /* Waits up to `wait_ms` for a request. Returns its connection, which standby_files_answer closes, or -1. */
 int standby_files_accept(const struct standby_files *f, int wait_ms, struct promotion *request);
 void standby_files_answer(int connection, int code, slice_t text);
-/* Closes the files, and deletes them if the standby was promoted. */
-void standby_files_close(struct standby_files *f, bool promoted);
+/* Closes the files. Removing them lets a node start in the directory. */
+void standby_files_close(struct standby_files *f, bool remove_files);
 
 /* --- For other commands */
 

@@ -130,9 +130,9 @@ void standby_files_answer(int connection, int code, slice_t text)
     close(connection);
 }
 
-void standby_files_close(struct standby_files *f, bool promoted)
+void standby_files_close(struct standby_files *f, bool remove_files)
 {
-    if (promoted) {
+    if (remove_files) {
         unlinkat(f->dir, STANDBY_FILE, 0);
         unlinkat(f->dir, STATUS_FILE, 0);
         unlinkat(f->dir, SOCKET_FILE, 0);

@@ -49,6 +49,7 @@ static enum store_status open_redis(struct config *c, uint64_t token, struct sto
     snprintf(out->description, sizeof out->description, url.port == 0 ? "Redis at %s" : "Redis at %s:%u", url.host,
              url.port);
     o.starting = out->phase == BACKEND_STARTING;
+    o.must_be_unused = out->phase == BACKEND_TOOL;
     if (o.starting && redis_witness_open(config_text(c, SETTING_DATA_DIR), name, &out->witness) == 0) {
         o.witness = &out->witness;
     }

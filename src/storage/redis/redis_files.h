@@ -45,6 +45,8 @@ struct redis_files_options {
     const struct redis_witness *witness;
     /* True while a node starts. The few writes that a start needs then succeed even if Redis is out of memory. */
     bool starting;
+    /* True to fail with STORE_MISMATCH if the namespace has a node's data, because a claim would stop that node. */
+    bool must_be_unused;
 };
 
 /* Claims the node's namespace in Redis and fills in `out`. `link` is borrowed until redis_files_close. `warnings`

@@ -421,6 +421,15 @@ static int check_server(struct redis_session *s, struct redis_durability *durabi
     return 0;
 }
 
+/* Returns 0 if no node has been created in the namespace, -EEXIST if one has, or the session's failure. */
+static int check_unused(struct redis_session *s)
+{
+    slice_t argv[] = {SLICE_LIT("HGET"), slice_str(s->namespace_key), SLICE_LIT("f:IDENTITY")};
+    struct redis_reply a;
+    int err = send_opening(s, argv, 3, &a);
+    return err == 0 && a.kind != REDIS_NONE ? -EEXIST : err;
+}
+
 enum store_status redis_session_open(struct redis_session *s, const struct redis_link *link,
                                      const struct redis_files_options *o, struct buf *warnings, struct buf *error)
 {
@@ -435,6 +444,14 @@ enum store_status redis_session_open(struct redis_session *s, const struct redis
     int err = check_server(s, &durability, error);
     err = err == 0 ? load_script(s, store_script_read, s->sha[0]) : err;
     err = err == 0 ? load_script(s, store_script_write, s->sha[1]) : err;
+    err = err == 0 && o->must_be_unused ? check_unused(s) : err;
+    if (err == -EEXIST) {
+        buf_printf(error,
+                   "%s already holds a node's data: nothing was changed. Move that data away, or choose another "
+                   "?prefix= in REDIS_URL",
+                   s->namespace_key);
+        return STORE_MISMATCH;
+    }
     err = err == 0 ? claim_namespace(s) : err;
     if (err == 0) {
         redis_durability_warnings(&durability, warnings);
