@@ -49,7 +49,7 @@ def set_rate(options: argparse.Namespace, pipeline: str) -> Figures:
 
 
 def lag(options: argparse.Namespace, size: str) -> Figures:
-    ages = []
+    ages: list[float] = []
 
     def sample() -> None:
         with contextlib.suppress(FileNotFoundError):  # A segment is renamed when it is closed.

@@ -69,7 +69,7 @@ def check_files(prefix):
     assert os.path.isfile(f'{prefix}/lib/systemd/system/synaxis-backup.timer')
     typed = 'COMP_WORDS=(synaxis lock run --t); COMP_CWORD=3; _synaxis; echo "${COMPREPLY[@]}"'
     completed = run('bash', '-c', f'source {prefix}/share/bash-completion/completions/synaxis; {typed}')
-    assert completed.split() == ['--timeout', '--ttl', '--tls'], completed
+    assert completed.split() == ['--timeout', '--ttl', '--tls', '--tls-server-name'], completed
 
 
 def test_a_clone_is_installed_and_works_without_its_sources():

@@ -155,6 +155,7 @@ enum store_status node_reseed_load_part(struct node *n, struct store *s, uint32_
                                         struct buf *error)
 {
     struct reseeding r = {.n = n, .from = s, .to = s, .error = error};
+    /* cppcheck-suppress autoVariables ; the pointer is cleared before this function returns */
     n->fx = &r.fx;
     bool ok = record == 0 ? backup_parts_begin(n, bytes) : backup_parts_load(n, record - 1, bytes);
     run_effects(&r);
@@ -297,6 +298,7 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         free(n->placement.table.rows);
         n->placement = (struct placement_record){0};
     }
+    /* cppcheck-suppress autoVariables ; the pointer is cleared before this function returns */
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);
