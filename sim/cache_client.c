@@ -156,7 +156,7 @@ void cache_ask_write(struct sim *s, uint64_t op, struct buf *out)
     case CSIM_FORM_MSETNX: several_words(&w, q, a, "MSETNX", true); break;
     case CSIM_FORM_RENAME: scratch_words(&w, q, a, "RENAME"); break;
     case CSIM_FORM_COPY: scratch_words(&w, q, a, "COPY"); break;
-    case CSIM_FORM_FLUSHALL: word(&w, "FLUSHALL"); break;
+    case CSIM_FORM_FLUSHALL: word(&w, q->databases ? "FLUSHDB" : "FLUSHALL"); break;
     case CSIM_FORM_FLUSH: word(&w, "CACHE.FLUSH"); break;
     case CSIM_FORM_INVALIDATE:
         word(&w, "CACHE.INVALIDATE");

@@ -27,10 +27,14 @@ static void draw_options(struct sim *s, struct sim_cache *q)
     q->flush_ms = flushes[prng_below(g, 4)];
     q->directory_keys = prng_chance(g, 500000) ? prng_range(g, 4, 30) * s->n_groups : 0;
     q->parts = prng_chance(g, 500000) && s->o.work == SIM_WORK_CACHE && !s->o.ample;
+    q->databases = s->o.work == SIM_WORK_CACHE && s->o.seed % 7 == 4 && !s->o.lite && !q->back && !s->on[FAULT_OP_UPGRADE];
 }
 
 void cache_bounds(struct sim *s)
 {
+    if (s->cache->databases && !s->o.ample) {
+        s->bounds.max[BOUND_PORTION_KEYS] = 2;
+    }
     if (s->cache->parts) {
         s->bounds.max[BOUND_VALUE_BYTES] = PIECE_BYTES;
         s->bounds.max[BOUND_STRING_BYTES] = prng_range(&s->cache->prng, 40, 400);
@@ -44,7 +48,9 @@ static void name_keys(struct sim_cache *q)
     static const char *const NAMES[CSIM_CHURN_AT] = {"k0", "k1", "{a}k2", "{a}k3", "c0", "c1", "t0", "t1", "f0", "{m}0", "{m}1", "{s}0", "{s}1"};
     for (uint32_t k = 0; k < CSIM_KEYS; k++) {
         struct csim_key *key = &q->keys[k];
-        if (k < CSIM_CHURN_AT) {
+        if (q->databases && (k == CSIM_FENCED_AT || k == CSIM_TIMED_AT || (k >= CSIM_CHURN_AT && k % 2 == 0))) {
+            snprintf(key->name, sizeof key->name, "{db#%u}x%u", 1 + k % 15, k);
+        } else if (k < CSIM_CHURN_AT) {
             snprintf(key->name, sizeof key->name, "%s", NAMES[k]);
         } else {
             snprintf(key->name, sizeof key->name, "x%u", k - CSIM_CHURN_AT);
@@ -298,7 +304,7 @@ static void act(struct sim *s, struct sim_client *c)
         scratch(s, c);
     } else if (r < 985) {
         wait_for(s, c, ask_new(s, c, CSIM_FORM_INVALIDATE, (uint32_t)prng_below(&c->prng, CSIM_SCRATCH_AT)));
-    } else if (r < 997) {
+    } else if (r < (s->cache->databases ? 987 : 997)) {
         wait_for(s, c, ask_new(s, c, CSIM_FORM_FLUSH, 0));
     } else {
         wait_for(s, c, several_new(s, c, CSIM_FORM_FLUSHALL, CSIM_CLEAR, 0, CSIM_KEYS));

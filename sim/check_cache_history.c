@@ -4,6 +4,8 @@
  * A write whose outcome nobody learned may have been done at any time since, or never; when its value was seen, it was done by then. A time to live may end as early
  * as clocks allow; a node may take a value for expired a little before memory does, so a read may find nothing from then on. */
 #include "sim_cache.h"
+
+#include "utils/database.h"
 #include "unwell/unwell.h"
 
 #include <stdio.h>
@@ -224,7 +226,8 @@ static void add_event(const struct sim *s, struct history *h, uint64_t event)
     const struct sim_op *o = &s->ops[e->op];
     bool done = o->status == OP_OK && e->known, refused = o->status == OP_NOT_DONE || (o->status == OP_OK && !e->known);
     bool undecided = q->asks[o->ask].form == CSIM_FORM_MSETNX && done && e->result == 0; /* another of its keys may have been there */
-    if (refused || undecided || (!done && reads_only(e->kind))) {
+    bool spared = e->kind == CSIM_CLEAR && database_of(slice_str(q->keys[e->key].name)) != 0;
+    if (refused || undecided || spared || (!done && reads_only(e->kind))) {
         return;
     }
     struct wgl_op w = {.kind = e->kind, .call_at = o->call_us, .return_at = o->return_us, .result = e->result};

@@ -86,6 +86,7 @@ struct csim_filler {
 
 struct sim_cache {
     bool on, alone;            /* alone: no locks, no queues */
+    bool databases;            /* Some keys are in other databases than 0, and FLUSHDB takes the place of FLUSHALL. */
     bool back, parts;          /* parts: some values are too long for one piece */
     struct prng prng, fill_prng;
     struct csim_filler fillers[SIM_CLIENTS_MAX];

@@ -86,7 +86,7 @@
     X(CLIENT_REPLY_BYTES, "client_reply_bytes", 1024 * 1024)                                                           \
     /* bytes of entries up to which a stream keeps them in the replicated state (replicated) */                        \
     X(SMALL_STREAM_BYTES, "small_stream_bytes", LIMIT_SMALL_STREAM_BYTES)                                              \
-    /* keys of one command that are processed in one loop iteration */                                                 \
+    /* keys of one command that are processed in one loop iteration (replicated) */                                    \
     X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
     /* size up to which a cache value is stored whole; a larger one is split into parts */                             \
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                                                                   \

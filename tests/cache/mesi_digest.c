@@ -266,7 +266,7 @@ static uint64_t home_of(struct view *v, const struct home *h, const uint8_t *as)
         x = mix(x, key_digest(v, h, key, as));
     }
     if (h->o.keys_max > 0) {
-        list_each(it, (struct list *)&h->order) {
+        list_each(it, (struct list *)&h->databases[0].order) {
             x = mix(x, CONTAINER_OF(it, struct home_key, order)->key[0]);
         }
     }

@@ -138,7 +138,7 @@ void engine_proposed(struct world *w, struct home *h, const struct world_write *
 void engine_applied(struct world *w, struct home *h, const struct world_write *write)
 {
     if (write->kind == WRITE_CLEAR && !write->repeated) {
-        home_applied_all(h, w->index);
+        home_applied_all(h, UINT32_MAX, w->index);
     }
     for (uint32_t p = 0; p < write->n; p++) {
         if (uses_line(write, &write->parts[p])) {

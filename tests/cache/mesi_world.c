@@ -537,7 +537,7 @@ static void apply_write(struct world *w, struct home *h, struct world_write *wri
         return;
     }
     if (write->kind == WRITE_CLEAR) {
-        home_applied_all(h, ticket);
+        home_applied_all(h, UINT32_MAX, ticket);
     }
     for (uint32_t p = 0; write->kind != WRITE_CLEAR && p < write->n; p++) {
         home_applied(h, key_name(write->parts[p].key), ticket);

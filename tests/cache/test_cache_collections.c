@@ -19,13 +19,14 @@ struct world {
 static struct cache_sm *store_new(void)
 {
     struct cache_sm *store = cache_sm_new(&(struct cache_sm_options){.dedup_ms = 1000, .dedup_count = 100});
-    cache_sm_set_version(store, FEATURE_ENGINE);
+    cache_sm_set_version(store, FEATURE_DATABASE_TABLES);
     return store;
 }
 
 static slice_t name_of(uint64_t number, char name[32])
 {
-    return slice_of(name, (size_t)snprintf(name, 32, "name-%llu", (unsigned long long)number));
+    return slice_of(name, (size_t)snprintf(name, 32, "%sname-%llu", number < KEYS && number % 3 == 1 ? "{db#1}" : "",
+                                           (unsigned long long)number));
 }
 
 static void open_key(struct world *w, uint32_t key, struct container *box, struct cache_item *item)
@@ -83,6 +84,9 @@ static void change_something(struct world *w)
     if (choice == 0) {
         cache_sm_begin(w->store, ++w->index, w->now_ms);
         cache_sm_clear(w->store);
+    } else if (choice < 5) {
+        cache_sm_begin(w->store, ++w->index, w->now_ms);
+        cache_sm_clear_database(w->store, choice % 2);
     } else if (choice < 20) {
         run_due_entry(w);
     } else {

@@ -1,6 +1,7 @@
 /* A scan gives the same pages, cursors and work on all replicas, whatever the size of their hash tables. */
 #include "memory_world.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include <stdlib.h>
@@ -51,10 +52,10 @@ static void a_restored_machine_lists_the_same_pages(void **state)
         bool grows = step < MOST;
         uint32_t n_keys = grows ? step + 1 : 2 * MOST - step - 1;
         mem_run_op(mem_key(grows ? step : n_keys), grows ? FAKE_SET : FAKE_DEL, 0, "");
-        bool moving = mem.sm[0]->table->old.segments != NULL;
+        bool moving = mem.sm[0]->tables.of[0]->old.segments != NULL;
         if (step % (moving ? 5 : 97) == 0) {
             restore_second_from_first();
-            other_size += mem.sm[0]->table->now.mask != mem.sm[1]->table->now.mask;
+            other_size += mem.sm[0]->tables.of[0]->now.mask != mem.sm[1]->tables.of[0]->now.mask;
             rehashing += moving;
             assert_int_equal(compare_scans(0, (uint32_t)prng_range(&mem.g, 1, 30)), n_keys);
             assert_in_range(compare_scans(prng_u64(&mem.g), 10), 0, n_keys);
@@ -77,10 +78,32 @@ static void only_the_requested_types_are_listed(void **state)
     buf_fini(&keys);
 }
 
+/* Older cluster versions charge for the keys of other databases, so their steps must not change. */
+static void a_scan_visits_only_its_own_database(void **state)
+{
+    enum { OTHER_KEYS = 1000, OLD_SLOTS = 128 };
+    struct buf keys = {0};
+    struct store_scan scan = {.count = 10, .database = 5, .types = 1, .keys = &keys};
+    (void)state;
+    mem_run_op(SLICE_LIT("{db#5}only"), FAKE_SET, 0, "");
+    for (uint32_t i = 0; i < OTHER_KEYS; i++) {
+        mem_run_op(mem_key(i), FAKE_SET, 0, "");
+    }
+    restore_second_from_first();
+    assert_int_equal(compare_scans(0, 10), OTHER_KEYS);
+    cache_sm_scan(mem.sm[0], mem.now_ms, &scan);
+    assert_int_equal(scan.steps, OTHER_KEYS + 1 + OLD_SLOTS);
+    cache_sm_set_version(mem.sm[0], FEATURE_DATABASE_TABLES);
+    cache_sm_scan(mem.sm[0], mem.now_ms, &scan);
+    assert_true(scan.found == 1 && scan.cursor == 0 && scan.steps == 2);
+    buf_fini(&keys);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_restored_machine_lists_the_same_pages, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(a_scan_visits_only_its_own_database, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(only_the_requested_types_are_listed, mem_begin, mem_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "utils/array.h"
+#include "utils/database.h"
 #include "utils/prng.h"
 
 #include <stdio.h>
@@ -16,6 +17,7 @@
 
 enum {
     KEYS = 128,
+    USED_DATABASES = 3,
     GUARDED_KEYS = 32, /* The guards of so few keys are never folded. */
     SHORT_BYTES_MAX = 40,
     VALUE_BYTES_MAX = 2 * STORE_ATTACHED_BYTES_MAX,
@@ -26,7 +28,7 @@ enum {
     CHECK_EVERY = 64,
 };
 
-enum command_kind { SET, SET_FENCED, DELETE, EXPIRE, EDIT, RENAME, CLEAR, COMMAND_KINDS };
+enum command_kind { SET, SET_FENCED, DELETE, EXPIRE, EDIT, RENAME, CLEAR, CLEAR_DATABASE, COMMAND_KINDS };
 
 struct command {
     enum command_kind kind;
@@ -142,12 +144,15 @@ static void model_edit(struct model_key *x, size_t offset, slice_t bytes)
     model_touch(x);
 }
 
-static void model_clear(void)
+static void model_clear(uint32_t database)
 {
     for (struct model_key *x = w.keys; x < w.keys + KEYS; x++) {
+        if (database != DATABASES && database != database_of(slice_str(x->name))) {
+            continue;
+        }
         x->written_since_watch |= model_lives(x);
         x->stored = false;
-        x->token = 0;
+        x->token = database == DATABASES ? 0 : x->token;
         x->version = w.index;
     }
 }
@@ -197,7 +202,7 @@ static void model_execute(const struct command *c)
         model_delete(x);
         break;
     default:
-        model_clear();
+        model_clear(c->kind == CLEAR ? DATABASES : database_of(name_of(c->key)));
     }
 }
 
@@ -244,7 +249,7 @@ static void assert_scan(struct cache_sm *store)
     uint32_t listed[KEYS] = {0};
     do {
         cache_sm_scan(store, w.now_ms, &scan);
-    } while (scan.cursor != 0);
+    } while (scan.cursor != 0 || ++scan.database < USED_DATABASES);
     for (struct reader r = reader_of(buf_slice(&names)); reader_left(&r) > 0;) {
         slice_t name = reader_bytes(&r);
         bool is_known = false;
@@ -262,17 +267,19 @@ static void assert_scan(struct cache_sm *store)
 
 static void assert_store(struct cache_sm *store)
 {
-    uint64_t stored = 0, next_due_ms = UINT64_MAX;
+    uint64_t stored[USED_DATABASES] = {0}, next_due_ms = UINT64_MAX;
     for (uint32_t key = 0; key < KEYS; key++) {
         const struct model_key *x = &w.keys[key];
         assert_key(store, key);
-        stored += x->stored;
+        stored[database_of(name_of(key))] += x->stored;
         if (x->stored && x->expire_key_ms != 0) {
             uint64_t due_ms = x->expire_key_ms > w.downtime_ms ? x->expire_key_ms - w.downtime_ms : 0;
             next_due_ms = due_ms < next_due_ms ? due_ms : next_due_ms;
         }
     }
-    assert_int_equal(cache_sm_database(store, 0).keys, stored);
+    for (uint32_t i = 0; i < USED_DATABASES; i++) {
+        assert_int_equal(cache_sm_database(store, i).keys, stored[i]);
+    }
     assert_int_equal(cache_sm_next_due_ms(store), next_due_ms);
     assert_scan(store);
     cache_sm_check(store);
@@ -332,6 +339,8 @@ static enum outcome execute(struct cache_sm *store, const struct command *c, uin
     unsigned shared = item.exists && cache_sm_is_detached(&position) ? STORE_SHARED : 0;
     if (c->kind == CLEAR) {
         cache_sm_clear(store);
+    } else if (c->kind == CLEAR_DATABASE) {
+        cache_sm_clear_database(store, database_of(name));
     } else if (c->kind == SET || (c->kind == SET_FENCED && !cache_sm_is_fenced(store, name, guard_of(1), c->token))) {
         uint64_t token = c->kind == SET ? item.token : c->token;
         struct cache_item written = {
@@ -441,6 +450,7 @@ static slice_t random_value(bool may_be_long)
 static struct command random_command(void)
 {
     struct command c = {.kind = below(1000) == 0 ? CLEAR : below(3) == 0 ? SET : (enum command_kind)below(CLEAR)};
+    c.kind = below(300) == 0 ? CLEAR_DATABASE : c.kind;
     c.key = below(c.kind == SET_FENCED ? GUARDED_KEYS : KEYS);
     c.target = below(KEYS);
     c.offset = below(VALUE_BYTES_MAX - SHORT_BYTES_MAX);
@@ -581,7 +591,7 @@ static void begin(uint64_t seed)
         w.random_bytes[i] = (uint8_t)below(256);
     }
     for (uint32_t key = 0; key < KEYS; key++) {
-        snprintf(w.keys[key].name, sizeof w.keys[key].name, "key:%u", key);
+        snprintf(w.keys[key].name, sizeof w.keys[key].name, "{db#%u}key:%u", key % USED_DATABASES, key);
     }
     w.now_ms = 1000;
     w.first = store_new();

@@ -296,13 +296,49 @@ static void test_everything_is_one_note(void **state)
     (void)state;
     lease(ONE, 5);
     written = (struct home_written){.all = true};
-    home_applied_all(home, 9);
+    home_applied_all(home, UINT32_MAX, 9);
     home_close(home, 9);
     assert_int_equal(count(ONE, CACHE_MSG_NOTE), 1);
     assert_int_equal(last(ONE, CACHE_MSG_NOTE)->version, CACHE_NOTE_ALL);
     assert_int_equal(released, 0);
     answer(ONE, CACHE_MSG_NOTE, CACHE_MSG_NOTED, "");
     assert_int_equal(released, 9);
+}
+
+static void run_timers_after(uint64_t ms)
+{
+    home_clock(home, now_ms += ms);
+    home_timers(home);
+}
+
+static void test_copies_are_recalled_in_portions_before_a_flush(void **state)
+{
+    enum { DATABASE_1 = 1 << 1, PORTION = 1, LIMIT_MS = 10 };
+    static const char *const KEYS[] = {"other", "{db#1}a", "{db#1}b", "{db#1}c", "{db#1}d"};
+    (void)state;
+    lease(ONE, 0);
+    for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++) {
+        say(ONE, (struct cache_msg){.kind = CACHE_MSG_GETS, .txn = i + 1, .key = slice_str(KEYS[i])});
+    }
+    assert_true(home_prepare_flush(home, 1, PORTION, LIMIT_MS));
+    assert_false(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
+    assert_true(home_deadline(home) <= now_ms);
+    run_timers_after(1);
+    run_timers_after(1);
+    assert_int_equal(count(ONE, CACHE_MSG_INV), 1);
+    assert_int_equal(home_settled_index(home), UINT64_MAX);
+    answer(ONE, CACHE_MSG_INV, CACHE_MSG_ACK, "{db#1}a");
+    run_timers_after(1);
+    assert_int_equal(count(ONE, CACHE_MSG_INV), 2);
+    assert_false(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
+
+    /* The recall gives up, and the flush invalidates the rest, but nothing of another database. */
+    run_timers_after(LIMIT_MS);
+    assert_true(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
+    home_applied_all(home, DATABASE_1, 9);
+    for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++) {
+        assert_int_equal(home_has_no_stale_copy(home, slice_str(KEYS[i])), i < 2);
+    }
 }
 
 static node_id_t to_forget(uint64_t at_ms)
@@ -648,6 +684,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_note_that_is_lost_is_sent_again_until_the_lease_is_over, begin, end),
         cmocka_unit_test_setup_teardown(test_an_older_number_changes_nothing, begin, end),
         cmocka_unit_test_setup_teardown(test_a_node_with_a_new_disk_can_listen, begin, end),
+        cmocka_unit_test_setup_teardown(test_copies_are_recalled_in_portions_before_a_flush, begin, end),
         cmocka_unit_test_setup_teardown(test_everything_is_one_note, begin, end),
         cmocka_unit_test_setup_teardown(test_a_lease_that_ended_has_another_number_than_the_next, begin, end),
         cmocka_unit_test_setup_teardown(test_a_member_that_left_is_a_holder_until_its_lease_is_over, begin, end),

@@ -123,10 +123,10 @@ def test_flushdb_in_a_transaction_invalidates_copies_and_spares_other_databases(
                 assert pipeline(client, [('SELECT', database), ('GET', 'a'), ('SELECT', 0)])[1] == str(database)
 
 
-def fill_database(client):
+def fill_database(client, options=''):
     client.cmd('SELECT', 3)
     for first in range(0, 70000, 1000):
-        retry(client.cmd, 'EVAL', "for i = ARGV[1], ARGV[1] + 999 do redis.call('SET', 'k' .. i, 1) end", 0, first)
+        retry(client.cmd, 'EVAL', f"for i = ARGV[1], ARGV[1] + 999 do redis.call('SET', 'k' .. i, 1{options}) end", 0, first)
 
 
 def test_a_large_database_is_flushed_in_a_transaction():
@@ -135,10 +135,30 @@ def test_a_large_database_is_flushed_in_a_transaction():
         assert together(client, ('SET', 'a', 1), ('FLUSHDB',), ('DBSIZE',)) == ['OK', 'OK', 0]
 
 
+def test_a_large_flush_ends_copies_streams_and_watches_but_keeps_guards():
+    names = [f'k{i}' for i in range(1500)]
+    with new_cluster(3) as cluster, connect(cluster) as client, connect(cluster, 1) as reader:
+        client.cmd('XADD', 'stream', '*', 'field', 0)
+        for flush in (lambda: client.cmd('FLUSHDB'), lambda: together(client, ('FLUSHDB',))[0]):
+            pipeline(client, [('SELECT', 3), *[('SET', name, 1, 'EX', 1000) for name in names], ('SADD', 'set', *names),
+                              ('XADD', 'stream', '5-0', 'field', 1), ('SET', 'fenced', 1, 'FENCE', 'lock', 5)])
+            client.cmd('SET', 'large', 'x' * 1_100_000)
+            assert client.cmd('DBSIZE') == len(names) + 4
+            pipeline(reader, [('SELECT', 3), *[('GET', name) for name in names], ('WATCH', 'k0')])
+            assert flush() == 'OK' and together(reader, ('SET', 'k0', 2)) is None
+            assert set(pipeline(reader, [('GET', name) for name in (*names, 'set', 'stream', 'fenced', 'large')])) == {None}
+            expect_error('FENCED', client.cmd, 'SET', 'fenced', 1, 'FENCE', 'lock', 4)
+            assert pipeline(client, [('RANDOMKEY',), ('SET', 'a', 1), ('RANDOMKEY',), ('DEL', 'a')]) == [None, 'OK', 'a', 1]
+        assert pipeline(client, [('SELECT', 0), ('XLEN', 'stream')]) == ['OK', 1]
+
+
 def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
     needs_one_program('older nodes have no WORK_CEILING')
     with Cluster(1, {**CALM, 'WORK_CEILING': '10'}) as cluster, connect(cluster) as client:
+        # Only keys with a guard or a large value cost work.
         fill_database(client)
+        assert together(client, ('FLUSHDB',), ('DBSIZE',)) == ['OK', 0]
+        fill_database(client, ", 'FENCE', 'lock', 1")
         assert together(client, ('FLUSHDB',), ('SET', 'a', 1)).word == 'LIMIT' and client.cmd('DBSIZE') == 70000
         assert client.cmd('FLUSHDB', timeout=30 * SLOW) == 'OK' and client.cmd('DBSIZE') == 0
 

@@ -19,6 +19,8 @@ static struct reply_format query_format(slice_t request)
         return (struct reply_format){.text = "bbq"};
     case CACHE_QUERY_WATCH:
         return (struct reply_format){.text = "bqb"};
+    case CACHE_QUERY_RECALL:
+        return (struct reply_format){.text = "b"};
     case CACHE_QUERY_PART:
         return (struct reply_format){.text = "bs"};
     default:

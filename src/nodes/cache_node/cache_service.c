@@ -316,6 +316,19 @@ static bool must_settle(const struct node *n, const struct node_group *g, slice_
     return h == NULL || (n->opt.cache_back && !home_settle(h, key)) || !home_has_no_stale_copy(h, key);
 }
 
+/* Returns true if `query` announces a flush whose cached copies are still being recalled. */
+static bool must_recall(const struct node *n, const struct node_group *g, slice_t query)
+{
+    struct reader r = reader_of(query);
+    struct home *h = group_cache(g)->home;
+    if (reader_u8(&r) != CACHE_QUERY_RECALL || h == NULL) {
+        return false;
+    }
+    home_clock(h, n->now_ms);
+    return !home_prepare_flush(h, reader_u32(&r), bound_of(n->opt.bounds, BOUND_PORTION_KEYS),
+                               n->opt.request_timeout_ms / 2);
+}
+
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
@@ -323,7 +336,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
     /* The client's node may have learned of the upgrade before this one. */
     bool upgraded = cluster_uses_engine(n) || cache_query_is_engine_listing(operation(buf_slice(&rd->query)));
-    if (must_settle(n, g, operation(buf_slice(&rd->query))) || (lists_keys && upgraded && streams_await_adoption(g))) {
+    if (must_settle(n, g, operation(buf_slice(&rd->query))) || must_recall(n, g, operation(buf_slice(&rd->query))) ||
+        (lists_keys && upgraded && streams_await_adoption(g))) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }

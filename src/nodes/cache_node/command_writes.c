@@ -143,7 +143,7 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
     if (w->cleared) {
         q->absence_changed = w->index;
         q->cause = w->clear_cause | CAUSE_FLUSH;
-        home_applied_all(q->home, w->index);
+        home_applied_all(q->home, w->cleared, w->index);
         q->cause = 0;
     }
     /* A line's write is reported even if it changed nothing, because only the newest entry may grant ownership. */

@@ -25,8 +25,8 @@ void cache_commands_end(struct node *n, struct node_group *g);
 struct command_writes {
     uint64_t index;
     struct request_id req;
-    bool repeated; /* the request was applied by an earlier entry */
-    bool cleared;  /* all keys of the group were deleted */
+    bool repeated;    /* the request was applied by an earlier entry */
+    uint32_t cleared; /* a bit for each database whose keys were all deleted */
     /* With write-through, only the keys written through lines. It is needed only where the group has a home, and its
      * content may be taken. */
     struct buf *declared;

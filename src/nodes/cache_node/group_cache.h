@@ -158,6 +158,7 @@ enum cache_query_kind {
     CACHE_QUERY_EXPIRETIME,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks CLUSTER_VERSION_FIRST */
     CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
     CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it. Not before FEATURE_LARGE_VALUES */
+    CACHE_QUERY_RECALL,         /* u32 databases: u8 1, once home_prepare_flush() has ended. Not before FEATURE_DATABASE_TABLES */
 };
 
 /* cache_node/cache_inspect.c */

@@ -111,6 +111,7 @@ bool cache_query_execute(struct node *n, struct node_group *g, uint64_t now, sli
     case CACHE_QUERY_EXPIRETIME: n->legacy->answer_expiretime(n, g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;
+    case CACHE_QUERY_RECALL: return true;
     case CACHE_QUERY_COUNT: answer_count(g, &r, reply); return true;
     default:
         buf_clear(reply);

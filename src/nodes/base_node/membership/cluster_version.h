@@ -104,6 +104,8 @@ enum {
     FEATURE_SCRIPT_SEEDS = 10, /* A unit carries the seed of its scripts' random numbers (SCRIPT_INFO_SEED). */
     /* Adds ADMIN_LINKS and ADMIN_REPLACED_DISK. Two nodes use them as soon as both support this version. */
     FEATURE_FAULT_REPORTS = 10,
+    /* A scan visits only its own database, and FLUSHDB replaces the table of a large one. */
+    FEATURE_DATABASE_TABLES = 10,
     FEATURE_SCRIPT_FENCES = 10,  /* A script's QUEUE.PUBLISH checks its FENCE option. */
     FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
     /* Members admit gateways, and the engine keeps the replies for a quiet node longer than those for busy ones. */

@@ -10,8 +10,6 @@
 
 #include <stdlib.h>
 
-enum { BOUND_LOOKS = 4, SHRINK_KEYS_MAX = 4096 };
-
 void home_clock(struct home *h, uint64_t now_ms)
 {
     h->now_ms = now_ms;
@@ -63,33 +61,11 @@ static void snoop(struct home *h, struct home_key *k, enum cache_msg_kind kind, 
 
 _Static_assert(sizeof(struct home_key) + 2 * sizeof(void *) <= DIRECTORY_ENTRY_BYTES, "an entry costs more than counted");
 
-static bool is_too_large(const struct home *h)
+void home_key_recall(struct home *h, struct home_key *k)
 {
-    return (h->o.keys_max > 0 && h->keys.count > h->o.keys_max) || (h->o.bytes_max > 0 && h->bytes > h->o.bytes_max);
-}
-
-/* Cachers give clean lines up without a word, so the directory would only grow. A few of the oldest are looked at each time. */
-static void keys_bound(struct home *h, const struct home_key *but)
-{
-    for (int i = 0; is_too_large(h) && i < BOUND_LOOKS; i++) {
-        struct home_key *k = CONTAINER_OF(h->order.next, struct home_key, order);
-        list_remove(&k->order);
-        list_push_back(&h->order, &k->order);
-        if (k != but && is_stable(k) && copies(k) != 0 && k->pins == 0) {
-            k->state = HOME_X; /* as for a new owner, and then there is none */
-            snoop(h, k, CACHE_MSG_INV, copies(k));
-        }
-    }
-}
-
-void home_set_limits(struct home *h, uint64_t keys_max, uint64_t bytes_max)
-{
-    h->o.keys_max = keys_max;
-    h->o.bytes_max = bytes_max;
-    uint64_t fitting = bytes_max > 0 && h->bytes > bytes_max ? bytes_max / (h->bytes / h->keys.count) : h->keys.count;
-    fitting = keys_max > 0 && keys_max < fitting ? keys_max : fitting;
-    for (uint64_t i = 0; fitting + i < h->keys.count && i < SHRINK_KEYS_MAX; i += BOUND_LOOKS) {
-        keys_bound(h, NULL);
+    if (is_stable(k) && copies(k) != 0 && k->pins == 0) {
+        k->state = HOME_X; /* as for a new owner, and then there is none */
+        snoop(h, k, CACHE_MSG_INV, copies(k));
     }
 }
 
@@ -107,9 +83,11 @@ struct home_key *home_key_make(struct home *h, slice_t key)
     list_init(&k->asking);
     list_init(&k->tickets);
     map_insert(&h->keys, &k->by_key, hash_bytes(h->o.hash_key, key));
-    list_push_back(&h->order, &k->order);
+    k->database = (uint8_t)database_of(key);
+    list_push_back(&h->databases[k->database].order, &k->order);
+    h->databases[k->database].keys++;
     h->bytes += DIRECTORY_ENTRY_BYTES + key.len;
-    keys_bound(h, k);
+    recall_if_full(h, k);
     return k;
 }
 
@@ -119,6 +97,7 @@ static void key_tidy(struct home *h, struct home_key *k)
         syn_assert(k->waiting == 0 && k->sharers == 0 && k->owner == NO_SLOT);
         map_remove(&h->keys, &k->by_key);
         list_remove(&k->order);
+        h->databases[k->database].keys--;
         h->bytes -= DIRECTORY_ENTRY_BYTES + k->key_len;
         free(k);
     }
@@ -556,12 +535,19 @@ bool home_owned(struct home *h, node_id_t writer, slice_t key, uint64_t ticket, 
     return ours;
 }
 
-void home_applied_all(struct home *h, uint64_t ticket)
+void home_applied_all(struct home *h, uint32_t databases, uint64_t ticket)
 {
-    list_each_safe(it, &h->order) { /* the map may be moved while a key is looked up */
-        struct home_key *k = CONTAINER_OF(it, struct home_key, order);
-        if (copies(k) != 0 || k->writes > 0) {
-            home_applied(h, slice_of(k->key, k->key_len), ticket);
+    h->recalling &= ~databases;
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        if (!(databases >> i & 1)) {
+            continue;
+        }
+        h->databases[i].recall_until_ms = 0;
+        list_each_safe(it, &h->databases[i].order) { /* the map may be moved while a key is looked up */
+            struct home_key *k = CONTAINER_OF(it, struct home_key, order);
+            if (copies(k) != 0 || k->writes > 0) {
+                home_applied(h, slice_of(k->key, k->key_len), ticket);
+            }
         }
     }
 }

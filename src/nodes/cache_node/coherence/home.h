@@ -93,7 +93,10 @@ uint64_t home_settled_index(const struct home *h);
 /* After the release of ticket: true: the writer owns the line from now on, as of *seq. Ends what home_proposed began. Tickets of several keys are released in
  * another order than applied: only the last write's value is memory's. */
 bool home_owned(struct home *h, node_id_t writer, slice_t key, uint64_t ticket, uint64_t *seq);
-void home_applied_all(struct home *h, uint64_t ticket); /* everything was deleted */
+void home_applied_all(struct home *h, uint32_t databases, uint64_t ticket); /* All keys of these databases (a bit each) were deleted. */
+/* Recalls the copies of those `databases` that have more than `portion`, that many at a time, and for at most `limit_ms`.
+ * Returns false until that has ended. It only makes the flush cheaper, which is correct without it. */
+bool home_prepare_flush(struct home *h, uint32_t databases, uint64_t portion, uint64_t limit_ms);
 /* What home_flush or home_fence put into the log is applied. version 0: memory has something newer. */
 void home_flushed(struct home *h, node_id_t from, slice_t key, uint64_t txn, uint64_t version);
 void home_fenced(struct home *h, slice_t key);

@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/coherence/home.h"
 #include "utils/assert.h"
+#include "utils/database.h"
 #include "utils/list.h"
 #include "utils/map.h"
 
@@ -41,7 +42,7 @@ struct ticket { struct map_node by_no; struct list link; uint64_t no; uint32_t k
 
 struct home_key {
     struct map_node by_key;
-    struct list order;       /* home.order */
+    struct list order;       /* home_database.order */
     struct list snooping;    /* home.snooping while waiting != 0; else unlinked (next NULL) */
     struct list asking;      /* requests that wait, in order */
     struct list tickets;     /* struct ticket_ref */
@@ -54,8 +55,14 @@ struct home_key {
     uint32_t writes, tries, key_len;
     uint32_t flushes;        /* in the log: late copies of older ones may be among them */
     uint32_t pins;           /* who looks at it now: it is not freed under their hands */
-    uint8_t state, owner, flush_slot, awaited_slot, snoop_kind, inv /* enum cache_inv */;
+    uint8_t database, state, owner, flush_slot, awaited_slot, snoop_kind, inv /* enum cache_inv */;
     uint8_t key[];
+};
+
+struct home_database {
+    struct list order;       /* its keys, from the next to lose its copies to the newest */
+    uint64_t keys;
+    uint64_t recalls_left, recall_until_ms; /* see home_prepare_flush() */
 };
 
 struct home {
@@ -79,7 +86,9 @@ struct home {
     struct list snooping;
     struct list reserved;    /* struct reservation, in the order of their ends */
     uint64_t entry_applied;  /* The index of the last call of home_entry_applied. */
-    struct list order;       /* all keys, from who is next to lose its copies to the newest */
+    struct home_database databases[DATABASES];
+    uint32_t recalling;      /* a bit for each database whose copies are being recalled */
+    uint64_t recall_ms, recall_portion; /* the time and the size of the next portion */
     struct home_stats stats;
 };
 
@@ -91,6 +100,10 @@ struct home_key *home_key_make(struct home *h, slice_t key);
 bool home_key_settled(const struct home_key *k);                    /* nobody owns it, nor is about to */
 void home_key_take_back(struct home *h, struct home_key *k);        /* its owner, if it has one, is asked to give it up */
 void home_key_go_on(struct home *h, struct home_key *k);            /* serves who waits, if nothing is in the way; the key may be gone afterwards */
+void home_key_recall(struct home *h, struct home_key *k);           /* Invalidates its copies, unless it is busy. */
+/* home_recall.c */
+void recall_if_full(struct home *h, const struct home_key *but);    /* Recalls a few old keys of the largest database. */
+void recall_timers(struct home *h);
 /* home_reserve.c */
 void reservation_for_entry(struct home *h, struct home_key *k, uint64_t index); /* see home_delay_reads */
 /* Reserves a key that has no reservation and returns true, if its expiry is not final yet (home_io.expiry_awaits). */

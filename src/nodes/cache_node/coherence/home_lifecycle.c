@@ -24,7 +24,9 @@ struct home *home_new(const struct home_options *o, const struct home_io *io, ui
     tickets_init(h);
     list_init(&h->snooping);
     list_init(&h->reserved);
-    list_init(&h->order);
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        list_init(&h->databases[i].order);
+    }
     return h;
 }
 
@@ -36,9 +38,9 @@ static void asking_free(struct home_key *k)
     }
 }
 
-void home_free(struct home *h)
+static void keys_free(struct home_database *db)
 {
-    list_each_safe (it, &h->order) {
+    list_each_safe (it, &db->order) {
         struct home_key *k = CONTAINER_OF(it, struct home_key, order);
         asking_free(k);
         list_each_safe (ref, &k->tickets) {
@@ -46,6 +48,13 @@ void home_free(struct home *h)
         }
         free(k->reserved);
         free(k);
+    }
+}
+
+void home_free(struct home *h)
+{
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        keys_free(&h->databases[i]);
     }
     for (uint32_t i = 0; i < h->n_holders; i++) {
         buf_fini(&h->holders[i].missed);

@@ -30,14 +30,6 @@ void cache_out_fini(struct cache_out *o)
     *o = (struct cache_out){0};
 }
 
-static struct cache_table *table_new(uint64_t hash_key)
-{
-    struct cache_table *t = malloc(sizeof *t);
-    syn_assert(t != NULL);
-    sm_table_init(t, hash_key);
-    return t;
-}
-
 struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
 {
     struct cache_sm *m = calloc(1, sizeof *m);
@@ -45,7 +37,10 @@ struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
     m->opt = *o;
     m->bound = o->memory_bytes;
     m->order = o->hash_key;
-    m->table = table_new(m->order);
+    m->tables.used = 1;
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        sm_database_init(m, i);
+    }
     graves_init(&m->graves, &m->snap_writer, o->own_key);
     dedup_init(&m->dedup, o->own_key, o->dedup_ms, o->dedup_count);
     m->dedup.bounds = o->bounds;
@@ -58,52 +53,10 @@ struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
     return m;
 }
 
-/* The table and the heap as they are will be freed. */
-static void clear_later(struct cache_sm *m)
-{
-    struct cleared *x = malloc(sizeof *x);
-    syn_assert(x != NULL);
-    *x = (struct cleared){.next = m->cleared, .table = m->table, .due = m->due, .index = m->index};
-    m->cleared = x;
-    m->table = NULL;
-    m->due = (struct cache_due){0};
-}
-
-void cache_cleared_free(void *all)
-{
-    for (struct cleared *x = all, *next; x != NULL; x = next) {
-        next = x->next;
-        table_free(x->table);
-        free(x->due.entries);
-        free(x);
-    }
-}
-
-static bool snapshot_reads(const struct cache_sm *m, const struct cleared *x)
-{
-    return m->snap_writer.active && m->snap.walk == x->table;
-}
-
-struct cleared *cache_sm_take_cleared(struct cache_sm *m)
-{
-    struct cleared *taken = NULL;
-    for (struct cleared **at = &m->cleared, *x; (x = *at) != NULL;) {
-        if (snapshot_reads(m, x)) {
-            at = &x->next;
-        } else {
-            *at = x->next;
-            x->next = taken;
-            taken = x;
-        }
-    }
-    return taken;
-}
-
 void cache_sm_free(struct cache_sm *m)
 {
     cache_sm_snapshot_abort(m);
-    clear_later(m);
-    cache_cleared_free(m->cleared);
+    sm_databases_fini(m);
     sm_fills_fini(m);
     sm_larges_fini(m);
     sm_collections_fini(m);
@@ -119,64 +72,60 @@ void cache_sm_free(struct cache_sm *m)
 
 struct cell *sm_cell(const struct cache_sm *m, slice_t key)
 {
-    struct cell **at = table_find(m->table, key);
+    struct cell **at = table_find(sm_table(m, key), key);
     return at != NULL ? *at : NULL;
 }
 
 uint64_t sm_version(struct cache_sm *m, slice_t key, const struct cell *c)
 {
-    return c != NULL ? c->version : graves_version(&m->graves, grave_hash(key));
-}
-
-/* by: 1, or -1 */
-static void count_database(struct cache_sm *m, const struct cell *c, uint64_t by)
-{
-    uint32_t database = c->key_bits & CELL_EXISTS ? database_of(cell_key(c)) : 0;
-    if (database != 0) {
-        m->others[database].keys += by;
-        m->others[database].with_expiry += c->key_bits & CELL_DUE ? by : 0;
+    if (c != NULL) {
+        return c->version;
     }
+    uint64_t deleted = graves_version(&m->graves, grave_hash(key)), flushed = m->flushed_index[database_of(key)];
+    return deleted > flushed ? deleted : flushed;
 }
 
 struct cache_database cache_sm_database(const struct cache_sm *m, uint32_t database)
 {
-    if (database != 0) {
-        return m->others[database];
-    }
-    struct cache_database own = {m->stats.keys, m->due.n};
-    for (uint32_t i = 1; i < DATABASES; i++) {
-        own.keys -= m->others[i].keys;
-        own.with_expiry -= m->others[i].with_expiry;
-    }
-    return own;
+    return (struct cache_database){m->databases[database].keys, m->databases[database].due.n};
 }
 
-static void count_in(struct cache_sm *m, const struct cell *c)
+uint64_t sm_cells_sum(const struct cache_sm *m)
 {
-    count_database(m, c, 1);
-    m->stats.bytes += cell_cost(c);
-    m->stats.keys += c->key_bits & CELL_EXISTS ? 1 : 0;
-    m->key_bytes += c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < m->tables.used; i++) {
+        sum += m->databases[i].sum;
+    }
+    return sum;
 }
 
-static void count_out(struct cache_sm *m, const struct cell *c)
+/* by: 1, or -1 */
+static void count(struct cache_sm *m, struct stored_database *db, const struct cell *c, uint64_t by)
 {
-    count_database(m, c, UINT64_MAX);
-    m->stats.bytes -= cell_cost(c);
-    m->stats.keys -= c->key_bits & CELL_EXISTS ? 1 : 0;
-    m->key_bytes -= c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
+    uint64_t bytes = cell_cost(c) * by, keys = c->key_bits & CELL_EXISTS ? by : 0, key_bytes = keys * (c->key_bits & CELL_KEY);
+    m->stats.bytes += bytes;
+    m->stats.keys += keys;
+    m->key_bytes += key_bytes;
+    db->bytes += bytes;
+    db->keys += keys;
+    db->key_bytes += key_bytes;
 }
 
-static void drop(struct cache_sm *m, struct cell *c, slice_t key, uint64_t version)
+static bool is_linked(const struct cell *c)
+{
+    return c->key_bits & (CELL_GUARD | CELL_LARGE) || (c->type != 0 && (c->type < CACHE_TYPE_LIST || collection_is_handle(cell_value(c))));
+}
+
+static void drop(struct cache_sm *m, struct stored_database *db, struct cell *c, slice_t key, uint64_t version)
 {
     graves_add(&m->graves, grave_hash(key), version);
     if (c == NULL) {
         return;
     }
     if (c->key_bits & CELL_DUE) {
-        due_remove(&m->due, c);
+        due_remove(&db->due, c);
     }
-    table_remove(m->table, c);
+    table_remove(sm_table(m, key), c);
     cell_free(c);
 }
 
@@ -193,33 +142,32 @@ static struct cell *create(const struct cache_sm *m, slice_t key, const struct c
 }
 
 /* The cell with the item, in place or as another cell in the same place. */
-static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, bool in_place, bool detached)
+static struct cell *rewrite(struct cache_sm *m, struct stored_database *db, struct cell *c, slice_t key, const struct cache_item *item, bool in_place, bool detached)
 {
     uint64_t expire_ms = item->exists ? item->expire_ms : 0;
     bool moves = cell_expire_ms(c) != expire_ms;
     if (moves && (c->key_bits & CELL_DUE)) {
-        due_remove(&m->due, c);
+        due_remove(&db->due, c);
     }
     struct cell *now = c;
     if (in_place) {
         cell_write(c, item);
     } else {
         now = create(m, key, item, detached);
-        *table_find(m->table, key) = now;
+        *table_find(sm_table(m, key), key) = now;
         if (!moves && expire_ms != 0) {
-            due_replace(&m->due, c, now);
+            due_replace(&db->due, c, now);
         }
         cell_free(c);
     }
     if (moves && expire_ms != 0) {
-        due_add(&m->due, now);
+        due_add(&db->due, now);
         m->expiries_added++;
     }
     return now;
 }
 
-/* Takes the reference to the large value of the new item, and releases what the old value refers to. */
-static void exchange_references(struct cache_sm *m, const struct cell *c, const struct cache_item *item)
+void sm_exchange_references(struct cache_sm *m, const struct cell *c, const struct cache_item *item)
 {
     struct cache_large_ref had;
     bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_large_ref(cell_value(c), &had);
@@ -244,9 +192,12 @@ static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const s
     /* The counts of keys and bytes stay as they are if the cell is overwritten in place. */
     bool in_place = c != NULL && cell_fits(c, item) && c->detached == detached && (!m->sharing || item->value.ptr == cell_value(c).ptr);
     uint64_t key_digest = cell_key_digest(key);
+    uint32_t database = database_of(key);
+    struct stored_database *db = &m->databases[database];
+    bool is_indexed = c != NULL && is_linked(c);
     m->puts++;
     if (item->large || (c != NULL && (c->type != 0 || c->key_bits & CELL_LARGE))) {
-        exchange_references(m, c, item);
+        sm_exchange_references(m, c, item);
     }
     if (m->fills.n > 0 && version == m->index) {
         sm_fill_end(m, key); /* F2; a key that is due keeps its version, and whoever fills it */
@@ -256,9 +207,13 @@ static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const s
         if (m->snap_writer.active) {
             sm_snap_touch(m, c);
         }
-        m->sum -= cell_hash(c, key_digest);
+        db->sum -= cell_hash(c, key_digest);
         if (!in_place) {
-            count_out(m, c);
+            count(m, db, c, UINT64_MAX);
+        }
+        if (is_indexed && !in_place) {
+            table_remove(&db->linked, c);
+            is_indexed = false;
         }
         if (!(c->key_bits & CELL_EXISTS)) {
             sm_guard_unlink(m, c);
@@ -271,25 +226,29 @@ static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const s
         sm_stale_drop(m, key); /* F4 */
     }
     if (!item->exists && item->guard.len == 0) {
-        drop(m, c, key, version);
+        drop(m, db, c, key, version);
         return NULL;
     }
     if (c != NULL) {
-        c = rewrite(m, c, key, item, in_place, detached);
+        c = rewrite(m, db, c, key, item, in_place, detached);
     } else {
         c = create(m, key, item, detached);
-        table_insert(m->table, c);
+        table_insert(m->tables.of[database], c);
+        m->tables.used = database < m->tables.used ? m->tables.used : database + 1;
         if (c->key_bits & CELL_DUE) {
-            due_add(&m->due, c);
+            due_add(&db->due, c);
             m->expiries_added++;
         }
     }
     c->key_bits = CELL_BITS & (uint32_t)((c->key_bits & ~CELL_FILLED) | (filled && item->exists && item->type == 0 ? CELL_FILLED : 0));
     c->version = version;
     c->saved = m->snap.number & (uint32_t)CELL_SAVED;
-    m->sum += cell_hash(c, key_digest);
+    db->sum += cell_hash(c, key_digest);
     if (!in_place) {
-        count_in(m, c);
+        count(m, db, c, 1);
+    }
+    if (is_linked(c) != is_indexed) {
+        (is_indexed ? table_remove : table_insert)(&db->linked, c);
     }
     if (c->key_bits & CELL_GUARD) {
         sm_guard_stored(m, c);
@@ -314,9 +273,10 @@ void sm_mark_filled(struct cache_sm *m, struct cell *c)
 {
     syn_assert(c->key_bits & CELL_EXISTS);
     uint64_t key_digest = cell_key_digest(cell_key(c));
-    m->sum -= cell_hash(c, key_digest);
+    struct stored_database *db = &m->databases[database_of(cell_key(c))];
+    db->sum -= cell_hash(c, key_digest);
     c->key_bits |= CELL_FILLED;
-    m->sum += cell_hash(c, key_digest);
+    db->sum += cell_hash(c, key_digest);
 }
 
 uint64_t cache_sm_bound(const struct cache_sm *m)
@@ -378,27 +338,12 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
 }
 
-/* Frees a table that this entry has already cleared, so that a script cannot pile them up. */
-static void free_cleared_by_entry(struct cache_sm *m)
-{
-    struct cleared *x = m->cleared;
-    if (x != NULL && x->index == m->index && !snapshot_reads(m, x)) {
-        m->cleared = x->next;
-        x->next = NULL;
-        cache_cleared_free(x);
-    }
-}
-
 /* The cells are freed on another thread (cache_sm_take_cleared), once no snapshot reads them. */
 void sm_clear(struct cache_sm *m)
 {
-    free_cleared_by_entry(m);
-    clear_later(m);
-    m->table = table_new(m->order);
+    sm_databases_replace(m);
     graves_clear(&m->graves, m->index);
     sm_guards_clear(m);
-    m->sum = m->stats.bytes = m->stats.keys = m->key_bytes = 0;
-    memset(m->others, 0, sizeof m->others);
     sm_fills_fini(m);
     sm_fills_init(m);
     sm_larges_clear(m);
@@ -410,19 +355,18 @@ void sm_clear(struct cache_sm *m)
 
 bool cache_sm_wants_order(const struct cache_sm *m)
 {
-    return m->order == m->opt.hash_key && m->table->count == 0;
+    return m->order == m->opt.hash_key && tables_count(&m->tables) == 0;
 }
 
 /* A snapshot that is under way goes on with the table that it began with. Whoever may lie knows the secret in any case, but shall not have it changed again and again. */
 bool sm_set_order(struct cache_sm *m, uint64_t order)
 {
     bool settled = m->opt.members > 0 && m->order != m->opt.hash_key;
-    if (m->table->count > 0 || settled) {
+    if (tables_count(&m->tables) > 0 || settled) {
         return false;
     }
     m->order = order;
-    clear_later(m);
-    m->table = table_new(order);
+    sm_databases_replace(m);
     return true;
 }
 
@@ -499,7 +443,8 @@ void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache
 
 uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 {
-    uint64_t key = m->due.n > 0 ? m->due.entries[0].at_ms : UINT64_MAX, large = sm_larges_due_ms(m);
+    const struct due_entry *first = sm_first_due(m);
+    uint64_t key = first != NULL ? first->at_ms : UINT64_MAX, large = sm_larges_due_ms(m);
     key = sm_fields_due_ms(m) < key ? sm_fields_due_ms(m) : key;
     uint64_t at = sm_guards_are_due(m) ? 0 : key < large ? key : large;
     return at == UINT64_MAX ? at : at > m->downtime_ms ? at - m->downtime_ms : 0;
@@ -510,7 +455,9 @@ void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
     *s = m->stats;
     s->bytes += m->larges.bytes + sm_collections_bytes(m) + directory_cost(m, m->stats.keys, m->key_bytes);
     s->bound = m->bound;
-    s->with_expiry = m->due.n;
+    for (uint32_t i = 0; i < m->tables.used; i++) {
+        s->with_expiry += m->databases[i].due.n;
+    }
     s->fills = m->fills.n;
     s->stales = m->stales.n;
     s->fill_bytes = m->fills.bytes + m->stales.bytes;
@@ -523,7 +470,10 @@ void cache_sm_reset_digest(struct cache_sm *m)
 
 uint64_t cache_sm_digest(const struct cache_sm *m)
 {
-    uint64_t h = hash_u64(m->history ^ hash_u64(m->sum));
+    uint64_t h = hash_u64(m->history ^ hash_u64(sm_cells_sum(m)));
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        h += m->flushed_index[i] * (2 * i + 1);
+    }
     h = hash_u64(h ^ m->graves.sum ^ hash_u64(m->graves.forgotten));
     for (uint32_t i = 0; i < m->n_holders; i++) {
         h = hash_u64(h ^ m->holders[i] ^ (uint64_t)m->holder_lease_ms[i] << 32);
@@ -542,9 +492,11 @@ static void check_cell(void *arg, struct cell *c)
         syn_assert(cell_block(c)->len == c->value_len);
         string_block_check(cell_block(c));
     }
-    count_in(seen, c);
-    seen->sum += cell_hash(c, cell_key_digest(cell_key(c)));
-    seen->due.n += c->key_bits & CELL_DUE ? 1 : 0;
+    struct stored_database *db = &seen->databases[database_of(cell_key(c))];
+    count(seen, db, c, 1);
+    db->linked.count += is_linked(c);
+    db->sum += cell_hash(c, cell_key_digest(cell_key(c)));
+    db->due.n += c->key_bits & CELL_DUE ? 1 : 0;
     seen->guards.bytes += item.exists ? 0 : cell_cost(c);
     seen->larges.n += c->key_bits & CELL_LARGE ? 1 : 0;
 }
@@ -552,12 +504,17 @@ static void check_cell(void *arg, struct cell *c)
 void cache_sm_check(const struct cache_sm *m)
 {
     struct cache_sm seen = {.index = m->index};
-    table_check(m->table);
-    table_each(m->table, check_cell, &seen);
-    syn_assert(seen.sum == m->sum && seen.stats.bytes == m->stats.bytes && seen.stats.keys == m->stats.keys && seen.due.n == m->due.n); /* M1 */
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        const struct stored_database *db = &m->databases[i], *found = &seen.databases[i];
+        table_check(m->tables.of[i]);
+        table_check(&db->linked);
+        table_each(m->tables.of[i], check_cell, &seen);
+        due_check(&db->due);
+        syn_assert(found->sum == db->sum && found->bytes == db->bytes && found->keys == db->keys && found->due.n == db->due.n); /* M1 */
+        syn_assert(found->key_bytes == db->key_bytes && found->linked.count == db->linked.count);
+    }
+    syn_assert(seen.stats.bytes == m->stats.bytes && seen.stats.keys == m->stats.keys);
     syn_assert(seen.key_bytes == m->key_bytes && seen.guards.bytes == m->guards.bytes);
-    syn_assert(memcmp(seen.others, m->others, sizeof seen.others) == 0);
-    due_check(&m->due);
     graves_check(&m->graves);
     sm_fills_check(m);
     sm_collections_check(m);

@@ -148,8 +148,8 @@ static void due_run(struct cache_sm *m, uint64_t due_ms)
     uint64_t until_ms = due_ms < m->now_ms ? due_ms : m->now_ms;
     uint32_t n = 0;
     sm_larges_due(m, until_ms);
-    for (; n < CACHE_DUE_MAX && m->due.n > 0 && m->due.entries[0].at_ms <= until_ms; n++) {
-        struct cell *c = m->due.entries[0].cell;
+    for (const struct due_entry *due; n < CACHE_DUE_MAX && (due = sm_first_due(m)) != NULL && due->at_ms <= until_ms; n++) {
+        struct cell *c = due->cell;
         struct cache_item item = cell_item(c);
         uint64_t version = c->version;
         item.exists = false;

@@ -86,7 +86,7 @@ static void free_later(struct cache_sm *m, struct released_collections what)
         cache_collections_free(cache_sm_take_released_collections(m));
     }
     uint64_t bytes = what.data != NULL ? what.data->bytes : what.table != NULL ? what.table->bytes : 0;
-    m->collections.released_bytes += COLLECTION_COST + bytes;
+    m->collections.released_bytes += m->collections.defers_freeing ? 0 : COLLECTION_COST + bytes;
     what.next = m->collections.released;
     m->collections.released = memcpy(xmalloc(sizeof what), &what, sizeof what);
 }
@@ -172,7 +172,7 @@ static struct stored_collection *find(struct collection_table *t, uint64_t id)
     return node != NULL ? CONTAINER_OF(node, struct stored_collection, by_id) : NULL;
 }
 
-static bool is_handle(slice_t value)
+bool collection_is_handle(slice_t value)
 {
     return value.len == COLLECTION_HANDLE_BYTES && value.ptr[0] == 0;
 }
@@ -180,7 +180,7 @@ static bool is_handle(slice_t value)
 /* Returns the large collection to which a key's value refers, or NULL if the value is packed. */
 static struct stored_collection *of_value(const struct cache_sm *m, slice_t value)
 {
-    return is_handle(value) ? find(m->collections.table, le64_get(value.ptr + 1)) : NULL;
+    return collection_is_handle(value) ? find(m->collections.table, le64_get(value.ptr + 1)) : NULL;
 }
 
 static struct stored_collection *add(struct collection_table *t, uint64_t id, struct indexed *take)
@@ -300,7 +300,7 @@ void sm_collection_release(struct cache_sm *m, slice_t value)
         return;
     }
     keep_for_snapshot(m, s);
-    if (s->data->bytes <= FREE_AT_ONCE_BYTES) {
+    if (s->data->bytes <= FREE_AT_ONCE_BYTES && !m->collections.defers_freeing) {
         indexed_free(s->data);
     } else {
         free_later(m, (struct released_collections){.data = s->data});
@@ -532,7 +532,7 @@ static struct stored_collection *find_or_add(struct cache_sm *m, uint64_t id, en
 bool sm_collection_value_restore(struct cache_sm *m, uint8_t type, slice_t value)
 {
     enum collection_kind kind = type - CACHE_TYPE_LIST;
-    if (!is_handle(value)) {
+    if (!collection_is_handle(value)) {
         return packed_is_valid(kind, value);
     }
     const struct stored_collection *s = find_or_add(m, le64_get(value.ptr + 1), kind);

@@ -63,6 +63,16 @@ void due_replace(struct cache_due *d, const struct cell *old, struct cell *c)
     cell_set_due_place(c, place);
 }
 
+const struct due_entry *sm_first_due(const struct cache_sm *m)
+{
+    const struct due_entry *first = NULL;
+    for (uint32_t i = 0; i < m->tables.used; i++) {
+        const struct cache_due *d = &m->databases[i].due;
+        first = d->n > 0 && (first == NULL || comes_before(d->entries, first)) ? d->entries : first;
+    }
+    return first;
+}
+
 void due_check(const struct cache_due *d)
 {
     for (uint32_t i = 0; i < d->n; i++) {

@@ -19,7 +19,7 @@ static void sample_cell(void *arg, struct cell *c)
 uint64_t cache_sm_sample(const struct cache_sm *m, uint64_t cursor, void (*visit)(void *, const struct sampled_key *),
                          void *arg)
 {
-    return table_walk(m->table, cursor, sample_cell, &(struct sampler){visit, arg});
+    return tables_walk(&m->tables, cursor, sample_cell, &(struct sampler){visit, arg});
 }
 
 bool cache_sm_shrink_to(struct cache_sm *m, uint64_t bytes)

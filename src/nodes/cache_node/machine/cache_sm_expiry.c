@@ -6,7 +6,6 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
-#include "utils/database.h"
 #include "utils/heap.h"
 
 enum { SAMPLES = 256 };
@@ -20,32 +19,35 @@ static uint64_t key_bytes(const struct cache_sm *m, const struct cell *c)
 }
 
 /* Adds the expired keys of the subtree at `place`. */
-static void count_keys(const struct cache_sm *m, uint64_t place, struct expired_count *count)
+static void count_keys(const struct cache_sm *m, const struct cache_due *due, uint64_t place,
+                       struct expired_count *count)
 {
-    if (place >= m->due.n || m->due.entries[place].at_ms > count->until_ms || ++count->items > EXPIRED_ITEMS_MAX) {
+    if (place >= due->n || due->entries[place].at_ms > count->until_ms || ++count->items > EXPIRED_ITEMS_MAX) {
         return;
     }
-    const struct cell *c = m->due.entries[place].cell;
+    const struct cell *c = due->entries[place].cell;
     count->bytes += key_bytes(m, c);
     count->has_streams |= c->type != 0 && c->type < CACHE_TYPE_LIST;
     for (uint64_t i = 0; i < HEAP_CHILDREN; i++) {
-        count_keys(m, heap_first_child((uint32_t)place) + i, count);
+        count_keys(m, due, heap_first_child((uint32_t)place) + i, count);
     }
 }
 
 static struct expired_count count_expired(const struct cache_sm *m, uint64_t until_ms)
 {
     struct expired_count count = {.until_ms = until_ms};
-    count_keys(m, 0, &count);
+    for (uint32_t i = 0; i < m->tables.used; i++) {
+        count_keys(m, &m->databases[i].due, 0, &count);
+    }
     sm_count_expired_fields(m, 0, &count);
     return count;
 }
 
-static uint64_t estimate_keys(const struct cache_sm *m, uint64_t until_ms)
+static uint64_t estimate_keys(const struct cache_sm *m, const struct cache_due *due, uint64_t until_ms)
 {
-    uint64_t stride = m->due.n / SAMPLES + 1, bytes = 0;
-    for (uint64_t i = stride / 2; i < m->due.n; i += stride) {
-        bytes += m->due.entries[i].at_ms <= until_ms ? key_bytes(m, m->due.entries[i].cell) * stride : 0;
+    uint64_t stride = due->n / SAMPLES + 1, bytes = 0;
+    for (uint64_t i = stride / 2; i < due->n; i += stride) {
+        bytes += due->entries[i].at_ms <= until_ms ? key_bytes(m, due->entries[i].cell) * stride : 0;
     }
     return bytes;
 }
@@ -55,7 +57,10 @@ uint64_t cache_sm_expired_bytes(const struct cache_sm *m, uint64_t now_ms)
     struct expired_count count = count_expired(m, now_ms + m->downtime_ms);
     uint64_t bytes = count.bytes, used = cache_sm_usage(m).bytes;
     if (count.items > EXPIRED_ITEMS_MAX) {
-        uint64_t estimate = estimate_keys(m, count.until_ms) + sm_estimate_expired_fields(m, count.until_ms, SAMPLES);
+        uint64_t estimate = sm_estimate_expired_fields(m, count.until_ms, SAMPLES);
+        for (uint32_t i = 0; i < m->tables.used; i++) {
+            estimate += estimate_keys(m, &m->databases[i].due, count.until_ms);
+        }
         bytes = estimate > bytes ? estimate : bytes;
     }
     return bytes < used ? bytes : used;
@@ -78,11 +83,12 @@ uint64_t cache_sm_expiries_added(const struct cache_sm *m)
 
 uint64_t cache_sm_mean_ttl_ms(const struct cache_sm *m, uint32_t database, uint64_t now_ms)
 {
-    uint64_t stride = m->due.n / SAMPLES + 1, key_time_ms = now_ms + m->downtime_ms, keys = 0;
+    const struct cache_due *due = &m->databases[database].due;
+    uint64_t stride = due->n / SAMPLES + 1, key_time_ms = now_ms + m->downtime_ms, keys = 0;
     double sum = 0;
-    for (uint64_t i = stride / 2; i < m->due.n; i += stride) {
-        if (m->due.entries[i].at_ms > key_time_ms && database_of(cell_key(m->due.entries[i].cell)) == database) {
-            sum += (double)(m->due.entries[i].at_ms - key_time_ms);
+    for (uint64_t i = stride / 2; i < due->n; i += stride) {
+        if (due->entries[i].at_ms > key_time_ms) {
+            sum += (double)(due->entries[i].at_ms - key_time_ms);
             keys++;
         }
     }

@@ -42,7 +42,8 @@ struct cell {
 /* Records of a snapshot, and its tables in their order (docs/internals/snapshots.md). GRAVES and FILLS are whole tables by rules 1. */
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
                          REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
-                         REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED, REC_COLLECTIONS, REC_COLLECTION, REC_ELEMENTS, REC_CELL_DETACHED };
+                         REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED, REC_COLLECTIONS, REC_COLLECTION, REC_ELEMENTS, REC_CELL_DETACHED,
+                         REC_FLUSHED };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
@@ -146,6 +147,11 @@ void table_free(struct cache_table *take_t);                        /* Frees the
 void table_drain(struct cache_table *t, cell_fn take, void *arg);   /* Gives all cells away. Only table_free may follow. */
 void table_each(const struct cache_table *t, cell_fn fn, void *arg); /* every cell, once */
 void table_check(const struct cache_table *t);
+/* A table for each database. All have the same hash key, and those from `used` on are empty. */
+struct cache_tables { struct cache_table *of[DATABASES]; uint32_t used; };
+uint64_t tables_count(const struct cache_tables *all);
+/* Like table_walk, as if the cells of all databases were in one table. */
+uint64_t tables_walk(const struct cache_tables *all, uint64_t cursor, cell_fn fn, void *arg);
 
 /* cache_sm_due.c: cells by expiry */
 struct due_entry { uint64_t at_ms; struct cell *cell; };
@@ -154,6 +160,7 @@ void due_add(struct cache_due *d, struct cell *c);
 void due_remove(struct cache_due *d, struct cell *c);
 void due_replace(struct cache_due *d, const struct cell *old, struct cell *c); /* same key and expiry */
 void due_check(const struct cache_due *d);
+const struct due_entry *sm_first_due(const struct cache_sm *m); /* Returns the next key of any database to expire, or NULL. */
 
 /* cache_sm_graves.c: versions of keys that are gone */
 struct cache_graves {
@@ -208,8 +215,14 @@ struct cache_guards {
     uint64_t floors_sum;          /* the digest of the floors; 0 if there are none */
 };
 
-/* What FLUSHALL took away, until it is freed. */
-struct cleared { struct cleared *next; struct cache_table *table; struct cache_due due; uint64_t index; };
+/* What the store keeps for each database besides its table. */
+struct stored_database {
+    struct cache_due due;
+    uint64_t keys, bytes, key_bytes; /* These are its parts of the store's counts. */
+    uint64_t sum;                    /* of its cells' hashes */
+    uint64_t created_index;          /* the entry at which this replica created its table */
+    struct cache_table linked;       /* This is a second index of some cells (cache_sm_linked_keys). */
+};
 
 /* cache_sm_large.c: values in parts */
 struct cache_large;
@@ -242,6 +255,7 @@ struct cache_collections {
     uint64_t last_id;
     struct released_collections *released;
     uint64_t released_bytes;
+    bool defers_freeing; /* A database is being cleared, and another thread frees all its collections. */
     struct collections_snapshot snapshot;
     struct collections_restore restore;
 };
@@ -251,7 +265,7 @@ struct cache_snap {
     uint8_t table;             /* the one that is being written */
     uint16_t number;           /* as marked in cells */
     uint16_t complete;         /* of the newest that was written to its end: no cell has an older mark */
-    struct cache_table *walk;  /* the table as it was at begin; it may have been cleared since */
+    struct cache_tables walk;  /* the tables as they were at begin; they may have been cleared since */
     uint64_t cursor, count;
     bool walked;
     struct placed_cell *group; /* owned: the cells that the cursor is at */
@@ -272,8 +286,9 @@ struct cache_sm {
     uint64_t bound;            /* of memory, in bytes; 0: none */
     uint64_t order;            /* hash key of the table, the same on all replicas */
     uint64_t votes[CACHE_VOTERS_MAX]; /* the bound as each member wants it */
-    struct cache_table *table;
-    struct cache_due due;
+    struct cache_tables tables;
+    struct stored_database databases[DATABASES];
+    uint64_t flushed_index[DATABASES]; /* Absent keys have at least this version (cache_sm_clear_database). */
     struct cache_graves graves;
     struct cache_guards guards;
     struct dedup dedup;
@@ -283,12 +298,10 @@ struct cache_sm {
     struct cache_collections collections;
     uint32_t holders[CACHE_HOLDERS_MAX], n_holders;
     uint32_t holder_lease_ms[CACHE_HOLDERS_MAX]; /* The longest lease of each of `holders`; 0: CACHE_LEASE. */
-    uint64_t sum;              /* of all cells' hashes */
     uint64_t key_bytes;        /* the lengths of the keys that exist, summed */
     struct script_account script_account;
     uint64_t history;          /* of all entries and what they answered */
     struct cache_sm_stats stats;
-    struct cache_database others[DATABASES]; /* of stats, what databases 1 to 15 have */
     struct cleared *cleared;   /* newest first */
     struct snap_writer snap_writer;
     struct cache_snap snap;
@@ -309,7 +322,25 @@ struct cache_sm {
     bool has_room;             /* likewise: for all that comes, since it was looked at as a whole */
 };
 
+static inline struct cache_table *sm_table(const struct cache_sm *m, slice_t key)
+{
+    return m->tables.of[database_of(key)];
+}
+
+/* cache_sm_clear.c */
+void sm_database_init(struct cache_sm *m, uint32_t database);
+void sm_databases_replace(struct cache_sm *m); /* Leaves empty tables whose hash key is m->order. */
+void sm_databases_fini(struct cache_sm *m);
+void sm_flushes_save(struct cache_sm *m);
+bool sm_flush_restore(struct cache_sm *m, struct reader *r);
+
+/* cache_sm_scan.c. Visits every cell in an order that is the same on all replicas. The table must not change meanwhile. */
+void sm_each_in_order(struct cache_sm *m, const struct cache_table *t, void (*visit)(struct cache_sm *, const struct cell *));
+
 /* cache_sm.c */
+uint64_t sm_cells_sum(const struct cache_sm *m);                    /* Returns the sum of all cells' hashes. */
+/* Takes the reference to the large value of the new item, and releases what the old value refers to. */
+void sm_exchange_references(struct cache_sm *m, const struct cell *c, const struct cache_item *item);
 struct cell *sm_cell(const struct cache_sm *m, slice_t key);        /* NULL: neither value nor guard */
 uint64_t sm_version(struct cache_sm *m, slice_t key, const struct cell *c);
 const char *sm_other_type(const struct cache_sm *m, slice_t key);   /* NULL: none. Asked of a key that has no value */
@@ -407,6 +438,7 @@ uint64_t sm_collection_bytes(const struct cache_sm *m, const struct cell *c); /*
 void sm_count_expired_fields(const struct cache_sm *m, uint64_t place, struct expired_count *count);
 /* Estimates the bytes of all expired fields from at most `samples` hashes. */
 uint64_t sm_estimate_expired_fields(const struct cache_sm *m, uint64_t until_ms, uint32_t samples);
+bool collection_is_handle(slice_t value);                            /* Returns false for a packed collection. */
 void sm_collections_init(struct cache_sm *m);
 void sm_collections_clear(struct cache_sm *m);
 void sm_collections_fini(struct cache_sm *m);

@@ -4,6 +4,7 @@
  * "slots" of an imaginary table whose size follows from the number of cells, and sorts each slot by name. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_measure.h"
 #include "utils/array.h"
@@ -25,13 +26,19 @@ struct slot_cells {
     uint32_t n, cap;
 };
 
+static void add_to_slot(void *arg, struct cell *c)
+{
+    struct slot_cells *slot = arg;
+    *array_push(slot->cells, slot->n, slot->cap) = c;
+}
+
 static void collect(void *arg, struct cell *c)
 {
     struct slot_cells *slot = arg;
     uint32_t database = slot->scan->database;
     slot->scan->steps++;
     if (cell_lives(c, slot->key_time_ms) && (database == DATABASES || database_of(cell_key(c)) == database)) {
-        *array_push(slot->cells, slot->n, slot->cap) = c;
+        add_to_slot(slot, c);
     }
 }
 
@@ -41,10 +48,40 @@ static int by_name(const void *a, const void *b)
     return x.len != y.len ? (x.len < y.len ? -1 : 1) : memcmp(x.ptr, y.ptr, x.len);
 }
 
+static void sort_slot(struct slot_cells *slot)
+{
+    if (slot->n > 1) {
+        qsort((void *)slot->cells, slot->n, sizeof *slot->cells, by_name);
+    }
+}
+
+static uint64_t slot_mask(uint64_t cells)
+{
+    uint64_t mask = 0;
+    while ((mask + 1) * 2 * SLOT_CELLS <= cells) {
+        mask = mask * 2 + 1;
+    }
+    return mask;
+}
+
+void sm_each_in_order(struct cache_sm *m, const struct cache_table *t,
+                      void (*visit)(struct cache_sm *, const struct cell *))
+{
+    struct slot_cells slot = {0};
+    uint64_t cursor = 0, mask = slot_mask(t->count);
+    do {
+        cursor = table_walk_slot(t, cursor, mask, add_to_slot, &slot);
+        for (sort_slot(&slot); slot.n > 0;) {
+            visit(m, slot.cells[--slot.n]);
+        }
+    } while (cursor != 0);
+    free((void *)slot.cells);
+}
+
 void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
 {
     struct slot_cells slot = {.scan = scan, .key_time_ms = now_ms + m->downtime_ms};
-    uint64_t mask = 0, covered = 0;
+    uint64_t covered = 0;
     size_t start = scan->keys->len;
     scan->found = 0;
     scan->steps = 0;
@@ -52,17 +89,19 @@ void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
         scan->cursor = 0;
         return;
     }
-    while ((mask + 1) * 2 * SLOT_CELLS <= m->table->count) {
-        mask = mask * 2 + 1;
-    }
+    /* Older cluster versions count the cells of all databases, for both the slots and the steps. */
+    bool is_alone = scan->database < DATABASES && m->cluster_version >= FEATURE_DATABASE_TABLES;
+    uint32_t first = is_alone ? scan->database : 0, end = is_alone ? first + 1 : m->tables.used;
+    uint64_t mask = slot_mask(is_alone ? m->tables.of[first]->count : tables_count(&m->tables));
     do {
+        uint64_t cursor = scan->cursor;
         slot.n = 0;
-        scan->cursor = table_walk_slot(m->table, scan->cursor, mask, collect, &slot);
+        for (uint32_t i = first; i < end; i++) {
+            scan->cursor = table_walk_slot(m->tables.of[i], cursor, mask, collect, &slot);
+        }
         scan->steps++;
         covered += slot.n;
-        if (slot.n > 1) {
-            qsort((void *)slot.cells, slot.n, sizeof *slot.cells, by_name);
-        }
+        sort_slot(&slot);
         for (uint32_t i = 0; i < slot.n; i++) {
             const struct cell *c = slot.cells[i];
             if (scan->types >> c->type & 1) {
@@ -102,5 +141,5 @@ static void measure_cell(void *arg, struct cell *c)
 uint64_t cache_sm_measure(struct cache_sm *m, uint64_t cursor, uint64_t now_ms, cache_measure_fn visit, void *arg)
 {
     struct measuring x = {m, now_ms + m->downtime_ms, visit, arg};
-    return table_walk(m->table, cursor, measure_cell, &x);
+    return tables_walk(&m->tables, cursor, measure_cell, &x);
 }

@@ -23,7 +23,7 @@ static void write_head(struct cache_sm *m, bool whole)
 {
     struct buf *out = &m->snap_writer.out;
     size_t at = record_begin(out, REC_HEAD);
-    const uint64_t fields[] = {m->index, m->now_ms, m->history, m->sum, m->graves.sum, m->stats.expired, m->stats.flushes_refused};
+    const uint64_t fields[] = {m->index, m->now_ms, m->history, sm_cells_sum(m), m->graves.sum, m->stats.expired, m->stats.flushes_refused};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
@@ -51,6 +51,7 @@ static void write_head(struct cache_sm *m, bool whole)
     scripts_account_save(m);
     sm_changes_save(m);
     sm_floors_save(m);
+    sm_flushes_save(m);
     if (whole) {
         legacy_write_whole_tables(m);
         return;
@@ -82,7 +83,7 @@ static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)
 static struct snap_position place_of(const struct cache_sm *m, const struct cell *c)
 {
     slice_t key = cell_key(c);
-    return (struct snap_position){{(uint64_t)AT_CELLS << 56, table_order(m->snap.walk, key), grave_hash(key)}};
+    return (struct snap_position){{(uint64_t)AT_CELLS << 56, table_order(m->snap.walk.of[0], key), grave_hash(key)}};
 }
 
 void sm_snap_touch(struct cache_sm *m, struct cell *c)
@@ -124,7 +125,7 @@ static void write_group(struct cache_sm *m)
 {
     struct cache_snap *s = &m->snap;
     s->n_group = 0;
-    s->cursor = table_walk(s->walk, s->cursor, collect, m);
+    s->cursor = tables_walk(&s->walk, s->cursor, collect, m);
     s->walked = s->cursor == 0;
     if (s->n_group > 1) {
         qsort(s->group, s->n_group, sizeof *s->group, by_place);
@@ -167,15 +168,17 @@ void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version)
     uint16_t before = s->number;
     s->number = (before + 1) & CELL_SAVED;
     if (s->number == s->complete) { /* after 4095 in a row that were given up: marks of the last time round would look like this one's */
-        table_each(m->table, forget_mark, &before);
+        for (uint32_t i = 0; i < DATABASES; i++) {
+            table_each(m->tables.of[i], forget_mark, &before);
+        }
         s->complete = before;
     }
     sm_larges_snapshot_begin(m);
     s->table = AT_LARGES;
-    s->walk = m->table;
+    s->walk = m->tables;
     s->walked = false;
     s->cursor = 0;
-    s->count = m->table->count;
+    s->count = tables_count(&m->tables);
     write_head(m, cluster_version <= LAST_VERSION_WHOLE);
     sm_collections_snapshot_begin(m);
 }
@@ -192,7 +195,6 @@ bool cache_sm_snapshot_step(struct cache_sm *m, size_t bytes, struct buf *out)
             sm_larges_snapshot_end(m);
             sm_collections_snapshot_end(m);
             m->snap.complete = m->snap.number;
-            m->snap.walk = NULL;
         }
     }
     return snap_drain(c, bytes, out);
@@ -203,7 +205,6 @@ void cache_sm_snapshot_abort(struct cache_sm *m)
     snap_abort(&m->snap_writer);
     sm_larges_snapshot_end(m);
     sm_collections_snapshot_end(m);
-    m->snap.walk = NULL;
 }
 
 void sm_snapshot_fini(struct cache_sm *m)
@@ -269,7 +270,7 @@ static bool load_end(struct cache_sm *m, struct reader *r)
 {
     uint64_t count = reader_u64(r);
     m->restore.done = true;
-    return reader_done(r) && sm_larges_restored(m) && sm_collections_restored(m) && count == m->table->count && m->sum == m->restore.expected_sum && m->graves.sum == m->restore.expected_graves &&
+    return reader_done(r) && sm_larges_restored(m) && sm_collections_restored(m) && count == tables_count(&m->tables) && sm_cells_sum(m) == m->restore.expected_sum && m->graves.sum == m->restore.expected_graves &&
            m->guards.floors_sum == m->restore.expected_floors;
 }
 
@@ -297,6 +298,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_VOTES: return sm_votes_restore(m, &r);
     case REC_CHANGES: return sm_changes_restore(m, &r);
     case REC_FLOORS: return sm_floors_restore(m, &r);
+    case REC_FLUSHED: return sm_flush_restore(m, &r);
     case REC_GRAVE: return graves_restore_one(&m->graves, &r, m->index) && reader_done(&r);
     case REC_FILL: return sm_fill_restore(m, &r, true) && reader_done(&r);
     case REC_STALE: return sm_stale_restore(m, &r) && reader_done(&r);

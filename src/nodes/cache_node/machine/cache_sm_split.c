@@ -90,6 +90,8 @@ static void move_key(void *arg, struct cell *take_c)
 void cache_sm_move_keys(struct cache_sm *from, key_destination_fn destination, void *arg)
 {
     struct key_move move = {.from = from, .destination = destination, .arg = arg};
-    table_drain(from->table, move_key, &move);
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        table_drain(from->tables.of[i], move_key, &move);
+    }
     buf_fini(&move.reference);
 }

@@ -17,7 +17,7 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
 
 void cache_sm_end(struct cache_sm *m)
 {
-    table_step(m->table);
+    table_step(m->tables.of[m->index % m->tables.used]);
     while (m->larges.n > 0 && m->cluster_version >= FEATURE_LIVE_MEMORY && sm_large_evict_oldest(m)) {
     }
 }
@@ -70,11 +70,13 @@ void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n
 {
     uint64_t hashes[STORE_PREFETCH_KEYS] = {0};
     syn_assert(n <= STORE_PREFETCH_KEYS);
+    /* The keys usually belong to one database. */
+    const struct cache_table *table = sm_table(m, n > 0 ? keys[0] : SLICE_NONE);
     for (uint32_t i = 0; i < n; i++) {
-        hashes[i] = table_hash(m->table, keys[i]);
+        hashes[i] = table_hash(table, keys[i]);
     }
-    table_fetch_buckets(m->table, hashes, n);
-    table_fetch_cells(m->table, hashes, n);
+    table_fetch_buckets(table, hashes, n);
+    table_fetch_cells(table, hashes, n);
 }
 
 uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position)
@@ -151,14 +153,16 @@ slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position,
     struct cell *c = position->cell;
     syn_assert(position->puts == m->puts && c->detached && c->version == m->index && c->saved == m->snap.number);
     uint64_t key_digest = cell_key_digest(cell_key(c)), end = offset + bytes.len;
-    m->sum -= cell_hash(c, key_digest);
+    struct stored_database *db = &m->databases[database_of(cell_key(c))];
+    db->sum -= cell_hash(c, key_digest);
     if (end > c->value_len) {
         m->stats.bytes += end - c->value_len;
+        db->bytes += end - c->value_len;
         cell_extend(c, (uint32_t)end);
     }
     string_block_write(cell_block(c), offset, bytes);
     cell_block(c)->edited_ms = node_ms;
-    m->sum += cell_hash(c, key_digest);
+    db->sum += cell_hash(c, key_digest);
     return cell_value(c);
 }
 

@@ -69,7 +69,17 @@ uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key);
 /* Deletes all keys of all databases, with their guards and leases, in constant time. */
 void cache_sm_clear(struct cache_sm *m);
 
-/* Removes and returns the keys that cache_sm_clear() has deleted and that no snapshot reads any more, or NULL if there
+/* Deletes all keys of one database, but not their guards or leases, and keeps no last values of them. The time depends
+ * only on cache_sm_linked_keys(). It needs FEATURE_DATABASE_TABLES. */
+void cache_sm_clear_database(struct cache_sm *m, uint32_t database);
+
+/* Counts the keys of a database that have a guard, or refer to a stream, a large collection or a large value. */
+uint64_t cache_sm_linked_keys(const struct cache_sm *m, uint32_t database);
+
+/* Returns true if a database other than 0 has a key, a guard or a floor. */
+bool cache_sm_uses_other_databases(const struct cache_sm *m);
+
+/* Removes and returns the keys that either clearing has deleted and that no snapshot reads any more, or NULL if there
  * are none. The caller frees them with cache_cleared_free(), on any thread. */
 struct cleared *cache_sm_take_cleared(struct cache_sm *m);
 void cache_cleared_free(void *all);

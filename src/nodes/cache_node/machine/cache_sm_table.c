@@ -339,6 +339,35 @@ uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t 
     return cursor_next(cursor, mask);
 }
 
+uint64_t tables_count(const struct cache_tables *all)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < all->used; i++) {
+        count += all->of[i]->count;
+    }
+    return count;
+}
+
+uint64_t tables_walk(const struct cache_tables *all, uint64_t cursor, cell_fn fn, void *arg)
+{
+    const struct cache_table *filled[DATABASES];
+    uint32_t n = 0;
+    uint64_t mask = 0;
+    for (uint32_t i = 0; i < all->used; i++) {
+        if (all->of[i]->count > 0) {
+            filled[n++] = all->of[i];
+            mask |= all->of[i]->now.mask;
+        }
+    }
+    if (n == 1) {
+        return table_walk(filled[0], cursor, fn, arg);
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        table_walk_slot(filled[i], cursor, mask, fn, arg);
+    }
+    return cursor_next(cursor, mask);
+}
+
 static void free_cell(void *arg, struct cell *c)
 {
     (void)arg;

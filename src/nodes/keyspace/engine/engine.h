@@ -161,8 +161,9 @@ bool command_has_database(struct command_context *c, uint32_t database);
 bool command_scan(struct command_context *c, struct store_scan *scan);
 enum { SCAN_STEP_WORK = 150 }; /* the charge for each of store_scan.steps */
 
-/* Deletes all keys of the group in constant time. This cannot be undone. */
-void command_clear_group(struct command_context *c);
+/* Deletes the group's keys of a database, or all its keys for DATABASES, without listing them. This cannot be undone.
+ */
+void command_clear(struct command_context *c, uint32_t database);
 
 /* The text of the error for a command, given as %s, whose database is spread over several groups. */
 #define SPREAD_DATABASE_TEXT                                                                                           \

@@ -138,7 +138,7 @@ struct execution {
     struct buf line_writes, other_writes;
     struct buf causes; /* see command_writes.causes; kept only at the leader */
     uint64_t clear_cause;
-    bool cleared; /* all keys of the group were deleted, which those lists do not show */
+    uint32_t cleared; /* a bit for each database whose keys were all deleted, which those lists do not show */
     /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
     bool uses_cached_state, changed_services;
 };

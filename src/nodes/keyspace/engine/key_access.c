@@ -126,14 +126,19 @@ bool command_scan(struct command_context *c, struct store_scan *scan)
     return false;
 }
 
-void command_clear_group(struct command_context *c)
+void command_clear(struct command_context *c, uint32_t database)
 {
     struct execution *x = c->run;
-    cache_sm_clear(cache_machine(x->g));
+    if (database == DATABASES) {
+        cache_sm_clear(cache_machine(x->g));
+    } else {
+        cache_sm_clear_database(cache_machine(x->g), database);
+    }
+    x->cleared |= database == DATABASES ? UINT32_MAX : 1u << database;
     execution_count_change(x);
     x->clear_cause = x->current.cause;
     x->current.reversible = false;
-    x->current.changed = x->cleared = x->uses_cached_state = x->changed_services = true;
+    x->current.changed = x->uses_cached_state = x->changed_services = true;
 }
 
 /* --- Opening */

@@ -191,7 +191,7 @@ static bool answers_too_much(const struct cache_sm *m, struct buf *out)
 
 static void batch_op_run(struct cache_sm *m, const struct batch_op *o, uint64_t hash, uint64_t wall_ms, struct buf *out)
 {
-    struct cell **found = table_find_hashed(m->table, hash, o->key), *c = found != NULL ? *found : NULL;
+    struct cell **found = table_find_hashed(sm_table(m, o->key), hash, o->key), *c = found != NULL ? *found : NULL;
     uint64_t before = sm_version(m, o->key, c);
     buf_put_u32(out, 0);
     size_t at = out->len;
@@ -214,10 +214,10 @@ void sm_batch_run(struct cache_sm *m, struct reader r)
         for (uint32_t i = 0; i < n; i++) {
             bool ok = next_op(&r, &ops[i]);
             syn_assert(ok); /* sm_batch_valid */
-            hashes[i] = table_hash(m->table, ops[i].key);
+            hashes[i] = table_hash(m->tables.of[0], ops[i].key);
         }
-        table_fetch_buckets(m->table, hashes, n);
-        table_fetch_cells(m->table, hashes, n);
+        table_fetch_buckets(m->tables.of[0], hashes, n);
+        table_fetch_cells(m->tables.of[0], hashes, n);
         for (uint32_t i = 0; i < n; i++) {
             batch_op_run(m, &ops[i], hashes[i], wall_ms, out);
         }

@@ -177,7 +177,7 @@ void legacy_write_applied(struct node *n, struct group_cache *q, uint64_t index,
     home_clock(q->home, n->now_ms);
     if (op.ptr[0] == CACHE_ENTRY_CLEAR && is_cleared(buf_slice(&h->reply))) {
         q->absence_changed = index;
-        home_applied_all(q->home, index);
+        home_applied_all(q->home, UINT32_MAX, index);
     }
     struct buf keys = {0};
     buf_append_slice(&keys, buf_slice(&h->keys));

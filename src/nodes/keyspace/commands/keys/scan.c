@@ -320,11 +320,12 @@ static void handle_list(struct call *c)
     }
 }
 
-/* The count of a single group is an ordinary read, and shares its batch with the rest of a pipeline. */
-static void handle_dbsize(struct call *c)
+/* In a single group, DBSIZE and RANDOMKEY are ordinary reads, and share their batch with the rest of a pipeline. */
+static void handle_short_read(struct call *c)
 {
     const struct node *n = c->n;
-    bool uses_engine = n->cluster_version >= FEATURE_LEASE_READS && n->layout.has_keys && !n->layout.streams_apart &&
+    uint32_t since = slice_ieq(c->argv[0], "DBSIZE") ? FEATURE_LEASE_READS : FEATURE_DATABASE_TABLES;
+    bool uses_engine = n->cluster_version >= since && n->layout.has_keys && !n->layout.streams_apart &&
                        !n->opt.cache_back && engine_groups_of(c).count == 1;
     if (call_take_turn(c, uses_engine)) {
         (uses_engine ? engine_handle : handle_list)(c);
@@ -334,14 +335,14 @@ static void handle_dbsize(struct call *c)
 #define LISTS_NAMES NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})
 
 static const struct command ROWS[] = {
-    {"RANDOMKEY", 1, KEY_READ | CMD_ALONE, handle_list, "generic", "Returns a random key.", "", "0.3.0", LISTS_NAMES,
-     list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
+    {"RANDOMKEY", 1, KEY_READ, handle_short_read, "generic", "Returns a random key.", "", "0.3.0", LISTS_NAMES,
+     list_command, TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_WHOLE_DATABASE},
     {"KEYS", 2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists the keys that match a pattern.", "pattern",
      "0.3.0", LISTS_NAMES, list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
     {"SCAN", -2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists keys page by page.",
      "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", LISTS_NAMES, list_command,
      TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
-    {"DBSIZE", 1, KEY_READ, handle_dbsize, "server", "Counts the keys.", "", "0.1.0", NO_NAMES, list_command,
+    {"DBSIZE", 1, KEY_READ, handle_short_read, "server", "Counts the keys.", "", "0.1.0", NO_NAMES, list_command,
      TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_WHOLE_DATABASE},
 };
 const struct command_table scan_rows = COMMAND_TABLE(ROWS);
