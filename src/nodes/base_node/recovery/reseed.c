@@ -155,7 +155,6 @@ enum store_status node_reseed_load_part(struct node *n, struct store *s, uint32_
                                         struct buf *error)
 {
     struct reseeding r = {.n = n, .from = s, .to = s, .error = error};
-    /* cppcheck-suppress autoVariables ; the pointer is cleared before this function returns */
     n->fx = &r.fx;
     bool ok = record == 0 ? backup_parts_begin(n, bytes) : backup_parts_load(n, record - 1, bytes);
     run_effects(&r);
