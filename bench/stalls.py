@@ -59,6 +59,8 @@ def rows(scale: float) -> list[Row]:
         Row('flush-0', itertools.chain(one_each, keys(0, 300_000)), ['FLUSHDB ASYNC']),
         Row('cached', itertools.chain(keys(1, 200_000), (f'GET key:{i}' for i in range(int(200_000 * scale)))),
             ['FLUSHDB ASYNC']),
+        Row('streams', itertools.chain(one_each, (f'XADD key:{i} * field value' for i in range(int(50_000 * scale)))),
+            ['FLUSHDB ASYNC']),
         Row('tiny', itertools.chain(keys(0, 500_000), one_each), ['RANDOMKEY', 'KEYS *', 'FLUSHDB']),
         Row('delayed', delayed(), ['QUEUE.CONSUME topic GROUP second CONSUMER worker', 'QUEUE.PURGE topic']),
         Row('pending', pending(), ['UNLINK stream']),

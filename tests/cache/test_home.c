@@ -305,10 +305,12 @@ static void test_everything_is_one_note(void **state)
     assert_int_equal(released, 9);
 }
 
-static void run_timers_after(uint64_t ms)
+static node_id_t to_forget(uint64_t at_ms)
 {
-    home_clock(home, now_ms += ms);
+    now_ms = at_ms;
+    home_clock(home, now_ms);
     home_timers(home);
+    return home_to_forget(home);
 }
 
 static void test_copies_are_recalled_in_portions_before_a_flush(void **state)
@@ -323,30 +325,22 @@ static void test_copies_are_recalled_in_portions_before_a_flush(void **state)
     assert_true(home_prepare_flush(home, 1, PORTION, LIMIT_MS));
     assert_false(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
     assert_true(home_deadline(home) <= now_ms);
-    run_timers_after(1);
-    run_timers_after(1);
+    to_forget(now_ms + 1);
+    to_forget(now_ms + 1);
     assert_int_equal(count(ONE, CACHE_MSG_INV), 1);
     assert_int_equal(home_settled_index(home), UINT64_MAX);
     answer(ONE, CACHE_MSG_INV, CACHE_MSG_ACK, "{db#1}a");
-    run_timers_after(1);
+    to_forget(now_ms + 1);
     assert_int_equal(count(ONE, CACHE_MSG_INV), 2);
     assert_false(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
 
     /* The recall gives up, and the flush invalidates the rest, but nothing of another database. */
-    run_timers_after(LIMIT_MS);
+    to_forget(now_ms + LIMIT_MS);
     assert_true(home_prepare_flush(home, DATABASE_1, PORTION, LIMIT_MS));
     home_applied_all(home, DATABASE_1, 9);
     for (size_t i = 0; i < sizeof KEYS / sizeof *KEYS; i++) {
         assert_int_equal(home_has_no_stale_copy(home, slice_str(KEYS[i])), i < 2);
     }
-}
-
-static node_id_t to_forget(uint64_t at_ms)
-{
-    now_ms = at_ms;
-    home_clock(home, now_ms);
-    home_timers(home);
-    return home_to_forget(home);
 }
 
 /* A node whose clock stood still learns so that its lines are old. */

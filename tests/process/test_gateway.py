@@ -102,9 +102,11 @@ def test_a_gateway_recovers_after_all_members_were_down():
         wait_for('a write', lambda: client.cmd('SET', 'k', 1) == 'OK')
         cluster.all[0].kill()
         expect_error('NOREPLICAS', client.cmd, 'GET', 'k')
+        expect_error('NOREPLICAS', client.cmd, 'FLUSHDB')
         assert not cluster.gateways[0].ready()
         cluster.start()
         assert wait_for('a read', lambda: client.cmd('GET', 'k')) == '1'
+        assert client.cmd('FLUSHDB') == 'OK' and client.cmd('RANDOMKEY') is None
 
 
 def test_subscribers_are_counted_across_gateways_and_get_only_their_messages():
