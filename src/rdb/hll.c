@@ -27,7 +27,6 @@ enum {
     BLOCK_REGISTERS = 8,
     BLOCK_BYTES = 6,
     BLOCKS = HLL_REGISTERS / BLOCK_REGISTERS,
-    DENSE_BYTES = HLL_HEADER_BYTES + BLOCKS * BLOCK_BYTES,
 
     LONG_ZEROS_TAG = 0x40,
     VALUE_TAG = 0x80,
@@ -141,7 +140,7 @@ enum hll_format hll_check(slice_t string)
     if (string.ptr[FORMAT_AT] == HLL_SPARSE) {
         return sparse_is_valid(string) ? HLL_SPARSE : HLL_CORRUPT;
     }
-    if (is_dense(string) && string.len == DENSE_BYTES) {
+    if (is_dense(string) && string.len == HLL_DENSE_BYTES) {
         return dense_is_valid(string) ? HLL_DENSE : HLL_CORRUPT;
     }
     return HLL_FOREIGN;
@@ -228,8 +227,8 @@ static bool encode_sparse(const struct hll_union *u, struct buf *out)
 /* Replaces whatever follows the header in `out` with a dense body. */
 static void encode_dense(const struct hll_union *u, struct buf *out)
 {
-    buf_reserve(out, DENSE_BYTES - out->len);
-    out->len = DENSE_BYTES;
+    buf_reserve(out, HLL_DENSE_BYTES - out->len);
+    out->len = HLL_DENSE_BYTES;
     out->ptr[FORMAT_AT] = HLL_DENSE;
     for (size_t i = 0; i < BLOCKS; i++) {
         block_put(out->ptr, i, block_gather(le64_get(u->registers + i * BLOCK_REGISTERS)));

@@ -8,6 +8,7 @@
 enum {
     HLL_REGISTERS = 1 << 14,
     HLL_HEADER_BYTES = 16,
+    HLL_DENSE_BYTES = HLL_HEADER_BYTES + HLL_REGISTERS * 6 / 8,
     /* No valid string is longer than a sparse one that spends two bytes on each register. */
     HLL_BYTES_MAX = HLL_HEADER_BYTES + 2 * HLL_REGISTERS,
 };

@@ -58,6 +58,8 @@ def test_invalid_strings_are_refused_and_change_nothing():
     with cluster_with_engine(1, env=PATIENT) as cluster, cluster.nodes[0].client() as client:
         for word, values in (('WRONGTYPE', foreign), ('INVALIDOBJ', corrupt)):
             for value in values:
+                client.cmd('SET', 'k', DENSE + bytes(12288))
+                assert client.cmd('PFCOUNT', 'k') == 0  # The node remembers this count.
                 client.cmd('SET', 'k', value)
                 for command in ('PFADD k a', 'PFCOUNT k', 'PFCOUNT new k', 'PFMERGE k', 'PFMERGE new k'):
                     expect_error(word, client.cmd, *command.split())

@@ -327,6 +327,7 @@ static void close_engine(struct node *n)
     receipts_free(e->receipts);
     message_backlogs_free(n);
     pubsub_free(n);
+    free(e->hll_counts);
     key_survey_free(n);
     jobs_view_free(n);
 }

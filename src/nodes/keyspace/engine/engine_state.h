@@ -67,6 +67,7 @@ struct engine_node {
     uint64_t skipped_stream_lookups; /* for scripts, because the group was down; the simulator reads this */
     struct long_reply *long_replies; /* newest first; only in cluster version 8 (legacy_handlers.h) */
     struct poll_record *polls;       /* owned; NULL until a gateway needs them (poll_history.c) */
+    struct recent_count *hll_counts; /* owned; NULL until a HyperLogLog is opened (hyperloglog.c) */
     /* The state of blocking pops and of pub/sub. The pointers are NULL until the service is opened. */
     struct blocked_clients *blocked;
     struct waiters *waiters;

@@ -1,10 +1,16 @@
 /* Implements PFADD, PFCOUNT and PFMERGE, which keep a HyperLogLog counter (hll.h) in a string.
  *
- * Unlike in Redis, PFCOUNT does not cache its result in the string, because that would turn a read into a log entry. */
+ * Unlike in Redis, PFCOUNT does not cache its result in the string, because that would turn a read into a log entry.
+ * Each node remembers recent counts instead.
+ */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "rdb/hll.h"
+#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/string_value.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
 
 enum {
     OPEN_WORK = 500,
@@ -13,6 +19,16 @@ enum {
     ELEMENT_WORK = 15,
     /* The work of counting, merging or encoding all registers. */
     PASS_WORK = HLL_REGISTERS / 2,
+    RECENT_COUNTS = 128,
+};
+
+/* A valid counter and its count. Comparing the bytes is much cheaper than checking and counting them, and cannot make
+ * replicas differ. */
+struct recent_count {
+    enum hll_format format;
+    int64_t count;
+    size_t len;
+    uint8_t bytes[HLL_DENSE_BYTES];
 };
 
 /* An opened key. An absent key is an empty counter. */
@@ -20,7 +36,17 @@ struct counter {
     struct key key;
     slice_t bytes;
     struct buf joined; /* holds the bytes of a string that is stored in parts */
+    enum hll_format format;
+    const struct recent_count *recent; /* NULL unless it has the same bytes */
 };
+
+/* Returns the key's place among the node's recent counts, which other keys share. */
+static struct recent_count *recent_count_of(const struct command_context *c, slice_t name)
+{
+    struct engine_node *e = engine_node(c->run->n);
+    e->hll_counts = e->hll_counts != NULL ? e->hll_counts : xcalloc(RECENT_COUNTS, sizeof *e->hll_counts);
+    return &e->hll_counts[hash_bytes(0, name) % RECENT_COUNTS];
+}
 
 /* Opens a key and validates its string. Returns false with an error in the reply. The caller frees counter->joined. */
 static bool open_counter(struct command_context *c, slice_t name, bool for_writing, struct counter *counter)
@@ -36,7 +62,9 @@ static bool open_counter(struct command_context *c, slice_t name, bool for_writi
         string_read(c, key, 0, len, buf_reserve(&counter->joined, len));
         counter->bytes = slice_of(counter->joined.ptr, len);
     }
-    enum hll_format format = hll_check(counter->bytes);
+    const struct recent_count *recent = recent_count_of(c, name);
+    counter->recent = recent->len > 0 && slice_eq(counter->bytes, slice_of(recent->bytes, recent->len)) ? recent : NULL;
+    enum hll_format format = counter->format = counter->recent != NULL ? recent->format : hll_check(counter->bytes);
     if (!command_charge(c, OPEN_WORK + (format == HLL_DENSE ? DENSE_CHECK_WORK : len * SPARSE_BYTE_WORK))) {
         return false;
     }
@@ -91,6 +119,19 @@ static void pfadd_command(struct command_context *c)
     buf_fini(&counter.joined);
 }
 
+static int64_t count_and_remember(const struct command_context *c, const struct counter *counter)
+{
+    int64_t count = hll_count(counter->bytes);
+    struct recent_count *recent = recent_count_of(c, counter->key.name);
+    if (counter->bytes.len <= sizeof recent->bytes) {
+        recent->format = counter->format;
+        recent->count = count;
+        recent->len = counter->bytes.len;
+        memcpy(recent->bytes, counter->bytes.ptr, recent->len);
+    }
+    return count;
+}
+
 static void pfcount_command(struct command_context *c)
 {
     if (c->argc > 2) {
@@ -102,7 +143,7 @@ static void pfcount_command(struct command_context *c)
     }
     struct counter counter = {0};
     if (open_counter(c, c->argv[1], false, &counter) && command_charge(c, counter.bytes.len)) {
-        resp_int(c->reply, hll_count(counter.bytes));
+        resp_int(c->reply, counter.recent != NULL ? counter.recent->count : count_and_remember(c, &counter));
     }
     buf_fini(&counter.joined);
 }
