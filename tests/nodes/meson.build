@@ -83,6 +83,7 @@ test('edited_strings', executable('test_edited_strings', 'test_edited_strings.c'
 test('lying_peer', executable('test_lying_peer', 'test_lying_peer.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('publish_counts', executable('test_publish_counts', 'test_publish_counts.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('pipelined_pops', executable('test_pipelined_pops', 'test_pipelined_pops.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

@@ -394,6 +394,8 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         }
         if (c->resp.long_at > 0) {
             long_arg_end(n, c);
+        } else if (c->alone) {
+            pipeline_allow_repeat(&call, slice_of(data.ptr + at, data.len - at), size);
         }
         at += size;
     }

@@ -115,6 +115,7 @@ enum {
     FEATURE_QUEUE_CONTROL = 10,
     FEATURE_CHUNK_REWRITES = 10, /* A chunk of messages may lack the finished ones between its first and its last. */
     FEATURE_TOPIC_FENCES = 10,   /* A new fencing token reaches all Raft groups of its topic (QUEUE_OP_RAISE_FENCE). */
+    FEATURE_PIPELINED_POPS = 10, /* The step of a blocking pop also serves the identical pops that follow it. */
     FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
     FEATURE_ARCHIVE = 10,        /* Replicas hold their logs for an archive, and serve entries and marks to it. */
     FEATURE_SWITCH = 10,         /* A cluster can be sealed for a switch, and a promoted one can pause lock grants. */

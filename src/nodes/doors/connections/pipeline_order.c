@@ -169,6 +169,9 @@ bool pipeline_may_begin(struct call *c)
     enum lane lane = lane_of(c);
     struct conn_pipeline *o = &c->conn->order;
     o->recheck = false;
+    if (o->end > c->conn->first_slot && o->same_command != NULL && o->same_command->traits & TRAIT_BLOCKING_POP) {
+        return c->cmd == o->same_command || call_alone(c); /* The handler decides whether a repeated pop waits. */
+    }
     if (lane == LANE_ALONE || c->cmd->flags & CMD_ALONE) {
         return call_alone(c);
     }
@@ -241,6 +244,14 @@ void pipeline_begun(const struct call *c)
         s->reads = !s->writes;
         s->writes_many = s->writes && names.all;
         s->reads_many = s->reads && names.all;
+    }
+}
+
+void pipeline_allow_repeat(const struct call *c, slice_t input, size_t size)
+{
+    if (c->later && c->cmd != NULL && c->cmd->traits & TRAIT_BLOCKING_POP && !c->large && input.len >= 2 * size &&
+        memcmp(input.ptr, input.ptr + size, size) == 0) {
+        c->conn->alone = false;
     }
 }
 

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "utils/slice.h"
+
 struct call;
 struct conn;
 struct door_slot;
@@ -16,6 +18,10 @@ struct node;
 bool pipeline_may_begin(struct call *c);
 /* Records a command whose handler has run and left its reply for later. */
 void pipeline_begun(const struct call *c);
+
+/* Lets the next command reach its handler if it repeats the blocking pop that has just begun. `input` is the
+ * connection's input, whose first `size` bytes are the call. */
+void pipeline_allow_repeat(const struct call *c, slice_t input, size_t size);
 /* Call it when a slot has been filled. If another command is blocked in WAIT or BLOCK, this rechecks the connection's
  * next command, which may have depended only on this reply. */
 void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot);

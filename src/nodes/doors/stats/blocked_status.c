@@ -21,6 +21,11 @@ void blocked_status_begin(const struct call *c, const slice_t *keys, uint32_t n_
     }
 }
 
+void blocked_status_extend(const struct call *c)
+{
+    le64_put(c->conn->blocking_keys.ptr, c->slot);
+}
+
 void blocked_status_confirm(struct node *n, conn_id_t conn, uint64_t slot)
 {
     struct conn *c = conn_find(n, conn);

@@ -8,6 +8,9 @@
 /* Records that the call may block on these keys. `must_exist` is true if deleting one of them ends its wait. */
 void blocked_status_begin(const struct call *c, const slice_t *keys, uint32_t n_keys, bool must_exist);
 
+/* Keeps the keys of the connection's last blocked_status_begin() until this later call has been answered too. */
+void blocked_status_extend(const struct call *c);
+
 /* Records that the command in a reply slot has taken its place. Does nothing if it has ended or its client has gone. */
 void blocked_status_confirm(struct node *n, conn_id_t conn, uint64_t slot);
 

@@ -5,6 +5,7 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/recovery/switch.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/stats/blocked_status.h"
@@ -38,13 +39,15 @@ struct blocked_client {
     uint64_t slot;
     uint32_t group;
     struct request_id id;
-    uint8_t flags; /* enum pop_flags */
+    uint8_t flags;      /* enum pop_flags */
+    uint8_t successors; /* the identical pops that follow in the pipeline, and have the next slots and IDs */
+    bool is_open;       /* More successors may join, because WAIT has not been sent yet. */
     bool moves;
     bool withdrawn; /* the node is stopping, and must not ask again */
     struct buf command, declared_keys;
     struct buf taken;  /* a result with elements that has arrived in this turn, or empty */
     uint64_t asked_ms; /* when the request for that result began */
-    uint64_t began_ms, began_wall_ms;
+    uint64_t began_ms, began_wall_ms, timeout_ms;
     uint64_t end_ms;            /* when the wait should end, or UINT64_MAX */
     uint64_t wait_seq, end_seq; /* the WAIT and END requests in flight, or 0 */
 };
@@ -94,6 +97,28 @@ static struct blocked_client *find_client(const struct node *n, conn_id_t id)
     return node != NULL ? CONTAINER_OF(node, struct blocked_client, by_conn) : NULL;
 }
 
+/* Returns the ID of a new pop, and reserves those of its successors. */
+static struct request_id new_id(const struct node *n)
+{
+    return (struct request_id){n->origin, clients_of(n)->next_id += 1 + POP_SUCCESSORS_MAX};
+}
+
+/* Starts the timeout of a pop, and schedules its WAIT for the end of the turn. */
+static void add_client(struct node *n, struct conn *c, struct blocked_client *take_b)
+{
+    struct blocked_clients *all = clients_of(n);
+    take_b->heap_index = all->len;
+    take_b->withdrawn = all->stopping;
+    take_b->began_ms = n->now_ms;
+    take_b->began_wall_ms = n->wall_ms;
+    /* The clock counts whole milliseconds, and the wait must not be too short. */
+    take_b->end_ms = c->hung_up ? n->now_ms : take_b->timeout_ms != 0 ? n->now_ms + take_b->timeout_ms + 1 : UINT64_MAX;
+    conn_slot(c, take_b->slot)->lacks_place = true;
+    map_insert(&all->by_conn, &take_b->by_conn, hash_u64(c->id));
+    *array_push(all->heap, all->len, all->cap) = take_b;
+    wake_at(n, take_b, take_b->withdrawn ? UINT64_MAX : n->now_ms);
+}
+
 static void free_client(struct blocked_client *take_b)
 {
     buf_fini(&take_b->taken);
@@ -127,15 +152,44 @@ static void detach(struct node *n, struct blocked_client *b)
     wake_at(n, b, n->now_ms);
 }
 
+static void reply_to_slot(struct node *n, struct blocked_client *b, struct conn *c, slice_t reply)
+{
+    metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_CONSUME, reply, n->now_ms - b->began_ms);
+    conn_reply(n, c, b->slot++, reply);
+}
+
+/* Gives a pop and all its successors the same reply. */
 static void answer(struct node *n, struct blocked_client *b, slice_t reply)
 {
     struct conn *c = conn_find(n, b->conn);
     if (c != NULL) {
-        metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_CONSUME, reply, n->now_ms - b->began_ms);
         detach(n, b);
-        conn_reply(n, c, b->slot, reply);
+        for (uint32_t i = 0; i <= b->successors; i++) {
+            reply_to_slot(n, b, c, reply);
+        }
         track_write_answered(n, c->id, write_cause(b->id, 0));
     }
+}
+
+/* Answers a pop, and lets its first successor wait in its place. That keeps its ID, under which it may have a handover,
+ * unless the pop has yet to get its result and to put back everything in it. */
+static void answer_first(struct node *n, struct blocked_client *b, slice_t reply, bool has_result)
+{
+    struct conn *c = conn_find(n, b->conn);
+    if (c != NULL && b->successors > 0) {
+        struct blocked_client *next = xmalloc(sizeof *next);
+        *next = *b;
+        next->id = has_result ? (struct request_id){b->id.origin, b->id.seq + 1} : new_id(n);
+        next->slot++;
+        next->successors--;
+        next->wait_seq = next->end_seq = 0;
+        next->command = next->declared_keys = next->taken = (struct buf){0};
+        buf_append_slice(&next->command, buf_slice(&b->command));
+        buf_append_slice(&next->declared_keys, buf_slice(&b->declared_keys));
+        add_client(n, c, next);
+        b->successors = 0;
+    }
+    answer(n, b, reply);
 }
 
 static slice_t nil_reply(const struct blocked_client *b)
@@ -181,18 +235,39 @@ static bool rights_refuse(struct node *n, const struct blocked_client *b, struct
     return refused;
 }
 
+static void return_elements(struct node *n, const struct blocked_client *b, const struct pop_result *result)
+{
+    for (struct request_id id = b->id; id.seq < b->id.seq + result->replies; id.seq++) {
+        receipts_return(n, &(struct pop_receipt){b->group, id, result->index}, buf_slice(&b->declared_keys));
+    }
+}
+
+static void deliver_elements(struct node *n, struct blocked_client *b, struct conn *c, const struct pop_result *result)
+{
+    for (slice_t rest = result->reply; b->conn != 0; b->id.seq++) {
+        slice_t reply = slice_of(rest.ptr, result->replies > 1 ? resp_reply_size(rest) : rest.len);
+        rest = slice_of(rest.ptr + reply.len, rest.len - reply.len);
+        if (rest.len > 0 && b->successors > 0) {
+            b->successors--;
+            reply_to_slot(n, b, c, reply);
+        } else {
+            answer_first(n, b, reply, true);
+        }
+        receipts_await_write(n, c, &(struct pop_receipt){b->group, b->id, result->index});
+    }
+}
+
 /* Delivers or returns the elements in b->taken, or asks the leader for them again. This runs at the end of the turn,
  * when the node has seen all connections that closed before the result was read. */
 static void hand_over(struct node *n, struct blocked_client *b)
 {
     struct pop_result result;
     pop_result_decode(buf_slice(&b->taken), &result);
-    struct pop_receipt receipt = {b->group, b->id, result.index};
     struct conn *c = conn_find(n, b->conn);
     struct buf error = {0};
     /* A client that has closed its side of the connection cannot be told from one that has gone. */
     if (c == NULL || c->closing || c->hung_up) {
-        receipts_return(n, &receipt, buf_slice(&b->declared_keys));
+        return_elements(n, b, &result);
         /* ioredis still reads after it has disconnected, and BullMQ would raise an error reply in the program. */
         answer(n, b, nil_reply(b));
     } else if (!is_fresh(n, b, &result)) {
@@ -202,11 +277,10 @@ static void hand_over(struct node *n, struct blocked_client *b)
         wake_at(n, b, n->now_ms + RULES_POLL_MS); /* The lease on the access rules is being renewed. */
         return;
     } else if (rights_refuse(n, b, c, &error)) {
-        receipts_return(n, &receipt, buf_slice(&b->declared_keys));
+        return_elements(n, b, &result);
         answer(n, b, buf_slice(&error));
     } else {
-        answer(n, b, result.reply);
-        receipts_await_write(n, c, &receipt);
+        deliver_elements(n, b, c, &result);
     }
     buf_fini(&error);
     remove_client(n, b);
@@ -238,7 +312,7 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
         return;
     }
     if (result.outcome == POP_FAILED) {
-        answer(n, b, result.reply);
+        answer_first(n, b, result.reply, true);
     } else if (result.outcome == POP_AGAIN) {
         finished = false; /* Even a client that has gone may have a handover, which only the next leader knows. */
     } else if (clients_of(n)->stopping && b->conn != 0) {
@@ -246,7 +320,7 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
         wake_at(n, b, UINT64_MAX);
         return;
     } else {
-        answer(n, b, nil_reply(b));
+        answer_first(n, b, nil_reply(b), true);
     }
     if (finished) {
         remove_client(n, b);
@@ -273,10 +347,11 @@ static void send_wait(struct node *n, struct blocked_client *b)
         wait_has_place(n, r);
     }
     b->wait_seq = r->seq;
+    b->is_open = false;
     track_write_sent(n, b->conn, write_cause(b->id, 0));
-    wait_request_put(&r->payload,
-                     &(struct wait_request){b->id, b->group, b->began_wall_ms, (uint8_t)(b->conn + n->origin / 2),
-                                            b->flags, buf_slice(&b->command)});
+    wait_request_put(&r->payload, &(struct wait_request){
+                                      b->id, b->group, b->began_wall_ms, (uint8_t)(b->conn + n->origin / 2),
+                                      (uint8_t)(b->flags + b->successors * POP_SUCCESSOR), buf_slice(&b->command)});
     wake_at(n, b, b->end_ms > n->now_ms ? b->end_ms : n->now_ms + 1);
     request_submit(n, r);
 }
@@ -351,10 +426,21 @@ static void wake(struct node *n, struct blocked_client *b)
 
 /* --- Clients */
 
+/* Handles a pop while its connection waits in `b`. If it follows directly, it is identical (pipeline_allow_repeat). */
+static void add_successor(struct call *c, struct blocked_client *b)
+{
+    if (b->is_open && b->successors < POP_SUCCESSORS_MAX && c->slot == b->slot + b->successors + 1) {
+        b->successors++;
+        blocked_status_extend(c);
+        c->later = c->conn->alone = true;
+    } else {
+        call_alone(c);
+    }
+}
+
 void blocked_clients_handle(struct call *c)
 {
     struct node *n = c->n;
-    struct blocked_clients *all = clients_of(n);
     struct command_context context = {.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .reply = c->reply};
     struct blocking_pop pop;
     uint32_t group;
@@ -362,36 +448,32 @@ void blocked_clients_handle(struct call *c)
         engine_handle(c);
         return;
     }
+    struct blocked_client *b = find_client(n, c->conn->id);
+    if (b != NULL) {
+        add_successor(c, b);
+        return;
+    }
     if (!blocking_pop_parse(&context, &pop) || !engine_find_group(c, &group)) {
         return;
     }
-    struct blocked_client *b = xmalloc(sizeof *b);
-    *b = (struct blocked_client){.heap_index = all->len,
-                                 .conn = c->conn->id,
+    b = xmalloc(sizeof *b);
+    *b = (struct blocked_client){.conn = c->conn->id,
                                  .slot = c->slot,
                                  .group = group,
-                                 .id = {n->origin, all->next_id++},
+                                 .id = new_id(n),
                                  .flags = (c->conn->proto == 3 ? POP_RESP3 : 0) | (n->opt.pops_aside ? POP_ASIDE : 0),
                                  .moves = pop.destination != NULL,
-                                 .withdrawn = all->stopping,
-                                 .began_ms = n->now_ms,
-                                 .began_wall_ms = n->wall_ms,
-                                 /* The clock counts whole milliseconds, and the wait must not be too short. */
-                                 .end_ms = pop.timeout_ms != 0 ? n->now_ms + pop.timeout_ms + 1 : UINT64_MAX};
-    if (c->conn->hung_up) {
-        b->end_ms = n->now_ms;
-    }
+                                 .timeout_ms = pop.timeout_ms};
+    b->is_open = c->more_input && n->cluster_version >= FEATURE_PIPELINED_POPS && !consensus_is_bft(n->opt.protocol) &&
+                 !cache_conn(c->conn)->tracking;
     step_put_command(&b->command, c->conn->db, 0, c->argv, c->argc);
     if (n->opt.cache_back) {
         blocking_pop_put_keys(&pop, &b->declared_keys);
     }
-    map_insert(&all->by_conn, &b->by_conn, hash_u64(b->conn));
-    *array_push(all->heap, all->len, all->cap) = b;
+    add_client(n, c->conn, b);
     blocked_status_begin(c, pop.keys, pop.n_keys, false);
     c->later = true;
-    if (b->withdrawn) {
-        wake_at(n, b, UINT64_MAX);
-    } else {
+    if (!b->withdrawn && !b->is_open) {
         send_wait(n, b);
     }
 }
@@ -402,8 +484,10 @@ bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot
     if (b == NULL || b->slot != slot) {
         return false;
     }
-    if (how != UNBLOCK_PROBE) {
-        answer(n, b, how == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b));
+    if (how == UNBLOCK_ERROR && (c->closing || switch_refuses_clients(n))) {
+        answer(n, b, UNBLOCKED_REPLY);
+    } else if (how != UNBLOCK_PROBE) {
+        answer_first(n, b, how == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b), false);
     }
     return true;
 }

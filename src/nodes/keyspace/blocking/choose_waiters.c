@@ -114,7 +114,7 @@ static void put_pop(struct buf *out, const struct node_group *g, const struct wa
     buf_put_u8(out, w->type == KEY_ZSET);
     step_put_handover(out, SLICE_NONE);
     size_t start = out->len;
-    handover_put_pop(out, w->id, g->term, w->flags, w->command);
+    handover_put_pop(out, w->id, g->term, w->flags % POP_SUCCESSOR, w->command);
     le32_put(out->ptr + start - sizeof(uint32_t), (uint32_t)(out->len - start));
 }
 

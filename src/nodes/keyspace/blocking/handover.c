@@ -16,6 +16,9 @@
 /* REVERSAL_DEPTH is how far into its destination a moved element is searched for. */
 enum { REVERSAL_DEPTH = 10000, REPORT_ITEM_BYTES = 3 * sizeof(uint64_t) };
 
+/* Successors are served until the result has about this size, so that it arrives within the shortest lease. */
+enum { PIPELINED_BYTES = 64 * 1024 };
+
 /* --- Formats */
 
 void pop_result_put(struct buf *out, const struct pop_result *result)
@@ -34,8 +37,11 @@ bool pop_result_decode(slice_t bytes, struct pop_result *result)
     result->wall_ms = reader_u64(&r);
     result->reply = slice_of(r.p, reader_left(&r));
     bool has_reply = result->outcome == POP_TAKEN || result->outcome == POP_FAILED;
-    return r.ok && result->outcome <= POP_WITHDRAWN &&
-           (!has_reply || (result->reply.len > 0 && resp_reply_size(result->reply) == result->reply.len));
+    uint32_t replies_max = result->outcome == POP_TAKEN ? 1 + POP_SUCCESSORS_MAX : has_reply;
+    for (result->replies = 0; result->replies < replies_max && reader_left(&r) > 0; result->replies++) {
+        reader_take(&r, resp_reply_size(slice_of(r.p, reader_left(&r))));
+    }
+    return r.ok && result->outcome <= POP_WITHDRAWN && (!has_reply || (result->replies > 0 && reader_done(&r)));
 }
 
 void pop_id_put(struct buf *out, struct request_id id)
@@ -88,6 +94,7 @@ struct pop_context {
     struct blocking_pop pop;
     struct handover handover;
     struct buf aside, elements;
+    bool is_successor;
 };
 
 /* Builds the name under which a key's elements are put aside. It must be in the key's group, so it gets the key as its
@@ -127,7 +134,8 @@ static void pop_and_remember(struct command_context *c)
     collection_seek(&source, p->pop.from_last ? collection_count(&source) - 1 : 0, p->pop.from_last, &cursor);
     for (uint64_t i = 0, bytes = 0; i < p->pop.count && collection_next(&cursor, &element); i++) {
         bytes += element.member.len;
-        if (!command_reply_fits(c, bytes)) {
+        if ((p->is_successor && p->elements.len + element.member.len > PIPELINED_BYTES) ||
+            !command_reply_fits(c, bytes)) {
             return;
         }
         buf_put_u64(&p->elements, p->pop.type == KEY_ZSET ? element.score : 0);
@@ -149,11 +157,14 @@ static uint8_t handover_flags_of(const struct blocking_pop *pop, uint8_t pop_fla
 /* Runs the decoded command, and adds a handover if it has popped anything. */
 static enum pop_outcome run_pop(struct pop_context *p)
 {
+    const struct command_context decoded = p->c;
     struct command row = *p->c.cmd;
+    buf_clear(p->c.reply);
+    buf_clear(&p->elements);
     row.exec = pop_and_remember;
     p->c.cmd = &row;
     execute_command(&p->c);
-    p->c.cmd = NULL;
+    p->c = decoded;
     p->handover.reply = buf_slice(p->c.reply);
     if (p->handover.reply.len == 0 || p->handover.reply.ptr[0] == '-') {
         return p->handover.reply.len == 0 ? POP_AGAIN : POP_FAILED;
@@ -161,6 +172,33 @@ static enum pop_outcome run_pop(struct pop_context *p)
     p->handover.due_ms = p->c.run->entry->time_ms + handover_lease_ms(p->handover.reply.len);
     handover_table_add(&engine_machine(p->c.run->g)->handovers, &p->handover);
     return POP_TAKEN;
+}
+
+/* Appends the replies of up to `count` successors of the pop `id`, whose result is `first`. They pop only if that has
+ * just popped, and otherwise repeat the replies that they got with it. */
+static void serve_successors(struct pop_context *p, struct request_id id, const struct pop_result *first,
+                             uint32_t count, struct buf *out)
+{
+    struct execution *x = p->c.run;
+    struct engine_machine *m = engine_machine(x->g);
+    size_t start = out->len - first->reply.len;
+    bool has_popped = p->handover.reply.len > 0;
+    p->is_successor = true;
+    for (uint32_t i = 0; i < count && out->len - start < PIPELINED_BYTES; i++) {
+        id.seq++;
+        p->handover.id = id;
+        struct handover *existing = handover_table_find(&m->handovers, id);
+        if (existing != NULL && existing->index == first->index) {
+            handover_table_renew(&m->handovers, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
+            buf_append_slice(out, existing->reply);
+        } else if (has_popped && existing == NULL &&
+                   (p->pop.destination == NULL || !expired_moves_contain(&m->expired_moves, id)) &&
+                   !handover_table_is_full(&m->handovers, x->version) && run_pop(p) == POP_TAKEN) {
+            buf_append_slice(out, p->handover.reply);
+        } else {
+            return;
+        }
+    }
 }
 
 static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
@@ -172,7 +210,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     struct buf reply = {0};
     struct step_arguments args;
     struct pop_context p = {.c = {.reply = &reply, .proto = flags & POP_RESP3 ? 3 : 2, .run = x}};
-    struct pop_result result = {POP_AGAIN, x->entry->index, x->wall_ms, SLICE_NONE};
+    struct pop_result result = {POP_AGAIN, x->entry->index, .wall_ms = x->wall_ms};
     bool valid =
         blocking_pop_decode(x->n, slice_of(r->p, reader_left(r)), &args, &p.c, &p.pop) && r->ok && may_act_for(x, id);
     /* A later leader may already have served the waiter that an earlier one chose. */
@@ -180,7 +218,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     struct handover *existing = current ? handover_table_find(table, id) : NULL;
     if (existing != NULL) {
         handover_table_renew(table, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
-        result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, existing->reply};
+        result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, .reply = existing->reply};
     } else if (current && p.pop.destination != NULL &&
                expired_moves_contain(&engine_machine(x->g)->expired_moves, id)) {
         result.outcome = POP_FAILED;
@@ -194,6 +232,9 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     }
     if (valid) {
         pop_result_put(out, &result);
+    }
+    if (result.outcome == POP_TAKEN && x->version >= FEATURE_PIPELINED_POPS) {
+        serve_successors(&p, id, &result, flags / POP_SUCCESSOR, out);
     }
     step_arguments_fini(&args);
     buf_fini(&p.aside);

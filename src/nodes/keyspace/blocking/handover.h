@@ -19,7 +19,11 @@ enum pop_flags {
     POP_RESP3 = 1,
     POP_ASIDE = 2,       /* The client's node has UNDELIVERED_POPS=aside. */
     POP_REPEAT_ONLY = 4, /* The step may only repeat the reply of an existing handover. */
+    /* The flags divided by this are the number of identical pops that follow in the client's pipeline, and that have
+     * the next IDs (docs/internals/blocking.md, "Pipelines"). */
+    POP_SUCCESSOR = 8,
 };
+enum { POP_SUCCESSORS_MAX = UINT8_MAX / POP_SUCCESSOR };
 
 enum pop_outcome {
     POP_AGAIN,     /* Nothing was popped. If the client still waits, its node must ask again. */
@@ -33,7 +37,8 @@ struct pop_result {
     enum pop_outcome outcome;
     uint64_t index;   /* the handover's log index */
     uint64_t wall_ms; /* the Unix time at which its lease began */
-    slice_t reply;
+    slice_t reply;    /* With POP_TAKEN, the replies of the successors that were served follow the pop's own. */
+    uint32_t replies; /* their total number, which pop_result_decode() sets */
 };
 
 void pop_result_put(struct buf *out, const struct pop_result *result);

@@ -34,7 +34,7 @@ struct delivery {
     struct pop_receipt receipt;
     conn_id_t conn;
     uint64_t end_bytes; /* the reply is written when conn.written_bytes reaches this */
-    uint64_t commands;  /* conn.commands at the time of the reply */
+    uint64_t commands;  /* conn.commands at the time of the reply, without the later commands that had begun */
     uint64_t at_ms, lease_ms;
     bool by_sentinel;
 };
@@ -134,7 +134,7 @@ void receipts_await_write(struct node *n, const struct conn *c, const struct pop
     *d = (struct delivery){.receipt = *receipt,
                            .conn = c->id,
                            .end_bytes = c->written_bytes + c->unsent_bytes + c->out.len,
-                           .commands = c->commands,
+                           .commands = c->commands - (c->next_slot - c->first_slot),
                            .at_ms = n->now_ms,
                            .lease_ms = handover_lease_ms(c->unsent_bytes + c->out.len),
                            .by_sentinel = c->by_sentinel};

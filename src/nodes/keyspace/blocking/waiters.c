@@ -242,7 +242,9 @@ static void queue_pop(struct node *n, struct waiter *w, uint8_t flags)
     struct buf *op = &waiters_of(n)->scratch;
     uint64_t term = consensus_is_bft(n->opt.protocol) ? 0 : n->groups[w->group].term;
     buf_clear(op);
-    handover_put_pop(op, w->id, term, w->flags | flags, w->command);
+    /* The successors of a pop that has waited must not overtake the waiters that arrived meanwhile. */
+    flags |= list_empty(&w->arrived) ? w->flags % POP_SUCCESSOR : w->flags;
+    handover_put_pop(op, w->id, term, flags, w->command);
     w->serving = true;
     w->repeats = flags & POP_REPEAT_ONLY;
     client_queue_add_handover(
