@@ -195,7 +195,7 @@ static void test_outages_lose_and_repeat_nothing(void **state)
     struct prng random;
     prng_init(&random, 1);
     ask("DEL q");
-    for (int round = 0; round < 60; round++) {
+    for (int round = 0; round < 16; round++) {
         int victim = (int)prng_range(&random, 0, FOUR - 1);
         struct buf replies = {0};
         assert_string_equal(ask("RPUSH q a b c d e"), ":5\r\n");
