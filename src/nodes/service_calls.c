@@ -257,6 +257,13 @@ void services_request_is_late(const struct node *n, struct request *r)
     }
 }
 
+bool services_result_is_final(const struct node *n, struct request *r, slice_t *result)
+{
+    /* Under PBFT a claim waits at its own node, so no copy of it is ever on a link. */
+    return r->kind != REQUEST_WRITE || r->payload.ptr[0] != SERVICE_CLAIM || consensus_is_bft(n->opt.protocol) ||
+           claim_result_is_final(r, result);
+}
+
 void services_request_abandoned(struct node *n, struct request *r)
 {
     if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {

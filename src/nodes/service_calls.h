@@ -194,6 +194,10 @@ void services_request_failed(struct node *n, const struct request *r);
  * the reply. The service marks it, so that the group refuses it unless it knows that this has not happened. */
 void services_request_is_late(const struct node *n, struct request *r);
 
+/* Returns false if `r`, which has been resent, must be sent once more, because another copy of it could still have a
+ * different result. The service may change the request and replace the result. */
+bool services_result_is_final(const struct node *n, struct request *r, slice_t *result);
+
 /* Reports that the client of `r` has disconnected. May free `r`. */
 void services_request_abandoned(struct node *n, struct request *r);
 

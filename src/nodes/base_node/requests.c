@@ -118,6 +118,11 @@ void request_finish(struct node *n, struct request *r, struct reply a)
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;
     }
+    if (r->tries > 0 && a.kind == REPLY_RESULT && !services_result_is_final(n, r, &a.bytes)) {
+        r->state = REQUEST_PARKED;
+        n->n_parked++;
+        return;
+    }
     if (MUTANT("S67") && a.kind == REPLY_RESULT) {
         a = reply_from_resp(a.bytes);
     }

@@ -125,7 +125,7 @@ void request_answer(struct node *n, uint64_t seq, struct reply a);
 /* Calls the on_waiting callback of request `seq`, if it is still pending and has one. */
 void request_is_waiting(struct node *n, uint64_t seq);
 
-/* Passes the reply to the request's callback, and frees the request. */
+/* Passes the reply to the request's callback, and frees the request, unless services_result_is_final parks it. */
 void request_finish(struct node *n, struct request *r, struct reply a);
 
 /* Finishes a request whose reply is malformed with an error. */

@@ -8,6 +8,12 @@
 /* Looking for old claims visits every old waiting request, so it happens only this often in the life of a claim. */
 enum { RENEWAL_ROUNDS = 30 };
 
+/* A closed claim names only this partition, which no topic has. */
+enum { NO_PARTITION = INT32_MAX };
+
+/* This is the reply to a claim that has found no messages. */
+static const uint8_t NOTHING[5] = {QUEUE_DONE};
+
 /* Makes the leader answer the claim at once, whether or not it has been sent yet. This may free the request. */
 static void end_wait(struct node *n, struct request *r)
 {
@@ -83,13 +89,38 @@ void claim_is_late(struct request *r)
     }
 }
 
+/* An empty reply is not remembered, so another copy of the claim could still take messages that nobody would receive.
+ * The claim is therefore closed and sent again. Replicas of every release then repeat the other copy's reply, or else
+ * refuse the claim and remember that. */
+bool claim_result_is_final(struct request *r, slice_t *result)
+{
+    struct reader op = reader_of(claim_operation(buf_slice(&r->payload)));
+    struct queue_head head;
+    struct queue_claim claim;
+    if (r->payload.ptr[1] & CLAIM_WATCHES || !queue_get_head(&op, &head) ||
+        !queue_get_claim(&op, CLUSTER_VERSION_NEWEST, &claim)) {
+        return true;
+    }
+    if (r->uncertain > 1 && slice_eq(*result, slice_of(NOTHING, sizeof NOTHING))) {
+        uint8_t *parts = r->payload.ptr + (claim.parts.ptr - r->payload.ptr);
+        for (size_t at = 0; at < claim.parts.len; at += claim.parts.len / claim.n_parts) {
+            le32_put(parts + at, NO_PARTITION);
+        }
+        r->payload.ptr[1] &= (uint8_t)~CLAIM_WAITS;
+        return false;
+    }
+    if (le32_get(claim.parts.ptr) == NO_PARTITION && result->len == 1 && result->ptr[0] == QUEUE_NO_TOPIC) {
+        *result = slice_of(NOTHING, sizeof NOTHING);
+    }
+    return true;
+}
+
 void claim_withdraw(struct node *n, uint64_t seq)
 {
-    static const uint8_t nothing[5] = {QUEUE_DONE};
     struct request *r = request_find(n, seq);
     if (r != NULL && r->state == REQUEST_PARKED && r->uncertain == 0) {
         r->payload.ptr[1] &= (uint8_t)~CLAIM_RENEWS;
-        request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
+        request_answer(n, seq, reply_result(slice_of(NOTHING, sizeof NOTHING)));
     } else {
         claim_expire(n, seq);
     }

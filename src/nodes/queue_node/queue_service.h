@@ -36,4 +36,7 @@ void claims_renew(struct node *n);
 /* Sets CLAIM_LATE in a claim (services_request_is_late). request.arg2 is the log time that goes with it. */
 void claim_is_late(struct request *r);
 
+/* Implements services_result_is_final for a claim. */
+bool claim_result_is_final(struct request *r, slice_t *result);
+
 #endif
