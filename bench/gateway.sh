@@ -1,14 +1,13 @@
 #!/bin/bash
 # Measures what gateways cost. lost_jobs.sh measures what their applications see when a server fails.
 #
-#   bench/gateway.sh [--rounds 3] [--seconds 2]      about 6 minutes
+#   bench/gateway.sh [--rounds 3] [--seconds 2]      about 3 minutes
 #
 # BENCH_ROWS is a regular expression that selects among these tables:
 #   latency   commands at a gateway and at a follower, in the cloud profile of speed.sh
 #   polls     the log entries that the empty polls of idle workers cause
 #   idle      a gateway's time until it is ready, and its resident set
 #   many      BENCH_GATEWAYS gateways (default: 300): the servers' CPU time while they idle, and restarts under load
-#   scale     scale.sh with unpipelined SETs, through four gateways and without any
 #
 # The exit code is 1 if a command failed. bench/README.md describes the method.
 set -u
@@ -141,18 +140,8 @@ measure_many() {
     sx_stop
 }
 
-measure_scale() {
-    local count
-    for count in 4 0; do
-        printf 'With %s gateways:\n\n' $count
-        BENCH_GATEWAYS=$count BENCH_PIPELINE=1 BENCH_ROWS='set' BENCH_RESULTS=$results/gateways-$count \
-            bench/scale.sh --rounds "$rounds" --seconds "$seconds" || exit 1
-        echo
-    done
-}
-
 tables=()
-for table in latency polls idle many scale; do
+for table in latency polls idle many; do
     ! selected $table || tables+=("$table")
 done
 [ ${#tables[@]} -gt 0 ] || die "BENCH_ROWS='${BENCH_ROWS:-}' selects no table (see --help)"
