@@ -245,10 +245,10 @@ sx_use_raft() { sx_all=(1 2 3) sx_keys='' sx_env=() sx_resp=() sx_peer=() sx_htt
 # --- Gateways of the running cluster. The arrays gw_resp, gw_http and gw_pid have an entry for each.
 gw_resp=() gw_http=() gw_pid=() gw_secret=GATEWAY_SECRET=a-gateway-secret-of-32-bytes-for-the-benchmark
 
-# gw_start COUNT: starts gateways, and waits until all are ready. The cluster must have $gw_secret in sx_env.
+# gw_start COUNT: adds gateways, and waits until all are ready. The cluster must have $gw_secret in sx_env.
 gw_start() {
-    local n
-    for ((n = 0; n < $1; n++)); do
+    local n first=${#gw_pid[@]}
+    for ((n = first; n < first + $1; n++)); do
         free_port && gw_resp[n]=$port
         free_port && gw_http[n]=$port
         launch "$work/gateway$n.log" env "$gw_secret" CLUSTER_NODES="$sx_members" RESP_PORT="${gw_resp[n]}" \
