@@ -1,7 +1,7 @@
 #!/bin/bash
 # Measures what gateways cost. lost_jobs.sh measures what their applications see when a server fails.
 #
-#   bench/gateway.sh [--rounds 3] [--seconds 2]      about 3 minutes
+#   bench/gateway.sh [--rounds 3] [--seconds 2]      about 4 minutes
 #
 # BENCH_ROWS is a regular expression that selects among these tables:
 #   latency   commands at a gateway and at a follower, in the cloud profile of speed.sh

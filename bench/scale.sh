@@ -1,7 +1,7 @@
 #!/bin/bash
 # Do more servers give more capacity? Prints the busiest server's CPU time per operation at 3 and at 9 servers.
 #
-#   bench/scale.sh [--rounds 3] [--seconds 3]      about 5 minutes
+#   bench/scale.sh [--rounds 3] [--seconds 3]      about 6 minutes
 #
 # Each round starts a cluster of each size with KEYSPACE=sharded. The row `set` gives each server one gateway, through
 # which 50 clients send unpipelined SETs. Each other row changes one thing, and BENCH_ROWS selects among them.
