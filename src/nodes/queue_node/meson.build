@@ -44,6 +44,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_ordered_keys.c',
   'machine/queue_partition.c',
   'machine/queue_position.c',
+  'machine/queue_position_clear.c',
   'machine/queue_priority.c',
   'machine/queue_query.c',
   'machine/queue_read_counter.c',

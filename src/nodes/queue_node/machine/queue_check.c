@@ -30,7 +30,7 @@ static void check_pend(const struct pend *r)
     syn_assert(r->delivery <= pos->part->deliveries);
     syn_assert(r->state != PEND_IN_FLIGHT || r->delivery > 0);
     syn_assert(r->state != PEND_WAITING || timer_armed(&r->due.timer));
-    syn_assert(r->state == PEND_WAITING || r->state == PEND_IN_FLIGHT || !timer_armed(&r->due.timer));
+    syn_assert(r->state == PEND_WAITING || (r->state == PEND_IN_FLIGHT && pos->had_deadlines) || !timer_armed(&r->due.timer));
     if (!MUTANT("Q4")) {
         syn_assert((r->chain != NULL) == (r->key != 0 && r->state != PEND_DEAD));
         syn_assert(r->chain == NULL || (r->chain->active == r) == (r->state != PEND_BLOCKED)); /* Q4 */

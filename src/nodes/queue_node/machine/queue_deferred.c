@@ -52,7 +52,7 @@ void position_set_deferred(struct queue_sm *sm, struct position *pos, struct del
         map_remove(&index->by_key, &d->by_key);
     }
     if (d->is_due && !d->gone) {
-        delay_tree_refresh(index->trees[true][d->priority], d);
+        delayed_update_tree(d);
     }
     position_count_deferred(pos, d, defers ? 1 : -1);
 }
@@ -155,6 +155,7 @@ struct pend *position_next_available(struct queue_sm *sm, struct position *pos, 
 void position_adopt_delayed(struct queue_sm *sm, struct position *pos)
 {
     const struct partition *p = pos->part;
+    delays_begin_bulk(pos->part);
     delayed_each (d, p, p->is_upgraded ? 0 : p->end) {
         if (d->offset >= p->floor && p->lanes == NULL) {
             break;
@@ -169,10 +170,12 @@ void position_adopt_delayed(struct queue_sm *sm, struct position *pos)
             new_pend(sm, pos, d);
         }
     }
+    delays_end_bulk(pos->part);
 }
 
 void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_t place)
 {
+    delays_begin_bulk(pos->part);
     delayed_each (d, pos->part, pos->n_deferred > 0 ? 0 : pos->part->end) {
         if (!delayed_has_slot(d, pos->slot)) {
             continue;
@@ -184,4 +187,5 @@ void position_forget_deferred(struct queue_sm *sm, struct position *pos, uint64_
             new_pend(sm, pos, d);
         }
     }
+    delays_end_bulk(pos->part);
 }

@@ -13,16 +13,18 @@ static struct slot_bits bits_of(const struct delayed *d, uint32_t slot)
     if (d == NULL || word >= d->n_words) {
         return (struct slot_bits){0};
     }
-    return (struct slot_bits){d->bits[word].own >> shift & 1, d->bits[word].subtree >> shift & 1};
+    return (struct slot_bits){delayed_bits(d)[word].own >> shift & 1, delayed_bits(d)[word].subtree >> shift & 1};
 }
 
 static void widen(struct delayed *d, uint32_t n_words)
 {
-    if (d->n_words < n_words) {
-        d->bits = xreallocarray(d->bits, n_words, sizeof *d->bits);
-        memset(d->bits + d->n_words, 0, (n_words - d->n_words) * sizeof *d->bits);
-        d->n_words = (uint16_t)n_words;
+    if (d->n_words < n_words && n_words > 1) {
+        struct slot_bits *words = xcalloc(n_words, sizeof *words);
+        memcpy(words, delayed_bits(d), d->n_words * sizeof *words);
+        free(d->n_words > 1 ? d->words : NULL);
+        d->words = words;
     }
+    d->n_words = d->n_words < n_words ? (uint16_t)n_words : d->n_words;
 }
 
 bool delayed_has_slot(const struct delayed *d, uint32_t slot)
@@ -34,7 +36,7 @@ void delayed_set_slot(struct delayed *d, uint32_t slot, bool value)
 {
     syn_assert(slot > 0 && delayed_has_slot(d, slot) != value);
     widen(d, (slot - 1) / WORD_BITS + 1);
-    d->bits[(slot - 1) / WORD_BITS].own ^= UINT64_C(1) << (slot - 1) % WORD_BITS;
+    delayed_bits(d)[(slot - 1) / WORD_BITS].own ^= UINT64_C(1) << (slot - 1) % WORD_BITS;
     d->n_deferring = (uint16_t)(value ? d->n_deferring + 1 : d->n_deferring - 1);
 }
 
@@ -45,7 +47,7 @@ static void include(struct delayed *d, const struct delayed *child)
         d->earliest_ms = child->earliest_ms < d->earliest_ms ? child->earliest_ms : d->earliest_ms;
         widen(d, child->n_words);
         for (uint32_t i = 0; i < child->n_words; i++) {
-            d->bits[i].subtree |= child->bits[i].subtree;
+            delayed_bits(d)[i].subtree |= delayed_bits(child)[i].subtree;
         }
     }
 }
@@ -57,7 +59,7 @@ static struct delayed *summarise(struct delayed *d)
         d->earliest_ms = d->due_ms;
     }
     for (uint32_t i = 0; d->is_due && i < d->n_words; i++) {
-        d->bits[i].subtree = d->bits[i].own;
+        delayed_bits(d)[i].subtree = delayed_bits(d)[i].own;
     }
     include(d, d->left);
     include(d, d->right);
@@ -127,6 +129,23 @@ void delay_tree_refresh(struct delayed *root, const struct delayed *d)
         delay_tree_refresh(*towards(root, d), d);
     }
     summarise(root);
+}
+
+/* *edge is the last record. Along the tree's right edge, `right` points to the parent until the subtree is complete. */
+void delay_tree_append(struct delayed **edge, struct delayed *d)
+{
+    struct delayed *complete = NULL, *parent = *edge;
+    while (parent != NULL && (d == NULL || ranks_above(d, parent))) {
+        struct delayed *node = parent;
+        parent = node->right;
+        node->right = complete;
+        complete = summarise(node);
+    }
+    if (d != NULL) {
+        d->left = complete;
+        d->right = parent;
+    }
+    *edge = d != NULL ? d : complete;
 }
 
 uint32_t delay_tree_count(const struct delayed *root, uint64_t from)

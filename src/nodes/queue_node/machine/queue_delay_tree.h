@@ -6,6 +6,10 @@
 
 #include "nodes/queue_node/machine/queue_internal.h"
 
+struct slot_bits {
+    uint64_t own, subtree;
+};
+
 struct delayed {
     union {
         struct queue_due due; /* until it is due */
@@ -22,10 +26,11 @@ struct delayed {
 
     struct delayed *left, *right;
     /* One bit for each position that has deferred the message, and the union over its subtree, which only a tree of
-     * due messages maintains. The array is owned. */
-    struct slot_bits {
-        uint64_t own, subtree;
-    } * bits;
+     * due messages maintains. Use delayed_bits(). */
+    union {
+        struct slot_bits only_word;
+        struct slot_bits *words; /* owned, if n_words is above 1 */
+    };
     uint32_t subtree_size;
     uint16_t n_words, n_deferring;
 
@@ -38,6 +43,12 @@ struct delayed {
     bool gone : 1;        /* It is in no tree, and waits to be removed from partition.delayed. */
 };
 
+/* Returns the record's n_words words of bits. */
+static inline struct slot_bits *delayed_bits(const struct delayed *d)
+{
+    return d->n_words > 1 ? d->words : (struct slot_bits *)&d->only_word;
+}
+
 /* These get and set the bit of a position.slot. After a change, call delay_tree_refresh() if the record is due. */
 bool delayed_has_slot(const struct delayed *d, uint32_t slot);
 void delayed_set_slot(struct delayed *d, uint32_t slot, bool value);
@@ -45,6 +56,10 @@ void delayed_set_slot(struct delayed *d, uint32_t slot, bool value);
 void delay_tree_add(struct delayed **root, struct delayed *d);
 void delay_tree_remove(struct delayed **root, const struct delayed *d);
 void delay_tree_refresh(struct delayed *root, const struct delayed *d);
+
+/* Builds a tree in linear time. Start with *edge set to NULL, append the records in the order of their offsets, and
+ * then append NULL, which turns *edge into the root. */
+void delay_tree_append(struct delayed **edge, struct delayed *d);
 
 /* Returns the number of records from the offset `from` on. */
 uint32_t delay_tree_count(const struct delayed *root, uint64_t from);

@@ -5,16 +5,33 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "utils/alloc.h"
+#include "utils/prefetch.h"
 #include <stdlib.h>
 
 /* A due message that nobody has deferred keeps its record for the age that QUEUE.LAG reports, and for replays. Beyond
  * these numbers of due records in a partition, its age counts from its publication for these purposes. */
 enum { KEPT_FOR_LAG = 65536, KEPT_FOR_REPLAY = 4096 };
 enum { ALLOCATION_OVERHEAD = 16, SPARED_PENDS_PER_ENTRY = 4096, SCARCE_RETRY_MS = 1000 };
+/* A bulk change stops updating the trees after one record in BULK_SHARE. */
+enum { BULK_SHARE = 32, LOOKAHEAD = 16, CACHE_LINE_BYTES = 64 };
 
 static struct delayed *delayed_at(const struct partition *p, size_t i)
 {
     return *(struct delayed **)vec_at(&p->delayed, i, sizeof(struct delayed *));
+}
+
+/* Works like delayed_at(), and prefetches a later record, because loops over them mostly wait for memory. */
+static struct delayed *visit(const struct partition *p, size_t i)
+{
+    for (size_t at = 0; i + LOOKAHEAD < p->delayed.len && at < sizeof(struct delayed); at += CACHE_LINE_BYTES) {
+        prefetch_memory((const char *)delayed_at(p, i + LOOKAHEAD) + at);
+    }
+    return delayed_at(p, i);
+}
+
+static bool trees_are_stale(const struct partition *p)
+{
+    return p->delays->in_bulk && p->delays->updates_left == 0;
 }
 
 static struct delayed **tree_of(const struct delayed *d)
@@ -25,7 +42,7 @@ static struct delayed **tree_of(const struct delayed *d)
 /* Returns the index of the first record, removed or not, that is not below `offset`. */
 static size_t index_from(const struct partition *p, uint64_t offset)
 {
-    size_t low = 0, high = p->delayed.len;
+    size_t low = 0, high = p->delayed.len > 0 && delayed_at(p, 0)->offset < offset ? p->delayed.len : 0;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         if (delayed_at(p, middle)->offset < offset) {
@@ -43,6 +60,9 @@ struct delayed *delayed_next(const struct partition *p, struct delayed_cursor *c
     bool is_right = i < p->delayed.len && delayed_at(p, i)->offset >= cursor->offset &&
                     (i == 0 || delayed_at(p, i - 1)->offset < cursor->offset);
     i = is_right ? i : index_from(p, cursor->offset);
+    for (size_t near = i + LOOKAHEAD; i < p->delayed.len && visit(p, i)->gone && (i < near || trees_are_stale(p));) {
+        i++;
+    }
     if (i == p->delayed.len) {
         return NULL;
     }
@@ -102,9 +122,9 @@ uint64_t delays_bytes(const struct partition *p)
     }
     /* The bits count before they exist, because consumers are not refused them. */
     uint32_t slots = p->delays->slots > p->n_positions ? p->delays->slots : p->n_positions;
-    uint64_t each = sizeof(struct delayed) + sizeof(struct delayed *) + (slots / 64 + 1) * sizeof(struct slot_bits) +
-                    ALLOCATION_OVERHEAD;
-    return sizeof *p->delays + (p->n_delayed + delays_count(p, true, 0)) * each;
+    uint64_t each = sizeof(struct delayed) + sizeof(struct delayed *) + ALLOCATION_OVERHEAD +
+                    (slots < 64 ? 0 : slots / 64 + 1) * sizeof(struct slot_bits);
+    return sizeof *p->delays + (p->n_delayed + p->delays->n_due) * each;
 }
 
 /* --- Adding and removing */
@@ -126,6 +146,7 @@ struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const stru
     }
     *(struct delayed **)vec_push(&p->delayed, sizeof d) = d;
     p->n_delayed += !d->is_due;
+    p->delays->n_due += d->is_due;
     delay_tree_add(tree_of(d), d);
     return d;
 }
@@ -146,14 +167,16 @@ void delays_find_priorities(struct partition *p)
 
 void delayed_free(struct delayed *take_d)
 {
-    free(take_d->bits);
+    if (take_d->n_words > 1) {
+        free(take_d->words);
+    }
     free(take_d);
 }
 
 void part_delayed_tidy(struct partition *p)
 {
     enum { REMOVED_SHARE = 8, REMOVED_MIN = 16 };
-    uint64_t live = p->n_delayed + delays_count(p, true, 0);
+    uint64_t live = p->n_delayed + (p->delays != NULL ? p->delays->n_due : 0);
     /* Before the upgrade, the removed records affect a snapshot's bytes, which must equal those of older releases. */
     uint64_t allowed = live + live / (p->is_upgraded ? REMOVED_SHARE : 1);
     if (p->delayed.keep || p->delayed.len <= REMOVED_MIN || p->delayed.len <= allowed) {
@@ -161,7 +184,7 @@ void part_delayed_tidy(struct partition *p)
     }
     size_t kept = 0;
     for (size_t i = 0; i < p->delayed.len; i++) {
-        struct delayed *d = delayed_at(p, i);
+        struct delayed *d = visit(p, i);
         if (d->gone) {
             delayed_free(d);
         } else {
@@ -171,12 +194,52 @@ void part_delayed_tidy(struct partition *p)
     p->delayed.len = kept;
 }
 
+void delays_begin_bulk(struct partition *p)
+{
+    if (p->delays != NULL && p->is_upgraded) {
+        p->delays->in_bulk = true;
+        p->delays->updates_left = 1 + p->delayed.len / BULK_SHARE;
+    }
+}
+
+void delays_end_bulk(struct partition *p)
+{
+    if (p->delays == NULL || !p->delays->in_bulk) {
+        return;
+    }
+    if (trees_are_stale(p)) {
+        memset(p->delays->trees, 0, sizeof p->delays->trees);
+        delayed_each (d, p, 0) {
+            delay_tree_append(tree_of(d), d);
+        }
+        for (unsigned tree = 0; tree < 2 * PRIORITIES; tree++) {
+            delay_tree_append(&p->delays->trees[tree % 2][tree / 2], NULL);
+        }
+    }
+    p->delays->in_bulk = false;
+    part_delayed_tidy(p);
+}
+
+void delayed_update_tree(struct delayed *d)
+{
+    if (trees_are_stale(d->part)) {
+        return;
+    }
+    d->part->delays->updates_left -= d->part->delays->in_bulk;
+    if (d->gone) {
+        delay_tree_remove(tree_of(d), d);
+    } else {
+        delay_tree_refresh(*tree_of(d), d);
+    }
+}
+
 void delayed_remove(struct queue_sm *sm, struct delayed *d)
 {
     struct partition *p = d->part;
     queue_snap_delayed(sm, d);
-    delay_tree_remove(tree_of(d), d);
     d->gone = true;
+    delayed_update_tree(d);
+    p->delays->n_due -= d->is_due;
     for (struct list *it = p->positions_all.next; d->n_deferring > 0; it = it->next) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         if (delayed_has_slot(d, pos->slot)) {
@@ -196,7 +259,9 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d)
         }
         vec_pop_front(&p->delayed, 1, sizeof d);
     }
-    part_delayed_tidy(p);
+    if (!p->delays->in_bulk) {
+        part_delayed_tidy(p);
+    }
 }
 
 static struct pend *undelivered_pend(const struct position *pos, uint64_t offset)
@@ -228,7 +293,7 @@ static bool is_needed(const struct delayed *d)
     if (!d->is_due || !p->is_upgraded) {
         return !d->is_due;
     }
-    uint64_t due = delays_count(p, true, 0);
+    uint64_t due = p->delays->n_due;
     return is_awaited(d) ? d->is_spared || (d->has_own_age && p->topic->config.max_age_ms > 0) || due <= KEPT_FOR_LAG
                          : topic_is_log(p->topic) && due <= KEPT_FOR_REPLAY;
 }
@@ -244,10 +309,8 @@ bool delayed_release(struct queue_sm *sm, struct delayed *d)
 
 void delays_free(struct queue_sm *sm, struct partition *p)
 {
-    for (size_t at = 0; p->delays != NULL && map_take(&p->delays->by_key, &at) != NULL;) {
-    }
     for (size_t i = 0; i < p->delayed.len; i++) {
-        if (!delayed_at(p, i)->is_due) {
+        if (!visit(p, i)->is_due) {
             wheel_cancel(&sm->wheel, &delayed_at(p, i)->due.timer);
         }
         delayed_free(delayed_at(p, i));
@@ -286,6 +349,7 @@ void delayed_on_timer(struct queue_sm *sm, struct delayed *d)
     d->is_due = true;
     d->due_bytes = p->bytes_total;
     p->n_delayed--;
+    p->delays->n_due++;
     delay_tree_add(tree_of(d), d);
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);

@@ -11,6 +11,9 @@ struct delay_index {
     struct delayed *trees[2][PRIORITIES]; /* by is_due and priority */
     struct map by_key;                    /* Only one message of each ORDERED key is deferred at a time. */
     uint32_t slots;                       /* the highest position.slot so far */
+    uint32_t n_due;
+    bool in_bulk;        /* between delays_begin_bulk() and delays_end_bulk() */
+    size_t updates_left; /* in_bulk: 0 once the trees are out of date */
 };
 
 /* Iterates over a partition's records from an offset on. The body may remove records. */
@@ -43,6 +46,14 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d);
 
 /* Removes a record if nothing needs it any more, and then returns true. */
 bool delayed_release(struct queue_sm *sm, struct delayed *d);
+
+/* These enclose a loop that may remove many records or change their bits. If it does, the trees are rebuilt at its end
+ * instead of being updated for each record. The loop must not add records or query the trees. */
+void delays_begin_bulk(struct partition *p);
+void delays_end_bulk(struct partition *p);
+
+/* Updates a record's tree after its bits have changed, or after it has been marked as gone. */
+void delayed_update_tree(struct delayed *d);
 
 /* Makes a message due. */
 void delayed_on_timer(struct queue_sm *sm, struct delayed *d);

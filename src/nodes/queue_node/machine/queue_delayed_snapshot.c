@@ -23,12 +23,12 @@ void delayed_put(const struct delayed *d, struct buf *out)
         buf_put_u64(out, d->key.digest);
     }
     uint32_t n_words = d->n_words; /* Trailing zeros differ between replicas. */
-    while (n_words > 0 && d->bits[n_words - 1].own == 0) {
+    while (n_words > 0 && delayed_bits(d)[n_words - 1].own == 0) {
         n_words--;
     }
     buf_put_u8(out, (uint8_t)n_words);
     for (uint32_t i = 0; i < n_words; i++) {
-        buf_put_u64(out, d->bits[i].own);
+        buf_put_u64(out, delayed_bits(d)[i].own);
     }
 }
 
@@ -56,7 +56,7 @@ bool delayed_load(struct queue_sm *sm, struct partition *p, struct reader *r)
     bool is_listed = d.n_deferring > 0 && d.key.hash != 0;
     if (!r->ok || (last != NULL && (d.offset <= last->offset || stream_id_cmp(d.id, last->id) <= 0)) ||
         (is_listed && part_deferred_of_key(sm, p, d.key) != NULL)) {
-        free(d.bits);
+        free(d.n_words > 1 ? d.words : NULL);
         return false;
     }
     struct delayed *added = delayed_add(sm, p, &d);
@@ -132,7 +132,7 @@ void delays_check(const struct queue_sm *sm, const struct partition *p)
     }
     syn_assert(counts[false] == p->n_delayed && counts[false] == delays_count(p, false, 0) &&
                counts[true] == delays_count(p, true, 0));
-    syn_assert(p->delays == NULL || listed == p->delays->by_key.count);
+    syn_assert(p->delays == NULL || (listed == p->delays->by_key.count && counts[true] == p->delays->n_due));
     syn_assert(all_fit(sm, p, false));
 }
 

@@ -54,10 +54,10 @@ enum pend_tree { TREE_OF_STATE, TREE_OF_POSITION, PEND_TREES };
 struct pend {
     struct queue_due due;      /* IN_FLIGHT: visibility; WAITING: not_before_ms */
     struct map_node by_offset;
-    struct list all;           /* position.pends, by offset */
+    struct list all;           /* position.pends, by offset; or queue_sm.free_pends */
     struct list in_consumer;   /* IN_FLIGHT: consumer.pends, by delivery. AVAILABLE: position.ready */
     struct list in_chain;      /* key_chain.pends, by offset; everything but DEAD of a key in an ORDERED topic */
-    struct pend *left[PEND_TREES], *right[PEND_TREES]; /* queue_tree.c; unused: the free list by left[0] */
+    struct pend *left[PEND_TREES], *right[PEND_TREES]; /* queue_tree.c */
     struct position *pos;
     struct consumer *consumer; /* IN_FLIGHT */
     struct key_chain *chain;
@@ -130,6 +130,7 @@ struct position {
     uint32_t n_deferred;       /* those of n_waiting and n_available that have no pend (queue_delayed.h) */
     uint32_t slot;             /* 1 plus its bit in the records of delayed messages, or 0 until it needs one */
     bool is_paused;
+    bool had_deadlines;        /* A pend in flight may have a timer. This is not replicated. */
     struct list ready;         /* the available pends, by pend_ready_ms() */
     uint64_t note_bytes;       /* the size of the notes of its dead pends */
     struct map keys;
@@ -305,7 +306,7 @@ struct queue_sm {
                                 * of any operation moved it, too */
     uint64_t digest, next_serial;
     struct partition *dirty;   /* their floor and start are to be looked at before the apply ends */
-    struct pend *free_pends;
+    struct list *free_pends;   /* pend.all, linked by `next` only */
     struct pend_slab *slabs;
     uint64_t n_slabs;
     struct key_chain *free_chains;
@@ -393,6 +394,16 @@ uint64_t part_group_bytes(const struct partition *p); /* what its positions coun
  * excess for the contents of one position, and for the number of a stream's positions. */
 uint64_t position_excess_bytes(const struct queue_sm *sm, const struct position *pos);
 uint64_t part_excess_bytes(const struct queue_sm *sm, uint32_t n_positions);
+/* Changes one of the position's two counts of bytes. FLUSHALL has already taken a flushed stream out of the sum. */
+static inline void position_count_bytes(struct queue_sm *sm, const struct position *pos, uint64_t *count, int64_t change)
+{
+    if (pos->part->topic->config.stream) {
+        uint64_t before = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
+        *count += (uint64_t)change;
+        uint64_t after = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
+        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? after - before : 0;
+    }
+}
 /* Returns the partition's share of queue_sm.group_bytes. */
 uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partition *p);
 /* An upper bound for the size of some messages of a partition, computed from its marks. It starts zeroed, and is close
@@ -524,6 +535,10 @@ void pend_set_blocked(struct pend *r);
 void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_t reason);
 struct key_chain *chain_get(struct queue_sm *sm, struct position *pos, struct message_key key);
 void chain_insert(struct key_chain *ch, struct pend *r);
+
+/* queue_position_clear.c */
+/* Frees all pends of a position that has no deferred messages. */
+void position_clear_pends(struct queue_sm *sm, struct position *pos);
 
 /* queue_claim.c */
 void queue_op_claim(struct queue_sm *sm, struct reader *r);

@@ -152,12 +152,14 @@ uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
     while (p->marks.len > 0 && (p->marks.len > 1 ? mark_at(p, 1)->first : p->end) <= to) {
         vec_pop_front(&p->marks, 1, sizeof(struct mark));
     }
+    delays_begin_bulk(p);
     delayed_each(d, p, from) {
         if (d->offset >= to) {
             break;
         }
         delayed_release(sm, d);
     }
+    delays_end_bulk(p);
     ids_trim(&p->ids, to);
     small_trim(sm, p);
     part_dirty(sm, p);

@@ -28,17 +28,6 @@ static bool pend_eq(const struct map_node *n, const void *key)
     return CONTAINER_OF(n, struct pend, by_offset)->offset == *(const uint64_t *)key;
 }
 
-/* Changes one of the position's two counts of bytes. FLUSHALL has already taken a flushed stream out of the sum. */
-static inline void count_bytes(struct queue_sm *sm, const struct position *pos, uint64_t *count, int64_t change)
-{
-    if (pos->part->topic->config.stream) {
-        uint64_t before = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
-        *count += (uint64_t)change;
-        uint64_t after = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
-        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? after - before : 0;
-    }
-}
-
 static void set_position_count(struct queue_sm *sm, struct partition *p, uint32_t count)
 {
     if (sm->opt.without_cache && p->topic->config.stream && p->serial >= sm->flushed_serial) {
@@ -72,7 +61,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     map_insert(&p->positions, &pos->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&p->positions_all, &pos->all);
     set_position_count(sm, p, p->n_positions + 1);
-    count_bytes(sm, pos, &pos->consumer_bytes, STREAM_GROUP_BYTES + pos->name_len);
+    position_count_bytes(sm, pos, &pos->consumer_bytes, STREAM_GROUP_BYTES + pos->name_len);
     queue_keys_notify(sm, p->topic);
     return pos;
 }
@@ -122,15 +111,7 @@ void position_ready_new(struct queue_sm *sm, struct position *pos)
 void position_free(struct queue_sm *sm, struct position *pos)
 {
     position_forget_deferred(sm, pos, UINT64_MAX);
-    while (!list_empty(&pos->pends)) { /* from the back: nobody behind it in its key becomes ready */
-        struct pend *r = CONTAINER_OF(pos->pends.prev, struct pend, all);
-        pend_leave(sm, r);
-        if (r->chain != NULL) {
-            r->chain->active = r->chain->active == r ? NULL : r->chain->active;
-            pend_drop_key(sm, r);
-        }
-        pend_free(sm, r);
-    }
+    position_clear_pends(sm, pos);
     list_each_safe(it, &pos->consumers) {
         consumer_free(sm, pos, CONTAINER_OF(it, struct consumer, all));
     }
@@ -141,7 +122,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
     map_remove(&pos->part->positions, &pos->by_name);
     list_remove(&pos->all);
     set_position_count(sm, pos->part, pos->part->n_positions - 1);
-    count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_GROUP_BYTES + pos->name_len));
+    position_count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_GROUP_BYTES + pos->name_len));
     queue_keys_notify(sm, pos->part->topic);
     free(pos);
 }
@@ -169,7 +150,7 @@ struct consumer *consumer_get(struct queue_sm *sm, struct position *pos, slice_t
     map_insert(&pos->consumers_by_name, &c->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&pos->consumers, &c->all);
     pos->n_consumers++;
-    count_bytes(sm, pos, &pos->consumer_bytes, STREAM_CONSUMER_BYTES + c->name_len);
+    position_count_bytes(sm, pos, &pos->consumer_bytes, STREAM_CONSUMER_BYTES + c->name_len);
     return c;
 }
 
@@ -181,7 +162,7 @@ void consumer_free(struct queue_sm *sm, struct position *pos, struct consumer *c
     map_remove(&pos->consumers_by_name, &c->by_name);
     list_remove(&c->all);
     pos->n_consumers--;
-    count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_CONSUMER_BYTES + c->name_len));
+    position_count_bytes(sm, pos, &pos->consumer_bytes, -(STREAM_CONSUMER_BYTES + c->name_len));
     free(c);
 }
 
@@ -206,13 +187,13 @@ static struct pend *pend_alloc(struct queue_sm *sm)
         sm->slabs = s;
         sm->n_slabs++;
         for (int i = PENDS_PER_SLAB - 1; i >= 0; i--) {
-            s->pends[i].left[0] = sm->free_pends;
-            sm->free_pends = &s->pends[i];
+            s->pends[i].all.next = sm->free_pends;
+            sm->free_pends = &s->pends[i].all;
         }
     }
-    struct pend *r = sm->free_pends;
-    syn_assert(r != NULL);
-    sm->free_pends = r->left[0];
+    syn_assert(sm->free_pends != NULL);
+    struct pend *r = CONTAINER_OF(sm->free_pends, struct pend, all);
+    sm->free_pends = r->all.next;
     return r;
 }
 
@@ -242,7 +223,7 @@ struct pend *pend_new_near(struct queue_sm *sm, struct position *pos, uint64_t o
     if (pos->index != NULL) {
         tree_add(&pos->index, TREE_OF_POSITION, r);
     }
-    count_bytes(sm, pos, &pos->pend_bytes, STREAM_PEND_BYTES);
+    position_count_bytes(sm, pos, &pos->pend_bytes, STREAM_PEND_BYTES);
     return r;
 }
 
@@ -261,7 +242,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
             tree_remove(&r->consumer->index, TREE_OF_STATE, r);
         }
         if (pend_name_bytes(r->consumer->name_len) > 0) {
-            count_bytes(sm, pos, &pos->pend_bytes, -r->consumer->name_len);
+            position_count_bytes(sm, pos, &pos->pend_bytes, -r->consumer->name_len);
         }
         r->consumer->n_pends--;
         r->consumer = NULL;
@@ -308,9 +289,9 @@ void pend_free(struct queue_sm *sm, struct pend *r)
     if (pos->index != NULL) {
         tree_remove(&pos->index, TREE_OF_POSITION, r);
     }
-    count_bytes(sm, pos, &pos->pend_bytes, -STREAM_PEND_BYTES);
-    r->left[0] = sm->free_pends;
-    sm->free_pends = r;
+    position_count_bytes(sm, pos, &pos->pend_bytes, -STREAM_PEND_BYTES);
+    r->all.next = sm->free_pends;
+    sm->free_pends = &r->all;
 }
 
 void pend_set_in_flight(struct queue_sm *sm, struct pend *r, struct consumer *c, uint64_t deadline_ms)
@@ -324,12 +305,13 @@ void pend_set_in_flight(struct queue_sm *sm, struct pend *r, struct consumer *c,
         tree_add(&c->index, TREE_OF_STATE, r);
     }
     if (pend_name_bytes(c->name_len) > 0) {
-        count_bytes(sm, r->pos, &r->pos->pend_bytes, c->name_len);
+        position_count_bytes(sm, r->pos, &r->pos->pend_bytes, c->name_len);
     }
     r->pos->n_in_flight++;
     sm->stats.in_flight++;
     if (deadline_ms != UINT64_MAX) {
         wheel_set(&sm->wheel, &r->due.timer, deadline_ms);
+        r->pos->had_deadlines = true;
     }
 }
 

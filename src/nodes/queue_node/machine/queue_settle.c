@@ -53,6 +53,7 @@ static void extend(struct queue_sm *sm, struct pend *r, uint64_t delay_ms)
     if (ms > 0 || delay_ms != SETTLE_DELAY_DEFAULT) {
         queue_snap_pend(sm, r);
         wheel_set(&sm->wheel, &r->due.timer, add_sat(sm->time_ms, ms));
+        r->pos->had_deadlines = true;
     }
 }
 

@@ -104,6 +104,10 @@ static void consumer_delete(struct queue_sm *sm, struct position *pos, slice_t n
     struct consumer *c = consumer_find(sm, pos, name);
     uint64_t pending = c != NULL ? c->n_pends : 0;
     if (c != NULL && pos->part->topic->config.stream) {
+        if (pending == pos->pends_by_offset.count && pending >= pos->n_consumers) {
+            position_clear_pends(sm, pos);
+        }
+        c->index = NULL;
         while (!list_empty(&c->pends)) {
             pend_done(sm, CONTAINER_OF(c->pends.next, struct pend, in_consumer));
         }
@@ -162,12 +166,15 @@ void queue_op_group(struct queue_sm *sm, struct reader *r)
 
 /* All of a queue topic's position but what is dead and stays behind its new place, and what its new place is in front of and `next`, which
  * stops at the floor, is not: that begins anew, or nobody would get it any more (Q1, Q12). From the back: nothing becomes ready on the way. */
-static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t place, bool keeps_taken)
+static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t place)
 {
+    if (place >= pos->part->end && pos->n_dead + pos->n_deferred == 0) {
+        position_clear_pends(sm, pos);
+    }
     for (struct list *it = pos->pends.prev, *before; it != &pos->pends; it = before) {
         before = it->prev;
         struct pend *r = CONTAINER_OF(it, struct pend, all);
-        bool stays_taken = keeps_taken && position_has_taken(pos, r->offset);
+        bool stays_taken = position_has_taken(pos, r->offset);
         if (r->state == PEND_DEAD && stays_taken) {
             continue;
         }
@@ -215,7 +222,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     pos->next = next;
     position_rewind_lanes(pos);
     if (!p->topic->config.stream) {
-        forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset, true);
+        forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset);
     }
     if (o.to == SEEK_BEGIN) {
         position_adopt(sm, pos);
@@ -261,11 +268,13 @@ void queue_op_purge(struct queue_sm *sm, struct reader *r)
         return;
     }
     uint64_t deleted = part_depth(p) + part_held(p), expired = p->expired;
+    delays_begin_bulk(p);
     delayed_each(d, p, 0) {
         delayed_remove(sm, d);
     }
+    delays_end_bulk(p);
     list_each(it, &p->positions_all) {
-        forget_pends(sm, CONTAINER_OF(it, struct position, all), p->end, false);
+        position_clear_pends(sm, CONTAINER_OF(it, struct position, all));
     }
     part_raise(sm, p, p->end);
     sm->stats.expired -= p->expired - expired; /* Only messages that are lost to retention count as expired. */
