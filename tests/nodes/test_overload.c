@@ -98,6 +98,41 @@ static void pending_messages_are_bounded(void **state)
     check_back_pressure(*state, "QUEUE.PUBLISH topic", "");
 }
 
+/* Gives every client a message of this size, and returns how many can then ask for another during one log write. */
+static uint64_t consumers_admitted(struct one_node *o, int payload_bytes)
+{
+    static const char CONSUME[] = "QUEUE.CONSUME topic GROUP g CONSUMER c SHARED COUNT 1 BLOCK 5000\r\n";
+    struct buf publish = {0};
+    buf_printf(&publish, "QUEUE.PUBLISH topic %0*d", payload_bytes, 0);
+    buf_put_u8(&publish, 0);
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        one_ask(o, id, (const char *)publish.ptr);
+        one_send(o, id, CONSUME);
+        one_run(o, 100);
+        assert_in_range(o->conns[id].out.len, payload_bytes, MIB);
+    }
+    buf_fini(&publish);
+    o->node->doors->turn_max = 2048; /* Each client has a turn of its own here. */
+    o->slow_disk = true;
+    one_send(o, PROBE, "SET key value\r\n");
+    uint64_t admitted = 0;
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        one_send(o, id, CONSUME);
+        admitted += !o->conns[id].paused;
+    }
+    return admitted;
+}
+
+static void consumers_of_short_messages_are_not_paced(void **state)
+{
+    assert_int_equal(consumers_admitted(*state, 100), CLIENTS);
+}
+
+static void consumers_of_long_messages_are_paced(void **state)
+{
+    assert_in_range(consumers_admitted(*state, 3000), 1, CLIENTS / 2);
+}
+
 /* Requests that wait for a lock do not count as pending work, however many there are. */
 static void blocked_commands_throttle_nobody(void **state)
 {
@@ -250,6 +285,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(pending_writes_are_bounded, begin, end),
         cmocka_unit_test_setup_teardown(pending_lock_requests_are_bounded, begin, end),
         cmocka_unit_test_setup_teardown(pending_messages_are_bounded, begin, end),
+        cmocka_unit_test_setup_teardown(consumers_of_short_messages_are_not_paced, begin, end),
+        cmocka_unit_test_setup_teardown(consumers_of_long_messages_are_paced, begin, end),
         cmocka_unit_test_setup_teardown(blocked_commands_throttle_nobody, begin, end),
         cmocka_unit_test_setup_teardown(a_throttled_request_is_not_starved, begin, end),
         cmocka_unit_test_setup_teardown(one_turn_begins_a_bounded_number_of_commands, begin, end),

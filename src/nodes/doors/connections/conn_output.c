@@ -4,7 +4,8 @@
  * A connection with OUTPUT_BYTES (bounds.h) or more of unread ("owed") replies begins no further command. It begins no
  * CMD_BIG_REPLY command if the big replies in flight could together exceed that limit. Their size is estimated from
  * recent replies, and that estimate also limits how many begin in one turn. Commands with BLOCK do not count as in
- * flight. Until a connection has had some big replies, they are assumed to be large, unless the engine bounds them.
+ * flight, and their replies change only the estimate of their own connection. Until a connection has had some big
+ * replies, they are assumed to be large, unless the engine bounds them.
  *
  * A large value is not copied while its client is at that limit. The reply is deferred, and deferred_turn() builds it
  * later. A client that requests many large values and reads none therefore costs little memory.
@@ -118,8 +119,9 @@ bool call_admit_big_reply(struct call *c)
         c->again = true;
         return false;
     }
-    c->n->doors->turn_bytes += bounded ? conn->big_reply_bytes : expected_bytes(c->n, conn);
-    if (!has_block_option(c)) {
+    bool blocks = has_block_option(c), is_known = bounded || (blocks && conn->big_reply_measured);
+    c->n->doors->turn_bytes += is_known ? conn->big_reply_bytes : expected_bytes(c->n, conn);
+    if (!blocks) {
         conn_slot(conn, c->slot)->big_reply = true;
         conn->n_big_replies++;
     }
@@ -150,15 +152,19 @@ static uint64_t update_estimate(uint64_t estimate, uint64_t bytes)
 
 void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes)
 {
-    s->big_reply = false;
-    c->n_big_replies--;
-    resume_big_reply(n, c);
+    if (s->big_reply) {
+        s->big_reply = false;
+        c->n_big_replies--;
+        resume_big_reply(n, c);
+        if (bytes > 0) {
+            n->doors->big_reply_bytes = update_estimate(n->doors->big_reply_bytes, bytes);
+        }
+    }
     /* An error reply counts as 0 bytes, because it does not show how much data was collected for it. */
     if (bytes > 0) {
         c->big_reply_measured = true;
         c->big_reply_guess /= 2;
         c->big_reply_bytes = update_estimate(c->big_reply_bytes, bytes);
-        n->doors->big_reply_bytes = update_estimate(n->doors->big_reply_bytes, bytes);
     }
 }
 

@@ -163,6 +163,13 @@ static inline void flush_done_slots(struct node *n, struct conn *c)
     conn_touch(n, c);
 }
 
+/* Returns true for a command such as QUEUE.CONSUME, whose reply is measured even if it did not count as in flight. */
+static bool is_blocking_read(const struct doors *d, const struct door_slot *s)
+{
+    const struct command *cmd = s->stats != NULL ? d->table[s->stats - d->stats] : NULL;
+    return cmd != NULL && cmd->flags & CMD_BLOCKING && cmd->flags & CMD_BIG_REPLY;
+}
+
 static inline struct door_slot *slot_complete(struct node *n, struct conn *c, uint64_t slot, uint64_t bytes)
 {
     struct door_slot *s = conn_slot(c, slot);
@@ -175,7 +182,7 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     if (s->slowlog_position != 0) {
         slowlog_ended(n, c, s);
     }
-    if (s->big_reply) {
+    if (s->big_reply || is_blocking_read(n->doors, s)) {
         conn_big_reply_done(n, c, s, bytes);
     }
     if (bytes >= n->doors->large_min) {
