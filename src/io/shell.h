@@ -39,6 +39,9 @@ struct client {
     struct map_node by_id;
     struct shell *shell;
     conn_id_t id;
+    int fd;
+    uint32_t writes;           /* uv_write requests on their way */
+    unsigned postponed;        /* those steps: bits of enum teardown_step */
     enum door_kind door;
     bool unix_socket;          /* `tcp` holds a Unix socket, which libuv reads and writes in the same way. */
     struct transport transport;
@@ -50,9 +53,7 @@ struct client {
     struct client_watch *watch; /* for the client's end, while it has ended its side and waits; NULL: not */
     struct list teardown;        /* in shell.endings while steps are postponed */
     bool drained_unreported;   /* its output was sent while the report of its end was postponed */
-    unsigned postponed;        /* those steps: bits of enum teardown_step */
     uv_shutdown_t shutdown;
-    uint32_t writes;           /* uv_write requests on their way */
     uint64_t unsent, unread;   /* bytes that waited each way when clients_poll_paused came last */
 };
 

@@ -1,13 +1,14 @@
 /* Client connections (RESP and HTTP) on libuv: bytes to the node, replies back, back-pressure.
  *
  * Bytes are read into one buffer of the shell and handed to the node in place; only what the node leaves (an incomplete
- * command) is copied into the connection. Replies go out with one uv_try_write; what the socket does not take is queued. */
+ * command) is copied into the connection. Replies go out with one send, which is cheaper than libuv's write; what the socket does not take is queued. */
 #include "io/security/certs.h"
 #include "io/shell.h"
 
 #include "utils/assert.h"
 #include "utils/hash.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -375,6 +376,7 @@ void clients_accept(struct shell *s, int what, int take_fd)
     struct client *c = calloc(1, sizeof *c);
     syn_assert(c != NULL);
     c->shell = s;
+    c->fd = take_fd;
     c->door = what == DOOR_HTTP ? DOOR_HTTP : DOOR_RESP;
     c->unix_socket = what == LISTEN_UNIX;
     list_init(&c->teardown);
@@ -451,10 +453,10 @@ void clients_reply(struct shell *s, struct effect *e)
         return;
     }
     size_t sent = 0;
-    if (c->writes == 0) {
-        uv_buf_t b = uv_buf_init((char *)e->data.ptr, (unsigned)e->data.len);
-        int n = uv_try_write((uv_stream_t *)&c->tcp, &b, 1);
-        if (n < 0 && n != UV_EAGAIN) {
+    if (c->writes == 0 && c->tcp.write_queue_size == 0) { /* TLS queues writes of its own. */
+        bool is_open = uv_is_writable((uv_stream_t *)&c->tcp);
+        ssize_t n = is_open ? send(c->fd, e->data.ptr, e->data.len, MSG_NOSIGNAL) : 0;
+        if (!is_open || (n < 0 && errno != EAGAIN && errno != EINTR && errno != ENOBUFS)) {
             client_drop_soon(c);
             return;
         }

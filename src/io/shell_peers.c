@@ -80,7 +80,7 @@ static void link_drop(struct peer_link *l, bool tell)
 /* Writes as much of the link's output as its socket takes. Returns false if the connection is broken. The caller holds the monitor's mutex. */
 static bool link_write(struct peer_link *l)
 {
-    ssize_t n = l->out.len > 0 ? write(l->fd, l->out.ptr + l->out_sent, l->out.len - l->out_sent) : 0;
+    ssize_t n = l->out.len > 0 ? send(l->fd, l->out.ptr + l->out_sent, l->out.len - l->out_sent, MSG_NOSIGNAL) : 0;
     if (n <= 0) {
         return n == 0 || errno == EAGAIN || errno == EINTR;
     }

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -127,6 +128,12 @@ ssize_t write(int fd, const void *p, size_t n)
         return -1;
     }
     FAIL(play(fd, control->write_errno), write, fd, p, (size_t)takes);
+}
+
+ssize_t send(int fd, const void *p, size_t n, int flags)
+{
+    ssize_t takes = socket_takes(fd, n);
+    return takes < 0 ? -1 : NEXT(send)(fd, p, (size_t)takes, flags);
 }
 
 ssize_t pread(int fd, void *p, size_t n, off_t at) { hang(fd, &control->reads_hang); return NEXT(pread)(fd, p, n, at); }
