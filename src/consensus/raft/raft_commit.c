@@ -21,6 +21,15 @@ struct consensus_capabilities raft_capabilities(const struct replica *c)
     return (struct consensus_capabilities){.reply = leads, .trust_replies = true, .read = leads, .keep_time = leads, .grant_leases = leads};
 }
 
+static bool all_were_told(const struct replica *c, uint64_t commit)
+{
+    bool told = true;
+    for (uint32_t i = 0; i < c->n_peers; i++) {
+        told = told && c->peers[i].commit_told >= commit;
+    }
+    return told;
+}
+
 void raft_commit_to(struct replica *c, uint64_t index)
 {
     syn_assert(index <= entry_log_last(&c->log));
@@ -36,7 +45,8 @@ void raft_commit_to(struct replica *c, uint64_t index)
         raft_config_refresh(c);
     }
     if (c->role == ROLE_LEADER) {
-        if (c->tell_at_ms == UINT64_MAX) {
+        /* While appends carry the commit index in time, it needs no messages of its own. */
+        if (c->tell_at_ms == UINT64_MAX || all_were_told(c, old)) {
             c->tell_at_ms = c->now_ms + RAFT_COMMIT_TELL_MS;
         }
         raft_config_committed(c, old);
