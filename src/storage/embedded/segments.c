@@ -100,7 +100,7 @@ void segment_direct(const struct files *f, int fd)
 
 int segment_zero(const struct files *f, int fd, uint64_t from, uint64_t to)
 {
-    static const _Alignas(FILES_ALIGN) uint8_t zeros[64 * 1024];
+    static _Alignas(FILES_ALIGN) uint8_t zeros[SEGMENT_ZERO_SLICE]; /* A constant would take space in the program's file. */
     int64_t size = f->zeroed ? f->size(f->ctx, fd) : INT64_MAX;
     if (size < 0 || (uint64_t)size <= from) {
         return size < 0 ? (int)size : f->truncate(f->ctx, fd, to);
@@ -154,6 +154,7 @@ static int make_ready(struct upkeep_side *s, const char *from, struct segment_fi
     if (err == 0 && (uint64_t)size > out->bytes) {
         err = f->truncate(f->ctx, out->fd, out->bytes);
     }
+    segment_direct(f, out->fd);
     if (err == 0 && !(MUTANT("S30") && size > 0)) {
         err = segment_clear(f, out, 0, out->bytes, s->large_blocks && !s->low); /* Reallocating a spare may need free space. */
     }
@@ -173,8 +174,6 @@ static int make_ready(struct upkeep_side *s, const char *from, struct segment_fi
     if (err != 0) {
         f->close(f->ctx, out->fd);
         out->fd = -1;
-    } else {
-        segment_direct(f, out->fd);
     }
     return err;
 }
