@@ -13,6 +13,7 @@
 #include "nodes/doors/metadata/command_metadata.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
+#include "utils/prefetch.h"
 
 #include <stdlib.h>
 
@@ -22,6 +23,7 @@ enum {
     SHOWN_BYTES = 128,
     RECORD_BYTES_MAX = sizeof(uint32_t) + SHOWN_ARGS * (sizeof(uint32_t) + SHOWN_BYTES),
     RING_BYTES = 1 << 20,
+    PREFETCH_AHEAD_BYTES = 256,
     ENDED_MAX = 4096,
     DEFAULT_COUNT = 10,
 };
@@ -127,11 +129,13 @@ static uint64_t save_arguments(struct slowlog *log, const struct call *c)
         }
         le32_put(at, (uint32_t)arg.len);
         if (arg.len > 0) {
-            memcpy(at + sizeof(uint32_t), arg.ptr, shown_bytes(arg.len));
+            /* GCC turns a memcpy of bounded length into `rep movs`, which is slow for a few bytes. */
+            memmove(at + sizeof(uint32_t), arg.ptr, shown_bytes(arg.len));
         }
         at += sizeof(uint32_t) + shown_bytes(arg.len);
     }
     log->position += (uint64_t)(at - start);
+    prefetch_memory(log->ring + (log->position + PREFETCH_AHEAD_BYTES) % RING_BYTES);
     return position;
 }
 
