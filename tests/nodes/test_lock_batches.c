@@ -187,10 +187,50 @@ static void a_batch_waits_until_the_leader_has_its_cluster_version(void **state)
     four_stop(f);
 }
 
+static void set_waves_of_three(int node, struct node_options *options)
+{
+    (void)node;
+    static struct bounds bounds;
+    bounds = BOUNDS_DEFAULT;
+    bounds.max[BOUND_WAVE] = 3;
+    options->bounds = &bounds;
+}
+
+/* Returns true if an operation waits for the unanswered batch of some other clients. It must not wait for long. */
+static bool waits_behind(int clients, uint64_t flush_us)
+{
+    struct four *f = four_start_raft_with(set_waves_of_three);
+    four_run(f, 1000);
+    int leader = leader_of(f), node = (leader + 1) % FOUR;
+    four_hold(f, leader, node, true);
+    four_node(f, node)->usual_flush_us = flush_us;
+    for (int conn = 0; conn < clients; conn++) {
+        four_send(f, node, conn, "LOCK.ACQUIRE a SHARED");
+    }
+    four_run(f, 1);
+    uint64_t requests = four_node(f, node)->n_requests;
+    four_send(f, node, clients, "LOCK.ACQUIRE a SHARED");
+    four_run(f, 1);
+    bool waits = four_node(f, node)->n_requests == requests;
+    four_run(f, 2);
+    assert_int_equal(four_node(f, node)->n_requests, requests + 1);
+    four_stop(f);
+    return waits;
+}
+
+static void only_many_clients_on_a_quick_disk_form_waves(void **state)
+{
+    (void)state;
+    assert_true(waits_behind(2, 100));
+    assert_false(waits_behind(1, 100));
+    assert_false(waits_behind(2, 2000));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(at_the_leader_and_at_followers),
+        cmocka_unit_test(only_many_clients_on_a_quick_disk_form_waves),
         cmocka_unit_test(every_command_of_a_batch_gets_its_timeout),
         cmocka_unit_test(a_low_disk_accepts_a_batch_of_releases),
         cmocka_unit_test(a_batch_waits_until_the_leader_has_its_cluster_version),

@@ -1,4 +1,4 @@
-/* Submits the lock operations of one turn in batches, and passes each reply to its client (batcher.h).
+/* Submits lock operations in batches, and passes each reply to its client (batcher.h).
  *
  * Releases and renewals form batches of their own, because a full disk still accepts them. This may reorder a
  * connection's lock commands, which are in flight together only if they name different resources
@@ -15,6 +15,9 @@
 
 /* A batch takes no further operations once it has this size. */
 enum { BATCH_BYTES = 32 * 1024 };
+
+/* An operation waits at most this long for others. */
+enum { WAIT_MS = 2 };
 
 enum batch_class { BATCH_RELEASES, BATCH_RENEWALS, BATCH_OTHERS, BATCH_CLASSES };
 
@@ -96,6 +99,7 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
     }
     list_remove(&sent->link);
     free(sent);
+    batcher_of(n)->has_changed = true;
 }
 
 static struct sent_lock_batch *copy_recipients(struct node *n, const struct open_lock_batch *b)
@@ -148,9 +152,17 @@ void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
     if (b->count == LOCK_BATCH_OPS_MAX || b->items.len >= BATCH_BYTES) {
         submit_batch(c->n, b);
     }
+    struct lock_batcher *batcher = batcher_of(c->n);
+    if (list_empty(&batcher->open)) {
+        batcher->due_ms = c->n->now_ms + WAIT_MS;
+        batcher->sent_clients = batcher->open_clients;
+        batcher->open_clients = 0;
+    }
+    batcher->open_clients |= UINT64_C(1) << c->conn->id % 64;
+    batcher->has_changed = true;
     if (b->count == 0) {
         b->group = group;
-        list_push_back(&batcher_of(c->n)->open, &b->link);
+        list_push_back(&batcher->open, &b->link);
     }
     lock_batch_add(&b->items, op);
     *array_push(b->recipients, b->count, b->cap) = (struct recipient){.conn = c->conn->id,
@@ -169,10 +181,34 @@ void batcher_flush_group(struct node *n, uint32_t group)
     }
 }
 
+/* Many clients would otherwise split into two halves whose batches alternate, which doubles the syncs. */
+static bool awaits_clients(const struct node *n, const struct lock_batcher *batcher)
+{
+    bool more_may_come =
+        !list_empty(&batcher->sent) || (n->doors->poll_no != 0 && n->doors->poll_no == batcher->last_poll);
+    uint64_t clients = (uint64_t)__builtin_popcountll(batcher->open_clients | batcher->sent_clients);
+    return more_may_come && n->now_ms < batcher->due_ms && node_disk_is_quick(n) && !n->stopping &&
+           !n->opt.is_gateway && !consensus_is_bft(n->opt.protocol) &&
+           bound_reached(n->opt.bounds, BOUND_WAVE, clients);
+}
+
 void batcher_flush(struct node *n)
 {
-    const struct list *open = &batcher_of(n)->open;
-    while (!list_empty(open)) {
-        submit_batch(n, CONTAINER_OF(open->next, struct open_lock_batch, link));
+    struct lock_batcher *batcher = batcher_of(n);
+    if (batcher->has_changed) {
+        batcher->has_changed = false;
+        batcher->last_poll = n->doors->poll_no;
     }
+    if (list_empty(&batcher->open) || awaits_clients(n, batcher)) {
+        return;
+    }
+    while (!list_empty(&batcher->open)) {
+        submit_batch(n, CONTAINER_OF(batcher->open.next, struct open_lock_batch, link));
+    }
+}
+
+uint64_t batcher_deadline_ms(const struct node *n)
+{
+    const struct lock_batcher *batcher = batcher_of(n);
+    return list_empty(&batcher->open) ? UINT64_MAX : list_empty(&batcher->sent) ? n->now_ms : batcher->due_ms;
 }

@@ -414,6 +414,7 @@ const struct service LOCK_SERVICE = {
     .apply = apply,
     .send_results = send_results,
     .discard_results = discard_results,
+    .next_timer_ms = batcher_deadline_ms,
     .propose_due = locks_propose_due,
     .next_due_ms = next_due_ms,
     .leader_wake_ms = leader_wake_ms,
