@@ -46,8 +46,14 @@ bench_times --rounds "${default_rounds[$profile]}" --seconds 1 "${times[@]}"
 raw=$results/speed-$profile.jsonl
 client=$bin
 
+run_round() {
+    round_synaxis Synaxis "$client"
+    round_peers
+    [ -z "${BEFORE:-}" ] || round_synaxis before "$BEFORE"
+}
+
 # A profile sets $rows, $keys and $bullmq_jobs, and defines prepare_profile, probe, round_peers and
-# round_synaxis NAME PROGRAM.
+# round_synaxis NAME PROGRAM. In place of the last two, it may replace run_round.
 rows=() keys='' bullmq_jobs=''
 # shellcheck source=/dev/null
 . "bench/speed_$profile.sh"
@@ -139,9 +145,7 @@ rm -f "$raw"
 probe
 for round in $(seq "$rounds"); do
     say "round $round of $rounds, after $SECONDS s"
-    round_synaxis Synaxis "$client"
-    round_peers
-    [ -z "${BEFORE:-}" ] || round_synaxis before "$BEFORE"
+    run_round
 done
 probe
 python3 bench/speed_table.py --profile "$profile" --node "${BENCH_NODE:-leader}" --seconds "$seconds" "$raw" "${chosen[@]}"

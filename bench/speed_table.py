@@ -182,7 +182,7 @@ class Report:
             cells = [CPU_TITLES[name], self.cell('Synaxis', name, leader), self.cell('Synaxis', name, follower)]
             for system in others:
                 if (system, name) in self.entries:
-                    ratio = self.median('Synaxis', name, leader) / self.median(system, name, leader)
+                    ratio = statistics.median(own / other for own, other in zip(self.values('Synaxis', name, leader), self.values(system, name, leader)))
                     cells += [self.cell(system, name, leader), self.cell(system, name, follower), f'{ratio:.2f}']
                 else:
                     cells += [''] * 3
