@@ -99,11 +99,39 @@ static void a_scan_visits_only_its_own_database(void **state)
     buf_fini(&keys);
 }
 
+static void count_cell(void *arg, struct cell *c)
+{
+    (void)c;
+    ++*(uint32_t *)arg;
+}
+
+static void small_slots_skip_the_gaps_of_a_table_but_no_cell(void **state)
+{
+    enum { KEYS = 120, MASK = 4095 };
+    (void)state;
+    for (uint32_t i = 0; i < KEYS; i++) {
+        struct cache_table *t = mem.sm[0]->tables.of[0];
+        uint64_t hash = table_hash(t, mem_key(i)), cursor = 0;
+        uint32_t seen = 0, searches = 0;
+        do {
+            uint64_t before = t->gap_after;
+            cursor = table_walk_slot(t, cursor, MASK, count_cell, &seen);
+            searches += t->gap_after != before;
+            if (cursor == (hash & MASK)) { /* The key goes into the gap that the walk has just found. */
+                mem_run_op(mem_key(i), FAKE_SET, 0, "");
+            }
+        } while (cursor != 0);
+        assert_int_equal(seen, i + ((hash & MASK) != 0));
+        assert_in_range(searches, 1, 2 * KEYS);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_restored_machine_lists_the_same_pages, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(a_scan_visits_only_its_own_database, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(small_slots_skip_the_gaps_of_a_table_but_no_cell, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(only_the_requested_types_are_listed, mem_begin, mem_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

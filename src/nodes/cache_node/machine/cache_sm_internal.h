@@ -125,6 +125,7 @@ struct cache_table {
     size_t moved;              /* buckets of old that are done */
     uint64_t hash_key;
     uint64_t count;
+    uint64_t gap_after, gap_before; /* No cell's table_order lies between these two (table_walk_slot). */
 };
 typedef void (*cell_fn)(void *arg, struct cell *c);
 void sm_table_init(struct cache_table *t, uint64_t hash_key);
@@ -142,7 +143,7 @@ void table_step(struct cache_table *t);                             /* a little 
 uint64_t table_walk(const struct cache_table *t, uint64_t cursor, cell_fn fn, void *arg);
 uint64_t table_order(const struct cache_table *t, slice_t key);     /* table_walk comes by in this order, ascending from call to call */
 /* Like table_walk, but as if the table had mask + 1 buckets, and without the cells that come before the cursor. */
-uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg);
+uint64_t table_walk_slot(struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg);
 void table_free(struct cache_table *take_t);                        /* Frees the table and its cells. */
 void table_drain(struct cache_table *t, cell_fn take, void *arg);   /* Gives all cells away. Only table_free may follow. */
 void table_each(const struct cache_table *t, cell_fn fn, void *arg); /* every cell, once */
@@ -335,7 +336,7 @@ void sm_flushes_save(struct cache_sm *m);
 bool sm_flush_restore(struct cache_sm *m, struct reader *r);
 
 /* cache_sm_scan.c. Visits every cell in an order that is the same on all replicas. The table must not change meanwhile. */
-void sm_each_in_order(struct cache_sm *m, const struct cache_table *t, void (*visit)(struct cache_sm *, const struct cell *));
+void sm_each_in_order(struct cache_sm *m, struct cache_table *t, void (*visit)(struct cache_sm *, const struct cell *));
 
 /* cache_sm.c */
 uint64_t sm_cells_sum(const struct cache_sm *m);                    /* Returns the sum of all cells' hashes. */

@@ -64,8 +64,7 @@ static uint64_t slot_mask(uint64_t cells)
     return mask;
 }
 
-void sm_each_in_order(struct cache_sm *m, const struct cache_table *t,
-                      void (*visit)(struct cache_sm *, const struct cell *))
+void sm_each_in_order(struct cache_sm *m, struct cache_table *t, void (*visit)(struct cache_sm *, const struct cell *))
 {
     struct slot_cells slot = {0};
     uint64_t cursor = 0, mask = slot_mask(t->count);

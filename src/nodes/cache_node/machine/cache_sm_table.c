@@ -257,6 +257,7 @@ void table_insert(struct cache_table *t, struct cell *c)
 {
     uint64_t hash = table_hash(t, cell_key(c));
     t->count++;
+    t->gap_before = 0;
     resize_if_due(t);
     if (t->old.segments != NULL && (hash & t->old.mask) >= t->moved) {
         chain_add(half_bucket_made(&t->old, hash & t->old.mask), hash, c);
@@ -316,26 +317,35 @@ uint64_t table_walk(const struct cache_table *t, uint64_t cursor, cell_fn fn, vo
     return cursor;
 }
 
-struct slot { const struct cache_table *t; uint64_t first, last; cell_fn fn; void *arg; };
+struct slot { const struct cache_table *t; uint64_t first, last, next; cell_fn fn; void *arg; };
 
 static void visit_if_in_slot(void *arg, struct cell *c)
 {
-    const struct slot *s = arg;
+    struct slot *s = arg;
     uint64_t order = table_order(s->t, cell_key(c));
     if (order >= s->first && order <= s->last) {
         s->fn(s->arg, c);
+    } else if (order > s->last && order < s->next) {
+        s->next = order;
     }
 }
 
-uint64_t table_walk_slot(const struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg)
+/* Beside a large table, a bucket of a small one spans thousands of slots. Remembering the gap up to its next cell avoids
+ * hashing its keys for each of them. */
+uint64_t table_walk_slot(struct cache_table *t, uint64_t cursor, uint64_t mask, cell_fn fn, void *arg)
 {
-    struct slot s = {t, reverse_bits(cursor), reverse_bits(cursor | ~mask), fn, arg};
+    struct slot s = {t, reverse_bits(cursor), reverse_bits(cursor | ~mask), UINT64_MAX, fn, arg};
+    if (s.first > t->gap_after && s.last < t->gap_before) {
+        return cursor_next(cursor, mask);
+    }
     uint64_t at = cursor;
     /* If the slot consists of whole buckets, no key has to be hashed. */
     bool is_whole = t->old.segments == NULL && t->now.mask >= mask && cursor <= mask;
     do {
         at = is_whole ? table_walk(t, at, fn, arg) : table_walk(t, at, visit_if_in_slot, &s);
     } while (at != 0 && reverse_bits(at) <= s.last);
+    t->gap_after = s.last;
+    t->gap_before = at != 0 && reverse_bits(at) < s.next ? reverse_bits(at) : s.next;
     return cursor_next(cursor, mask);
 }
 
@@ -350,7 +360,7 @@ uint64_t tables_count(const struct cache_tables *all)
 
 uint64_t tables_walk(const struct cache_tables *all, uint64_t cursor, cell_fn fn, void *arg)
 {
-    const struct cache_table *filled[DATABASES];
+    struct cache_table *filled[DATABASES];
     uint32_t n = 0;
     uint64_t mask = 0;
     for (uint32_t i = 0; i < all->used; i++) {
