@@ -90,6 +90,14 @@ def test_strict_redis_makes_a_flush_one_invalidation_of_all_keys():
                 assert drain(client) == [['invalidate', None]], flush
                 assert 'tracking_total_items:0\r' in client.cmd('INFO')
 
+        # The leader recalls so many copies before the flush.
+        other.cmd('SET', 'a', 1)
+        read_tracked(client, 'GET', 'a')
+        other.cmd('MSET', *[word for i in range(1100) for word in (i, 1)])
+        assert {other.cmd('GET', i) for i in range(1100)} == {'1'}
+        other.cmd('FLUSHDB')
+        assert drain(client) == [['invalidate', None]]
+
 
 def test_bcast_covers_streams_that_queue_commands_change():
     with calm_cluster() as (cluster, other):

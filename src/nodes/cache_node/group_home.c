@@ -5,6 +5,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/cache_node/write_cause.h"
 #include "nodes/base_node/links.h"
 
 #include "utils/hash.h"
@@ -48,7 +49,7 @@ static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
     if (m->kind == CACHE_MSG_DATA && m->grant == CACHE_GRANT_M && !m->item.exists) {
         completed.version = owner_version(g, m);
     } else if (m->kind == CACHE_MSG_INV) {
-        completed.txn = q->cause;
+        completed.txn = q->cause == 0 && m->txn != 0 ? CAUSE_FLUSH : q->cause;
     }
     m = &completed;
     if (m->kind != CACHE_MSG_DATA || settled_covers(q->n, g, reveals) || MUTANT("SETTLED_VALUE")) {

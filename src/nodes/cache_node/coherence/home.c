@@ -108,6 +108,7 @@ static void snoop_send(struct home *h, struct home_key *k)
 {
     struct cache_msg m = {.kind = k->snoop_kind, .group = h->o.group, .epoch = h->o.epoch, .seq = k->snoop_seq, .key = slice_of(k->key, k->key_len)};
     m.version = k->snoop_kind == CACHE_MSG_INV ? k->inv : 0;
+    m.txn = k->snoop_kind == CACHE_MSG_INV && h->recalling >> k->database & 1; /* This tells io.send that a flush is the cause. */
     uint64_t pause = (uint64_t)HOME_RETRY_MS_MIN << (k->tries < 5 ? k->tries : 5);
     k->resend_ms = h->now_ms + (pause < HOME_RETRY_MS_MAX ? pause : HOME_RETRY_MS_MAX);
     k->tries++;
