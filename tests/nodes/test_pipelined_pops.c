@@ -143,13 +143,20 @@ static void test_all_elements_go_back_if_the_client_leaves(void **state)
     assert_string_equal(ask("LLEN to"), ":0\r\n");
 }
 
-static void test_unblocking_ends_only_the_first_pop(void **state)
+/* Returns the command that unblocks the worker. The caller frees it. */
+static struct buf unblock_command(void)
 {
-    (void)state;
     struct buf unblock = {0};
     const char *id = four_ask(f, follower, WORKER, "CLIENT ID") + 1;
     buf_printf(&unblock, "CLIENT UNBLOCK %.*s", (int)strlen(id) - 2, id);
     buf_put_u8(&unblock, '\0');
+    return unblock;
+}
+
+static void test_unblocking_ends_only_the_first_pop(void **state)
+{
+    (void)state;
+    struct buf unblock = unblock_command();
     stall_logs(true);
     send_copies(follower, MOVE, 3);
     four_run(f, 20);
@@ -157,6 +164,24 @@ static void test_unblocking_ends_only_the_first_pop(void **state)
     stall_logs(false);
     assert_string_equal(replies_after(10000), NIL BULK("a") BULK("b"));
     assert_string_equal(ask("LRANGE to 0 -1"), "*2\r\n" BULK("a") BULK("b"));
+    buf_fini(&unblock);
+}
+
+static void test_unblocking_undoes_moves_whose_result_is_lost(void **state)
+{
+    (void)state;
+    follower = leader; /* The worker's node is about to lose its leadership, and must then build a new WAIT. */
+    struct buf unblock = unblock_command();
+    stall_logs(true);
+    send_copies(follower, MOVE, 3);
+    four_run(f, 20);
+    assert_string_equal(ask((const char *)unblock.ptr), ":1\r\n");
+    four_cut(f, leader, true);
+    stall_logs(false);
+    four_run(f, 1500);
+    four_cut(f, leader, false);
+    assert_string_equal(replies_after(10000), NIL BULK("a") BULK("b"));
+    assert_string_equal(ask("LRANGE q 0 -1"), "*1\r\n" BULK("c"));
     buf_fini(&unblock);
 }
 
@@ -227,11 +252,17 @@ static void test_outages_lose_and_repeat_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_long_pipeline_takes_few_entries),      TEST(test_other_commands_keep_their_places),
-        TEST(test_a_successor_does_not_overtake_a_waiter), TEST(test_a_successor_gets_its_own_error),
-        TEST(test_a_long_element_is_not_taken_ahead),      TEST(test_all_elements_go_back_if_the_client_leaves),
-        TEST(test_unblocking_ends_only_the_first_pop),     TEST(test_the_next_leader_repeats_all_replies),
-        TEST(test_every_expired_move_is_uncertain),        TEST(test_outages_lose_and_repeat_nothing),
+        TEST(test_a_long_pipeline_takes_few_entries),
+        TEST(test_other_commands_keep_their_places),
+        TEST(test_a_successor_does_not_overtake_a_waiter),
+        TEST(test_a_successor_gets_its_own_error),
+        TEST(test_a_long_element_is_not_taken_ahead),
+        TEST(test_all_elements_go_back_if_the_client_leaves),
+        TEST(test_unblocking_ends_only_the_first_pop),
+        TEST(test_the_next_leader_repeats_all_replies),
+        TEST(test_every_expired_move_is_uncertain),
+        TEST(test_outages_lose_and_repeat_nothing),
+        TEST(test_unblocking_undoes_moves_whose_result_is_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -122,6 +122,17 @@ def test_pipelines_and_client_unblock():
         assert info(node, 'clients', 'blocked_clients') == 0
 
 
+def test_a_stopping_node_leaves_pipelined_pops_unanswered() -> None:
+    with started(1) as cluster, cluster.nodes[0].client() as c:
+        retry(c.cmd, 'DEL', 'q')
+        c.send(encode('BLPOP', 'q', 0) * 3)
+        wait_blocked(cluster.nodes[0], 1)
+        cluster.nodes[0].signal(signal.SIGTERM)
+        assert c.closed_by_server(30) and not c.buffer, c.buffer
+        c.close()
+        cluster.nodes[0].wait(30)
+
+
 def test_waiters_are_served_in_order_across_nodes():
     with started() as cluster, cluster.nodes[0].client() as c:
         nodes = cluster.nodes

@@ -176,6 +176,7 @@ static void answer(struct node *n, struct blocked_client *b, slice_t reply)
 static void answer_first(struct node *n, struct blocked_client *b, slice_t reply, bool has_result)
 {
     struct conn *c = conn_find(n, b->conn);
+    uint8_t asked_for = b->is_open ? 0 : b->successors;
     if (c != NULL && b->successors > 0) {
         struct blocked_client *next = xmalloc(sizeof *next);
         *next = *b;
@@ -190,6 +191,7 @@ static void answer_first(struct node *n, struct blocked_client *b, slice_t reply
         b->successors = 0;
     }
     answer(n, b, reply);
+    b->successors = asked_for; /* A repeated WAIT must find their handovers too. */
 }
 
 static slice_t nil_reply(const struct blocked_client *b)
@@ -485,6 +487,10 @@ bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot
         return false;
     }
     if (how == UNBLOCK_ERROR && (c->closing || switch_refuses_clients(n))) {
+        /* drain_filter_reply() omits only the last reply, but the client must resend all of these pops. */
+        for (uint32_t i = 0; c->closing && slot + b->successors + 1 == c->next_slot && i < b->successors; i++) {
+            conn_slot(conn_find(n, c->id), slot + i)->silent = true;
+        }
         answer(n, b, UNBLOCKED_REPLY);
     } else if (how != UNBLOCK_PROBE) {
         answer_first(n, b, how == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b), false);
