@@ -226,11 +226,46 @@ static void only_many_clients_on_a_quick_disk_form_waves(void **state)
     assert_false(waits_behind(2, 2000));
 }
 
+static void hold_frames_for(struct four *f, int node, bool held)
+{
+    for (int i = 1; i < FOUR; i++) {
+        four_hold(f, (node + i) % FOUR, node, held);
+    }
+}
+
+/* The lock's grace period ends during a second long command, while the batch of two other clients is unanswered. */
+static void a_renewal_after_a_long_command_waits_for_no_wave(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(set_waves_of_three);
+    four_run(f, 8000);
+    int leader = leader_of(f);
+    char renew[64];
+    const char *id = strstr(four_ask(f, leader, 2, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 2000"), "lock_id\r\n$");
+    assert_non_null(id);
+    snprintf(renew, sizeof renew, "LOCK.RENEW r %llu", strtoull(strchr(strchr(id, '$'), '\n'), NULL, 10));
+    four_run_busy(f, 1u << leader, 3000);
+    four_run_busy(f, 0, 20);
+    hold_frames_for(f, leader, true);
+    four_send(f, leader, 0, "LOCK.ACQUIRE a SHARED");
+    four_send(f, leader, 1, "LOCK.ACQUIRE a SHARED");
+    four_run(f, 1);
+    four_run_busy(f, 1u << leader, 3000);
+    four_run_busy(f, 0, 0);
+    four_send(f, leader, 2, renew);
+    four_run(f, 3);
+    hold_frames_for(f, leader, false);
+    four_run(f, 100);
+    assert_non_null(strstr(four_ask(f, leader, 3, "LOCK.INFO r"), "ann"));
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(at_the_leader_and_at_followers),
         cmocka_unit_test(only_many_clients_on_a_quick_disk_form_waves),
+        cmocka_unit_test(a_renewal_after_a_long_command_waits_for_no_wave),
         cmocka_unit_test(every_command_of_a_batch_gets_its_timeout),
         cmocka_unit_test(a_low_disk_accepts_a_batch_of_releases),
         cmocka_unit_test(a_batch_waits_until_the_leader_has_its_cluster_version),

@@ -158,6 +158,9 @@ void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
         batcher->sent_clients = batcher->open_clients;
         batcher->open_clients = 0;
     }
+    if (c->n->busy.active) { /* A grace period may end in this turn, and a renewal must precede the expiry. */
+        batcher->due_ms = c->n->now_ms;
+    }
     batcher->open_clients |= UINT64_C(1) << c->conn->id % 64;
     batcher->has_changed = true;
     if (b->count == 0) {
