@@ -31,9 +31,14 @@ else
 endif
 # Link-time optimisation saves a tenth of the instructions, but would make linking each of the many tests slow.
 lto = get_option('lto').require(cc.get_id() == 'gcc', error_message : 'the option lto needs GCC')
-if lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g'])
+wants_lto = lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g'])
+if wants_lto and get_option('b_pgo') != 'generate'
   add_project_arguments('-flto=auto', language : 'c')
   add_project_link_arguments('-flto=auto', language : 'c')
+endif
+# Code that tools/train.sh does not reach is still optimised for speed.
+if get_option('b_pgo') == 'use'
+  add_project_arguments('-fprofile-partial-training', '-Wno-missing-profile', language : 'c')
 endif
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'c') # everything that a target reaches must guide it
