@@ -8,6 +8,7 @@ from compat_data import data_sets, has_backup, open_stored, speaker, stored_back
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, read_terminal, retry, wait_for
 from support.backups import Work, back_up, check_restored, consume_all, fill, restore, tool
 from support.deployment import nodes_in_redis
+from support.disks import ballast_of, fill as fill_disks
 from support.layouts import check as check_services, fill as fill_services, typed, types_of
 from test_disk import small_tmpfs
 
@@ -204,12 +205,10 @@ def test_a_node_without_room_for_a_snapshot_says_so():
         client = cluster.nodes[0].client()
         for i in range(12):
             retry(client.cmd, 'SET', f'big{i}', os.urandom(900000))
-        disk = os.statvfs(place)
-        with open(os.path.join(place, 'hog'), 'wb') as stream:
-            stream.write(b'x' * (disk.f_bavail * disk.f_frsize - 5000000))
+        fill_disks(cluster.nodes, leaving=5000000)
         path = os.path.join(cluster.base, 'backup')
         assert 'no room' in back_up(cluster, path, code=1) and not os.path.exists(path)
-        os.remove(os.path.join(place, 'hog'))
+        os.remove(ballast_of(cluster.nodes[0]))
         wait_for('a backup', lambda: subprocess.run([BINARY, 'backup', path, '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}'], check=False).returncode == 0, 30)
 
 
