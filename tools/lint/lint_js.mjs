@@ -34,19 +34,19 @@ const resolution = {
 
 /**
  * Returns the program that a tsconfig.json describes.
- * @param {string | undefined} file
+ * @param {string} file
  */
 function projectOf(file) {
-  if (!file) {
-    throw new Error('a TypeScript file has no tsconfig.json');
-  }
   const { config: json, error } = ts.readConfigFile(file, ts.sys.readFile);
   const { fileNames, options, errors } = ts.parseJsonConfigFileContent(json, ts.sys, path.dirname(file));
   return ts.createProgram({ rootNames: fileNames, options: { ...options, ...resolution }, configFileParsingDiagnostics: error ? [error] : errors });
 }
 
 const typescript = names.filter((name) => name.endsWith('.ts'));
-const projects = [...new Set(typescript.map((name) => ts.findConfigFile(path.resolve(name, '..'), ts.sys.fileExists)))].map(projectOf);
+const configFiles = typescript.map((name) => ts.findConfigFile(path.resolve(name, '..'), ts.sys.fileExists) ?? '');
+const projects = [...new Set(configFiles)].filter(Boolean).map(projectOf);
+// These files belong to no project, so they get only the rules that need no types.
+const loose = typescript.filter((_, i) => !configFiles[i]);
 
 /** Returns eslint's settings for TypeScript. */
 function typescriptConfig() {
@@ -55,7 +55,12 @@ function typescriptConfig() {
     extends: [load('typescript-eslint').configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { programs: projects } },
     rules: { '@typescript-eslint/explicit-function-return-type': ['error', { allowExpressions: true }], 'max-len': ['error', 120] },
-  });
+  }, loose.map((name) => ({
+    files: [name],
+    extends: [load('typescript-eslint').configs.disableTypeChecked],
+    languageOptions: { parserOptions: { programs: null } },
+    rules: { 'max-len': 'off' },
+  })));
 }
 
 const config = [
@@ -75,7 +80,7 @@ const config = [
     },
   },
   { files: ['tests/**'], languageOptions: { globals: globals.browser } }, // some test functions run in the browser
-  ...(projects.length ? typescriptConfig() : []),
+  ...(typescript.length ? typescriptConfig() : []),
 ];
 
 /** Returns eslint's findings. */
@@ -115,7 +120,7 @@ function findingsOf(program) {
   });
 }
 
-const sources = names.filter((name) => isSource(name) && !typescript.includes(name));
+const sources = names.filter((name) => isSource(name) && (!typescript.includes(name) || loose.includes(name)));
 const found = [
   ...(await style()),
   ...projects.flatMap(findingsOf),

@@ -51,6 +51,7 @@ if lint.has_eslint():
     CLEAN['library/add.ts'] = 'export const add = (a: number, b: number): number => a + b;\n'
     PLANTED['library/floating.ts'] = ('export function f(a: () => Promise<void>): void {\n  a();\n}\n', 'no-floating-promises')
     PLANTED['library/mistyped.ts'] = ('export const a: string = null;\n', 'TS2322')
+    PLANTED['src/console/loose.d.ts'] = ('export type Anything = any;\n', 'no-explicit-any')
 
 
 def plant(root, files):
