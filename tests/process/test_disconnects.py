@@ -68,10 +68,11 @@ def test_a_half_close_ends_waits_for_entries_messages_and_fills():
         for node in cluster.nodes[:2]:
             for command in waits:
                 with node.client() as reader:
-                    reader.send(f'{command}\r\n'.encode())
+                    reader.send(f'{command}\r\nDBSIZE\r\n'.encode())
                     wait_for(command, lambda: blocked(node))
                     reader.sock.shutdown(socket.SHUT_WR)
                     reader.read()
+                    assert reader.read() == 2, f'the command after {command} was not answered'
                     assert reader.closed_by_server(20 * SLOW), command
             assert ask(node.resp, '\r\n'.join([*waits, 'PING', '']).encode()).endswith(b'+PONG\r\n')
         # The node stops reading this client before it reaches the end of the input.

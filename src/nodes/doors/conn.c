@@ -432,7 +432,7 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     if (c->hung_up) {
         half_close_check(n, c);
     }
-    if (c->input_ended && !c->paused) {
+    if (c->input_ended && !c->paused && !c->input_unparsed) {
         end_input(n, c);
     }
     client_memory_enforce(n);
@@ -458,7 +458,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
         return false;
     }
     half_close_begin(n, id);
-    if (c->paused && c->seen_bytes > 0 && !c->closing && !c->held_by_pause) {
+    if ((c->paused || c->input_unparsed) && c->seen_bytes > 0 && !c->closing && !c->held_by_pause) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */
     }
