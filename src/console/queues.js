@@ -147,7 +147,7 @@ function topics({ queues: view, jobs }) {
   const listed = view.topics.filter(({ topic, groups }) => groups.length || !isLibraryStream(jobs, topic));
   if (!listed.length && !view.more) {
     return [
-      view.unseen > 0 ? unseenAll('Topics', view.unseen) : empty('No topics', 'Publishing a message creates its topic. Publish on any node, and consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000'], [
+      view.unseen > 0 ? unseenAll('Topics', view.unseen) : empty('No topics', 'Publishing a message creates its topic. Publish on any node, and consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000 SHARED'], [
         ['Publish a message here', 'recipe', 'publish'],
         ['Show a dead letter', 'scene', 'dead'],
       ]),

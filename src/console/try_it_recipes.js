@@ -50,8 +50,8 @@ export const recipes = {
     title: 'Consume a message',
     text: 'It is redelivered after 30 s unless it is acknowledged.',
     fields: [['topic', 'Topic', 'mail'], ['group', 'Consumer group', 'senders'], ['consumer', 'Consumer', 's1']],
-    request: ({ topic, group, consumer }) => ({ method: 'POST', path: '/consume', body: { topic, consumer_group: group, consumer_id: consumer, timeout: 2 } }),
-    redis: ({ topic, group, consumer }) => ['QUEUE.CONSUME', topic, 'GROUP', group, 'CONSUMER', consumer, 'BLOCK', '2000'],
+    request: ({ topic, group, consumer }) => ({ method: 'POST', path: '/consume', body: { topic, consumer_group: group, consumer_id: consumer, shared: true, timeout: 2 } }),
+    redis: ({ topic, group, consumer }) => ['QUEUE.CONSUME', topic, 'GROUP', group, 'CONSUMER', consumer, 'BLOCK', '2000', 'SHARED'],
   },
   ack: {
     title: 'Acknowledge a message',

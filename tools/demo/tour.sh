@@ -142,7 +142,7 @@ tour_queue() {
     cli 1 QUEUE.PUBLISH tour "parcel 1" KEY berlin
     expect tour:
     cli 2 QUEUE.PUBLISH tour "parcel 2" KEY paris
-    cli 3 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
+    cli 3 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000 SHARED
     expect parcel
     receipt=$(answer_field receipt)
     cli 1 QUEUE.ACK tour GROUP drivers "$receipt"
@@ -150,7 +150,7 @@ tour_queue() {
     heading "11. The other message fails twice and becomes a dead letter, which is kept with its reason until it is redriven."
     local try
     for try in 1 2; do
-        cli 2 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
+        cli 2 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000 SHARED
         receipt=$(answer_field receipt)
         cli 2 QUEUE.NACK tour GROUP drivers "$receipt" REASON "nobody at home ($try)"
     done
@@ -163,7 +163,7 @@ tour_queue() {
 tour_queue_kill() {
     local group leader number other partition
     other=1
-    cli 1 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
+    cli 1 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000 SHARED
     expect parcel
     receipt=$(answer_field receipt)
     partition=${receipt%%-*}
@@ -178,7 +178,7 @@ tour_queue_kill() {
     expect tour:
     cli $other QUEUE.ACK tour GROUP drivers "$receipt"
     expect 1
-    cli $other QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
+    cli $other QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000 SHARED
     expect "parcel 3"
     cli $other QUEUE.LAG tour GROUP drivers
     start_node "$number"

@@ -31,7 +31,7 @@ tour_primary() {
     kill -9 "$(pid_of "$number")"
     cli $other LOCK.CHECK tour-orders "$token"
     expect 1
-    cli $other QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000
+    cli $other QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 1 BLOCK 5000 SHARED
     expect "parcel 1"
     cli $other QUEUE.ACK tour GROUP drivers "$(answer_field receipt)"
     expect 1
@@ -66,7 +66,7 @@ tour_liar() {
         cli "$i" QUEUE.PUBLISH tour "letter $i"
         expect tour:
     done
-    cli 3 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 10 BLOCK 5000
+    cli 3 QUEUE.CONSUME tour GROUP drivers CONSUMER ann COUNT 10 BLOCK 5000 SHARED
     expect "letter 3"
     cli 1 LOCK.RELEASE tour-orders "$lock_id"
     expect 1
