@@ -38,7 +38,7 @@ function work() {
 /** Consumes messages one at a time, and acknowledges each after `ms` milliseconds. */
 function consume(node, topic, group, consumer, ms) {
   const socket = createConnection(node.resp, '127.0.0.1');
-  const next = () => socket.write(`QUEUE.CONSUME ${topic} GROUP ${group} CONSUMER ${consumer} BLOCK 5000\r\n`);
+  const next = () => socket.write(`QUEUE.CONSUME ${topic} GROUP ${group} CONSUMER ${consumer} BLOCK 5000 SHARED\r\n`);
   socket.on('error', () => {}).on('data', (answer) => {
     const receipt = String(answer).trimEnd().split('\r\n').at(-1);
     if (String(answer).startsWith('*') && receipt.length > 5) {
@@ -90,7 +90,7 @@ async function fill() {
   later(three, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'worker-2', 'WAIT', '600000');
   for (const [address, reason] of [['to nowhere', 'no such address'], ['to ann@example', 'mailbox full']]) {
     await redis(one, 'QUEUE.PUBLISH', 'mail', address);
-    const message = await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000');
+    const message = await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000', 'SHARED');
     await redis(one, 'QUEUE.NACK', 'mail', 'GROUP', 'senders', message.split('\n').at(-1), 'FATAL', 'REASON', reason);
   }
 }
