@@ -6,6 +6,7 @@
 #include "utils/assert.h"
 #include "utils/text/text.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
@@ -228,17 +229,6 @@ static void put_lower(struct buf *out, const char *s)
     }
 }
 
-/* A label's value: backslash, quote and newline escaped (exposition format 0.0.4). */
-static void put_value(struct buf *out, const char *s)
-{
-    for (; *s != '\0'; s++) {
-        if (*s == '\\' || *s == '"') {
-            buf_put_u8(out, '\\');
-        }
-        buf_append_str(out, *s == '\n' ? "\\n" : (char[2]){*s, '\0'});
-    }
-}
-
 static void put_seconds(struct buf *out, uint64_t us)
 {
     buf_printf(out, "%llu.%06llu\n", (unsigned long long)(us / 1000000), (unsigned long long)(us % 1000000));
@@ -249,13 +239,15 @@ static void put_u64(struct buf *out, uint64_t v)
     buf_printf(out, "%llu\n", (unsigned long long)v);
 }
 
-/* The same of whatever bytes. */
+/* Appends a label's value in exposition format 0.0.4. Invalid UTF-8 and hidden characters become \xNN. So does a
+ * backslash that looks like such an escape, because two names must not share a series. */
 static void put_name(struct buf *out, slice_t name)
 {
     uint32_t code;
     for (size_t i = 0, n; i < name.len; i += n) {
         n = utf8_at(name, i, &code);
-        if (n == 0 || code == 0) {
+        bool mimics_escape = name.len - i >= 4 && memcmp(name.ptr + i, "\\x", 2) == 0 && isxdigit(name.ptr[i + 2]) && isxdigit(name.ptr[i + 3]);
+        if (n == 0 || mimics_escape || (code != '\n' && text_is_hidden(code))) {
             buf_printf(out, "\\\\x%02x", name.ptr[i]);
             n = 1;
         } else if (code == '\n' || code == '"' || code == '\\') {
@@ -304,7 +296,7 @@ static void put_status(struct buf *out, uint32_t status)
 static void put_labels(struct buf *out, const char *node, enum metric_labels labels, uint32_t label)
 {
     buf_append_str(out, "{node_id=\"");
-    put_value(out, node);
+    put_name(out, slice_str(node));
     buf_append_str(out, "\"");
     switch (labels) {
     case LABELS_NONE:

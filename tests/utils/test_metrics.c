@@ -34,6 +34,7 @@ static void fill(void)
     metrics_set_at(&m, METRIC_QUEUE_SIZE, 0, 6);
     metrics_set_named(&m, METRIC_QUEUE_SIZE, SLICE_LIT("mail"), SLICE_NONE, 5);
     metrics_set_named(&m, METRIC_QUEUE_GROUP_LAG, SLICE_LIT("a\"b\\c\nd\xff\xc3\xa9"), SLICE_LIT(""), 4);
+    metrics_set_named(&m, METRIC_QUEUE_GROUP_DEAD, SLICE_LIT("\x1b\r\x7f\xc2\x9b\xe2\x80"), SLICE_LIT("\\x1b\\xml"), 3);
     m.process = (struct metrics_process){.cpu_us = 1500000, .resident_bytes = 1 << 20, .virtual_bytes = 1 << 30,
                                          .open_fds = 12, .max_fds = 1024, .started_wall_ms = 1700000000000};
 }
@@ -78,6 +79,7 @@ static void counts_are_shown_under_their_labels(void **state)
         /* names that clients chose: no byte of theirs breaks the text */
         "synaxis_queue_size{node_id=\"n1\"} 6\nsynaxis_queue_size{node_id=\"n1\",topic=\"mail\"} 5\n",
         "synaxis_queue_group_lag{node_id=\"n1\",topic=\"a\\\"b\\\\c\\nd\\\\xff\xc3\xa9\",consumer_group=\"\"} 4\n",
+        "topic=\"\\\\x1b\\\\x0d\\\\x7f\\\\xc2\\\\x9b\\\\xe2\\\\x80\",consumer_group=\"\\\\x5cx1b\\\\xml\"} 3\n",
         "process_cpu_seconds_total 1.500000\n",
         "synaxis_build_info{node_id=\"n1\",version=\"",
     };
