@@ -492,3 +492,15 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{job="restarted"}', value: 1}
+
+  - name: a cluster stays sealed, while another reopens in time
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_switch_sealed{cluster="a",instance="n1"}', values: 1+0x10}
+      - {series: 'synaxis_switch_sealed{cluster="a",instance="n2"}', values: 1+0x10}
+      - {series: 'synaxis_switch_sealed{cluster="b",instance="n1"}', values: 0+0x3 1+0x3 0+0x3}
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="SynaxisClusterSealed",alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{cluster="a"}', value: 1}
