@@ -59,11 +59,12 @@ def main() -> None:
     commit = commit_id(sys.argv[1] if len(sys.argv) > 1 else OLDEST)
     os.makedirs(STORE, exist_ok=True)
     binary = os.path.join(STORE, 'synaxis-' + commit[:12])
-    with open(os.path.join(STORE, 'lock'), 'ab') as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(binary):
-            print(f'released: building {commit[:12]}', file=sys.stderr)
-            build(commit, binary)
+    if not os.path.exists(binary):  # A binary appears by an atomic rename, so a cached one needs no lock.
+        with open(os.path.join(STORE, 'lock'), 'ab') as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not os.path.exists(binary):
+                print(f'released: building {commit[:12]}', file=sys.stderr)
+                build(commit, binary)
     print(binary)
 
 
