@@ -81,6 +81,7 @@ def test_the_log_names_the_sender_of_a_runaway_who_has_left():
     with behind_gateways(members=1) as (cluster, gateway), cluster.nodes[0].client() as admin:
         admin.cmd('CONFIG', 'SET', 'work-ceiling', '10ms')
         with gateway.client() as client:
+            wait_for('the gateway to learn the ceiling', lambda: ceiling(client) == 10)
             port = client.sock.getsockname()[1]
             client.cmd('CLIENT', 'SETNAME', 'worker')
             client.cmd('SELECT', 3)

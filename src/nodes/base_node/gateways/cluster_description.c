@@ -14,7 +14,7 @@
 #define INHERITED_OPTIONS(F) \
     F(groups) F(virtual_nodes) F(replication_factor) F(election_ms_min) F(election_ms_max) F(request_timeout_ms) \
     F(lock_ttl_ms) F(num_partitions) F(max_deliver) F(ack_timeout_ms) F(key_events) F(pops_aside) \
-    F(cache_memory_bytes) F(work_ceiling_ms)
+    F(cache_memory_bytes)
 /* clang-format on */
 #define PUT_OPTION(name) buf_put_u64(out, n->opt.name);
 #define GET_OPTION(name) o->name = (__typeof__(o->name))reader_u64(&r);
@@ -75,6 +75,7 @@ void cluster_description_put(const struct node *n, struct buf *out)
     buf_put_u32(out, n->cluster_version);
     buf_put_u32(out, n->opt.version_max);
     buf_put_u64(out, n->acl_version);
+    buf_put_u32(out, ceiling_work_ms(n));
     buf_put_u8(out, n->opt.clients_need_certificate);
     put_login_rule(n, o->secret, out);
     put_login_rule(n, o->secret_old[0] != '\0' ? o->secret_old : o->secret, out);
@@ -97,6 +98,7 @@ bool cluster_description_get(slice_t message, struct cluster_description *d)
     d->cluster_version = reader_u32(&r);
     d->version_max = reader_u32(&r);
     d->acl_version = reader_u64(&r);
+    d->work_ceiling_ms = reader_u32(&r);
     d->needs_certificate = reader_u8(&r);
     for (size_t i = 0; i < 2; i++) {
         read_text(&r, d->key_checks[i], PASSWORD_DIGEST_BYTES);

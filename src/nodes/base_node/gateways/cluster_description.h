@@ -19,7 +19,8 @@ struct login_rule {
 struct cluster_description {
     uint32_t cluster_version, version_max;
     uint64_t acl_version;
-    bool needs_certificate; /* TLS_AUTH_CLIENTS requires one of every client. */
+    uint32_t work_ceiling_ms; /* The one in effect, which CONFIG SET may have changed. */
+    bool needs_certificate;   /* TLS_AUTH_CLIENTS requires one of every client. */
     /* The rule's digests are keyed, so that the traffic does not reveal them. There is one rule for GATEWAY_SECRET, and
      * one for GATEWAY_SECRET_OLD. Each has the digest of an empty password, by which a gateway finds its own. */
     struct login_rule login[2];

@@ -147,6 +147,7 @@ static void apply_description(struct node *n, const struct cluster_description *
         only->peer_port = n->opt.gateway.seed.peer_port;
         links_add_peer(n, only);
     }
+    n->opt.work_ceiling_ms = d->work_ceiling_ms;
     cluster_version_raise(n, d->cluster_version);
     cluster_version_note_acl(n, d->acl_version);
 }

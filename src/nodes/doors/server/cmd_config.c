@@ -192,7 +192,7 @@ static void config_get(struct call *c)
     append_latency_options(&l, c->n->doors->latency);
     append_slowlog_options(&l, slowlog_options(c->n));
     visit_number(&l, append_if_matched, "maxmemory", services_memory_limits(c->n).chosen, NULL);
-    if (!c->n->opt.is_gateway && c->n->cluster_version >= FEATURE_SCRIPT_CONTROL) {
+    if (c->n->cluster_version >= FEATURE_SCRIPT_CONTROL) {
         visit_number(&l, append_if_matched, WORK_CEILING_NAME, ceiling_work_ms(c->n), NULL);
     }
     /* Job queues check maxmemory-policy, so it shows the policy of the connection's database. */
