@@ -1,5 +1,5 @@
 /* Computes a frame's MAC as in RFC 8439, without the encryption: Poly1305 under a one-time key, which is the first
- * ChaCha20 block for the frame's number. This takes a fifth of the time of keyed BLAKE2b. A frame that is replayed,
+ * ChaCha20 block for the frame's number. This is several times as fast as keyed BLAKE2b. A frame that is replayed,
  * reordered or moved to another link fails verification. */
 #include "communication/frame_mac.h"
 
