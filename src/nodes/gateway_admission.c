@@ -214,6 +214,8 @@ static bool on_request(struct node *n, struct gateway *w, const struct peer_forw
     enum verdict verdict = f->kind == FORWARD_READ && may_read(&w->peer, f->payload) ? ADMITTED : REFUSED;
     if (f->kind == FORWARD_WRITE) {
         verdict = can_judge_writes(n, g) ? judge_write(n, g, &w->peer, f->payload) : POSTPONED;
+    } else if (verdict == ADMITTED && f->payload.ptr[0] == SERVICE_ENGINE && group_leads(g)) {
+        verdict = ADMITTED_BATCH; /* A script that only reads may count subscribers too. */
     }
     if (verdict == POSTPONED) {
         redirect(n, w, g, f->req);

@@ -3,6 +3,7 @@ import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
+    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does
     test_slowlog test_transaction_commands test_queue_reassignment test_queue_compaction
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_catch_up test_client_unblock test_clients test_cluster_lifecycle test_combined
@@ -276,6 +277,7 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_from_version_9_by_snapshots',
     'test_upgrade.test_upgrade_from_version_9_under_pbft',
     'test_upgrade_interfaces.test_upgrade_leaves_the_command_line_of_version_9_useful',
+    'test_upgrade_replicas.test_numsub_whole_scans_and_switches_wait_for_version_10',
     'test_upgrade_replicas.test_replicas_of_two_programs_agree_on_pauses',
     # These wait for long timeouts.
     'test_shop.test_a_holder_that_is_cut_off_stops_before_the_next_one_starts',

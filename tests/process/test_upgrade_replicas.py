@@ -9,6 +9,7 @@ import compat_version_9
 from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
+from support.backups import tool
 from support.upgrades import start_as, stop
 
 
@@ -91,6 +92,22 @@ def test_replicas_of_two_programs_agree_on_pauses():
         commands = compat_version_9.pause_questions()
         wrong = differ(commands, *(ask(node, commands, ['progress']) for node in cluster.nodes), (old, BINARY))
         assert not wrong, '\n'.join(wrong)
+
+
+def test_numsub_whole_scans_and_switches_wait_for_version_10():
+    script = ('EVAL', 'return {redis.pcall("PUBSUB", "NUMSUB", "a").err or "counted", redis.call("SSCAN", "s", 0)[1]}', 0)
+    with Cluster(1, env=CALM, start=False) as cluster:
+        node = cluster.nodes[0]
+        start_as(cluster, released('f38ca02'))
+        wait_raised(cluster)
+        retry(node.client().cmd, 'SADD', 's', *range(300))
+        before = node.client().cmd(*script)
+        stop(node)
+        cluster.start()
+        assert retry(node.client().cmd, *script) == before
+        assert 'ERR a switch needs cluster version 10' in tool('switch', '--nodes', f'127.0.0.1:{node.resp}', *node.tls_options(), code=1)
+        retry(node.client().cmd, 'CLUSTER.UPGRADE')
+        wait_for('the new replies', lambda: node.client().cmd(*script) == ['counted', '0'])
 
 
 def test_upgrade_and_back_with_every_record():

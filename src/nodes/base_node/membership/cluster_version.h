@@ -117,6 +117,8 @@ enum {
     FEATURE_TOPIC_FENCES = 10,   /* A new fencing token reaches all Raft groups of its topic (QUEUE_OP_RAISE_FENCE). */
     FEATURE_PIPELINED_POPS = 10, /* The step of a blocking pop also serves the identical pops that follow it. */
     FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
+    FEATURE_SCRIPT_NUMSUB = 10,  /* Scripts may call PUBSUB NUMSUB and SHARDNUMSUB. */
+    FEATURE_WHOLE_SCANS = 10,    /* One call scans a collection that Redis would store as a listpack or intset. */
     FEATURE_ARCHIVE = 10,        /* Replicas hold their logs for an archive, and serve entries and marks to it. */
     FEATURE_SWITCH = 10,         /* A cluster can be sealed for a switch, and a promoted one can pause lock grants. */
     FEATURE_RESHARDING = 10,     /* The creation settings may assign the slots of database 0 to groups. */

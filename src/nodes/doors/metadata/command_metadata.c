@@ -265,7 +265,7 @@ static bool has_property(const struct access_entry *e, enum command_flags flag, 
 
 static bool scripts_may_call(const struct access_entry *e)
 {
-    return is_among(e, "select wait waitaof") ||
+    return is_among(e, "select wait waitaof pubsub|numsub pubsub|shardnumsub") ||
            (e->cmd->exec != NULL && !(e->cmd->flags & CMD_ADMIN) && strcmp(e->cmd->group, "script") != 0);
 }
 

@@ -231,11 +231,11 @@ uint32_t gateway_subscriptions_sum(const struct node *n, node_id_t except, enum 
     return peer_count_limited(count);
 }
 
-uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel)
+uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel, bool patterns)
 {
-    uint64_t count = gateway_subscriptions_sum(n, 0, kind, channel, kind == SUBSCRIPTION_CHANNEL);
+    uint64_t count = gateway_subscriptions_sum(n, 0, kind, channel, patterns);
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        count += peer_subscriptions_count_at(n, i, kind, channel, kind == SUBSCRIPTION_CHANNEL);
+        count += peer_subscriptions_count_at(n, i, kind, channel, patterns);
     }
     return count;
 }

@@ -62,11 +62,11 @@ bool peer_subscriptions_receive(struct node *n, const struct node_peer *from, st
 void peer_subscriptions_expire(struct node *n);
 void peer_subscriptions_clear(struct peer_subscriptions *p);
 
-/* Returns how many subscribers at the linked peers would receive a message on a channel. A peer whose reports have
+/* Returns a channel's subscribers at the linked peers, with or without those by pattern. A peer whose reports have
  * overflowed counts as having at least one. */
-uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel);
+uint64_t peer_subscriptions_count(const struct node *n, enum subscription_kind kind, slice_t channel, bool patterns);
 
-/* Returns the share of the peer at an index of node.peers, with or without its subscribers by pattern. */
+/* Returns the share of the peer at an index of node.peers. */
 uint32_t peer_subscriptions_count_at(const struct node *n, uint32_t peer, enum subscription_kind kind, slice_t channel,
                                      bool patterns);
 

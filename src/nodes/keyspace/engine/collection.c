@@ -1,10 +1,12 @@
 /* Connects collections to keys and to the engine's budgets, and hides the expired fields of hashes (collection.h). */
 #include "nodes/keyspace/engine/collection.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
+#include "utils/number.h"
 
 /* Prices in units of work. They depend on the elements alone, and not on the shape of a tree. */
 struct collection_prices {
@@ -362,7 +364,20 @@ struct scan_page {
     uint64_t left, bytes;
     void (*visit)(void *arg, const struct element *element);
     void *arg;
+    uint64_t elements; /* in the whole collection */
+    bool is_compact;   /* All elements so far fit a compact encoding, so the page ignores `left`. */
 };
+
+/* Returns true if Redis' default settings allow the element in a listpack or intset of the collection's size. Redis
+ * scans those in one call whatever the COUNT, and some programs never ask for a second page. */
+static bool fits_compact_encoding(const struct scan_page *page, const struct element *e)
+{
+    enum { LISTPACK_ELEMENTS = 128, HASH_OR_INTSET_ELEMENTS = 512, LISTPACK_VALUE_BYTES = 64 };
+    enum key_type type = page->col->type;
+    bool holds_more = type == KEY_HASH || (type == KEY_SET && number_parse(e->member, &(int64_t){0}));
+    return page->elements <= (holds_more ? HASH_OR_INTSET_ELEMENTS : LISTPACK_ELEMENTS) &&
+           e->member.len <= LISTPACK_VALUE_BYTES && e->value.len <= LISTPACK_VALUE_BYTES;
+}
 
 static bool visit_for_page(void *arg, const struct element *stored)
 {
@@ -374,17 +389,20 @@ static bool visit_for_page(void *arg, const struct element *stored)
     }
     if (reveal(page->col, &e)) {
         page->visit(page->arg, &e);
+        page->is_compact = page->is_compact && fits_compact_encoding(page, &e);
     }
     page->left -= page->left > 0;
     page->bytes += e.member.len + e.value.len + PAGE_BYTES / PAGE_ELEMENTS;
-    return page->left > 0 && page->bytes < PAGE_BYTES;
+    return (page->left > 0 || page->is_compact) && page->bytes < PAGE_BYTES;
 }
 
 uint64_t collection_scan(struct collection *col, uint64_t cursor, uint64_t count,
                          void (*visit)(void *arg, const struct element *element), void *arg)
 {
     charge(col->c, col->prices->lookup);
-    return container_scan(&col->data, cursor, visit_for_page, &(struct scan_page){col, count, 0, visit, arg});
+    struct scan_page page = {.col = col, .left = count, .visit = visit, .arg = arg, .elements = collection_count(col)};
+    page.is_compact = cursor == 0 && col->c->run->version >= FEATURE_WHOLE_SCANS;
+    return container_scan(&col->data, cursor, visit_for_page, &page);
 }
 
 /* --- Changing */

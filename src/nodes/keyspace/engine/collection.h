@@ -96,7 +96,8 @@ bool collection_next(struct collection_cursor *cursor, struct element *element);
 bool collection_next_equals(struct collection_cursor *cursor, slice_t value, bool *equal);
 
 /* Visits about `count` elements of a set, hash or sorted set, beginning at a SCAN cursor. Returns the next cursor,
- * which is 0 after the last page. An element that exists from the first page to the last is visited exactly once. */
+ * which is 0 after the last page. An element that exists from the first page to the last is visited exactly once.
+ * A small collection has only one page. */
 uint64_t collection_scan(struct collection *col, uint64_t cursor, uint64_t count,
                          void (*visit)(void *arg, const struct element *element), void *arg);
 

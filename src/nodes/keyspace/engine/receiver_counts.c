@@ -33,15 +33,29 @@ static bool has_argument(const struct script_call *c, const char *word)
     return false;
 }
 
+static bool names_shard_command(const struct script_call *c)
+{
+    return has_argument(c, "SPUBLISH") || has_argument(c, "SHARDNUMSUB");
+}
+
+static uint32_t cluster_count(struct node *n, enum subscription_kind kind, slice_t name, bool patterns)
+{
+    return (uint32_t)(subscriptions_count(n, kind, name, patterns) + peer_subscriptions_count(n, kind, name, patterns));
+}
+
+/* Two items of 17 bytes for each argument stay within RECEIVER_COUNTS_BYTES_MAX. */
 static void put_counts_of_arguments(const struct script_call *c, struct buf *out)
 {
-    enum subscription_kind kind = has_argument(c, "SPUBLISH") ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL;
+    enum subscription_kind kind = names_shard_command(c) ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL;
     for (uint32_t i = FIRST_ARGUMENT; i < c->argc && i < ARGUMENTS_END; i++) {
         slice_t name = c->has_db_prefixes ? database_name(c->argv[i]) : c->argv[i];
         if (name.len <= CHANNEL_BYTES_MAX) {
-            uint64_t count = subscriptions_count(c->n, kind, name, kind == SUBSCRIPTION_CHANNEL) +
-                             peer_subscriptions_count(c->n, kind, name);
-            subscriber_count_put(out, subscriber_count_of(kind, name, (uint32_t)count));
+            uint32_t count = cluster_count(c->n, kind, name, kind == SUBSCRIPTION_CHANNEL);
+            uint32_t by_name = count > 0 ? cluster_count(c->n, kind, name, false) : 0;
+            subscriber_count_put(out, subscriber_count_of(kind, name, count));
+            if (by_name != count) {
+                subscriber_count_put(out, subscriber_count_of(kind, name, by_name));
+            }
         }
     }
 }
@@ -52,28 +66,29 @@ static bool put_all_counts(const struct node *n, size_t max_bytes, struct buf *o
     return subscriptions_put_counts(n, max_bytes, out) && peer_subscriptions_put_counts(n, max_bytes, out);
 }
 
-static void put_counts(const struct script_call *c, bool text_may_publish, struct buf *out)
+static void put_counts(const struct script_call *c, bool text_needs_counts, struct buf *out)
 {
     if (put_all_counts(c->n, 0, out)) {
         return;
     }
-    bool may_publish = text_may_publish || has_argument(c, "PUBLISH") || has_argument(c, "SPUBLISH");
+    bool needs_counts =
+        text_needs_counts || has_argument(c, "PUBLISH") || has_argument(c, "NUMSUB") || names_shard_command(c);
     buf_clear(out);
-    buf_put_u8(out, may_publish);
-    if (may_publish && !put_all_counts(c->n, c->all_bytes_max, out)) {
+    buf_put_u8(out, needs_counts);
+    if (needs_counts && !put_all_counts(c->n, c->all_bytes_max, out)) {
         buf_clear(out);
         buf_put_u8(out, false);
         put_counts_of_arguments(c, out);
     }
 }
 
-void receiver_counts_put(const struct call *c, bool text_may_publish, struct buf *out)
+void receiver_counts_put(const struct call *c, bool text_needs_counts, struct buf *out)
 {
     if (c->n->opt.is_gateway) {
         buf_put_u8(out, false); /* It receives no reports, so every channel is unknown until the leader has the unit. */
     } else {
         put_counts(&(struct script_call){c->n, c->argv, c->argc, c->conn->selected, RECEIVER_COUNTS_BYTES_MAX},
-                   text_may_publish, out);
+                   text_needs_counts, out);
     }
 }
 
@@ -89,7 +104,7 @@ static bool put_counts_of_unit(struct node *n, const struct node_group *g, const
             struct step_arguments arguments;
             step_arguments_init(&arguments, &s);
             put_counts(&(struct script_call){n, arguments.argv, s.argc, s.db != 0, all_bytes_max},
-                       stored == NULL || stored->mentions_publish || u->flags & UNIT_TRANSACTION, out);
+                       stored == NULL || stored->needs_counts || u->flags & UNIT_TRANSACTION, out);
             step_arguments_fini(&arguments);
             return true;
         }
@@ -119,7 +134,8 @@ slice_t receiver_counts_complete(struct node *n, const struct node_group *g, sli
 {
     struct batch b;
     if (!batch_decode_head(slice_of(payload.ptr + 1, payload.len - 1), &b) ||
-        (b.flags & (BATCH_SCRIPTS | BATCH_PART | BATCH_UPLOADED)) != BATCH_SCRIPTS) {
+        (b.flags & (BATCH_SCRIPTS | BATCH_PART | BATCH_UPLOADED)) != BATCH_SCRIPTS ||
+        !batch_units_are_valid(&b, version_limits(n->cluster_version))) {
         return payload;
     }
     struct buf counts = {0}, info = {0};
@@ -144,7 +160,7 @@ slice_t receiver_counts_complete(struct node *n, const struct node_group *g, sli
     return buf_slice(out);
 }
 
-uint64_t receiver_counts_find(struct command_context *c, enum subscription_kind kind, slice_t channel)
+uint64_t receiver_counts_find(struct command_context *c, enum subscription_kind kind, slice_t channel, bool patterns)
 {
     slice_t counts = c->run->current.caller.receiver_counts;
     if (counts.len == 0) {
@@ -152,16 +168,19 @@ uint64_t receiver_counts_find(struct command_context *c, enum subscription_kind 
     }
     struct reader r = reader_of(counts);
     bool covers_all = reader_u8(&r) != 0;
-    uint64_t id = subscriber_count_of(kind, channel, 0).id, sum = 0;
+    uint64_t id = subscriber_count_of(kind, channel, 0).id, count = covers_all ? 0 : 1;
     for (struct subscriber_count s; subscriber_count_next(&r, &s);) {
         bool is_pattern = s.kind == SUBSCRIPTION_PATTERN;
+        if (is_pattern && !patterns) {
+            continue;
+        }
         c->run->current.work_left -= (int64_t)(s.pattern.len + glob_repeated_bytes(s.pattern) * channel.len);
         if (is_pattern ? kind == SUBSCRIPTION_CHANNEL && glob_match(s.pattern, channel) : s.id == id) {
-            sum += s.count;
-            if (!covers_all) {
-                return sum;
+            count = covers_all ? count + s.count : s.count;
+            if (!covers_all && patterns) {
+                break;
             }
         }
     }
-    return covers_all ? sum : 1;
+    return count;
 }

@@ -1,5 +1,5 @@
-/* The commands about a connection that scripts may call from cluster version 9 on: SELECT, WAIT and WAITAOF. A script
- * has no connection, so they have rows of their own. */
+/* The commands about connections that scripts may call from cluster version 9 on: SELECT, WAIT and WAITAOF, and from
+ * version 10 on PUBSUB. Replicas know nothing about connections, so these commands have rows of their own. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SCRIPT_STAND_INS_H
 #define SYN_NODES_KEYSPACE_ENGINE_SCRIPT_STAND_INS_H
 

@@ -129,7 +129,8 @@ struct stored_script *script_table_add(struct script_table *t, slice_t text)
     s = xmalloc(sizeof *s + text.len);
     *s = (struct stored_script){.text = slice_of(s->bytes, text.len)};
     memcpy(s->sha, sha, sizeof sha);
-    s->mentions_publish = mentions(text, SLICE_LIT("publish")) || mentions(text, SLICE_LIT("PUBLISH"));
+    s->needs_counts = mentions(text, SLICE_LIT("publish")) || mentions(text, SLICE_LIT("PUBLISH")) ||
+                      mentions(text, SLICE_LIT("numsub")) || mentions(text, SLICE_LIT("NUMSUB"));
     if (text.len > 0) {
         memcpy(s->bytes, text.ptr, text.len);
     }

@@ -23,7 +23,7 @@ struct stored_script {
     enum script_class class;
     uint64_t warm_until; /* see script_table_pays_compiling() */
     char sha[SCRIPT_SHA_BYTES + 1];
-    bool mentions_publish;
+    bool needs_counts;      /* The text mentions PUBLISH or NUMSUB (receiver_counts.h). */
     enum last_run last_run; /* on this replica; a hint that is not replicated */
     /* By how much its runs have enlarged the data since this group_space.rationed_from. Neither is replicated. */
     uint64_t grown_bytes, grown_from;

@@ -514,7 +514,7 @@ struct cache_join *census_count_receivers(struct call *c, enum subscription_kind
     p->receivers = subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     /* A gateway receives no reports, so its transactions take a census. Over HTTP they cannot wait for one. */
     if (c->transaction != NULL && !c->n->opt.is_gateway) {
-        p->receivers += peer_subscriptions_count(c->n, kind, channel);
+        p->receivers += peer_subscriptions_count(c->n, kind, channel, kind == SUBSCRIPTION_CHANNEL);
     } else if (c->transaction != NULL && c->conn->kind == DOOR_HTTP) {
         p->receivers += p->receivers == 0;
     } else if (c->n->n_peers > 0 || !list_empty(&c->n->gateways.all)) {

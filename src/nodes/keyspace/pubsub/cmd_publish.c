@@ -58,7 +58,7 @@ static void publish_command(struct command_context *c)
     if (message_is_valid(c, command_limits(c), &m) && group_may_publish(c) &&
         command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
         message_backlog_add(c->run->n, c->run->g, &m, true);
-        resp_u64(c->reply, receiver_counts_find(c, m.kind, m.channel));
+        resp_u64(c->reply, receiver_counts_find(c, m.kind, m.channel, true));
     }
 }
 

@@ -46,7 +46,7 @@ static void put_rules(const struct call *c, struct buf *out)
 }
 
 /* Appends the head of a unit's script_info, unless the call's transaction has it already. */
-static void put_caller(const struct call *c, bool text_may_publish, struct buf *out)
+static void put_caller(const struct call *c, bool text_needs_counts, struct buf *out)
 {
     if (c->transaction != NULL && c->transaction->script_info.len > 0) {
         return;
@@ -55,7 +55,7 @@ static void put_caller(const struct call *c, bool text_may_publish, struct buf *
     bool has_seed = c->n->cluster_version >= FEATURE_SCRIPT_SEEDS;
     struct buf counts = {0};
     if (c->n->cluster_version >= FEATURE_REDIS_7_4) {
-        receiver_counts_put(c, text_may_publish || c->transaction != NULL, &counts);
+        receiver_counts_put(c, text_needs_counts || c->transaction != NULL, &counts);
     }
     buf_put_u8(out, (has_ttl ? SCRIPT_INFO_LOCK_TTL : 0) | (has_seed ? SCRIPT_INFO_SEED : 0) |
                         (counts.len > 0 ? SCRIPT_INFO_RECEIVERS : 0));
@@ -149,7 +149,7 @@ static void submit_script(struct call *c, uint32_t group, slice_t sha, const sli
         buf_put_bytes(&omitted, *text);
     }
     const struct stored_script *stored = replica_script(c->n, group, sha);
-    put_caller(c, stored == NULL || stored->mentions_publish, &info);
+    put_caller(c, stored == NULL || stored->needs_counts, &info);
     subscriptions_note_publisher(c);
     engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]),
                                            .argv = argv,
