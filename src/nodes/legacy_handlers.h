@@ -13,7 +13,6 @@ struct cache_doors;
 struct cache_join;
 struct cacher_ops;
 struct call;
-struct command_table;
 struct incomplete_unit;
 struct long_reply;
 struct node;
@@ -24,6 +23,15 @@ struct stream_id;
 struct topic_ref;
 struct transaction_format;
 
+/* The fields of struct command that an old handler defines. The group and the positions of names come from the current
+ * row of the same name. A NULL name ends a table. */
+struct legacy_row {
+    const char *name;
+    int arity;
+    uint32_t flags;
+    void (*fn)(struct call *c);
+};
+
 /* In cluster version 8, a read may have a reply of this size. If it does not fit into a frame, a placeholder stands for
  * it, which is a verbatim string of the given length and first byte. That byte is 0 or 1 in a stream's placeholder. */
 enum { LONG_REPLY_BYTES_MAX = 32 * 1024 * 1024 };
@@ -31,7 +39,7 @@ enum { LONG_REPLY_PLACEHOLDER_BYTES = 1 + 2 * sizeof(uint64_t), LONG_REPLY_PLACE
 
 struct legacy_handlers {
     /* The rows that replace those of the same name while the cluster does not use the engine. NULL ends the list. */
-    const struct command_table *const *commands;
+    const struct legacy_row *const *commands;
     /* How EXEC encodes a transaction meanwhile. */
     const struct transaction_format *transactions;
 

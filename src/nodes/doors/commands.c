@@ -15,7 +15,7 @@
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"
 #include "nodes/legacy_handlers.h"
-
+#include "utils/alloc.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -103,10 +103,19 @@ void commands_choose(const struct node *n, struct doors *d)
     if (d->use_engine || n->legacy == NULL) {
         return;
     }
-    for (const struct command_table *const *file = n->legacy->commands; *file != NULL; file++) {
-        for (uint32_t i = 0; i < (*file)->n; i++) {
-            const struct command **row = &d->table[place_of(d, slice_str((*file)->rows[i].name))];
-            *row = *row == NULL ? NULL : &(*file)->rows[i];
+    if (d->legacy_rows == NULL) {
+        d->legacy_rows = xcalloc(command_count(), sizeof *d->legacy_rows);
+    }
+    struct command *copy = d->legacy_rows;
+    for (const struct legacy_row *const *file = n->legacy->commands; *file != NULL; file++) {
+        for (const struct legacy_row *old = *file; old->name != NULL; old++, copy++) {
+            const struct command **row = &d->table[place_of(d, slice_str(old->name))];
+            if (*row != NULL) {
+                *copy = (struct command){old->name, old->arity, old->flags, old->fn, (*row)->group,
+                                         .first_key = (*row)->first_key, .last_key = (*row)->last_key,
+                                         .key_step = (*row)->key_step, .names = {(*row)->names[0], (*row)->names[1]}};
+                *row = copy;
+            }
         }
     }
 }
@@ -114,6 +123,7 @@ void commands_choose(const struct node *n, struct doors *d)
 void commands_fini(struct doors *d)
 {
     free(d->table);
+    free(d->legacy_rows);
     command_stats_close(d);
 }
 

@@ -4,6 +4,7 @@
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_writes.h"
+#include "nodes/legacy_handlers.h"
 
 /* What a node keeps for these commands. */
 struct legacy_doors {
@@ -21,9 +22,9 @@ struct legacy_doors *legacy_doors_of(struct node *n);
 void legacy_doors_turn(struct node *n);
 void legacy_doors_free(struct cache_doors *d);
 
-extern const struct command_table legacy_set_rows, legacy_keys_rows;
-extern const struct command_table cmd_cache_expiretime_rows, cmd_cache_look_rows, cmd_cache_keys_rows,
-    cmd_cache_fence_rows, cmd_cache_flushdb_rows, cmd_script_rows;
+extern const struct legacy_row legacy_set_rows[], legacy_keys_rows[];
+extern const struct legacy_row cmd_cache_expiretime_rows[], cmd_cache_look_rows[], cmd_cache_keys_rows[],
+    cmd_cache_fence_rows[], cmd_cache_flushdb_rows[], cmd_script_rows[];
 void handle_cache_op(struct call *c); /* cmd_keys.c: any command on one key that changes or reads its value alone */
 
 /* atomic_entries.c. An ATOMIC entry, whose result is the command's reply; what follows the wall time is still to be

@@ -99,10 +99,8 @@ void legacy_answer_expiretime(struct node *n, struct node_group *g, uint64_t now
                 at_ms < INT64_MAX ? at_ms : INT64_MAX); /* clocks may have gone on by a millisecond since it was set */
 }
 
-static const struct command ROWS[] = {
-    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
-     "Returns when a key expires, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
-     "Returns when a key expires, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+const struct legacy_row cmd_cache_expiretime_rows[] = {
+    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime},
+    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime},
+    {0},
 };
-const struct command_table cmd_cache_expiretime_rows = COMMAND_TABLE(ROWS);

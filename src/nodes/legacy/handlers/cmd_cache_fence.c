@@ -30,12 +30,8 @@ static void handle_cache_resetfence(struct call *c)
     call_submit(c, r);
 }
 
-static const struct command ROWS[] = {
+const struct legacy_row cmd_cache_fence_rows[] = {
     {"CACHE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE),
-     handle_cache_resetfence, "cache",
-     "Lowers the highest FENCE token that a key has recorded for a resource to the given token. Returns 1, or 0 if the "
-     "recorded token is not greater.",
-     "key resource token", "0.6.0",
-     NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 2, .no_db_prefix = true})},
+     handle_cache_resetfence},
+    {0},
 };
-const struct command_table cmd_cache_fence_rows = COMMAND_TABLE(ROWS);

@@ -119,10 +119,8 @@ static void handle_cache_flushdb(struct call *c)
     }
 }
 
-static const struct command ROWS[] = {
-    {"FLUSHALL", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushall,
-     "server", "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
-    {"FLUSHDB", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushdb, "server",
-     "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
+const struct legacy_row cmd_cache_flushdb_rows[] = {
+    {"FLUSHALL", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushall},
+    {"FLUSHDB", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushdb},
+    {0},
 };
-const struct command_table cmd_cache_flushdb_rows = COMMAND_TABLE(ROWS);

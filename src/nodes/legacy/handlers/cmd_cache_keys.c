@@ -307,10 +307,10 @@ static void handle_scan(struct call *c)
     walk_begin(c->n, w);
 }
 
-static const struct command ROWS[] = {
-    {"RANDOMKEY", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_randomkey, "generic", "Returns some key.", "", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
-    {"KEYS", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_keys, "generic", "Lists the keys that match a pattern.", "pattern", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
-    {"SCAN", -2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_scan, "generic", "Lists keys page by page.", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
-    {"DBSIZE", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_dbsize, "server", "Counts the keys.", "", "0.1.0", NO_NAMES},
+const struct legacy_row cmd_cache_keys_rows[] = {
+    {"RANDOMKEY", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_randomkey},
+    {"KEYS", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_keys},
+    {"SCAN", -2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_scan},
+    {"DBSIZE", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_dbsize},
+    {0},
 };
-const struct command_table cmd_cache_keys_rows = COMMAND_TABLE(ROWS);

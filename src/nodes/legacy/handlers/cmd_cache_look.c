@@ -85,10 +85,9 @@ static void handle_memory(struct call *c)
     }
 }
 
-static const struct command ROWS[] = {
-    {"LCS", -3, CMD_READ | CMD_METRIC(CACHE_READ), cache_join_lcs, "string", "Finds the longest common subsequence of two values, each read by itself.",
-     "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
-    {"OBJECT", -2, CMD_READ | CMD_ANY_TYPE | CMD_METRIC(CACHE_READ), handle_cache_object, "generic", "Shows how a value is kept.", "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1)},
-    {"MEMORY", -2, CMD_READ | CMD_ANY_TYPE, handle_memory, "server", "Estimates what a key costs in memory.", "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1)},
+const struct legacy_row cmd_cache_look_rows[] = {
+    {"LCS", -3, CMD_READ | CMD_METRIC(CACHE_READ), cache_join_lcs},
+    {"OBJECT", -2, CMD_READ | CMD_ANY_TYPE | CMD_METRIC(CACHE_READ), handle_cache_object},
+    {"MEMORY", -2, CMD_READ | CMD_ANY_TYPE, handle_memory},
+    {0},
 };
-const struct command_table cmd_cache_look_rows = COMMAND_TABLE(ROWS);

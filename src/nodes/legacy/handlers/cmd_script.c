@@ -231,18 +231,11 @@ static void handle_script(struct call *c)
     }
 }
 
-#define KEYS_BEHIND NAMES(0, 0, 0, {.kind = NAME_KEY, .first = 2, .has_count = true})
-
-static const struct command ROWS[] = {
-    {"EVAL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_eval, "script", "Runs a Lua script on keys of one group, in one step.",
-     "script numkeys [key [key ...]] [arg [arg ...]]", "0.3.0", KEYS_BEHIND},
-    {"EVAL_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_eval_ro, "script", "The same; the script may not write.",
-     "script numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
-    {"EVALSHA", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_evalsha, "script", "Runs a script that this node knows by the SHA-1 of its text.",
-     "sha1 numkeys [key [key ...]] [arg [arg ...]]", "0.3.0", KEYS_BEHIND},
-    {"EVALSHA_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_evalsha_ro, "script", "The same; the script may not write.",
-     "sha1 numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
-    {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script, "script", "Has this node learn a script, says whether it knows one, or has it forget all.",
-     "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP>", "0.3.0", NO_NAMES},
+const struct legacy_row cmd_script_rows[] = {
+    {"EVAL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_eval},
+    {"EVAL_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_eval_ro},
+    {"EVALSHA", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_evalsha},
+    {"EVALSHA_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_evalsha_ro},
+    {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script},
+    {0},
 };
-const struct command_table cmd_script_rows = COMMAND_TABLE(ROWS);

@@ -75,18 +75,7 @@ static void handle_cache_set(struct call *c)
     free(argv);
 }
 
-static const struct command ROWS[] = {
-    {"SET", -3, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_set, "string",
-     "Sets a key, whatever it had; or only under a condition.",
-     "key value [NX | XX | IFEQ value | IFNE value] [GET] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT "
-     "unix-milliseconds | KEEPTTL] "
-     "[FENCE resource token] [FILL token]",
-     "0.3.0",
-     NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1},
-           {.kind = NAME_RESOURCE,
-            .first = 3,
-            .keyword = "FENCE",
-            .options = "EX PX EXAT PXAT IFEQ IFNE FENCE FENCE FILL",
-            .no_db_prefix = true})},
+const struct legacy_row legacy_set_rows[] = {
+    {"SET", -3, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_set},
+    {0},
 };
-const struct command_table legacy_set_rows = COMMAND_TABLE(ROWS);

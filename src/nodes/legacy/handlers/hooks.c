@@ -6,19 +6,19 @@
 #include "nodes/legacy/handlers/stream_queries.h"
 #include "nodes/legacy/handlers/streams/streams.h"
 
-static const struct command_table *const COMMANDS[] = {&legacy_set_rows,
-                                                       &legacy_keys_rows,
-                                                       &cmd_cache_expiretime_rows,
-                                                       &cmd_cache_look_rows,
-                                                       &cmd_cache_keys_rows,
-                                                       &cmd_cache_flushdb_rows,
-                                                       &cmd_cache_fence_rows,
-                                                       &cmd_script_rows,
-                                                       &cmd_stream_rows,
-                                                       &cmd_stream_group_rows,
-                                                       &cmd_stream_claim_rows,
-                                                       &cmd_stream_info_rows,
-                                                       NULL};
+static const struct legacy_row *const COMMANDS[] = {legacy_set_rows,
+                                                    legacy_keys_rows,
+                                                    cmd_cache_expiretime_rows,
+                                                    cmd_cache_look_rows,
+                                                    cmd_cache_keys_rows,
+                                                    cmd_cache_flushdb_rows,
+                                                    cmd_cache_fence_rows,
+                                                    cmd_script_rows,
+                                                    cmd_stream_rows,
+                                                    cmd_stream_group_rows,
+                                                    cmd_stream_claim_rows,
+                                                    cmd_stream_info_rows,
+                                                    NULL};
 
 static const struct cacher_ops LINE_OPS = {cache_op_run, cache_op_peeks, cache_op_overwrites};
 

@@ -500,17 +500,13 @@ static void handle_xsetid(struct call *c)
     multi_begin(m);
 }
 
-static const struct command ROWS[] = {
-    {"XADD", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(PUBLISH), handle_xadd, "stream", "Appends an entry to a stream, which is made if there is none.",
-     "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XLEN", 2, CMD_READ | CMD_FAST | CMD_METRIC(QUEUE_READ), handle_xlen, "stream", "Counts the entries of a stream.", "key", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrange, "stream", "Reads entries between two ids.", "key start end [COUNT count]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XREVRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrevrange, "stream", "Reads entries between two ids, newest first.", "key end start [COUNT count]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XDEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xdel, "stream", "Deletes entries.", "key id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XTRIM", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xtrim, "stream", "Deletes the oldest entries.", "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XSETID", -3, CMD_WRITE | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xsetid, "stream", "Sets a stream's last id.",
-     "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+const struct legacy_row cmd_stream_rows[] = {
+    {"XADD", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(PUBLISH), handle_xadd},
+    {"XLEN", 2, CMD_READ | CMD_FAST | CMD_METRIC(QUEUE_READ), handle_xlen},
+    {"XRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrange},
+    {"XREVRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrevrange},
+    {"XDEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xdel},
+    {"XTRIM", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xtrim},
+    {"XSETID", -3, CMD_WRITE | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xsetid},
+    {0},
 };
-const struct command_table cmd_stream_rows = COMMAND_TABLE(ROWS);

@@ -418,14 +418,8 @@ static void handle_xautoclaim(struct call *c)
     multi_begin(m);
 }
 
-static const struct command ROWS[] = {
-    {"XCLAIM", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xclaim, "stream",
-     "Takes over pending entries.",
-     "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time] [RETRYCOUNT count] [FORCE] "
-     "[JUSTID] [LASTID id]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xautoclaim, "stream",
-     "Takes over pending entries that are idle for long.",
-     "key group consumer min-idle-time start [COUNT count] [JUSTID]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+const struct legacy_row cmd_stream_claim_rows[] = {
+    {"XCLAIM", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xclaim},
+    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xautoclaim},
+    {0},
 };
-const struct command_table cmd_stream_claim_rows = COMMAND_TABLE(ROWS);

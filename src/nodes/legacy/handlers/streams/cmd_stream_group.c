@@ -355,13 +355,10 @@ void legacy_read_history(struct call *c, struct topic_ref *t, const struct read_
     multi_begin(m);
 }
 
-static const struct command ROWS[] = {
-    {"XACK", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(ACK), handle_xack, "stream", "Acknowledges entries.", "key group id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XGROUP", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xgroup, "stream", "Makes, moves and destroys consumer groups; makes and deletes consumers.",
-     "subcommand [argument ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
-    {"XREAD", -4, CMD_READ | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream", "Reads entries of streams behind given ids; may wait for them.",
-     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK")},
-    {"XREADGROUP", -7, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xreadgroup, "stream", "Reads new or own pending entries for a consumer of a group.",
-     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("GROUP GROUP COUNT BLOCK")},
+const struct legacy_row cmd_stream_group_rows[] = {
+    {"XACK", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(ACK), handle_xack},
+    {"XGROUP", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xgroup},
+    {"XREAD", -4, CMD_READ | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread},
+    {"XREADGROUP", -7, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xreadgroup},
+    {0},
 };
-const struct command_table cmd_stream_group_rows = COMMAND_TABLE(ROWS);

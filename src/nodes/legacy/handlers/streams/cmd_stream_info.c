@@ -388,10 +388,8 @@ static void handle_xpending(struct call *c)
     multi_begin(m);
 }
 
-static const struct command ROWS[] = {
-    {"XPENDING", -3, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xpending, "stream", "Shows what was delivered and not acknowledged.",
-     "key group [[IDLE milliseconds] start end count [consumer]]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XINFO", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xinfo, "stream", "Shows a stream, its consumer groups or their consumers.", "<STREAM | GROUPS | CONSUMERS> key [group]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
+const struct legacy_row cmd_stream_info_rows[] = {
+    {"XPENDING", -3, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xpending},
+    {"XINFO", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xinfo},
+    {0},
 };
-const struct command_table cmd_stream_info_rows = COMMAND_TABLE(ROWS);

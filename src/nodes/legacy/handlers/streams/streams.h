@@ -4,8 +4,10 @@
 #define SYN_NODES_LEGACY_HANDLERS_STREAMS_STREAMS_H
 
 #include "nodes/queue_node/doors/cmd_stream.h"
+#include "nodes/legacy_handlers.h"
 
-extern const struct command_table cmd_stream_rows, cmd_stream_group_rows, cmd_stream_claim_rows, cmd_stream_info_rows;
+extern const struct legacy_row cmd_stream_rows[], cmd_stream_group_rows[], cmd_stream_claim_rows[],
+    cmd_stream_info_rows[];
 
 /* These parse arguments as their counterparts in keyspace/commands/streams/stream_arguments.h do. `error` may be NULL.
  */
