@@ -108,13 +108,13 @@ void commands_choose(const struct node *n, struct doors *d)
     }
     struct command *copy = d->legacy_rows;
     for (const struct legacy_row *const *file = n->legacy->commands; *file != NULL; file++) {
-        for (const struct legacy_row *old = *file; old->name != NULL; old++, copy++) {
+        for (const struct legacy_row *old = *file; old->name != NULL; old++) {
             const struct command **row = &d->table[place_of(d, slice_str(old->name))];
             if (*row != NULL) {
                 *copy = (struct command){old->name, old->arity, old->flags, old->fn, (*row)->group,
                                          .first_key = (*row)->first_key, .last_key = (*row)->last_key,
                                          .key_step = (*row)->key_step, .names = {(*row)->names[0], (*row)->names[1]}};
-                *row = copy;
+                *row = copy++;
             }
         }
     }

@@ -8,7 +8,7 @@
 /* A value as it lies in memory or in a line. Times are milliseconds of the clock that `cache_clock.now_ms` shows. */
 struct cache_item {
     bool exists;
-    bool other;           /* it does not, and another service has a key of this name (struct key_type_ops of service.h) */
+    bool other;           /* it does not, and another service has a key of this name */
     bool large;           /* value is a stand-in for one that lies in memory in parts */
     uint8_t type;            /* 0: a string. Otherwise the value is a handle, and only cache_sm_read() shows the key */
     slice_t value;

@@ -33,9 +33,6 @@ struct reply cache_atomic_answer(struct reply a); /* the RESP reply in the resul
 struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi);
 void cache_done_atomic(struct node *n, struct request *r, struct reply a);
 /* other_keys.c: commands for keys of any type (CMD_ANY_TYPE), when no string has the key */
-const struct service *
-keys_beside_strings(const struct node *n,
-                    uint32_t i); /* a service that has such keys in this cluster; NULL: there are not so many */
 struct key_args *key_args_new(const slice_t *argv, uint32_t argc); /* a copy; the caller's, free */
 /* Returns true if the reply to `a` is not for its client yet, because another service may have the key. */
 bool legacy_takes_reply(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp);

@@ -1,6 +1,6 @@
 /* Implements FLUSHALL and FLUSHDB. One CLEAR entry deletes all strings of a group. FLUSHDB of database 0 uses it too,
- * in groups that hold no keys of other databases. Otherwise FLUSHDB deletes keys in portions (cache_many.c). Other
- * services delete their own key types (struct key_type_ops in legacy/handlers/other_types.h). */
+ * in groups that hold no keys of other databases. Otherwise FLUSHDB deletes keys in portions (cache_many.c). Streams
+ * are deleted by streams_clear.c. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
@@ -89,9 +89,9 @@ static void clear(struct call *c, uint32_t database)
     } else {
         buf_put_u32(&x->shared, database_groups(c->n, SERVICE_CACHE, database).first);
     }
-    if (keys_beside_strings(c->n, 0) != NULL) {
+    if (has_streams_beside_strings(c->n)) {
         gather_expect(&x->g, 1);
-        STREAM_KEYS.clear(c->n, database, &x->g, OTHER_KEYS);
+        streams_clear(c->n, database, &x->g, OTHER_KEYS);
     }
     gather_go(c->n, &x->g);
 }

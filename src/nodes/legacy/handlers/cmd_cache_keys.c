@@ -1,4 +1,4 @@
-/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then what other services have (struct key_type_ops of legacy/handlers/other_types.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
+/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then streams (other_types.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
  * among them until it is flushed. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -16,6 +16,7 @@
 
 enum { SCAN_PAGE = 5000, SCAN_COUNT = 10, RANDOM_OTHERS = 100, OF_SHIFT = 40 /* in a cursor: whose keys come next. Their own cursors are below it */ };
 
+enum { OF_STRINGS, OF_STREAMS, OF_UNKNOWN_TYPE };
 enum keys_kind { KEYS_ALL, KEYS_SCAN, KEYS_COUNT, KEYS_RANDOM };
 
 /* One command's way through the groups. */
@@ -23,8 +24,7 @@ struct keys_walk {
     struct gather g;
     enum keys_kind kind;
     uint8_t db;
-    uint32_t of;                /* whose keys it is at: 0 strings, i + 1 keys_beside_strings(i) ... */
-    const struct key_type_ops *keys;    /* ... which are these; NULL: strings */
+    uint32_t of;                /* whose keys it is at: OF_STRINGS or OF_STREAMS */
     uint32_t left;              /* so many of those are still to come, this one too */
     uint32_t first, end;        /* groups that have those of the database; end: the one behind the last */
     uint32_t group, asked;
@@ -72,7 +72,10 @@ static bool take_keys(struct keys_walk *w, struct reader *r)
     w->cursor = reader_u64(r);
     uint32_t n = reader_u32(r);
     for (uint32_t i = 0; i < n && r->ok; i++) {
-        slice_t key = w->keys != NULL ? w->keys->decode_key(r) : reader_bytes(r);
+        slice_t key = reader_bytes(r);
+        if (w->of == OF_STREAMS) {
+            reader_u64(r); /* its topic */
+        }
         if (w->kind == KEYS_RANDOM && i != w->pick % n) {
             continue;
         }
@@ -87,26 +90,20 @@ static bool take_keys(struct keys_walk *w, struct reader *r)
 /* Strings, too. */
 static uint32_t services_with_keys(const struct node *n)
 {
-    uint32_t i = 0;
-    while (keys_beside_strings(n, i) != NULL) {
-        i++;
-    }
-    return i + 1;
+    return 1 + has_streams_beside_strings(n);
 }
 
 /* of: below services_with_keys. */
 static void walk_enter(struct node *n, struct keys_walk *w, uint32_t of)
 {
-    const struct service *s = of > 0 ? keys_beside_strings(n, of - 1) : NULL;
-    struct group_span span = database_groups(n, s != NULL ? s->id : SERVICE_CACHE, w->db);
+    struct group_span span = database_groups(n, of == OF_STREAMS ? SERVICE_QUEUE : SERVICE_CACHE, w->db);
     w->of = of;
-    w->keys = s != NULL ? &STREAM_KEYS : NULL;
     w->first = w->group = span.first;
     w->end = span.first + span.count;
     w->cursor = w->asked = 0;
     if (w->kind == KEYS_RANDOM) { /* the first from a random place on; of other keys one of the first in a random group */
         w->group = (uint32_t)prng_range(&n->prng, w->first, w->end - 1);
-        w->cursor = s != NULL ? 0 : prng_u64(&n->prng) & UINT32_MAX;
+        w->cursor = of == OF_STREAMS ? 0 : prng_u64(&n->prng) & UINT32_MAX;
     }
 }
 
@@ -143,14 +140,17 @@ static bool take(struct node *n, struct keys_walk *w, struct reader *r)
 
 static uint32_t page(const struct keys_walk *w)
 {
-    return w->kind == KEYS_SCAN ? w->count : w->kind == KEYS_ALL ? SCAN_PAGE : w->keys != NULL ? RANDOM_OTHERS : 1;
+    return w->kind == KEYS_SCAN ? w->count : w->kind == KEYS_ALL ? SCAN_PAGE : w->of == OF_STREAMS ? RANDOM_OTHERS : 1;
 }
 
 static void walk_ask(struct node *n, struct keys_walk *w)
 {
     struct request *r = gather_ask(n, &w->g, w->group, 0);
-    if (w->keys != NULL) {
-        w->kind == KEYS_COUNT ? w->keys->encode_count_query(&r->payload, w->db) : w->keys->encode_page_query(&r->payload, w->db, w->cursor, page(w));
+    if (w->of == OF_STREAMS) {
+        struct queue_query count = {.kind = QQ_KEY_COUNT, .partition = w->db};
+        struct queue_query list = {.kind = QQ_KEYS, .first = {w->cursor, 0}, .count = page(w), .partition = w->db};
+        buf_put_u8(&r->payload, SERVICE_QUEUE);
+        queue_query_encode(&r->payload, w->kind == KEYS_COUNT ? &count : &list);
         request_submit(n, r);
         return;
     }
@@ -181,7 +181,7 @@ static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t
     struct keys_walk *w = (struct keys_walk *)g;
     struct reader r = reader_of(slice_of(result.ptr + 1, result.len - 1));
     /* Streams become keys during an upgrade, so this walk could miss them or count them twice. The engine starts over. */
-    if (cluster_uses_engine(n) || result.ptr[0] != (w->keys != NULL ? QUEUE_DONE : CACHE_REPLY_DONE)) {
+    if (cluster_uses_engine(n) || result.ptr[0] != (w->of == OF_STREAMS ? QUEUE_DONE : CACHE_REPLY_DONE)) {
         struct parked_call *call = w->call;
         w->call = NULL;
         gather_leave(g);
@@ -248,17 +248,6 @@ static bool scan_cursor(slice_t s, uint64_t *out)
     return s.len > 0;
 }
 
-/* As keys_walk.of; services_with_keys: nobody has such keys. */
-static uint32_t service_of_type(const struct node *n, slice_t type)
-{
-    const struct service *s;
-    uint32_t of = slice_ieq(type, "string") ? 0 : 1;
-    while (of > 0 && (s = keys_beside_strings(n, of - 1)) != NULL && !slice_ieq(type, STREAM_KEYS.type)) {
-        of++;
-    }
-    return of;
-}
-
 static void handle_scan(struct call *c)
 {
     uint64_t cursor, count = SCAN_COUNT;
@@ -285,7 +274,8 @@ static void handle_scan(struct call *c)
                 return;
             }
         } else if (has && slice_ieq(c->argv[i], "TYPE")) {
-            of = service_of_type(c->n, c->argv[i + 1]);
+            slice_t type = c->argv[i + 1];
+            of = slice_ieq(type, "string") ? OF_STRINGS : slice_ieq(type, "stream") ? OF_STREAMS : OF_UNKNOWN_TYPE;
             by_type = true;
         } else {
             call_error(c, "ERR", "syntax error");

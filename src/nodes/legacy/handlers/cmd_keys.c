@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
+#include "nodes/legacy/handlers/other_types.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 
@@ -112,7 +113,7 @@ static void two_keys(struct call *c, enum cache_multi multi, slice_t to, request
     r->done = done;
     cache_put_op(&r->payload, c->argv[1], SLICE_NONE);
     cache_put_op(&r->payload, to, SLICE_NONE);
-    if (c->transaction == NULL && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL) {
+    if (c->transaction == NULL && c->conn->kind == DOOR_RESP && has_streams_beside_strings(c->n)) {
         key_ask_after(c, r, to);
         return;
     }

@@ -1,5 +1,5 @@
 /* Handles generic key commands (DEL, EXISTS, TYPE and so on) when no string has the name, by passing them to the
- * services that own other key types (struct key_type_ops in legacy/handlers/other_types.h).
+ * queue, which may have a stream of that name (other_types.h).
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
 #include "nodes/keyspace/routing/route_command.h"
@@ -36,7 +36,7 @@ struct key_ask {
     uint32_t part;
     struct key_args *args;   /* owned */
     struct buf absent;       /* what is answered when nobody has the key */
-    uint32_t asked;          /* services that do not have it */
+    bool is_no_stream;       /* the queue has been asked, and does not have it */
     request_done_fn strings; /* RENAME and its like: how the strings' answer is answered */
 };
 
@@ -59,11 +59,10 @@ struct key_args *key_args_new(const slice_t *argv, uint32_t argc)
     return w;
 }
 
-const struct service *keys_beside_strings(const struct node *n, uint32_t i)
+bool has_streams_beside_strings(const struct node *n)
 {
-    const struct service *queue = service_by_id(SERVICE_QUEUE);
-    bool has_streams = n->cluster_version >= STREAM_KEYS.min_version && layout_service_bit(queue) & n->layout.all;
-    return i == 0 && has_streams && !cluster_uses_engine(n) ? queue : NULL;
+    return n->cluster_version >= FEATURE_STREAM_KEYS &&
+           layout_service_bit(service_by_id(SERVICE_QUEUE)) & n->layout.all && !cluster_uses_engine(n);
 }
 
 static bool key_is_absent(slice_t reply)
@@ -122,15 +121,6 @@ static void answer_absent(struct node *n, struct key_ask *take_k)
 }
 
 /* --- whose it is */
-
-static const struct key_command *command_of(slice_t name)
-{
-    const struct key_command *c = STREAM_KEYS.commands;
-    while (c->name != NULL && !slice_ieq(name, c->name)) {
-        c++;
-    }
-    return c->name != NULL ? c : NULL;
-}
 
 /* Returns true if the stream's group cannot decide the command by itself, because of its destination. */
 static bool needs_other_group(const struct node *n, const struct key_ask *k)
@@ -203,12 +193,9 @@ static void pass_to_engine(struct node *n, struct key_ask *take_k)
 
 static void ask_next(struct node *n, struct key_ask *k)
 {
-    const struct service *s = keys_beside_strings(n, k->asked);
-    while (s != NULL && (k->call.command = command_of(k->call.argv[0])) == NULL) {
-        s = keys_beside_strings(n, ++k->asked);
-    }
-    if (s != NULL) {
-        STREAM_KEYS.find(n, &k->call);
+    k->call.command = stream_key_command(k->call.argv[0]);
+    if (k->call.command != NULL && !k->is_no_stream && has_streams_beside_strings(n)) {
+        stream_key_find(n, &k->call);
     } else if (cluster_uses_engine(n) && engine_find_command(n, k->call.argv[0]) != NULL) {
         pass_to_engine(n, k);
     } else {
@@ -255,7 +242,7 @@ static void answered(struct node *n, struct key_call *call, slice_t reply)
 {
     struct key_ask *k = CONTAINER_OF(call, struct key_ask, call);
     if (reply.len == 0) {
-        k->asked++;
+        k->is_no_stream = true;
         ask_next(n, k);
     } else if (is(k, "RENAME") && reply.ptr[0] != '-') { /* a string of the new name would hide it */
         delete_string(n, k->call.argv[2], k);
@@ -302,8 +289,7 @@ static void ask_for_string(struct node *n, struct key_ask *k, slice_t key)
 
 static bool changes(const struct node *n, const struct key_ask *k)
 {
-    const struct service *s = keys_beside_strings(n, 0);
-    const struct key_command *c = s != NULL ? command_of(k->call.argv[0]) : NULL;
+    const struct key_command *c = has_streams_beside_strings(n) ? stream_key_command(k->call.argv[0]) : NULL;
     return c != NULL && c->writes;
 }
 

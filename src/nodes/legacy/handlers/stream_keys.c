@@ -1,5 +1,5 @@
-/* Implements the generic key commands, such as DEL, EXPIRE and RENAME, for streams (struct key_type_ops in
- * legacy/handlers/other_types.h; docs/internals/queue.md, "Streams without the engine").
+/* Implements the generic key commands, such as DEL, EXPIRE and RENAME, for streams (other_types.h;
+ * docs/internals/queue.md, "Streams without the engine").
  *
  * The group that has the stream's partition decides whether the stream exists. The topic directory is contacted only if
  * it does. */
@@ -12,14 +12,14 @@
 #include "nodes/legacy/replay/topics_keys.h"
 #include "utils/number.h"
 
-enum { /* of key_call.kept */
+enum { /* of key_call.priv */
        TOPIC,
        BYTES,
        INSTEAD, /* RENAMENX: a stream of the new name that is no key yet */
-       HOW,     /* IN_MS, IN_UNIX_TIME; ONLY_NEW */
 };
-enum { IN_MS = 1, IN_UNIX_TIME = 2 };
-enum { ONLY_NEW = 1 };
+
+/* The bits of key_command.variant. */
+enum { IN_MS = 1, IN_UNIX_TIME = 2, ONLY_NEW = 4 };
 
 static struct key_call *call_of(const struct request *r)
 {
@@ -156,35 +156,18 @@ static void expiry_known(struct node *n, struct request *r, struct reply a)
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
     uint8_t has = reader_u8(&in);
-    uint64_t left_ms = reader_u64(&in), unix_ms = reader_u64(&in), v = k->priv[HOW] & IN_UNIX_TIME ? unix_ms : left_ms;
+    uint64_t left_ms = reader_u64(&in), unix_ms = reader_u64(&in);
+    uint64_t v = k->command->variant & IN_UNIX_TIME ? unix_ms : left_ms;
     if (has == EXPIRY_NO_STREAM) {
         k->retry(n, k);
         return;
     }
-    answer_int(n, k, has == EXPIRY_NEVER ? -1 : (int64_t)(k->priv[HOW] & IN_MS ? v : (v + 500) / 1000));
-}
-
-static void ask_for_expiry(struct node *n, struct key_call *k, uint64_t how)
-{
-    k->priv[HOW] = how;
-    query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_EXPIRY, .topic = k->priv[TOPIC]}, expiry_known);
+    answer_int(n, k, has == EXPIRY_NEVER ? -1 : (int64_t)(k->command->variant & IN_MS ? v : (v + 500) / 1000));
 }
 
 static void ttl(struct node *n, struct key_call *k)
 {
-    ask_for_expiry(n, k, 0);
-}
-static void pttl(struct node *n, struct key_call *k)
-{
-    ask_for_expiry(n, k, IN_MS);
-}
-static void expiretime(struct node *n, struct key_call *k)
-{
-    ask_for_expiry(n, k, IN_UNIX_TIME);
-}
-static void pexpiretime(struct node *n, struct key_call *k)
-{
-    ask_for_expiry(n, k, IN_UNIX_TIME | IN_MS);
+    query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_EXPIRY, .topic = k->priv[TOPIC]}, expiry_known);
 }
 
 static void expire_done(struct node *n, struct request *r, struct reply a)
@@ -235,9 +218,10 @@ static bool expire_flags(const struct key_call *k, uint8_t *flags)
     return ok;
 }
 
-static void expire_by(struct node *n, struct key_call *k, uint64_t how)
+static void expire(struct node *n, struct key_call *k)
 {
     struct topic_expire e = {.topic = k->priv[TOPIC]};
+    uint8_t how = k->command->variant;
     int64_t v = 0;
     if (!number_parse(k->argv[2], &v) || !expire_flags(k, &e.flags)) {
         answer_int(n, k, 0);
@@ -249,23 +233,6 @@ static void expire_by(struct node *n, struct key_call *k, uint64_t how)
     submit_expire(n, k, &e);
 }
 
-static void expire(struct node *n, struct key_call *k)
-{
-    expire_by(n, k, 0);
-}
-static void pexpire(struct node *n, struct key_call *k)
-{
-    expire_by(n, k, IN_MS);
-}
-static void expireat(struct node *n, struct key_call *k)
-{
-    expire_by(n, k, IN_UNIX_TIME);
-}
-static void pexpireat(struct node *n, struct key_call *k)
-{
-    expire_by(n, k, IN_UNIX_TIME | IN_MS);
-}
-
 static void persist(struct node *n, struct key_call *k)
 {
     submit_expire(n, k, &(struct topic_expire){.topic = k->priv[TOPIC], .flags = EXPIRE_NEVER});
@@ -275,7 +242,7 @@ static void persist(struct node *n, struct key_call *k)
 
 static void answer_renamed(struct node *n, struct key_call *k)
 {
-    k->done(n, k, k->priv[HOW] == ONLY_NEW ? SLICE_LIT(":1\r\n") : SLICE_LIT("+OK\r\n"));
+    k->done(n, k, k->command->variant == ONLY_NEW ? SLICE_LIT(":1\r\n") : SLICE_LIT("+OK\r\n"));
 }
 
 static void opened(struct node *n, struct request *r, struct reply a)
@@ -295,7 +262,7 @@ static void refuse_rename(struct node *n, struct key_call *k, uint8_t code)
         k->retry(n, k);
         return;
     }
-    if (code == TOPIC_EXISTS && k->priv[HOW] == ONLY_NEW) {
+    if (code == TOPIC_EXISTS && k->command->variant == ONLY_NEW) {
         resp_int(&b, 0);
     } else if (code == TOPIC_EXISTS) {
         resp_error(&b, "ERR",
@@ -348,7 +315,7 @@ static void renamed(struct node *n, struct request *r, struct reply a)
 static void rename_it(struct node *n, struct key_call *k)
 {
     struct request *r = topics_request(n, TOPIC_OP_RENAME, renamed);
-    topic_put_rename(&r->payload, k->priv[TOPIC], k->argv[2], k->priv[HOW] == ONLY_NEW, k->priv[INSTEAD]);
+    topic_put_rename(&r->payload, k->priv[TOPIC], k->argv[2], k->command->variant == ONLY_NEW, k->priv[INSTEAD]);
     submit(n, r, k);
 }
 
@@ -371,7 +338,6 @@ static void new_name_known(struct node *n, struct request *r, struct reply a)
 
 static void renamenx(struct node *n, struct key_call *k)
 {
-    k->priv[HOW] = ONLY_NEW;
     if (k->new_is_string) {
         answer_int(n, k, 0);
     } else {
@@ -381,36 +347,32 @@ static void renamenx(struct node *n, struct key_call *k)
 
 static void copy(struct node *n, struct key_call *k)
 {
-    struct buf b = {0};
-    resp_error(
-        &b, "ERR",
-        "COPY supports only strings, and this key is a stream: read it with XRANGE and write its entries with XADD");
-    k->done(n, k, buf_slice(&b));
-    buf_fini(&b);
+    k->done(n, k,
+            SLICE_LIT("-ERR COPY supports only strings, and this key is a stream: read it with XRANGE and write its "
+                      "entries with XADD\r\n"));
 }
 
 /* --- which they are, and where */
 
 static const struct key_command COMMANDS[] = {
-    {"EXISTS", false, exists},
-    {"TYPE", false, type},
-    {"OBJECT", false, object},
-    {"MEMORY", false, memory},
-    {"DEL", true, del},
-    {"TTL", false, ttl},
-    {"PTTL", false, pttl},
-    {"EXPIRETIME", false, expiretime},
-    {"PEXPIRETIME", false, pexpiretime},
-    {"EXPIRE", true, expire},
-    {"PEXPIRE", true, pexpire},
-    {"EXPIREAT", true, expireat},
-    {"PEXPIREAT", true, pexpireat},
-    {"PERSIST", true, persist},
-    {"RENAME", false, rename_it},
-    {"RENAMENX", false, renamenx},
-    {"MOVE", false, renamenx},
-    {"COPY", false, copy},
-    {NULL, false, NULL},
+    {"EXISTS", false, exists, 0},
+    {"TYPE", false, type, 0},
+    {"OBJECT", false, object, 0},
+    {"MEMORY", false, memory, 0},
+    {"DEL", true, del, 0},
+    {"TTL", false, ttl, 0},
+    {"PTTL", false, ttl, IN_MS},
+    {"EXPIRETIME", false, ttl, IN_UNIX_TIME},
+    {"PEXPIRETIME", false, ttl, IN_UNIX_TIME | IN_MS},
+    {"EXPIRE", true, expire, 0},
+    {"PEXPIRE", true, expire, IN_MS},
+    {"EXPIREAT", true, expire, IN_UNIX_TIME},
+    {"PEXPIREAT", true, expire, IN_UNIX_TIME | IN_MS},
+    {"PERSIST", true, persist, 0},
+    {"RENAME", false, rename_it, 0},
+    {"RENAMENX", false, renamenx, ONLY_NEW},
+    {"MOVE", false, renamenx, ONLY_NEW},
+    {"COPY", false, copy, 0},
 };
 
 static void found(struct node *n, struct request *r, struct reply a)
@@ -434,36 +396,17 @@ static void found(struct node *n, struct request *r, struct reply a)
     }
 }
 
-static void find(struct node *n, struct key_call *k)
+void stream_key_find(struct node *n, struct key_call *k)
 {
     ask_for_key(n, k, k->key, found);
 }
 
-static void ask_page(struct buf *out, uint32_t database, uint64_t cursor, uint32_t count)
+const struct key_command *stream_key_command(slice_t name)
 {
-    buf_put_u8(out, SERVICE_QUEUE);
-    queue_query_encode(
-        out, &(struct queue_query){.kind = QQ_KEYS, .first = {cursor, 0}, .count = count, .partition = database});
+    for (size_t i = 0; i < sizeof COMMANDS / sizeof COMMANDS[0]; i++) {
+        if (slice_ieq(name, COMMANDS[i].name)) {
+            return &COMMANDS[i];
+        }
+    }
+    return NULL;
 }
-
-static void ask_count(struct buf *out, uint32_t database)
-{
-    buf_put_u8(out, SERVICE_QUEUE);
-    queue_query_encode(out, &(struct queue_query){.kind = QQ_KEY_COUNT, .partition = database});
-}
-
-static slice_t take_key(struct reader *r)
-{
-    slice_t name = reader_bytes(r);
-    reader_u64(r); /* its topic */
-    return name;
-}
-
-const struct key_type_ops STREAM_KEYS = {.type = "stream",
-                                         .min_version = FEATURE_STREAM_KEYS,
-                                         .commands = COMMANDS,
-                                         .find = find,
-                                         .encode_page_query = ask_page,
-                                         .encode_count_query = ask_count,
-                                         .decode_key = take_key,
-                                         .clear = streams_clear};

@@ -6,6 +6,7 @@
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/cache_txn.h"
+#include "nodes/legacy/handlers/other_types.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -156,7 +157,7 @@ void legacy_submit(struct call *c, const slice_t *argv, uint32_t argc, struct ca
     } else {
         note_read(c, &d->asks[(uint32_t)cookie]);
     }
-    bool any_key = c->cmd->flags & CMD_ANY_TYPE && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL;
+    bool any_key = c->cmd->flags & CMD_ANY_TYPE && c->conn->kind == DOOR_RESP && has_streams_beside_strings(c->n);
     if (any_key) {
         if (access == CACHE_READS) {
             conn_reads(c->conn, c->slot, at.hash);
