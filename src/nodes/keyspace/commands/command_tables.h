@@ -26,4 +26,8 @@ extern const struct command_table stream_write_rows, stream_read_rows, stream_gr
     &stream_write_rows, &stream_read_rows, &stream_groups_rows, &stream_claim_rows, &stream_info_rows,                 \
         &stream_delete_rows
 
+/* These append the replies of OBJECT HELP and MEMORY HELP. */
+void object_help(struct buf *reply);
+void memory_help(struct buf *reply);
+
 #endif

@@ -44,9 +44,6 @@ void key_asks_free(struct cache_doors *d);
 /* cmd_cache_expiretime.c: if `j` belongs to EXPIRETIME, its answer is final and the leader is not asked. */
 void cache_expiretime_is_known(struct cache_join *j);
 
-/* cmd_cache_look.c: answers <name> HELP: these lines and those about HELP. */
-void cache_help(struct call *c, const char *name, const char *const *lines, uint32_t n);
-
 /* script_pipeline.c: the call's script, to be sent with those of its connection that came right before it; the call is
  * put off if something else did. */
 void script_pipeline(struct call *c, uint32_t group, const struct cache_script *script);

@@ -43,8 +43,6 @@ void legacy_writes_close(struct node *n);
 bool legacy_writes_flush(
     struct node *n); /* Sends the batches whose time has come, and returns true if there were any. */
 uint64_t legacy_writes_deadline(const struct node *n);
-void cache_batch_submit(struct node *n, struct cache_batch *b);
-void cache_batch_free(struct node *n, struct cache_batch *b);
 
 /* cmd_cache_expiretime.c: appends the result of CACHE_QUERY_EXPIRETIME. */
 void legacy_answer_expiretime(struct node *n, struct node_group *g, uint64_t now, struct reader *r, struct buf *reply);

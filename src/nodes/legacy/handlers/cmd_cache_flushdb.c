@@ -28,7 +28,6 @@ static void clear_fini(struct gather *g)
 static void clear_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     struct clear *x = (struct clear *)g;
-    struct reader r = reader_of(result);
     (void)n;
     if (number == OTHER_KEYS) {
         if (result.len > 0 && result.ptr[0] == '-') {
@@ -36,8 +35,7 @@ static void clear_on_result(struct node *n, struct gather *g, uint32_t number, s
         }
         return;
     }
-    reader_u64(&r), reader_u32(&r);
-    slice_t reply = reader_bytes(&r);
+    slice_t reply = cache_atomic_answer(reply_result(result)).bytes;
     if (reply.len > 0 && reply.ptr[0] == ':') {
         buf_put_u32(&x->shared, number);
     }
@@ -96,31 +94,17 @@ static void clear(struct call *c, uint32_t database)
     gather_go(c->n, &x->g);
 }
 
-static bool options_ok(struct call *c)
+static void handle_flush(struct call *c)
 {
-    bool ok = c->argc == 1 || (c->argc == 2 && (slice_ieq(c->argv[1], "ASYNC") || slice_ieq(c->argv[1], "SYNC")));
-    if (!ok) {
+    if (c->argc == 1 || (c->argc == 2 && (slice_ieq(c->argv[1], "ASYNC") || slice_ieq(c->argv[1], "SYNC")))) {
+        clear(c, strcmp(c->cmd->name, "FLUSHALL") == 0 ? DATABASES : c->conn->db);
+    } else {
         call_error(c, "ERR", "syntax error");
-    }
-    return ok;
-}
-
-static void handle_cache_flushall(struct call *c)
-{
-    if (options_ok(c)) {
-        clear(c, DATABASES);
-    }
-}
-
-static void handle_cache_flushdb(struct call *c)
-{
-    if (options_ok(c)) {
-        clear(c, c->conn->db);
     }
 }
 
 const struct legacy_row cmd_cache_flushdb_rows[] = {
-    {"FLUSHALL", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushall},
-    {"FLUSHDB", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushdb},
+    {"FLUSHALL", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_flush},
+    {"FLUSHDB", -1, CMD_WRITE | CMD_REPLY_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_flush},
     {0},
 };

@@ -92,9 +92,7 @@ static bool says_no_key(slice_t reply)
 /* As RENAMENX, but that there is no such key is no error. */
 static void done_move(struct node *n, struct request *r, struct reply a)
 {
-    struct reader in = reader_of(a.bytes);
-    reader_u64(&in), reader_u32(&in);
-    if (a.kind == REPLY_RESULT && says_no_key(reader_bytes(&in))) {
+    if (a.kind == REPLY_RESULT && says_no_key(cache_atomic_answer(a).bytes)) {
         door_done(n, r, reply_from_resp(SLICE_LIT(":0\r\n")));
     } else {
         cache_done_atomic(n, r, a);

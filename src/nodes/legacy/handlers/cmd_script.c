@@ -3,6 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/engine/engine.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
@@ -97,8 +98,9 @@ static void run(struct call *c, slice_t text, const struct script_args *w, slice
     call_submit(c, r);
 }
 
-static void eval(struct call *c, const struct known_script *known, slice_t text, bool reads_only)
+static void eval(struct call *c, const struct known_script *known, slice_t text)
 {
+    bool reads_only = c->cmd->flags & CMD_READ;
     struct script_args w;
     struct buf denied = {0};
     if (!script_args_parse(c, &w)) {
@@ -153,29 +155,24 @@ static const struct stored_script *learn(struct call *c, slice_t text)
     return s;
 }
 
-static void eval_text(struct call *c, bool reads_only)
+static void handle_eval(struct call *c)
 {
     const struct stored_script *s = learn(c, c->argv[1]);
     if (!c->again) {
-        eval(c, s != NULL ? known_script_of(s->text) : NULL, c->argv[1], reads_only);
+        eval(c, s != NULL ? known_script_of(s->text) : NULL, c->argv[1]);
     }
 }
 
-static void eval_sha(struct call *c, bool reads_only)
+static void handle_evalsha(struct call *c)
 {
     const struct stored_script *s = local_script_find(c->n, c->argv[1]);
     const struct known_script *known = s != NULL ? known_script_of(s->text) : known_script_by_sha(c->argv[1]);
     if (s == NULL && known == NULL) {
         call_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
     } else {
-        eval(c, known, s != NULL ? s->text : SLICE_NONE, reads_only);
+        eval(c, known, s != NULL ? s->text : SLICE_NONE);
     }
 }
-
-static void handle_eval(struct call *c) { eval_text(c, false); }
-static void handle_eval_ro(struct call *c) { eval_text(c, true); }
-static void handle_evalsha(struct call *c) { eval_sha(c, false); }
-static void handle_evalsha_ro(struct call *c) { eval_sha(c, true); }
 
 static void script_exists(struct call *c)
 {
@@ -206,7 +203,7 @@ static void script_help(struct call *c)
         "LOAD <script>",
         "    Load a script into the scripts cache of this node without executing it.",
     };
-    cache_help(c, "SCRIPT", lines, sizeof lines / sizeof lines[0]);
+    command_help(c->reply, "SCRIPT", lines, sizeof lines / sizeof lines[0]);
 }
 
 static void handle_script(struct call *c)
@@ -233,9 +230,9 @@ static void handle_script(struct call *c)
 
 const struct legacy_row cmd_script_rows[] = {
     {"EVAL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_eval},
-    {"EVAL_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_eval_ro},
+    {"EVAL_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_eval},
     {"EVALSHA", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_evalsha},
-    {"EVALSHA_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_evalsha_ro},
+    {"EVALSHA_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_evalsha},
     {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script},
     {0},
 };

@@ -387,9 +387,7 @@ static void strings_answered(struct node *n, struct request *r, struct reply a)
 {
     struct key_ask *k = (struct key_ask *)(uintptr_t)r->arg;
     static const char no_key[] = "-ERR no such key";
-    struct reader in = reader_of(a.bytes);
-    reader_u64(&in), reader_u32(&in);
-    slice_t reply = a.kind == REPLY_RESULT ? reader_bytes(&in) : SLICE_NONE;
+    slice_t reply = a.kind == REPLY_RESULT ? cache_atomic_answer(a).bytes : SLICE_NONE;
     bool absent = is(k, "COPY") ? slice_eq(reply, SLICE_LIT(":0\r\n"))
                                 : reply.len >= sizeof no_key - 1 && memcmp(reply.ptr, no_key, sizeof no_key - 1) == 0;
     bool typed = !is(k, "COPY") && found_typed_key(reply);

@@ -43,9 +43,7 @@ void legacy_doors_free(struct cache_doors *d)
 /* A value in parts is never dirty in a line: with CACHE_WRITE_POLICY=back, too, its command is done in memory. */
 static void done_one(struct node *n, struct request *r, struct reply a)
 {
-    struct reader in = reader_of(a.bytes);
-    reader_u64(&in), reader_u32(&in);
-    slice_t resp = a.kind == REPLY_RESULT ? reader_bytes(&in) : a.bytes;
+    slice_t resp = cache_atomic_answer(a).bytes;
     metrics_request(&n->metrics, r->metric, r->operation, resp, n->now_ms - r->began_ms);
     cache_reply_to(n, r->conn, r->slot, resp);
 }

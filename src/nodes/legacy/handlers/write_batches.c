@@ -14,7 +14,7 @@
 
 enum { BATCH_BYTES_MAX = 512 * 1024, PREFETCH_COUNT = 32 };
 
-void cache_batch_free(struct node *n, struct cache_batch *b)
+static void cache_batch_free(struct node *n, struct cache_batch *b)
 {
     if (group_cache(&n->groups[b->group])->batch == b) {
         group_cache(&n->groups[b->group])->batch = NULL;
@@ -128,7 +128,7 @@ static void put_placeholder_op(struct buf *out)
     buf_fini(&op);
 }
 
-void cache_batch_submit(struct node *n, struct cache_batch *b)
+static void cache_batch_submit(struct node *n, struct cache_batch *b)
 {
     struct request *r = request_new(n, b->group, REQUEST_WRITE, false, batch_done);
     list_remove(&b->link);

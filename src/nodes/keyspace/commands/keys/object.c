@@ -37,7 +37,7 @@ static int64_t reference_count(const struct key *key)
     return is_integer && number >= 0 && number < SHARED_INTEGERS ? INT32_MAX : 1;
 }
 
-static void object_help(struct command_context *c)
+void object_help(struct buf *reply)
 {
     static const char *const LINES[] = {
         "ENCODING <key>",
@@ -53,7 +53,7 @@ static void object_help(struct command_context *c)
         "    Return the number of references of the value associated with the specified",
         "    <key>.",
     };
-    command_help(c->reply, "OBJECT", LINES, sizeof LINES / sizeof LINES[0]);
+    command_help(reply, "OBJECT", LINES, sizeof LINES / sizeof LINES[0]);
 }
 
 /* Returns false for the streams on queue nodes. No policy applies to them, and their frequency is 0. */
@@ -68,7 +68,7 @@ static void object_command(struct command_context *c)
     uint32_t frequency;
     int sub = c->subcommand;
     if (sub == OBJECT_HELP) {
-        object_help(c);
+        object_help(c->reply);
     } else if (!key_open_read(c, c->argv[2], KEY_ANY, &key)) {
         return;
     } else if (key.type == KEY_ABSENT) {
@@ -121,7 +121,7 @@ static void memory_usage(struct command_context *c)
     resp_int(c->reply, (int64_t)(bytes + key.name.len + (key.expire_ms != 0 ? EXPIRING_KEY_BYTES : KEY_BYTES)));
 }
 
-static void memory_command(struct command_context *c)
+void memory_help(struct buf *reply)
 {
     static const char *const LINES[] = {
         "DOCTOR",
@@ -132,6 +132,11 @@ static void memory_command(struct command_context *c)
         "    Return memory in bytes used by <key> and its value. Nested values are",
         "    sampled up to <count> times (default: 5, 0 means sample all).",
     };
+    command_help(reply, "MEMORY", LINES, sizeof LINES / sizeof LINES[0]);
+}
+
+static void memory_command(struct command_context *c)
+{
     if (c->subcommand == MEMORY_USAGE) {
         memory_usage(c);
     } else if (c->subcommand == MEMORY_DOCTOR) {
@@ -139,7 +144,7 @@ static void memory_command(struct command_context *c)
     } else if (c->subcommand == MEMORY_PURGE) {
         resp_simple(c->reply, "OK"); /* The allocator returns free memory by itself. */
     } else if (c->subcommand == MEMORY_HELP) {
-        command_help(c->reply, "MEMORY", LINES, sizeof LINES / sizeof LINES[0]);
+        memory_help(c->reply);
     } else {
         command_error(c, "ERR", "unknown subcommand '%.*s'. Try MEMORY HELP.", shown_length(c->argv[1]),
                       (const char *)c->argv[1].ptr);

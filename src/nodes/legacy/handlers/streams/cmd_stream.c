@@ -182,24 +182,16 @@ static void take_len(struct multi *m, uint32_t part, slice_t reply)
     m->sum = info_row(reply, &start, &end, &deleted, &last) ? end - start - deleted : 0;
 }
 
-static void end_sum(struct multi *m, struct buf *reply)
-{
-    resp_int(reply, (int64_t)m->sum);
-}
-
 static void handle_xlen(struct call *c)
 {
     if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_zero(c);
     if (t == NULL) {
-        if (c->missing) {
-            resp_int(c->reply, 0);
-        }
         return;
     }
-    struct multi *m = multi_new(c, t, take_len, end_sum);
+    struct multi *m = multi_new(c, t, take_len, multi_reply_sum);
     m->missing_ok = true;
     request_submit(c->n, multi_query(m, t->groups[0], 0, &(struct queue_query){.kind = QQ_INFO, .topic = t->id}));
     multi_begin(m);
@@ -237,14 +229,12 @@ static void take_range(struct multi *m, uint32_t part, slice_t reply)
     }
 }
 
-static void end_range(struct multi *m, struct buf *reply)
+static void handle_xrange(struct call *c)
 {
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
-}
-
-static void range(struct call *c, bool reverse)
-{
+    if (!stream_in_turn(c, STREAM_READS)) {
+        return;
+    }
+    bool reverse = strcmp(c->cmd->name, "XREVRANGE") == 0;
     struct stream_id first, last;
     int64_t count = UINT32_MAX;
     bool ok = arg_stream_bound(c, c->argv[reverse ? 3 : 2], true, &first) && arg_stream_bound(c, c->argv[reverse ? 2 : 3], false, &last);
@@ -266,7 +256,7 @@ static void range(struct call *c, bool reverse)
         resp_null(c->reply);
         return;
     }
-    struct multi *m = multi_new(c, t, take_range, end_range);
+    struct multi *m = multi_new(c, t, take_range, stream_reply_rows);
     m->missing_ok = true;
     m->want = count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
     m->stale = reverse;
@@ -274,22 +264,6 @@ static void range(struct call *c, bool reverse)
     memcpy(m->args, args, sizeof args);
     ask_range(m);
     multi_begin(m);
-}
-
-static void handle_xrange(struct call *c)
-{
-    if (!stream_in_turn(c, STREAM_READS)) {
-        return;
-    }
-    range(c, false);
-}
-
-static void handle_xrevrange(struct call *c)
-{
-    if (!stream_in_turn(c, STREAM_READS)) {
-        return;
-    }
-    range(c, true);
 }
 
 /* XDEL: ids to offsets, then one operation. */
@@ -326,11 +300,8 @@ static void handle_xdel(struct call *c)
     if (!stream_in_turn(c, STREAM_SETTLES)) {
         return;
     }
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_zero(c);
     if (t == NULL) {
-        if (c->missing) {
-            resp_int(c->reply, 0);
-        }
         return;
     }
     struct buf ids = {0};
@@ -343,7 +314,7 @@ static void handle_xdel(struct call *c)
         buf_put_u64(&ids, id.ms);
         buf_put_u64(&ids, id.seq);
     }
-    struct multi *m = multi_new(c, t, take_del, end_sum);
+    struct multi *m = multi_new(c, t, take_del, multi_reply_sum);
     m->missing_ok = true;
     struct queue_query q = {.kind = QQ_RESOLVE, .topic = t->id, .count = c->argc - 2, .ids = buf_slice(&ids)};
     request_submit(c->n, multi_query(m, t->groups[0], 0, &q));
@@ -401,14 +372,11 @@ static void handle_xtrim(struct call *c)
     if (!trim_options_fit(c, false, &o)) {
         return;
     }
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_zero(c);
     if (t == NULL) {
-        if (c->missing) {
-            resp_int(c->reply, 0);
-        }
         return;
     }
-    struct multi *m = multi_new(c, t, take_trim, end_sum);
+    struct multi *m = multi_new(c, t, take_trim, multi_reply_sum);
     m->missing_ok = true;
     m->args[0] = o.keep;
     m->args[1] = o.maxlen;
@@ -441,12 +409,6 @@ static void take_set_id(struct multi *m, uint32_t step, slice_t reply)
     } else if (step == 0) {
         submit_set_id(m);
     }
-}
-
-static void end_ok(struct multi *m, struct buf *reply)
-{
-    (void)m;
-    resp_simple(reply, "OK");
 }
 
 static bool set_id_options(struct call *c, struct stream_id id, uint64_t *added)
@@ -489,7 +451,7 @@ static void handle_xsetid(struct call *c)
         }
         return;
     }
-    struct multi *m = multi_new(c, t, take_set_id, end_ok);
+    struct multi *m = multi_new(c, t, take_set_id, stream_reply_ok);
     const uint64_t args[3] = {id.ms, id.seq, added};
     memcpy(m->args, args, sizeof args);
     if (added != UINT64_MAX) {
@@ -504,7 +466,7 @@ const struct legacy_row cmd_stream_rows[] = {
     {"XADD", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(PUBLISH), handle_xadd},
     {"XLEN", 2, CMD_READ | CMD_FAST | CMD_METRIC(QUEUE_READ), handle_xlen},
     {"XRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrange},
-    {"XREVRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrevrange},
+    {"XREVRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrange},
     {"XDEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xdel},
     {"XTRIM", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xtrim},
     {"XSETID", -3, CMD_WRITE | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xsetid},

@@ -6,12 +6,6 @@
 #include "nodes/legacy/handlers/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
-static void end_rows(struct multi *m, struct buf *reply)
-{
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
-}
-
 static void put_taken(struct multi *m, struct reader *r, uint32_t n, bool just_id)
 {
     struct delivery d;
@@ -223,7 +217,7 @@ static bool claim_options(struct call *c, uint32_t from, struct queue_take *o)
 
 static void claim(struct call *c, struct topic_ref *t, struct queue_take *o, slice_t ids)
 {
-    struct multi *m = multi_new(c, t, take_claim, end_rows);
+    struct multi *m = multi_new(c, t, take_claim, stream_reply_rows);
     keep_take(m, o);
     buf_append_slice(&m->name, ids);
     m->want = (uint32_t)(ids.len / 16);
@@ -242,12 +236,9 @@ static void handle_xclaim(struct call *c)
         return;
     }
     struct queue_take o = {.group = c->argv[2], .consumer = c->argv[3], .idle_ms = UINT64_MAX, .retries = UINT32_MAX};
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_no_group(c);
     int64_t idle;
     if (t == NULL) {
-        if (c->missing) {
-            call_no_group(c, c->argv[1], c->argv[2]);
-        }
         return;
     }
     if (!arg_stream_int(c, c->argv[4], "Invalid min-idle-time argument for XCLAIM", &idle) ||
@@ -403,11 +394,8 @@ static void handle_xautoclaim(struct call *c)
         return;
     }
     o.min_idle_ms = idle > 0 ? (uint64_t)idle : 0;
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_no_group(c);
     if (t == NULL) {
-        if (c->missing) {
-            call_no_group(c, c->argv[1], c->argv[2]);
-        }
         return;
     }
     struct multi *m = multi_new(c, t, take_autoclaim, end_autoclaim);

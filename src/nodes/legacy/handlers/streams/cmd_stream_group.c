@@ -6,11 +6,6 @@
 #include "nodes/legacy/handlers/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
-void call_no_group(struct call *c, slice_t key, slice_t group)
-{
-    call_error(c, "NOGROUP", "No such key '%.*s' or consumer group '%.*s'", shown_length(key), (const char *)key.ptr, shown_length(group), (const char *)group.ptr);
-}
-
 void fail_no_group(struct multi *m, slice_t group, const char *where)
 {
     struct buf b = {0};
@@ -57,17 +52,6 @@ void call_bad_syntax(struct call *c)
                (const char *)c->argv[1].ptr, c->cmd->name);
 }
 
-static void end_int(struct multi *m, struct buf *reply)
-{
-    resp_int(reply, (int64_t)m->sum);
-}
-
-static void end_ok(struct multi *m, struct buf *reply)
-{
-    (void)m;
-    resp_simple(reply, "OK");
-}
-
 /* XGROUP. The action is in args[0]; step 1: where an id is. */
 static void submit_group(struct multi *m, slice_t consumer, enum seek_to start, uint64_t offset)
 {
@@ -107,7 +91,7 @@ static void group_at(struct call *c, struct topic_ref *t, slice_t id, bool seek)
     if (!end && !arg_stream_id(c, id, 0, &from)) {
         return;
     }
-    struct multi *m = multi_new(c, t, take_group, end_ok);
+    struct multi *m = multi_new(c, t, take_group, stream_reply_ok);
     m->args[0] = GROUP_CREATE;
     m->args[1] = seek;
     buf_append_slice(&m->name, c->argv[3]);
@@ -168,7 +152,7 @@ static void xgroup_change(struct call *c, enum group_action action, slice_t cons
         }
         return;
     }
-    struct multi *m = multi_new(c, t, take_group, end_int);
+    struct multi *m = multi_new(c, t, take_group, multi_reply_sum);
     m->args[0] = action;
     buf_append_slice(&m->name, c->argv[3]);
     submit_group(m, consumer, SEEK_BEGIN, 0);
@@ -225,11 +209,8 @@ static void handle_xack(struct call *c)
     if (!stream_in_turn(c, STREAM_SETTLES)) {
         return;
     }
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_zero(c);
     if (t == NULL) {
-        if (c->missing) {
-            resp_int(c->reply, 0);
-        }
         return;
     }
     struct buf items = {0};
@@ -241,7 +222,7 @@ static void handle_xack(struct call *c)
         }
         queue_put_settle_item(&items, &it);
     }
-    struct multi *m = multi_new(c, t, take_ack, end_int);
+    struct multi *m = multi_new(c, t, take_ack, multi_reply_sum);
     m->missing_ok = true;
     struct request *r = multi_op(m, t->groups[0], QUEUE_OP_SETTLE, 0);
     queue_put_settle(&r->payload, t->id, c->argv[2], c->argc - 3);
@@ -338,8 +319,7 @@ static void end_history(struct multi *m, struct buf *reply)
     int proto = c != NULL ? c->proto : 3;
     put_streams_head(reply, proto, 1);
     put_streams_key(reply, proto, topic_name(m->topic));
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
+    stream_reply_rows(m, reply);
 }
 
 void legacy_read_history(struct call *c, struct topic_ref *t, const struct read_options *o, struct stream_id after)

@@ -1,6 +1,8 @@
 /* XINFO and XPENDING: what a stream, its consumer groups and their consumers are like, and what is pending, in Redis' fields. */
 #include "nodes/legacy/handlers/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "utils/alloc.h"
+#include "utils/slice_order.h"
 
 #include <stdlib.h>
 
@@ -28,16 +30,21 @@ struct named_row { slice_t name; uint64_t v[3]; };
 static int by_name(const void *a, const void *b)
 {
     const struct named_row *x = a, *y = b;
-    size_t len = x->name.len < y->name.len ? x->name.len : y->name.len;
-    int order = len > 0 ? memcmp(x->name.ptr, y->name.ptr, len) : 0;
-    return order != 0 ? order : x->name.len < y->name.len ? -1 : x->name.len > y->name.len;
+    return slice_compare(x->name, y->name);
 }
 
-static void sort_named_rows(struct named_row *rows, uint32_t n)
+/* Reads n rows of a QQ_CONSUMERS reply, and sorts them by name. The caller frees the result. */
+static struct named_row *read_consumers(struct reader *r, uint32_t n)
 {
-    if (n > 1) {
-        qsort(rows, n, sizeof *rows, by_name);
+    struct named_row *rows = xcalloc(n, sizeof *rows);
+    for (uint32_t i = 0; i < n; i++) {
+        rows[i].name = reader_bytes(r);
+        for (size_t k = 0; k < 3; k++) {
+            rows[i].v[k] = reader_u64(r);
+        }
     }
+    qsort(rows, n, sizeof *rows, by_name);
+    return rows;
 }
 
 static void put_field(struct buf *b, const char *name, uint64_t v)
@@ -137,9 +144,8 @@ static void take_groups(struct multi *m, uint32_t step, slice_t reply)
     if (!get_info(&r, &row)) {
         return;
     }
-    struct named_row *names = calloc(row.groups + 1, sizeof *names);
-    uint64_t (*v)[16] = calloc(row.groups + 1, sizeof *v);
-    syn_assert(names != NULL && v != NULL);
+    struct named_row *names = xcalloc(row.groups + 1, sizeof *names);
+    uint64_t (*v)[16] = xcalloc(row.groups + 1, sizeof *v);
     for (uint32_t i = 0; i < row.groups; i++) {
         names[i] = (struct named_row){.name = reader_bytes(&r), .v = {i}};
         reader_bytes(&r);
@@ -147,18 +153,12 @@ static void take_groups(struct multi *m, uint32_t step, slice_t reply)
             v[i][k] = reader_u64(&r);
         }
     }
-    sort_named_rows(names, r.ok ? row.groups : 0);
+    qsort(names, r.ok ? row.groups : 0, sizeof *names, by_name);
     for (uint32_t i = 0; r.ok && i < row.groups; i++) {
         put_group(m, &row, names[i].name, v[names[i].v[0]]);
     }
     free(names);
     free(v);
-}
-
-static void end_rows(struct multi *m, struct buf *reply)
-{
-    resp_array(reply, m->rows);
-    buf_append_slice(reply, buf_slice(&m->out));
 }
 
 static void take_consumers(struct multi *m, uint32_t step, slice_t reply)
@@ -170,15 +170,7 @@ static void take_consumers(struct multi *m, uint32_t step, slice_t reply)
         return;
     }
     uint32_t n = reader_u32(&r);
-    struct named_row *rows = calloc(n + 1, sizeof *rows);
-    syn_assert(rows != NULL);
-    for (uint32_t i = 0; i < n; i++) {
-        rows[i].name = reader_bytes(&r);
-        for (size_t k = 0; k < 3; k++) {
-            rows[i].v[k] = reader_u64(&r);
-        }
-    }
-    sort_named_rows(rows, n);
+    struct named_row *rows = read_consumers(&r, n);
     for (uint32_t i = 0; i < n; i++) {
         resp_map(&m->out, 4);
         resp_bulk_str(&m->out, "name");
@@ -217,7 +209,7 @@ static void handle_xinfo(struct call *c)
         return;
     }
     static const struct { multi_part_fn part; multi_end_fn end; } ANSWERS[XINFO_COUNT] = {
-        [XINFO_STREAM] = {take_stream, end_stream}, [XINFO_GROUPS] = {take_groups, end_rows}, [XINFO_CONSUMERS] = {take_consumers, end_rows},
+        [XINFO_STREAM] = {take_stream, end_stream}, [XINFO_GROUPS] = {take_groups, stream_reply_rows}, [XINFO_CONSUMERS] = {take_consumers, stream_reply_rows},
     };
     const struct subcommand *sub = call_subcommand(c, XINFO, XINFO_COUNT);
     if (sub == NULL || (sub - XINFO == XINFO_STREAM && !stream_options(c))) {
@@ -244,14 +236,7 @@ static void handle_xinfo(struct call *c)
 /* XPENDING key group: how many, from where to where, per consumer. Step 0: a page of rows, 1: consumers with what they have. */
 static void take_pending_of_consumers(struct multi *m, struct reader *r, uint32_t n)
 {
-    struct named_row *rows = calloc(n + 1, sizeof *rows);
-    syn_assert(rows != NULL);
-    for (uint32_t i = 0; i < n; i++) {
-        rows[i].name = reader_bytes(r);
-        rows[i].v[0] = reader_u64(r);
-        reader_take(r, 16);
-    }
-    sort_named_rows(rows, n);
+    struct named_row *rows = read_consumers(r, n);
     for (uint32_t i = 0; i < n; i++) {
         if (rows[i].v[0] > 0) {
             resp_array(&m->out, 2);
@@ -305,8 +290,7 @@ static void end_summary(struct multi *m, struct buf *b)
     }
     put_stream_id(b, (struct stream_id){m->args[0], m->args[1]});
     put_stream_id(b, (struct stream_id){m->args[2], m->args[3]});
-    resp_array(b, m->rows);
-    buf_append_slice(b, buf_slice(&m->out));
+    stream_reply_rows(m, b);
 }
 
 /* XPENDING key group [IDLE ms] start end count [consumer]. A page at a time, until there are enough. */
@@ -370,14 +354,11 @@ static void handle_xpending(struct call *c)
     if (!summary && !pending_filter(c, &f, &count, &consumer)) {
         return;
     }
-    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    struct topic_ref *t = stream_or_no_group(c);
     if (t == NULL) {
-        if (c->missing) {
-            call_no_group(c, c->argv[1], c->argv[2]);
-        }
         return;
     }
-    struct multi *m = multi_new(c, t, summary ? take_summary : take_pending, summary ? end_summary : end_rows);
+    struct multi *m = multi_new(c, t, summary ? take_summary : take_pending, summary ? end_summary : stream_reply_rows);
     buf_append_slice(&m->name, c->argv[2]);
     buf_append_slice(&m->side, consumer);
     if (!summary) {

@@ -1,5 +1,36 @@
-/* Reads the replies of groups that several of the older stream handlers share. */
+/* Reads and writes the replies that several of the older stream handlers share. */
 #include "nodes/legacy/handlers/streams/streams.h"
+
+struct topic_ref *stream_or_zero(struct call *c)
+{
+    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    if (t == NULL && c->missing) {
+        resp_int(c->reply, 0);
+    }
+    return t;
+}
+
+struct topic_ref *stream_or_no_group(struct call *c)
+{
+    struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
+    if (t == NULL && c->missing) {
+        call_error(c, "NOGROUP", "No such key '%.*s' or consumer group '%.*s'", shown_length(c->argv[1]),
+                   (const char *)c->argv[1].ptr, shown_length(c->argv[2]), (const char *)c->argv[2].ptr);
+    }
+    return t;
+}
+
+void stream_reply_ok(struct multi *m, struct buf *reply)
+{
+    (void)m;
+    resp_simple(reply, "OK");
+}
+
+void stream_reply_rows(struct multi *m, struct buf *reply)
+{
+    resp_array(reply, m->rows);
+    buf_append_slice(reply, buf_slice(&m->out));
+}
 
 bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last)
 {

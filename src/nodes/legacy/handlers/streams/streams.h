@@ -15,6 +15,15 @@ bool arg_stream_id(struct call *c, slice_t s, uint64_t no_seq, struct stream_id 
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out);
 bool arg_stream_bound(struct call *c, slice_t s, bool start, struct stream_id *id);
 
+/* These find the stream argv[1] as call_stream() does. If it does not exist, the first replies with 0, and the second
+ * with NOGROUP for the group argv[2]. */
+struct topic_ref *stream_or_zero(struct call *c);
+struct topic_ref *stream_or_no_group(struct call *c);
+
+/* These end a command with OK, and with the array of the m->rows rows in m->out. */
+void stream_reply_ok(struct multi *m, struct buf *reply);
+void stream_reply_rows(struct multi *m, struct buf *reply);
+
 /* Reads the one partition's row of a QQ_INFO reply. Returns false if its group does not know the topic. */
 bool info_row(slice_t reply, uint64_t *start, uint64_t *end, uint64_t *deleted, struct stream_id *last);
 
@@ -41,7 +50,6 @@ void legacy_read_history(struct call *c, struct topic_ref *t, const struct read_
 void legacy_find_cursors(struct call *c, const struct read_options *o);
 
 /* These reply with NOGROUP. `where` follows the names. The last one takes the group's name from m->name. */
-void call_no_group(struct call *c, slice_t key, slice_t group);
 void fail_no_group(struct multi *m, slice_t group, const char *where);
 void fail_no_group_for_key(struct multi *m);
 
