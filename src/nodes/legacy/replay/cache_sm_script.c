@@ -279,13 +279,10 @@ static void run_mset(struct script_run *s, const slice_t *argv, uint32_t argc, s
 /* Unix time as the entry says it: the same for all replicas, and during all of the script. */
 static void run_time(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
-    char text[32];
     (void)argv, (void)argc;
     resp_array(reply, 2);
-    snprintf(text, sizeof text, "%" PRIu64, s->x->wall_ms / 1000);
-    resp_bulk_str(reply, text);
-    snprintf(text, sizeof text, "%" PRIu64, s->x->wall_ms % 1000 * 1000);
-    resp_bulk_str(reply, text);
+    resp_bulk_u64(reply, s->x->wall_ms / 1000);
+    resp_bulk_u64(reply, s->x->wall_ms % 1000 * 1000);
 }
 
 static void run_ping(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)

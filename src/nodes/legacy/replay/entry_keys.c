@@ -30,36 +30,24 @@ bool cache_write_keys(slice_t op, struct buf *keys)
     return r.ok;
 }
 
-static bool cache_shrinks(slice_t op)
+enum space_need legacy_write_space_needed(slice_t op)
 {
     struct reader r = reader_of(op);
     uint8_t kind = reader_u8(&r);
     if (kind != CACHE_ENTRY_BATCH) {
-        return kind == CACHE_ENTRY_CLEAR;
+        return kind == CACHE_ENTRY_CLEAR ? SPACE_FREES : SPACE_CONSUMES;
     }
     /* Skip the three fields that identify the request, and the wall time. */
     reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
     uint32_t n = reader_u32(&r);
-    bool all = n > 0;
-    for (uint32_t i = 0; i < n && all; i++) {
+    bool all_shrink = n > 0;
+    for (uint32_t i = 0; i < n && all_shrink; i++) {
         reader_bytes(&r);
-        all = r.ok && cache_op_shrinks(reader_bytes(&r));
+        slice_t command = reader_bytes(&r);
+        if (n == 1 && cache_op_reads(command) && reader_done(&r)) {
+            return SPACE_NONE; /* Under PBFT, a batch may exist only to order reads. */
+        }
+        all_shrink = r.ok && cache_op_shrinks(command);
     }
-    return all;
-}
-
-/* Under PBFT, a batch may exist only to order reads. */
-static bool cache_only_reads(slice_t op)
-{
-    struct reader r = reader_of(op);
-    uint8_t kind = reader_u8(&r);
-    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
-    uint32_t n = reader_u32(&r);
-    reader_bytes(&r);
-    return kind == CACHE_ENTRY_BATCH && n == 1 && cache_op_reads(reader_bytes(&r)) && reader_done(&r);
-}
-
-enum space_need legacy_write_space_needed(slice_t op)
-{
-    return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
+    return all_shrink ? SPACE_FREES : SPACE_CONSUMES;
 }

@@ -50,7 +50,7 @@ bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *r
         if (!command->read_only) {
             settled_raise_barrier(arg, q->applying->index);
         }
-        command->run(q->n, arg, q->applying, c, reply);
+        command->run(&(struct script_site){q->n, arg, q->applying}, c, reply);
     }
     return true;
 }

@@ -21,8 +21,7 @@ static bool bad(struct buf *reply, const char *text)
 }
 
 /* argv[1]; *name as it is stored. */
-static bool resource(struct node *n, const struct node_group *g, const struct script_host_call *c, slice_t *name,
-                     struct buf *reply)
+static bool resource(const struct script_site *site, const struct script_host_call *c, slice_t *name, struct buf *reply)
 {
     *name = c->argv[1];
     if (!c->resolve_key(c->arg, name, reply)) {
@@ -31,7 +30,7 @@ static bool resource(struct node *n, const struct node_group *g, const struct sc
     if (name->len == 0) {
         return bad(reply, "the resource must not be empty");
     }
-    if (lock_home(n, *name) != g->id) {
+    if (lock_home(site->n, *name) != site->g->id) {
         /* A script can store this text, so it must be the same in every release and cannot use CROSSGROUP_HINT. */
         resp_error(reply, "CROSSGROUP",
                    "the lock '%.*s' lives in another group than the keys of this script. "
@@ -43,56 +42,55 @@ static bool resource(struct node *n, const struct node_group *g, const struct sc
     return true;
 }
 
-static void run(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
-                bool query, slice_t op, struct buf *reply)
+static void run(const struct script_site *site, const struct script_host_call *c, bool query, slice_t op,
+                struct buf *reply)
 {
     struct buf all = {0}, answers = {0};
     const struct door_slot slot = {.db = (uint8_t)c->database, .reply_names = "resource"};
     lock_txn_add(&all, query, op);
-    lock_sm_apply_steps(lock_machine(g), e->index, e->term, e->time_ms, buf_slice(&all), locks_out(n), &answers);
-    lock_sm_end_txn(lock_machine(g));
+    lock_sm_apply_steps(lock_machine(site->g), site->e->index, site->e->term, site->e->time_ms, buf_slice(&all),
+                        locks_out(site->n), &answers);
+    lock_sm_end_txn(lock_machine(site->g));
     struct reader r = reader_of(buf_slice(&answers));
     slice_t said = reader_bytes(&r);
-    buf_append_slice(reply, c->database != 0 ? reply_strip_db_prefix(n, &slot, said) : said);
+    buf_append_slice(reply, c->database != 0 ? reply_strip_db_prefix(site->n, &slot, said) : said);
     buf_fini(&all);
     buf_fini(&answers);
 }
 
-static void run_op(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
-                   const struct lock_op *op, struct buf *reply)
+static void run_op(const struct script_site *site, const struct script_host_call *c, const struct lock_op *op,
+                   struct buf *reply)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
-    run(n, g, e, c, false, buf_slice(&b), reply);
+    run(site, c, false, buf_slice(&b), reply);
     buf_fini(&b);
 }
 
-static void run_query(struct node *n, struct node_group *g, const struct applied_op *e,
-                      const struct script_host_call *c, const struct lock_query *q, struct buf *reply)
+static void run_query(const struct script_site *site, const struct script_host_call *c, const struct lock_query *q,
+                      struct buf *reply)
 {
     struct buf b = {0};
     lock_query_encode(&b, q);
-    run(n, g, e, c, true, buf_slice(&b), reply);
+    run(site, c, true, buf_slice(&b), reply);
     buf_fini(&b);
 }
 
-static void call_check(struct node *n, struct node_group *g, const struct applied_op *e,
-                       const struct script_host_call *c, struct buf *reply)
+static void call_check(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_CHECK};
     if (!digits_u64(c->argv[2], &q.token)) {
         bad(reply, "the token must be a number");
-    } else if (resource(n, g, c, &q.resource, reply)) {
-        run_query(n, g, e, c, &q, reply);
+    } else if (resource(site, c, &q.resource, reply)) {
+        run_query(site, c, &q, reply);
     }
 }
 
-static void call_info(struct node *n, struct node_group *g, const struct applied_op *e,
-                      const struct script_host_call *c, struct buf *reply)
+static void call_info(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_INFO};
-    if (resource(n, g, c, &q.resource, reply)) {
-        run_query(n, g, e, c, &q, reply);
+    if (resource(site, c, &q.resource, reply)) {
+        run_query(site, c, &q, reply);
     }
 }
 
@@ -141,26 +139,25 @@ static bool mode_of(slice_t word, enum lock_mode *mode, struct buf *reply)
     return *mode == LOCK_SHARED || slice_ieq(word, "EXCLUSIVE") || bad(reply, "the mode must be SHARED or EXCLUSIVE");
 }
 
-static void call_acquire(struct node *n, struct node_group *g, const struct applied_op *e,
-                         const struct script_host_call *c, struct buf *reply)
+static void call_acquire(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     char owner[64];
     slice_t name;
     struct lock_op op = {.kind = LOCK_OP_ACQUIRE, .n = 1, .resources = &name};
     bool ok = mode_of(c->argv[2], &op.mode, reply);
     op.owner = slice_of((const uint8_t *)owner, (size_t)snprintf(owner, sizeof owner, "script:%llu/%u",
-                                                                 (unsigned long long)e->index, c->number));
+                                                                 (unsigned long long)site->e->index, c->number));
     for (uint32_t i = 3; i < c->argc && ok;) {
         ok = acquire_option(c, &i, &op, reply);
     }
-    if (ok && resource(n, g, c, &name, reply)) {
-        run_op(n, g, e, c, &op, reply);
+    if (ok && resource(site, c, &name, reply)) {
+        run_op(site, c, &op, reply);
     }
 }
 
 /* RELEASE and RENEW: the lock_id, then TTL perhaps. */
-static void change_held(struct node *n, struct node_group *g, const struct applied_op *e,
-                        const struct script_host_call *c, enum lock_op_kind kind, struct buf *reply)
+static void change_held(const struct script_site *site, const struct script_host_call *c, enum lock_op_kind kind,
+                        struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = kind, .n = 1, .resources = &name};
@@ -170,25 +167,22 @@ static void change_held(struct node *n, struct node_group *g, const struct appli
                  ? option_ms(c->argv[4], &op.ttl_ms, reply)
                  : bad(reply, "syntax error");
     }
-    if (ok && resource(n, g, c, &name, reply)) {
-        run_op(n, g, e, c, &op, reply);
+    if (ok && resource(site, c, &name, reply)) {
+        run_op(site, c, &op, reply);
     }
 }
 
-static void call_release(struct node *n, struct node_group *g, const struct applied_op *e,
-                         const struct script_host_call *c, struct buf *reply)
+static void call_release(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
-    change_held(n, g, e, c, LOCK_OP_RELEASE, reply);
+    change_held(site, c, LOCK_OP_RELEASE, reply);
 }
 
-static void call_renew(struct node *n, struct node_group *g, const struct applied_op *e,
-                       const struct script_host_call *c, struct buf *reply)
+static void call_renew(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
-    change_held(n, g, e, c, LOCK_OP_RENEW, reply);
+    change_held(site, c, LOCK_OP_RENEW, reply);
 }
 
-static void call_convert(struct node *n, struct node_group *g, const struct applied_op *e,
-                         const struct script_host_call *c, struct buf *reply)
+static void call_convert(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = LOCK_OP_CONVERT, .n = 1, .resources = &name};
@@ -196,8 +190,8 @@ static void call_convert(struct node *n, struct node_group *g, const struct appl
     ok = ok && mode_of(c->argv[3], &op.mode, reply) &&
          (c->argc == 4 ||
           bad(reply, "a script does not wait for a lock: LOCK.CONVERT resource lock_id <SHARED | EXCLUSIVE>"));
-    if (ok && resource(n, g, c, &name, reply)) {
-        run_op(n, g, e, c, &op, reply);
+    if (ok && resource(site, c, &name, reply)) {
+        run_op(site, c, &op, reply);
     }
 }
 

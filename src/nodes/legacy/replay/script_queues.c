@@ -54,14 +54,14 @@ static const struct topic *find_or_refuse(const struct node_group *g, const stru
     return t;
 }
 
-static void run(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *op, struct buf *answers)
+static void run(const struct script_site *site, struct buf *op, struct buf *answers)
 {
     struct buf all = {0};
-    struct applied_op part = *e;
+    struct applied_op part = *site->e;
     queue_txn_add(&all, buf_slice(op));
     part.id = SERVICE_QUEUE;
     part.op = buf_slice(&all);
-    queue_apply_txn(n, g, &part, answers);
+    queue_apply_txn(site->n, site->g, &part, answers);
     buf_fini(&all);
 }
 
@@ -116,10 +116,10 @@ static void put_refusal(enum publish_status st, struct buf *reply)
     }
 }
 
-static void publish(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
-                    const struct publish_item *it, bool stream, struct buf *reply)
+static void publish(const struct script_site *site, const struct script_host_call *c, const struct publish_item *it,
+                    bool stream, struct buf *reply)
 {
-    if (it->body.len > LIMIT_COMMAND_BYTES && g->cluster_version >= FEATURE_LONG_COMMANDS) {
+    if (it->body.len > LIMIT_COMMAND_BYTES && site->g->cluster_version >= FEATURE_LONG_COMMANDS) {
         put_refusal(PUBLISH_TOO_LARGE, reply);
         return;
     }
@@ -127,7 +127,7 @@ static void publish(struct node *n, struct node_group *g, const struct applied_o
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = c->wall_ms});
     queue_put_publish(&op, 1);
     queue_put_item(&op, it);
-    run(n, g, e, &op, &answers);
+    run(site, &op, &answers);
     syn_assert(answers.len > ANSWER_ITEM_AT);
     struct reader r = reader_of(slice_of(answers.ptr + ANSWER_ITEM_AT, answers.len - ANSWER_ITEM_AT));
     enum publish_status st = (enum publish_status)reader_u8(&r);
@@ -194,8 +194,7 @@ static uint32_t partition_of(struct node *n, const struct topic *t, const struct
     return queue_topic_part_here(t, e->index + c->number);
 }
 
-static void call_publish(struct node *n, struct node_group *g, const struct applied_op *e,
-                         const struct script_host_call *c, struct buf *reply)
+static void call_publish(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct publish_item it = {.trim_maxlen = UINT64_MAX};
     struct publish_args w = {0};
@@ -204,16 +203,16 @@ static void call_publish(struct node *n, struct node_group *g, const struct appl
     for (uint32_t i = 3; i < c->argc && ok;) {
         ok = publish_option(c, &i, &it, &w, reply);
     }
-    const struct topic *t = ok ? find_or_refuse(g, c, false, reply) : NULL;
+    const struct topic *t = ok ? find_or_refuse(site->g, c, false, reply) : NULL;
     if (t != NULL) {
         uint64_t h = w.has_key ? hash_bytes(0x6b6579, w.key) : 0; /* as in cmd_queue.c */
         it.key_hash = w.has_key ? (uint32_t)(h ^ h >> 32) | 1u : 0;
         it.topic = queue_topic_id(t);
-        it.partition = partition_of(n, t, e, c, &it, &w);
+        it.partition = partition_of(site->n, t, site->e, c, &it, &w);
         message_put(&body, c->wall_ms, w.has_key ? &w.key : NULL, (uint32_t)(w.headers.len / (2 * sizeof(slice_t))),
                     (const slice_t *)(const void *)w.headers.ptr, c->argv[2]);
         it.body = buf_slice(&body);
-        publish(n, g, e, c, &it, false, reply);
+        publish(site, c, &it, false, reply);
     }
     buf_fini(&w.headers);
     buf_fini(&body);
@@ -246,8 +245,7 @@ static bool add_words(const struct script_host_call *c, uint32_t *i, struct publ
     return part || it->id.ms != 0 || it->id.seq != 0 || bad(reply, "The ID specified in XADD must be greater than 0-0");
 }
 
-static void call_xadd(struct node *n, struct node_group *g, const struct applied_op *e,
-                      const struct script_host_call *c, struct buf *reply)
+static void call_xadd(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct publish_item it = {.flags = MESSAGE_FIELDS, .trim_maxlen = UINT64_MAX};
     struct buf body = {0};
@@ -258,9 +256,9 @@ static void call_xadd(struct node *n, struct node_group *g, const struct applied
     }
     const struct topic *t = NULL;
     if (ok && no_make) {
-        ok = find(g, c, true, &t, reply);
+        ok = find(site->g, c, true, &t, reply);
     } else if (ok) {
-        t = find_or_refuse(g, c, true, reply);
+        t = find_or_refuse(site->g, c, true, reply);
     }
     if (t != NULL) {
         buf_put_u32(&body, c->argc - i);
@@ -269,7 +267,7 @@ static void call_xadd(struct node *n, struct node_group *g, const struct applied
         }
         it.topic = queue_topic_id(t);
         it.body = buf_slice(&body);
-        publish(n, g, e, c, &it, true, reply);
+        publish(site, c, &it, true, reply);
     } else if (ok && no_make) {
         resp_null(reply);
     }
@@ -279,16 +277,15 @@ static void call_xadd(struct node *n, struct node_group *g, const struct applied
 /* --- settling */
 
 /* How many of them were open. */
-static uint32_t settle(struct node *n, struct node_group *g, const struct applied_op *e,
-                       const struct script_host_call *c, const struct topic *t, slice_t group, uint32_t count,
-                       const struct buf *items)
+static uint32_t settle(const struct script_site *site, const struct script_host_call *c, const struct topic *t,
+                       slice_t group, uint32_t count, const struct buf *items)
 {
     struct buf op = {0}, answers = {0};
     uint32_t done = 0;
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_SETTLE, .wall_ms = c->wall_ms});
     queue_put_settle(&op, queue_topic_id(t), group, count);
     buf_append_slice(&op, buf_slice(items));
-    run(n, g, e, &op, &answers);
+    run(site, &op, &answers);
     for (size_t at = ANSWER_ITEM_AT; at < answers.len; at++) {
         done += answers.ptr[at] == SETTLE_OK;
     }
@@ -298,12 +295,12 @@ static uint32_t settle(struct node *n, struct node_group *g, const struct applie
 }
 
 /* argv: name, topic, GROUP, group, receipts up to `to`, of which each is settled like this one. */
-static void settle_receipts(struct node *n, struct node_group *g, const struct applied_op *e,
-                            const struct script_host_call *c, uint32_t to, struct settle_item it, struct buf *reply)
+static void settle_receipts(const struct script_site *site, const struct script_host_call *c, uint32_t to,
+                            struct settle_item it, struct buf *reply)
 {
     struct buf items = {0};
     bool ok = slice_ieq(c->argv[2], "GROUP") || bad(reply, "syntax error: GROUP name must follow the topic");
-    const struct topic *t = ok ? find_or_refuse(g, c, false, reply) : NULL;
+    const struct topic *t = ok ? find_or_refuse(site->g, c, false, reply) : NULL;
     for (uint32_t i = 4; i < to && t != NULL; i++) {
         if (!get_receipt(c->argv[i], &it.receipt)) {
             bad(reply, "this is no receipt, as QUEUE.CONSUME gives them");
@@ -312,7 +309,7 @@ static void settle_receipts(struct node *n, struct node_group *g, const struct a
         }
         queue_put_settle_item(&items, &it);
     }
-    uint32_t done = t != NULL ? settle(n, g, e, c, t, c->argv[3], to - 4, &items) : 0;
+    uint32_t done = t != NULL ? settle(site, c, t, c->argv[3], to - 4, &items) : 0;
     if (t != NULL && done == 0) {
         resp_error(reply, "STALERECEIPT",
                    "the delivery is over: it was acknowledged, timed out, or the message was given to another "
@@ -323,25 +320,22 @@ static void settle_receipts(struct node *n, struct node_group *g, const struct a
     buf_fini(&items);
 }
 
-static void call_ack(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
-                     struct buf *reply)
+static void call_ack(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
-    settle_receipts(n, g, e, c, c->argc, (struct settle_item){.kind = SETTLE_ACK}, reply);
+    settle_receipts(site, c, c->argc, (struct settle_item){.kind = SETTLE_ACK}, reply);
 }
 
-static void call_extend(struct node *n, struct node_group *g, const struct applied_op *e,
-                        const struct script_host_call *c, struct buf *reply)
+static void call_extend(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_EXTEND};
     if (c->argc != 6 || !digits_u64(c->argv[5], &it.delay_ms) || it.delay_ms > LIMIT_TTL_MS) {
         bad(reply, "syntax error: QUEUE.EXTEND topic GROUP group receipt milliseconds");
         return;
     }
-    settle_receipts(n, g, e, c, 5, it, reply);
+    settle_receipts(site, c, 5, it, reply);
 }
 
-static void call_nack(struct node *n, struct node_group *g, const struct applied_op *e,
-                      const struct script_host_call *c, struct buf *reply)
+static void call_nack(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_NACK, .mode = NACK_FAIL, .delay_ms = SETTLE_DELAY_DEFAULT};
     bool ok = true;
@@ -363,11 +357,10 @@ static void call_nack(struct node *n, struct node_group *g, const struct applied
                    "[REASON text]");
         return;
     }
-    settle_receipts(n, g, e, c, 5, it, reply);
+    settle_receipts(site, c, 5, it, reply);
 }
 
-static void call_xack(struct node *n, struct node_group *g, const struct applied_op *e,
-                      const struct script_host_call *c, struct buf *reply)
+static void call_xack(const struct script_site *site, const struct script_host_call *c, struct buf *reply)
 {
     struct buf items = {0};
     const struct topic *t = NULL;
@@ -377,8 +370,8 @@ static void call_xack(struct node *n, struct node_group *g, const struct applied
         ok = get_stream_id(c->argv[i], 0, &it.id) || bad(reply, INVALID_ID);
         queue_put_settle_item(&items, &it);
     }
-    if (ok && find(g, c, true, &t, reply)) {
-        resp_int(reply, t != NULL ? settle(n, g, e, c, t, c->argv[2], c->argc - 3, &items) : 0);
+    if (ok && find(site->g, c, true, &t, reply)) {
+        resp_int(reply, t != NULL ? settle(site, c, t, c->argv[2], c->argc - 3, &items) : 0);
     }
     buf_fini(&items);
 }

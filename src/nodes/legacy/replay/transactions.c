@@ -176,22 +176,15 @@ void legacy_transaction_apply(struct node *n, struct node_group *g, const struct
     }
     struct buf reply = {0};
     enum txn_verdict s = validate_all(g, e, &t, &reply);
-    /* The group does not know the transaction's session yet. No reply is remembered, because the same request will be
-     * resent once the session is registered, and must then be applied. */
-    if (s == TXN_UNREGISTERED) {
+    /* The group does not know the transaction's session yet, or its scripts must wait. No reply is remembered, because
+     * the same request will be resent, and must then be applied. */
+    if (s == TXN_UNREGISTERED || s == TXN_DEFERRED) {
         buf_fini(&reply);
         abort_all(n, g, e, &t);
         /* is_duplicate() has already recorded the requesting process in the deduplication table. Snapshots include that
          * table only if the digest is not 0, so the digest must change too. */
         m->digest = hash_u64(m->digest ^ e->index);
-        group_send_unregistered(n, g, t.req);
-        return;
-    }
-    if (s == TXN_DEFERRED) {
-        buf_fini(&reply);
-        abort_all(n, g, e, &t);
-        m->digest = hash_u64(m->digest ^ e->index);
-        group_send_deferred(n, g, e, t.req);
+        s == TXN_DEFERRED ? group_send_deferred(n, g, e, t.req) : group_send_unregistered(n, g, t.req);
         return;
     }
     bool refused = s == TXN_REFUSED;

@@ -27,10 +27,10 @@ void legacy_held_send(struct group_cache *q, struct cache_held *h)
     uint64_t epoch = epoch_for(q, h->req);
     buf_put_u64(&out, epoch);
     buf_put_u32(&out, count);
-    for (uint32_t i = 0; i < n_keys; i++) {
+    for (uint32_t i = 0; i < n_keys || i < count; i++) { /* FLUSHALL has a result, but no keys. */
         uint64_t seq = 0;
-        bool owned = q->home != NULL && home_owned(q->home, h->writer, reader_bytes(&keys), h->ticket, &seq) &&
-                     !h->repeated && epoch != 0;
+        bool owned = i < n_keys && q->home != NULL &&
+                     home_owned(q->home, h->writer, reader_bytes(&keys), h->ticket, &seq) && !h->repeated && epoch != 0;
         if (i < count) {
             buf_put_bytes(&out, reader_bytes(&r));
             buf_put_u64(&out, reader_u64(&r));
@@ -39,14 +39,6 @@ void legacy_held_send(struct group_cache *q, struct cache_held *h)
             buf_put_u8(&out, owned);
             buf_put_u64(&out, seq);
         }
-    }
-    for (uint32_t i = n_keys; i < count; i++) { /* FLUSHALL has no keys */
-        buf_put_bytes(&out, reader_bytes(&r));
-        buf_put_u64(&out, reader_u64(&r));
-        buf_put_u64(&out, reader_u64(&r));
-        buf_put_u8(&out, reader_u8(&r));
-        buf_put_u8(&out, 0);
-        buf_put_u64(&out, 0);
     }
     if (h->req.origin != 0) { /* else it is a part of a transaction, which is answered as one */
         settled_reply(n, cache_group_of(q), h->ticket, h->req, reply_result(buf_slice(&out)));
