@@ -10,7 +10,6 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/command_writes.h"
 
-
 #include "lua/scripts.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
@@ -198,39 +197,25 @@ static node_id_t take_proposed(struct group_cache *q, uint64_t index)
     return 0;
 }
 
-/* The transaction and the key of a FLUSH entry. */
-static slice_t flush_of(slice_t op, uint64_t *txn)
+/* Tells the home the version that a flush has stored. It is 0 for a duplicate, for which the home may also wait. */
+static void flush_done(struct group_cache *q, uint64_t index, slice_t op, uint64_t version)
 {
+    node_id_t node = take_proposed(q, index);
     struct reader r = reader_of(op);
     reader_u8(&r), reader_u64(&r);
-    *txn = reader_u64(&r);
+    uint64_t txn = reader_u64(&r);
     reader_u64(&r);
     slice_t key = reader_bytes(&r);
-    return r.ok ? key : SLICE_NONE;
+    if (r.ok && node != 0) {
+        home_flushed(q->home, node, key, txn, version);
+    }
 }
 
 static void flush_applied(struct group_cache *q, uint64_t index, slice_t op, const struct cache_result *res)
 {
     struct reader a = reader_of(slice_of(cache_here(q->n)->out.replies.ptr + res->reply_off, res->reply_len));
-    node_id_t node = take_proposed(q, index);
-    uint64_t txn;
-    slice_t key = flush_of(op, &txn);
     reader_u32(&a), reader_bytes(&a), reader_u64(&a);
-    uint64_t version = reader_u64(&a);
-    if (key.ptr != NULL && a.ok && node != 0) {
-        home_flushed(q->home, node, key, txn, version);
-    }
-}
-
-/* A flush that its owner does not wait for any more: it was sent twice. The home may wait for it. */
-static void flush_dropped(struct group_cache *q, uint64_t index, slice_t op)
-{
-    node_id_t node = take_proposed(q, index);
-    uint64_t txn;
-    slice_t key = flush_of(op, &txn);
-    if (key.ptr != NULL && node != 0) {
-        home_flushed(q->home, node, key, txn, 0);
-    }
+    flush_done(q, index, op, reader_u64(&a));
 }
 
 /* Lines count a time to live by themselves; who tracks a key, or listens, wants to hear of its end. */
@@ -294,7 +279,7 @@ static void write_dropped(struct node *n, struct group_cache *q, uint64_t index,
     home_clock(q->home, n->now_ms);
     right_applied(n, q, op);
     if (op.len > 0 && op.ptr[0] == CACHE_ENTRY_FLUSH) {
-        flush_dropped(q, index, op);
+        flush_done(q, index, op, 0);
     } else if (cache_entry_is_legacy(op)) {
         legacy_write_dropped(q, op);
     }

@@ -29,7 +29,6 @@ bool cache_has_no_room(struct call *c)
 static void go_on(struct node *n, struct conn *c)
 {
     list_remove(&cache_conn(c)->no_room);
-    list_init(&cache_conn(c)->no_room);
     c->retry = false;
     conn_resume(n, c);
 }

@@ -55,6 +55,12 @@ struct cache_place call_place(const struct call *c)
     return c->placed ? (struct cache_place){c->place.group, c->place.hash} : cache_place(c->n, c->argv[1]);
 }
 
+void cache_put_request_head(const struct node *n, struct request *r, enum cache_entry_kind kind)
+{
+    buf_put_u8(&r->payload, SERVICE_CACHE);
+    cache_put_head(&r->payload, kind, request_id_of(n, r), request_low(n, r->group, false));
+}
+
 bool cache_key_ok(struct call *c, slice_t key)
 {
     if (!KEY_FITS(doors_limits(c->n), key)) {
@@ -82,12 +88,7 @@ static void asks_grow(struct cache_doors *d)
     for (uint32_t i = 0; i < d->cap_asks; i++) {
         all[i].life = d->asks[i].life;
     }
-    list_init(&d->waiting);
-    while (!list_empty(&order)) {
-        struct list *it = order.next;
-        list_remove(it);
-        list_push_back(&d->waiting, it);
-    }
+    list_replace(&order, &d->waiting);
     for (uint32_t i = cap; i-- > d->cap_asks;) { /* all former ones are in use */
         all[i].part = d->free_ask;
         d->free_ask = i;
@@ -462,8 +463,7 @@ struct cache_join *cache_join_new(struct call *c, enum cache_join_kind kind, uin
     j->conn = c->conn->id;
     j->n = n;
     bool keeps = kind != JOIN_SUM && kind != JOIN_OK;
-    j->replies = keeps ? calloc(n, sizeof *j->replies) : NULL;
-    syn_assert(!keeps || j->replies != NULL);
+    j->replies = keeps ? xcalloc(n, sizeof *j->replies) : NULL;
     gather_expect(&j->g, n - 1); /* it ends with its last part, nobody lets it go */
     return j;
 }

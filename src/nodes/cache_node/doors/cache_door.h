@@ -174,6 +174,8 @@ void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t inde
 struct cache_place cache_place(const struct node *n, slice_t key);
 struct cache_place call_place(const struct call *c);        /* of argv[1] */
 bool cache_key_ok(struct call *c, slice_t key);
+/* Begins the payload of a write: the service's ID, the kind of entry, and the fields that identify the request. */
+void cache_put_request_head(const struct node *n, struct request *r, enum cache_entry_kind kind);
 /* The command argv, of one key, on its line; the reply goes to the call, or to part `part` of join. */
 void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part);
 struct cache_join *cache_join_new(struct call *c, enum cache_join_kind kind, uint32_t n);

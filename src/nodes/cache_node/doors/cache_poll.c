@@ -157,8 +157,7 @@ static void unfill(struct call *c, slice_t key)
 {
     struct request *r = call_request(c, cache_group(c->n, key), REQUEST_WRITE, false);
     r->done = done_unfill;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_UNFILL, request_id_of(c->n, r), request_low(c->n, r->group, false));
+    cache_put_request_head(c->n, r, CACHE_ENTRY_UNFILL);
     buf_put_bytes(&r->payload, key);
     call_submit(c, r);
 }

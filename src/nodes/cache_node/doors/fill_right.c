@@ -81,16 +81,6 @@ static void set_due(struct node *n, struct right_wait *w, enum right_state s)
     wake_at(n, n->now_ms); /* L3 */
 }
 
-static struct request *entry_begin(struct node *n, enum cache_entry_kind kind, uint32_t group, request_done_fn done)
-{
-    struct request *r = request_new(n, group, REQUEST_WRITE, false, done);
-    r->metric = METRIC_REQUEST_WRITE;
-    r->operation = METRIC_OPERATION_CACHE_READ;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, kind, request_id_of(n, r), request_low(n, group, false));
-    return r;
-}
-
 static bool caller_is_there(struct node *n, const struct right_caller *l)
 {
     return conn_find(n, l->call.conn) != NULL;
@@ -245,7 +235,10 @@ static void round_ask(struct node *n, struct right_wait *w)
         round_begin(n, w);
         return;
     }
-    struct request *r = entry_begin(n, CACHE_ENTRY_LEASE, w->group, done_right);
+    struct request *r = request_new(n, w->group, REQUEST_WRITE, false, done_right);
+    r->metric = METRIC_REQUEST_WRITE;
+    r->operation = METRIC_OPERATION_CACHE_READ;
+    cache_put_request_head(n, r, CACHE_ENTRY_LEASE);
     r->arg = (uint64_t)(uintptr_t)w;
     cache_put_lease(&r->payload, right_key(w), fill_ms, stale_ms);
     w->state = RIGHT_ASKING;

@@ -125,8 +125,7 @@ static void part_done(struct node *n, struct request *r, struct reply a)
 static void put_part(struct node *n, struct request *r, const struct large_upload *l, slice_t bytes)
 {
     buf_reserve(&r->payload, bytes.len + 64);
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_PART, request_id_of(n, r), request_low(n, r->group, false));
+    cache_put_request_head(n, r, CACHE_ENTRY_PART);
     cache_put_part(&r->payload, l->value.number, l->received - bytes.len, bytes);
 }
 

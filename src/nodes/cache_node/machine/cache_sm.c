@@ -200,7 +200,7 @@ static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const s
         sm_exchange_references(m, c, item);
     }
     if (m->fills.n > 0 && version == m->index) {
-        sm_fill_end(m, key); /* F2; a key that is due keeps its version, and whoever fills it */
+        cache_sm_end_fill(m, key); /* F2; a key that is due keeps its version, and whoever fills it */
     }
     if (c != NULL) {
         syn_assert(version >= c->version); /* MC8 */

@@ -244,7 +244,7 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_LEASE: lease_run(m, r); break;
     case CACHE_ENTRY_UNFILL:
         if (get_fence(r, &key)) {
-            sm_fill_end(m, key);
+            cache_sm_end_fill(m, key);
             answer(m, "+OK\r\n", 0, 0, false);
         }
         break;

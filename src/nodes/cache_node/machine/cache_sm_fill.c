@@ -132,7 +132,7 @@ static void fills_sweep(struct cache_sm *m)
     }
 }
 
-void sm_fill_end(struct cache_sm *m, slice_t key)
+void cache_sm_end_fill(struct cache_sm *m, slice_t key)
 {
     struct fill *f = fill_find(m, key);
     if (f != NULL) {

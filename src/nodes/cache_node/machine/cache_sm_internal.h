@@ -396,7 +396,6 @@ bool scripts_account_restore(struct cache_sm *m, struct reader *r);  /* false: t
 struct cache_lease_ask { slice_t key; uint64_t fill_ms, stale_ms; };
 bool get_lease(struct reader r, struct cache_lease_ask *a);
 void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct buf *out);
-void sm_fill_end(struct cache_sm *m, slice_t key);                  /* whoever has the right to fill it comes too late */
 void sm_stale_keep(struct cache_sm *m, const struct cell *c);       /* its value is about to go */
 void sm_stale_drop(struct cache_sm *m, slice_t key);                /* it has a value again */
 void sm_stale_step(struct cache_sm *m);                             /* those that are too old go */
@@ -413,7 +412,6 @@ bool sm_part_valid(struct reader r);
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r); /* false: there is no room */
 void sm_large_ref(struct cache_sm *m, slice_t value);             /* by one more key */
 void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s); /* by one that had it */
-void sm_large_refused(struct cache_sm *m, slice_t value);           /* the key that it came for does not take it */
 void sm_larges_clear(struct cache_sm *m);                           /* no key has any */
 uint64_t sm_larges_due_ms(const struct cache_sm *m);
 void sm_larges_due(struct cache_sm *m, uint64_t until_ms);

@@ -286,7 +286,7 @@ void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s)
     }
 }
 
-void sm_large_refused(struct cache_sm *m, slice_t value)
+void cache_sm_discard_large(struct cache_sm *m, slice_t value)
 {
     struct cache_large *l = cache_sm_find_large(m, value);
     if (l != NULL && l->where == UPLOADING) {

@@ -222,16 +222,6 @@ bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint6
                               : token < cache_sm_fence_floor(m, key, resource);
 }
 
-void cache_sm_end_fill(struct cache_sm *m, slice_t key)
-{
-    sm_fill_end(m, key);
-}
-
-void cache_sm_discard_large(struct cache_sm *m, slice_t reference)
-{
-    sm_large_refused(m, reference);
-}
-
 uint64_t cache_sm_secret(const struct cache_sm *m)
 {
     return m->order;

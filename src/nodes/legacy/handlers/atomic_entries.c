@@ -20,8 +20,7 @@ struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_mu
 {
     struct request *r = call_request(c, group, REQUEST_WRITE, false);
     r->done = cache_done_atomic;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(c->n, r), request_low(c->n, r->group, false));
+    cache_put_request_head(c->n, r, CACHE_ENTRY_ATOMIC);
     buf_put_u8(&r->payload, (uint8_t)multi);
     buf_put_u64(&r->payload, c->n->wall_ms);
     return r;
@@ -46,8 +45,7 @@ void legacy_submit_fill(struct call *c, enum cache_multi multi, uint64_t token, 
     }
     struct request *r = call_request(c, cache_group(c->n, c->argv[1]), REQUEST_WRITE, false);
     r->done = cache_done_atomic;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(c->n, r), request_low(c->n, r->group, false));
+    cache_put_request_head(c->n, r, CACHE_ENTRY_ATOMIC);
     put_fill(&r->payload, multi, c->n->wall_ms, c->argv[1], token, op);
     call_submit(c, r);
 }
@@ -57,8 +55,7 @@ void legacy_abandon_fill(struct node *n, slice_t key, uint64_t token)
     struct request *r = request_new(n, cache_group(n, key), REQUEST_WRITE, false, request_done_ignore);
     r->metric = METRIC_REQUEST_WRITE;
     r->operation = METRIC_OPERATION_CACHE_READ;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(n, r), request_low(n, r->group, false));
+    cache_put_request_head(n, r, CACHE_ENTRY_ATOMIC);
     put_fill(&r->payload, CACHE_MULTI_ABANDON, n->wall_ms, key, token, SLICE_NONE);
     request_submit(n, r);
 }

@@ -65,8 +65,7 @@ static void clear_group(struct node *n, struct clear *x, uint32_t group, bool on
 {
     struct request *r = request_new(n, group, REQUEST_WRITE, false, gather_done);
     gather_await(&x->g, r, group);
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_CLEAR, request_id_of(n, r), request_low(n, group, false));
+    cache_put_request_head(n, r, CACHE_ENTRY_CLEAR);
     if (only_database_0) {
         buf_put_u8(&r->payload, 0);
     }

@@ -121,8 +121,7 @@ static void reply_one(struct node *n, const struct request *r, uint32_t number, 
 static void send_request(struct node *n, struct request *r, slice_t ops)
 {
     struct conn *c = conn_find(n, r->conn);
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_ATOMIC, request_id_of(n, r), request_low(n, r->group, false));
+    cache_put_request_head(n, r, CACHE_ENTRY_ATOMIC);
     buf_append_slice(&r->payload, ops);
     if (c != NULL) {
         conn_slot(c, r->slot)->req = r->seq;

@@ -135,8 +135,7 @@ static void cache_batch_submit(struct node *n, struct cache_batch *b)
     list_push_back(&legacy_writes_of(n)->batches, &b->link);
     r->arg = (uint64_t)(uintptr_t)b;
     r->metric = METRIC_REQUEST_WRITE;
-    buf_put_u8(&r->payload, SERVICE_CACHE);
-    cache_put_head(&r->payload, CACHE_ENTRY_BATCH, request_id_of(n, r), request_low(n, b->group, false));
+    cache_put_request_head(n, r, CACHE_ENTRY_BATCH);
     buf_put_u64(&r->payload, n->wall_ms);
     buf_put_u32(&r->payload, b->n > 0 ? b->n : 1);
     buf_append_slice(&r->payload, buf_slice(&b->ops));

@@ -96,7 +96,7 @@ static bool lacks_parts(struct cache_sm *m, bool puts, slice_t value, struct buf
     if (puts && cache_sm_has_large(m, value)) {
         return false;
     }
-    sm_large_refused(m, value);
+    cache_sm_discard_large(m, value);
     if (puts) {
         out->len = start;
         resp_error(out, "BUSY", "parts of the value are not in memory any more: nothing was done, send it again");
@@ -141,7 +141,7 @@ static bool run_on(struct cache_sm *m, struct cell **at, const struct batch_op *
         return false;
     }
     if (cache_op_ends_fill(o->op)) {
-        sm_fill_end(m, o->key); /* F2: whether it found anything to do or not */
+        cache_sm_end_fill(m, o->key); /* F2: whether it found anything to do or not */
     }
     if (!changed_item(&m->change, &item)) {
         return false;

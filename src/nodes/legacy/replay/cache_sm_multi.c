@@ -225,7 +225,7 @@ static void sm_abandon_run(struct cache_sm *m, const struct batch_op *o, struct 
 {
     bool held = cache_sm_holds_fill(m, o->key, le64_get(o->op.ptr));
     if (held) {
-        sm_fill_end(m, o->key);
+        cache_sm_end_fill(m, o->key);
     }
     resp_int(out, held);
 }
