@@ -14,6 +14,7 @@
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/legacy/replay/cache_writes.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -222,8 +223,7 @@ static void flush_applied(struct group_cache *q, uint64_t index, slice_t op, con
 static void due_applied(struct node *n, struct group_cache *q, uint64_t index, const struct cache_result *res)
 {
     if (home_is_listened(q->home) && res->n_touched > 0) {
-        struct cache_held *h = calloc(1, sizeof *h);
-        syn_assert(h != NULL);
+        struct cache_held *h = xcalloc(1, sizeof *h);
         h->ticket = index;
         h->n_written = res->n_touched;
         for (uint32_t i = 0; i < res->n_touched; i++) {

@@ -5,6 +5,7 @@
  * one that waits, all wait, so that a client reads what it wrote before in its pipeline, and nothing of what it writes after. */
 #include "nodes/cache_node/coherence/cacher_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -12,12 +13,11 @@
 
 struct cacher *cacher_new(const struct cacher_options *o, const struct cacher_io *io)
 {
-    struct cacher *c = calloc(1, sizeof *c);
-    syn_assert(c != NULL && o->groups > 0 && o->groups <= UINT16_MAX + 1u);
+    struct cacher *c = xcalloc(1, sizeof *c);
+    syn_assert(o->groups > 0 && o->groups <= UINT16_MAX + 1u);
     c->o = *o;
     c->io = *io;
-    c->groups = calloc(o->groups, sizeof *c->groups);
-    syn_assert(c->groups != NULL);
+    c->groups = xcalloc(o->groups, sizeof *c->groups);
     for (uint32_t i = 0; i < o->groups; i++) {
         list_init(&c->groups[i].dirty);
         list_init(&c->groups[i].flushes);
@@ -194,8 +194,7 @@ static bool take_change(struct cacher *c, struct line *l)
 
 static void waiter_add(struct cacher *c, struct line *l, slice_t op, enum cache_access access, uint64_t cookie)
 {
-    struct waiter *w = malloc(sizeof *w + op.len);
-    syn_assert(w != NULL);
+    struct waiter *w = xmalloc(sizeof *w + op.len);
     w->cookie = cookie;
     w->op_len = (uint32_t)op.len;
     w->access = (uint8_t)access;

@@ -2,6 +2,7 @@
  *
  * A line in a transaction is pinned: it is no victim, and is never freed (S59). */
 #include "nodes/cache_node/coherence/cacher_internal.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -126,8 +127,7 @@ struct cache_item line_item(const struct cacher *c, const struct line *l)
 static struct line_more *more_of(struct line *l)
 {
     if (line_more(l) == NULL) {
-        struct line_more *x = calloc(1, sizeof *x);
-        syn_assert(x != NULL);
+        struct line_more *x = xcalloc(1, sizeof *x);
         x->line = l;
         line_put_aside(l, &x->aside);
     }

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/coherence/home_internal.h"
 
 #include "nodes/cache_node/machine/directory_cost.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -75,8 +76,7 @@ struct home_key *home_key_make(struct home *h, slice_t key)
     if (k != NULL) {
         return k;
     }
-    k = calloc(1, sizeof *k + key.len);
-    syn_assert(k != NULL);
+    k = xcalloc(1, sizeof *k + key.len);
     k->owner = k->flush_slot = NO_SLOT;
     k->key_len = (uint32_t)key.len;
     memcpy(k->key, key.ptr, key.len);
@@ -189,8 +189,7 @@ static void wait_here(struct home_key *k, uint8_t slot, uint8_t kind, uint64_t t
             return;
         }
     }
-    struct asking *a = malloc(sizeof *a);
-    syn_assert(a != NULL);
+    struct asking *a = xmalloc(sizeof *a);
     *a = (struct asking){.slot = slot, .kind = kind, .txn = txn};
     list_push_back(&k->asking, &a->link);
 }

@@ -4,14 +4,14 @@
  * Not responsible for the command, which its node keeps and asks again, nor for what is granted: home.c looks whether a key is reserved. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/mutant.h"
 
 #include <stdlib.h>
 
 static void reservation_begin(struct home *h, struct home_key *k, uint64_t index)
 {
-    k->reserved = malloc(sizeof *k->reserved);
-    syn_assert(k->reserved != NULL);
+    k->reserved = xmalloc(sizeof *k->reserved);
     *k->reserved = (struct reservation){.key = k, .until_ms = h->now_ms + HOME_RESERVE_MS, .index = index};
     list_push_back(&h->reserved, &k->reserved->link);
 }

@@ -4,6 +4,7 @@
  * Invariant: a ticket is released once, when no older copy of its keys can be read, and every listener whose lease lives has answered its notices. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -79,8 +80,7 @@ static struct ticket *ticket_of(struct home *h, uint64_t no, bool make)
     if (n != NULL || !make) {
         return n != NULL ? CONTAINER_OF(n, struct ticket, by_no) : NULL;
     }
-    struct ticket *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL);
+    struct ticket *t = xcalloc(1, sizeof *t);
     t->no = no;
     ticket_insert(h, t);
     map_insert(&h->tickets, &t->by_no, hash_u64(no));
@@ -91,8 +91,7 @@ static void ticket_over(struct home *h, uint64_t no);
 
 void ticket_waits(struct home *h, struct home_key *k, uint64_t ticket)
 {
-    struct ticket_ref *r = malloc(sizeof *r);
-    syn_assert(r != NULL);
+    struct ticket_ref *r = xmalloc(sizeof *r);
     r->ticket = ticket_of(h, ticket, true);
     r->ticket->keys++;
     list_push_back(&k->tickets, &r->in_key);
@@ -187,8 +186,7 @@ static void notice_send(struct home *h, struct notice *x)
 
 static void notice_add(struct home *h, struct ticket *t, uint64_t whom, node_id_t writer, uint64_t cause, bool all, slice_t key)
 {
-    struct notice *x = calloc(1, sizeof *x + key.len);
-    syn_assert(x != NULL);
+    struct notice *x = xcalloc(1, sizeof *x + key.len);
     x->ticket = t;
     x->seq = ++h->seq;
     x->waiting = whom;

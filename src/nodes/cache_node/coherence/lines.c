@@ -5,6 +5,7 @@
  * one of them at most has no lines. */
 #include "nodes/cache_node/coherence/lines_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/prefetch.h"
 
@@ -56,11 +57,9 @@ static void segment_add(struct lines *s)
 {
     uint32_t n = s->n_buckets / SEGMENT_BUCKETS;
     if ((n & (n - 1)) == 0) { /* room for a power of two of them */
-        s->segments = realloc(s->segments, (n ? (size_t)n * 2 : 1) * sizeof *s->segments);
-        syn_assert(s->segments != NULL);
+        s->segments = xreallocarray(s->segments, (n ? (size_t)n * 2 : 1), sizeof *s->segments);
     }
-    s->segments[n] = malloc(SEGMENT_BUCKETS * sizeof **s->segments);
-    syn_assert(s->segments[n] != NULL);
+    s->segments[n] = xmalloc(SEGMENT_BUCKETS * sizeof **s->segments);
 }
 
 void lines_init(struct lines *s, const struct lines_options *o)
@@ -204,8 +203,7 @@ static uint32_t chunk_number(struct lines *s)
     }
     uint32_t at = s->n_chunks;
     if ((at & (at - 1)) == 0) {
-        s->chunks = realloc(s->chunks, (at ? (size_t)at * 2 : 1) * sizeof *s->chunks);
-        syn_assert(s->chunks != NULL);
+        s->chunks = xreallocarray(s->chunks, (at ? (size_t)at * 2 : 1), sizeof *s->chunks);
     }
     syn_assert(at < UINT32_MAX / CHUNK_LINES);
     s->n_chunks++;
@@ -215,8 +213,7 @@ static uint32_t chunk_number(struct lines *s)
 static void chunk_add(struct lines *s)
 {
     uint32_t at = chunk_number(s);
-    struct line_chunk *c = malloc(sizeof *c);
-    syn_assert(c != NULL);
+    struct line_chunk *c = xmalloc(sizeof *c);
     c->used = 0;
     c->free = at * CHUNK_LINES;
     for (uint32_t i = 0; i < CHUNK_LINES; i++) {

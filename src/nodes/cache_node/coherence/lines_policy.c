@@ -7,6 +7,7 @@
  * P1: each line stands in one queue, that of its bit LINE_SMALL. LRU has the main queue alone.
  * A pinned line that would be next goes back to its queue's new end: it is not looked at again and again. */
 #include "nodes/cache_node/coherence/lines_internal.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -98,15 +99,13 @@ static void ghosts_fit(struct lines *s)
 {
     uint32_t want = s->n_ghost_sets ? s->n_ghost_sets : 16;
     if (s->ghosts == NULL) {
-        s->ghosts = calloc(want, sizeof *s->ghosts);
-        syn_assert(s->ghosts != NULL);
+        s->ghosts = xcalloc(want, sizeof *s->ghosts);
         s->n_ghost_sets = want;
     }
     if ((uint64_t)want * GHOST_WAYS * 3 / 2 >= s->n || want > UINT32_MAX / 4) {
         return;
     }
-    s->ghosts = realloc(s->ghosts, (size_t)want * 2 * sizeof *s->ghosts);
-    syn_assert(s->ghosts != NULL);
+    s->ghosts = xreallocarray(s->ghosts, (size_t)want * 2, sizeof *s->ghosts);
     for (uint32_t i = want; i > 0; i--) {
         s->ghosts[2 * i - 1] = s->ghosts[2 * i - 2] = s->ghosts[i - 1];
     }

@@ -2,12 +2,14 @@
  * request (base_node/requests.c). A client that is gone leaves its commands to their end: a write that began is done. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "communication/resp_fields.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/legacy_handlers.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -75,8 +77,7 @@ bool cache_key_ok(struct call *c, slice_t key)
 static void asks_grow(struct cache_doors *d)
 {
     uint32_t cap = d->cap_asks != 0 ? d->cap_asks * 2 : 256;
-    struct cache_ask *all = calloc(cap, sizeof *all);
-    syn_assert(all != NULL);
+    struct cache_ask *all = xcalloc(cap, sizeof *all);
     struct list order;
     list_init(&order);
     list_each(it, &d->waiting) {
@@ -251,8 +252,7 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
 
 void cache_ask_keep_key(struct cache_ask *a, slice_t key)
 {
-    a->key = malloc(key.len + 1);
-    syn_assert(a->key != NULL);
+    a->key = xmalloc(key.len + 1);
     memcpy(a->key, key.ptr, key.len);
     a->key_len = (uint32_t)key.len;
 }
@@ -308,14 +308,11 @@ static void put_entry(struct node *n, const struct cache_join *j, struct buf *ou
     uint64_t version;
     enum mesi_state s = cache_seen(n, cache_group(n, buf_slice(&j->key)), buf_slice(&j->key), &version);
     resp_map(out, 4);
-    resp_bulk_str(out, "key");
-    resp_bulk(out, buf_slice(&j->key));
+    resp_field_bulk(out, "key", buf_slice(&j->key));
     resp_bulk_str(out, "value");
     buf_append_slice(out, buf_slice(&j->replies[0]));
-    resp_bulk_str(out, "version");
-    resp_u64(out, version);
-    resp_bulk_str(out, "state");
-    resp_bulk_str(out, MESI_STATE_NAMES[s]);
+    resp_field_u64(out, "version", version);
+    resp_field_str(out, "state", MESI_STATE_NAMES[s]);
 }
 
 /* What GET answered; nothing of a key that does not exist. */

@@ -2,6 +2,7 @@
  *
  * Who has no link is not waited for, nor who loses it meanwhile; who has one and is silent, for POLL_MS. */
 #include "nodes/base_node/members.h"
+#include "communication/resp_fields.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
 enum { POLL_MS = 300 };
@@ -36,14 +37,12 @@ static void put_home(struct node *n, const struct cache_poll *p, struct buf *out
     node_id_t owner = reader_u32(&r);
     uint32_t sharers = reader_u32(&r);
     bool known = r.ok && state < HOME_STATES && reader_left(&r) == (size_t)sharers * 4;
-    resp_bulk_str(out, "epoch");
-    resp_u64(out, known ? epoch : p->epoch);
+    resp_field_u64(out, "epoch", known ? epoch : p->epoch);
     resp_bulk_str(out, "exists");
     known ? resp_int(out, exists) : resp_null(out);
     resp_bulk_str(out, "version");
     known ? resp_u64(out, version) : resp_null(out);
-    resp_bulk_str(out, "directory");
-    resp_bulk_str(out, known ? HOME_STATE_NAMES[state] : "unknown");
+    resp_field_str(out, "directory", known ? HOME_STATE_NAMES[state] : "unknown");
     resp_bulk_str(out, "owner");
     known && owner != 0 ? resp_bulk_str(out, name_or_unknown(n, owner)) : resp_null(out);
     resp_bulk_str(out, "sharers");
@@ -57,8 +56,7 @@ static void put_state(struct node *n, const struct cache_poll *p, struct buf *ou
 {
     const struct node_group *g = &n->groups[p->group];
     resp_map(out, 10);
-    resp_bulk_str(out, "key");
-    resp_bulk(out, buf_slice(&p->key));
+    resp_field_bulk(out, "key", buf_slice(&p->key));
     resp_bulk_str(out, "group");
     resp_int(out, p->group);
     resp_bulk_str(out, "home");
@@ -69,10 +67,8 @@ static void put_state(struct node *n, const struct cache_poll *p, struct buf *ou
     for (uint32_t i = 0; i < p->n_nodes; i++) {
         enum poll_answer answer = p->nodes[i].answer;
         resp_map(out, 3);
-        resp_bulk_str(out, "node");
-        resp_bulk_str(out, name_or_unknown(n, p->nodes[i].node));
-        resp_bulk_str(out, "state");
-        resp_bulk_str(out, answer == POLL_SEEN ? MESI_STATE_NAMES[p->nodes[i].state] : answer == POLL_WAITS ? "unknown" : "unreachable");
+        resp_field_str(out, "node", name_or_unknown(n, p->nodes[i].node));
+        resp_field_str(out, "state", answer == POLL_SEEN ? MESI_STATE_NAMES[p->nodes[i].state] : answer == POLL_WAITS ? "unknown" : "unreachable");
         resp_bulk_str(out, "version");
         answer == POLL_SEEN ? resp_u64(out, p->nodes[i].version) : resp_null(out);
     }

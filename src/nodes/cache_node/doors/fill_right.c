@@ -9,6 +9,7 @@
  * of the cacher while it is calling: rounds go on in right_timers. */
 #include "nodes/cache_node/doors/fill_right.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -33,8 +34,7 @@ static struct right_wait *wait_make(struct node *n, slice_t key)
     struct cache_doors *d = cache_doors(n);
     struct right_wait *w = wait_find(n, key);
     if (w == NULL) {
-        w = calloc(1, sizeof *w + key.len);
-        syn_assert(w != NULL);
+        w = xcalloc(1, sizeof *w + key.len);
         w->group = cache_group(n, key);
         w->key_len = (uint32_t)key.len;
         memcpy(w->key, key.ptr, key.len);

@@ -7,8 +7,7 @@
 static void put_result(struct buf *b, const char *result, uint32_t fields)
 {
     resp_map(b, 1 + fields);
-    resp_bulk_str(b, "result");
-    resp_bulk_str(b, result);
+    resp_field_str(b, "result", result);
 }
 
 void right_put_hit(struct node *n, struct buf *b, uint32_t group, slice_t key, slice_t value_resp)
@@ -72,8 +71,7 @@ void right_answer_stale(struct node *n, struct right_caller *l, const struct rig
 {
     struct buf b = {0};
     put_result(&b, "stale", 3);
-    resp_bulk_str(&b, "value");
-    resp_bulk(&b, h->value);
+    resp_field_bulk(&b, "value", h->value);
     resp_field_u64(&b, "version", h->version);
     resp_field_u64(&b, "age_ms", h->age_ms);
     parked_call_reply(n, &l->call, buf_slice(&b));

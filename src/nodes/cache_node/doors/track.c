@@ -4,9 +4,11 @@
  * once and forgets. Pushes are sent before all else that a turn has for clients and nodes (track_flush), so also before the acknowledgement of the snoop: the
  * write that caused them is acknowledged to nobody before. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "communication/resp_fields.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -60,8 +62,7 @@ static void redirect_broken(struct node *n, struct conn *c)
     struct buf b = {0};
     cache_conn(c)->track_broken = true;
     resp_push(&b, 2);
-    resp_bulk_str(&b, "tracking-redir-broken");
-    resp_u64(&b, cache_conn(c)->track_redirect);
+    resp_field_u64(&b, "tracking-redir-broken", cache_conn(c)->track_redirect);
     conn_push(n, c, buf_slice(&b));
     buf_fini(&b);
 }
@@ -80,8 +81,7 @@ static struct conn *send_keys(struct node *n, struct conn *c, const slice_t *key
     }
     if (to->proto < 3) {
         resp_array(&b, 3);
-        resp_bulk_str(&b, "message");
-        resp_bulk_str(&b, TRACK_CHANNEL);
+        resp_field_str(&b, "message", TRACK_CHANNEL);
     } else {
         resp_push(&b, 2);
         resp_bulk_str(&b, "invalidate");
@@ -208,8 +208,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
         if (d->tracked.count >= LIMIT_TRACKED_KEYS) {
             key_gone(n, CONTAINER_OF(d->tracked_all.next, struct tracked_key, all));
         }
-        t = calloc(1, sizeof *t + key.len);
-        syn_assert(t != NULL);
+        t = xcalloc(1, sizeof *t + key.len);
         t->group = group;
         t->len = (uint32_t)key.len;
         memcpy(t->key, key.ptr, key.len);
@@ -223,8 +222,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
             return;
         }
     }
-    struct tracker *r = malloc(sizeof *r);
-    syn_assert(r != NULL);
+    struct tracker *r = xmalloc(sizeof *r);
     *r = (struct tracker){.key = t, .conn = c};
     d->n_trackers++;
     list_push_back(&t->readers, &r->of_key);

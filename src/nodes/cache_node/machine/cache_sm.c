@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/directory_cost.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -32,8 +33,7 @@ void cache_out_fini(struct cache_out *o)
 
 struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
 {
-    struct cache_sm *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct cache_sm *m = xcalloc(1, sizeof *m);
     m->opt = *o;
     m->bound = o->memory_bytes;
     m->order = o->hash_key;

@@ -10,6 +10,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/replay/cache_sm_entries.h"
 #include "lua/scripts.h"
+#include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"
@@ -28,13 +29,8 @@ struct entry {
 static struct cache_result *add_result(struct cache_sm *m, struct request_id req)
 {
     struct cache_out *o = m->out;
-    if (o->n_results == o->cap_results) {
-        o->cap_results = o->cap_results ? o->cap_results * 2 : 16;
-        o->results = realloc(o->results, o->cap_results * sizeof *o->results);
-        syn_assert(o->results != NULL);
-    }
     syn_assert(o->replies.len <= UINT32_MAX);
-    struct cache_result *r = &o->results[o->n_results++];
+    struct cache_result *r = array_push(o->results, o->n_results, o->cap_results);
     *r = (struct cache_result){.req = req, .reply_off = (uint32_t)o->replies.len, .first_touched = o->n_touched};
     return r;
 }
@@ -42,12 +38,8 @@ static struct cache_result *add_result(struct cache_sm *m, struct request_id req
 void sm_touched(struct cache_sm *m, slice_t key, uint64_t version, bool exists)
 {
     struct cache_out *o = m->out;
-    if (o->n_touched == o->cap_touched) {
-        o->cap_touched = o->cap_touched ? o->cap_touched * 2 : 16;
-        o->touched = realloc(o->touched, o->cap_touched * sizeof *o->touched);
-        syn_assert(o->touched != NULL);
-    }
-    o->touched[o->n_touched++] = (struct cache_touched){.key = slice_of(NULL, key.len), .version = version, .exists = exists};
+    *array_push(o->touched, o->n_touched, o->cap_touched) =
+        (struct cache_touched){.key = slice_of(NULL, key.len), .version = version, .exists = exists};
     buf_append_slice(&m->names, key);
     sm_changes_note(m, key, version);
 }

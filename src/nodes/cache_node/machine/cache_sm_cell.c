@@ -3,6 +3,7 @@
  * Not responsible for where cells are found (cache_sm_table.c, cache_sm_due.c). A cell's fields are read byte by byte: nothing in it is aligned. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 
@@ -105,8 +106,7 @@ struct cell *cell_new(slice_t key, const struct cache_item *item, struct string_
 {
     syn_assert(item->exists || item->guard.len > 0);
     syn_assert(key.len <= LIMIT_STORED_KEY_BYTES && item->guard.len <= UINT16_MAX && item->value.len <= 0xfffffff);
-    struct cell *c = malloc(take_block != NULL ? item_size(key, item) - item->value.len + sizeof(struct string_block *) : item_size(key, item));
-    syn_assert(c != NULL);
+    struct cell *c = xmalloc(take_block != NULL ? item_size(key, item) - item->value.len + sizeof(struct string_block *) : item_size(key, item));
     *c = (struct cell){.value_len = (item->exists ? item->value.len : 0) & 0xfffffff, .type = (item->exists ? item->type : 0u) & 7, .key_bits = item_bits(key, item) & CELL_BITS};
     if (c->key_bits & CELL_DUE) {
         le32_put(c->bytes + 8, UINT32_MAX);

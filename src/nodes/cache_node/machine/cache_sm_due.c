@@ -3,7 +3,9 @@
  * H1: no entry comes before its parent. H2: a cell knows its place. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/heap.h"
+#include "utils/slice_order.h"
 
 #include <stdlib.h>
 
@@ -15,10 +17,7 @@ static bool comes_before(const void *left, const void *right)
     if (a->at_ms != b->at_ms) {
         return a->at_ms < b->at_ms;
     }
-    slice_t x = cell_key(a->cell), y = cell_key(b->cell);
-    size_t n = x.len < y.len ? x.len : y.len;
-    int order = n > 0 ? memcmp(x.ptr, y.ptr, n) : 0;
-    return order != 0 ? order < 0 : x.len < y.len;
+    return slice_compare(cell_key(a->cell), cell_key(b->cell)) < 0;
 }
 
 static void record_place(void *entry, uint32_t place)
@@ -30,8 +29,7 @@ static const struct heap_type DUE_HEAP = {sizeof(struct due_entry), comes_before
 
 static void set_cap(struct cache_due *d, uint32_t cap)
 {
-    d->entries = realloc(d->entries, cap * sizeof *d->entries);
-    syn_assert(d->entries != NULL);
+    d->entries = xreallocarray(d->entries, cap, sizeof *d->entries);
     d->cap = cap;
 }
 

@@ -11,6 +11,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -89,8 +90,8 @@ static uint64_t fill_digest(const struct fill *f)
 
 static void fill_add(struct cache_sm *m, slice_t key, uint64_t first_token, uint64_t token, uint64_t until_ms)
 {
-    struct fill *f = malloc(sizeof *f + key.len);
-    syn_assert(f != NULL && fill_find(m, key) == NULL); /* F1 */
+    struct fill *f = xmalloc(sizeof *f + key.len);
+    syn_assert(fill_find(m, key) == NULL); /* F1 */
     f->first_token = first_token;
     f->token = token;
     f->until_ms = until_ms;
@@ -229,8 +230,8 @@ static uint64_t stale_bytes_max(const struct cache_sm *m)
 
 static void stale_add(struct cache_sm *m, slice_t key, slice_t value, uint64_t version, uint64_t gone_ms)
 {
-    struct stale *s = malloc(sizeof *s + key.len + value.len);
-    syn_assert(s != NULL && stale_find(m, key) == NULL);
+    struct stale *s = xmalloc(sizeof *s + key.len + value.len);
+    syn_assert(stale_find(m, key) == NULL);
     s->version = version;
     s->gone_ms = gone_ms;
     s->key_len = (uint32_t)key.len;

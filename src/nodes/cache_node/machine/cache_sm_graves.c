@@ -5,6 +5,7 @@
  * version either may not flush below. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -84,8 +85,7 @@ void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version)
         version = version > x->version ? version : x->version;
         grave_free(g, x);
     }
-    x = malloc(sizeof *x);
-    syn_assert(x != NULL);
+    x = xmalloc(sizeof *x);
     x->hash = hash;
     x->version = version;
     map_insert(&g->by_hash, &x->by_hash, place_of(g, hash));

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/legacy/replay/cache_sm_entries.h"
 
+#include "utils/array.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -106,12 +107,7 @@ static void collect(void *arg, struct cell *c)
     if (c->saved == s->number) {
         return;
     }
-    if (s->n_group == s->cap_group) {
-        s->cap_group = s->cap_group ? s->cap_group * 2 : 64;
-        s->group = realloc(s->group, s->cap_group * sizeof *s->group);
-        syn_assert(s->group != NULL);
-    }
-    s->group[s->n_group++] = (struct placed_cell){place_of(m, c), c};
+    *array_push(s->group, s->n_group, s->cap_group) = (struct placed_cell){place_of(m, c), c};
 }
 
 static int by_place(const void *a, const void *b)

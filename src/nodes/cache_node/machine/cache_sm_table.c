@@ -7,6 +7,7 @@
  * T1: a cell stands once, in the chain of its hash's bucket: of old when that one was not moved yet, else of now. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/prefetch.h"
 
@@ -52,8 +53,7 @@ static void half_init(struct half *h, size_t buckets)
 {
     h->mask = buckets - 1;
     h->n_segments = (buckets + SEGMENT_BUCKETS - 1) / SEGMENT_BUCKETS;
-    h->segments = calloc(h->n_segments, sizeof *h->segments);
-    syn_assert(h->segments != NULL);
+    h->segments = xcalloc(h->n_segments, sizeof *h->segments);
 }
 
 /* The first bucket of the chain, NULL: nothing was ever put there. */

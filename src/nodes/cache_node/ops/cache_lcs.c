@@ -121,8 +121,7 @@ static void put_reply(const struct lcs *l, const struct lcs_options *o, struct b
         return;
     }
     struct ranges all = {.o = o};
-    uint8_t *bytes = malloc(len + 1u);
-    syn_assert(bytes != NULL);
+    uint8_t *bytes = xmalloc(len + 1u);
     walk_back(l, &all, bytes);
     if (o->idx) {
         resp_map(reply, 2);

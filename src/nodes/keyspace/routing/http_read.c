@@ -4,6 +4,7 @@
  * Each command runs in a reply slot of its own through http_command_as(), which checks the user's rights. */
 #include "nodes/keyspace/routing/http_read.h"
 
+#include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
 #include "utils/alloc.h"
@@ -48,12 +49,9 @@ static void put_shortened(struct buf *out, slice_t reply, uint64_t max_bytes)
             buf_clear(&base64);
             json_put_base64(&base64, slice_of(v.str.ptr, max_bytes));
             resp_map(out, 3);
-            resp_bulk_str(out, "encoding");
-            resp_bulk_str(out, "base64");
-            resp_bulk_str(out, "data");
-            resp_bulk(out, buf_slice(&base64));
-            resp_bulk_str(out, "length");
-            resp_u64(out, v.str.len);
+            resp_field_str(out, "encoding", "base64");
+            resp_field_bulk(out, "data", buf_slice(&base64));
+            resp_field_u64(out, "length", v.str.len);
         } else {
             buf_append(out, at, (size_t)(r.p - at));
         }

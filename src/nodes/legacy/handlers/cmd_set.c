@@ -1,5 +1,6 @@
 /* SET as cluster versions 1 to 7 have it. */
 #include "nodes/legacy/handlers/cache_ops_door.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -62,10 +63,9 @@ static void handle_cache_set(struct call *c)
     if (!cache_key_ok(c, c->argv[1]) || !arg_u64(c, c->argv[at + 1], "the token of FILL", 0, UINT64_MAX, &token)) {
         return;
     }
-    slice_t *argv = malloc(c->argc * sizeof *argv);
+    slice_t *argv = xmalloc(c->argc * sizeof *argv);
     struct buf op = {0};
     enum cache_access access;
-    syn_assert(argv != NULL);
     memcpy(argv, c->argv, at * sizeof *argv);
     memcpy(argv + at, c->argv + at + 2, (c->argc - at - 2) * sizeof *argv);
     if (cache_op_encode(argv, c->argc - 2, &op, &access, c->reply)) {

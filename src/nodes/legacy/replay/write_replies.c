@@ -3,6 +3,7 @@
 #include "nodes/legacy/replay/cache_writes.h"
 
 #include "nodes/base_node/links.h"
+#include "utils/alloc.h"
 #include "utils/mutant.h"
 
 #include <stdlib.h>
@@ -152,8 +153,7 @@ static bool is_cleared(slice_t replies)
 void legacy_write_applied(struct node *n, struct group_cache *q, uint64_t index, slice_t op,
                           const struct cache_result *res)
 {
-    struct cache_held *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL);
+    struct cache_held *h = xcalloc(1, sizeof *h);
     if (!cache_write_keys(op, &h->keys)) {
         free(h);
         return;

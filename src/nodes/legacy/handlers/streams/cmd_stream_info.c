@@ -1,5 +1,6 @@
 /* XINFO and XPENDING: what a stream, its consumer groups and their consumers are like, and what is pending, in Redis' fields. */
 #include "nodes/legacy/handlers/streams/streams.h"
+#include "communication/resp_fields.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "utils/alloc.h"
 #include "utils/slice_order.h"
@@ -126,8 +127,7 @@ static void end_stream(struct multi *m, struct buf *reply)
 static void put_group(struct multi *m, const struct info_row *row, slice_t name, const uint64_t *v)
 {
     resp_map(&m->out, 6);
-    resp_bulk_str(&m->out, "name");
-    resp_bulk(&m->out, name);
+    resp_field_bulk(&m->out, "name", name);
     put_field(&m->out, "consumers", v[15]);
     put_field(&m->out, "pending", v[2]);
     put_id_field(&m->out, "last-delivered-id", (struct stream_id){v[13], v[14]});
@@ -173,8 +173,7 @@ static void take_consumers(struct multi *m, uint32_t step, slice_t reply)
     struct named_row *rows = read_consumers(&r, n);
     for (uint32_t i = 0; i < n; i++) {
         resp_map(&m->out, 4);
-        resp_bulk_str(&m->out, "name");
-        resp_bulk(&m->out, rows[i].name);
+        resp_field_bulk(&m->out, "name", rows[i].name);
         put_field(&m->out, "pending", rows[i].v[0]);
         put_field(&m->out, "idle", rows[i].v[1]);
         put_field(&m->out, "inactive", rows[i].v[2]);
