@@ -435,14 +435,18 @@ static void group_wait_persist(struct node *n, struct node_group *g, uint64_t pe
         (struct persist_wait){.seq = n->log_seq, .group = g->id, .persist_no = persist_no};
 }
 
-/* The records of this turn share one write: the first one opens it. */
+void node_open_log_write(struct node *n)
+{
+    if (n->log_buf.len == 0) {
+        n->log_seq++;
+    }
+}
+
 static void group_take_persist(struct node *n, struct node_group *g)
 {
     struct consensus_persist p;
     while (consensus_take_persist(g->consensus, &p)) {
-        if (n->log_buf.len == 0) {
-            n->log_seq++;
-        }
+        node_open_log_write(n);
         if (entries_commit_record_due(n, g, p.entries.len) || p.hard_state || p.n_entries == 0) {
             log_put_hard_state(&n->log_buf, g->id, p.term, g->amnesiac ? GROUP_AMNESIAC : p.vote, p.commit);
         }

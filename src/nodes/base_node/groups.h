@@ -231,6 +231,9 @@ bool group_transfer(struct node *n, struct node_group *g, node_id_t to);
  * the node's total, node.held_bytes. */
 void group_weigh(struct node *n, struct node_group *g);
 
+/* Must precede a record in node.log_buf. The records of a turn share one write, whose number is then node.log_seq. */
+void node_open_log_write(struct node *n);
+
 /* Returns true if log entries and unwritten queue messages use more than `quarters` / 4 of their memory limit,
  * held_bytes_max. Returns false if no limit is set. */
 bool node_memory_above(const struct node *n, uint32_t quarters);

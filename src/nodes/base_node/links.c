@@ -167,10 +167,7 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
 void peer_replace_link(struct node *n, struct node_peer *p, struct link *l)
 {
     if (p->link != 0 && p->link != l->id) {
-        struct link *old = link_find(n, p->link);
-        if (old != NULL) {
-            link_close(n, old, "a newer one took its place");
-        }
+        links_drop(n, p, "a newer one took its place");
     }
     p->link = l->id;
     p->macs = &l->out;
@@ -293,8 +290,7 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
     if (keyspace_layout_differs(n, h) && !l->hello_seen) {
         l->keyspace_differs = true;
         if (keyspace_layout_on_hello(n, p, h)) {
-            effects_add(n->fx, EF_LINK_CLOSE)->link = l->id;
-            links_down(n, l->id);
+            link_close(n, l, NULL);
         }
     } else if (h->cluster_key != n->opt.cluster_key) {
         l->authenticated = true;

@@ -254,10 +254,7 @@ static void apply_cluster_id(struct node *n, const struct node_group *g, struct 
 /* Why the list stays as it is, or NULL. */
 static const char *change_list(struct node *n, uint8_t what, const struct node_member *m)
 {
-    struct node_member *at = NULL;
-    for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        at = n->opt.members[i].id == m->id ? &n->opt.members[i] : at;
-    }
+    struct node_member *at = node_member_of(n, m->id);
     if (what == META_MEMBER_ADD) {
         if (at == NULL && n->opt.n_members == NODE_MEMBERS_MAX) {
             return "the cluster has 64 members, which is the most: remove one first";
@@ -475,8 +472,5 @@ void members_payload(struct node *n, struct request *r, uint8_t what, const stru
     buf_put_u8(&r->payload, what);
     buf_put_u64(&r->payload, id.origin);
     buf_put_u64(&r->payload, id.seq);
-    buf_put_u32(&r->payload, m->id);
-    buf_put_bytes(&r->payload, slice_str(m->name));
-    buf_put_bytes(&r->payload, slice_str(m->host));
-    buf_put_u16(&r->payload, m->peer_port);
+    member_encode(m, &r->payload);
 }

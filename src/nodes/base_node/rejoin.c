@@ -30,9 +30,7 @@ static void put_hard_state(struct node *n, struct node_group *g, node_id_t vote)
 {
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (n->log_buf.len == 0) {
-        n->log_seq++;
-    }
+    node_open_log_write(n);
     log_put_hard_state(&n->log_buf, g->id, st.term, vote, st.commit);
 }
 

@@ -475,7 +475,7 @@ static bool take_bytes(struct node_group *g, slice_t bytes)
     return s != NULL && s->machine->restore_piece(restored(g)[s->id], g->install.id, bytes);
 }
 
-static bool install_feed(struct node *n, struct node_group *g, slice_t piece)
+bool snapshot_restore_piece(struct node *n, struct node_group *g, slice_t piece)
 {
     struct group_install *in = &g->install;
     buf_append_slice(&in->in, piece);
@@ -541,9 +541,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     space_restored(n, g, in->bytes);
     snapshot_free(g);
     g->snap.making = false;
-    if (n->log_buf.len == 0) {
-        n->log_seq++;
-    }
+    node_open_log_write(n);
     if (in->index > 0) {
         log_put_snapshot_mark(&n->log_buf, g->id, in->index, in->term, true);
         g->holds.installed_index = in->index;
@@ -560,11 +558,6 @@ void snapshot_installed(struct node *n, struct node_group *g)
         rejoin_config_seen(n, g);
     }
     group_touch(n, g);
-}
-
-bool snapshot_restore_piece(struct node *n, struct node_group *g, slice_t piece)
-{
-    return install_feed(n, g, piece);
 }
 
 bool snapshot_restore_end(struct node *n, struct node_group *g)

@@ -186,9 +186,7 @@ static void create_replica(struct node *n, struct node_group *g, const struct co
                  MUTANT("F4") ? SLICE_NONE : buf_slice(&config));
     group_host(n, g, &r);
     consensus_restore_entries(g->consensus, 1, buf_slice(&run), 1);
-    if (n->log_buf.len == 0) {
-        n->log_seq++;
-    }
+    node_open_log_write(n);
     log_put_hard_state(&n->log_buf, g->id, r.term, 0, 0);
     log_put_entries(&n->log_buf, g->id, 1, 1, buf_slice(&run));
     buf_fini(&config);

@@ -110,9 +110,7 @@ static void forget_replica(struct node *n, struct node_group *g)
 
 static void retire_replica(struct node *n, struct node_group *g, uint64_t term)
 {
-    if (n->log_buf.len == 0) {
-        n->log_seq++;
-    }
+    node_open_log_write(n);
     log_put_hard_state(&n->log_buf, g->id, term, 0, STORE_ENDED);
     node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id),
              "group %u: this node's replica was removed from the group: deleting its data", g->id);

@@ -13,7 +13,8 @@ bool list_parse_end(struct command_context *c, slice_t arg, enum list_end *end)
 
 /* --- Pushing */
 
-bool list_push(struct collection *list, enum list_end end, const slice_t *items, uint32_t n)
+/* Pushes items, one after the other, onto a list that is open for writing, and stores the change. */
+static bool list_push(struct collection *list, enum list_end end, const slice_t *items, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
         collection_insert(list, end == LIST_LEFT ? 0 : collection_count(list), items[i]);

@@ -10,9 +10,6 @@ enum list_end { LIST_LEFT, LIST_RIGHT };
 /* Parses LEFT or RIGHT. */
 bool list_parse_end(struct command_context *c, slice_t arg, enum list_end *end);
 
-/* Pushes items, one after the other, onto a list that is open for writing, and stores the change. */
-bool list_push(struct collection *list, enum list_end end, const slice_t *items, uint32_t n);
-
 /* Removes `count` items, which must exist, from a list that is open for writing, and stores the change. Each item is
  * appended to c->reply as a bulk string. The caller writes the header of any array around them first. */
 bool list_pop(struct command_context *c, struct collection *list, enum list_end end, uint64_t count);
