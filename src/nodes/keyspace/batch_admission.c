@@ -9,11 +9,9 @@
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/engine_state.h"
-#include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/space_need.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/received_batch.h"
-#include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/service_calls.h"
 

@@ -25,9 +25,7 @@
 #include "nodes/keyspace/survey/survey_views.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy_handlers.h"
-#include "nodes/queue_node/directory_streams.h"
 #include "nodes/service_calls.h"
-#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

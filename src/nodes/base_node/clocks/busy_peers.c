@@ -3,7 +3,6 @@
 #include "nodes/base_node/clocks/busy.h"
 
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

@@ -8,15 +8,8 @@
 #include "nodes/base_node/membership/creation_settings.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
-
-#include <stdio.h>
 
 bool creation_layout_differs(const struct node *n, const struct peer_hello *h)
 {

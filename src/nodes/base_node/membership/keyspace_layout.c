@@ -13,7 +13,6 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
 #define SINGLE_LINE SLICE_LIT("KEYSPACE=single\n")

@@ -16,7 +16,6 @@
 #include "nodes/node_state.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 enum { WARN_INTERVAL_MS = 600000, ANNOUNCE_INTERVAL_MS = 3000 };
 

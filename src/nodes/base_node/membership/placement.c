@@ -11,7 +11,6 @@
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 

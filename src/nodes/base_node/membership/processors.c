@@ -6,7 +6,6 @@
 #include "nodes/base_node/membership/processors.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 

@@ -18,8 +18,6 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"

@@ -5,7 +5,6 @@
  * The members' types, and changes to them, are handled in node_types.c. */
 #include "nodes/base_node/membership/service_layout.h"
 
-#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"

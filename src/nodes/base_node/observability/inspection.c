@@ -3,7 +3,6 @@
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "storage/store.h"
 

@@ -6,7 +6,6 @@
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/membership/cluster_version.h"

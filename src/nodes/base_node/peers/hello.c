@@ -8,7 +8,6 @@
 
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/creation_settings.h"
-#include "nodes/base_node/members.h"
 #include "nodes/node_state.h"
 
 #include "communication/peer_auth.h"

@@ -1,11 +1,7 @@
 /* Batches the messages of one turn into one frame per peer, or into several if one frame would be too long. */
-#include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/base_node/gateways/gateway_hello.h"
 

@@ -8,7 +8,6 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
-#include "nodes/service_calls.h"
 
 enum { REPEAT_MS = 5000, REFERRED_BYTES_MAX = 64 * 1024 };
 

@@ -1,9 +1,7 @@
 /* Sends and records the notices of peer_condition.h. */
 #include "nodes/base_node/peers/peer_condition.h"
 
-#include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
 enum { REPEAT_MS = 400, VALID_MS = 2000 };

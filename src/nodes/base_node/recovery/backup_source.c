@@ -7,7 +7,6 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"

@@ -7,20 +7,14 @@
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/replica/apply.h"
 
-#include "nodes/base_node/members.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -11,8 +11,6 @@
 #include "nodes/base_node/recovery/old_copy.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"

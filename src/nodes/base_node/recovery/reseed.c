@@ -8,7 +8,6 @@
  * a cluster. */
 #include "nodes/base_node/recovery/reseed.h"
 
-#include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/seed_plan.h"

@@ -3,7 +3,6 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/node_state.h"
 

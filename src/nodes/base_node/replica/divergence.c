@@ -13,7 +13,6 @@
 #include "utils/alloc.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum {
     SAMPLE_EVERY_MS = 1000,

@@ -8,7 +8,6 @@
  * Held output survives a change of leader: it states committed facts, and to its receiver it is just a late message. */
 #include "nodes/base_node/replica/settled_index.h"
 
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"

@@ -1,10 +1,7 @@
 /* Rations the log while disks are full (full_disk.h). */
 #include "nodes/base_node/routing/full_disk.h"
 
-#include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
 enum { MIB = 1024 * 1024, ENTRY_OVERHEAD_BYTES = 512 };

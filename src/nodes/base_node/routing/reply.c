@@ -2,11 +2,7 @@
 #include "nodes/base_node/routing/reply.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/members.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"

@@ -5,11 +5,6 @@
  * Log positions count the bytes written since the node started. They may be off by about a block header, which does not
  * matter here. */
 #include "nodes/base_node/snapshots/disk_space.h"
-#include "nodes/base_node/members.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/full_disk.h"

@@ -10,9 +10,7 @@
 #include "nodes/base_node/snapshots/snapshot_receiver.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
-#include "nodes/service_calls.h"
 #include "storage/snapshot_stream.h"
 #include "utils/alloc.h"
 

@@ -9,8 +9,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
-#include <stdlib.h>
-
 /* The extra slot changes[FLOOR] holds the log index at which the table was created. */
 enum { BUCKETS = 4096, FLOOR = BUCKETS };
 

@@ -10,7 +10,6 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
-#include "nodes/queue_node/directory_streams.h"
 #include "nodes/service_calls.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"

@@ -5,7 +5,6 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/queue_node/directory_streams.h"
 #include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"

@@ -9,7 +9,6 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/engine/stream_key.h"
-#include "utils/database.h"
 
 #include <string.h>
 

@@ -3,7 +3,6 @@
 
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
-#include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/stream_records.h"

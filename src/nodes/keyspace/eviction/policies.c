@@ -10,7 +10,6 @@
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/eviction/key_usage.h"
 #include "nodes/service_calls.h"
-#include "utils/hash.h"
 
 #include <string.h>
 

@@ -11,7 +11,6 @@
 
 #include "communication/resp.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
-#include "utils/assert.h"
 
 struct expiretime {
     struct cache_join join; /* Only its gather is used. */

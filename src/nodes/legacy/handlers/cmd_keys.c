@@ -5,7 +5,6 @@
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "utils/database.h"
-#include "utils/limits.h"
 
 static bool keys_ok(struct call *c, uint32_t from, uint32_t step)
 {

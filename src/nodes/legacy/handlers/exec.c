@@ -1,6 +1,5 @@
 /* Submits the transaction of an EXEC in the format of cluster versions 5 to 7 (transactions.h). */
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/cache_txn.h"

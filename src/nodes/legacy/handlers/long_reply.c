@@ -3,7 +3,6 @@
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
-#include "nodes/keyspace/engine_service.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
 

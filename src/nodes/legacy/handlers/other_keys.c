@@ -11,8 +11,6 @@
 #include "nodes/legacy/handlers/other_types.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
-#include "utils/limits.h"
 
 #include <stdlib.h>
 

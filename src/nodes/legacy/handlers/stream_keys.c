@@ -5,7 +5,6 @@
  * it does. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "nodes/legacy/handlers/stream_queries.h"
 #include "nodes/legacy/replay/queue_keys.h"

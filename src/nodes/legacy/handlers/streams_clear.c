@@ -6,7 +6,6 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/legacy/handlers/other_types.h"
-#include "utils/database.h"
 
 enum { KNOWN, ENDED, DROPPED /* answers to what is asked of a group, in this order */, PAGE = 1000 };
 

@@ -14,8 +14,6 @@
 #include "utils/hash.h"
 #include "utils/number.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 

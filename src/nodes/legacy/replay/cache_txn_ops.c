@@ -3,10 +3,8 @@
 #include "nodes/legacy/replay/cache_txn_ops.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/replay/other_types.h"
-#include "nodes/cache_node/script_budget.h"
 #include "nodes/doors/command.h"
 #include "nodes/legacy/replay/transactions.h"
 

@@ -1,5 +1,4 @@
 /* Inspects a cache entry before it is applied, to find which keys it writes and whether it only frees space. */
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/legacy/replay/cache_writes.h"
 
 /* The initial capacity of a key list. It is enough for most batches, so the buffer rarely has to grow. */

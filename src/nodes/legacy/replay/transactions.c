@@ -11,7 +11,6 @@
 #include "nodes/legacy/replay/transactions.h"
 
 #include "nodes/base_node/routing/request_origin.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
@@ -21,11 +20,8 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "communication/resp.h"
-#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
-
-#include <stdlib.h>
 
 /* --- Applying an entry */
 

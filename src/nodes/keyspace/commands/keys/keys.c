@@ -3,7 +3,6 @@
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/keyspace/engine/stream_key.h"
-#include "nodes/keyspace/engine/string_value.h"
 #include "utils/database.h"
 #include "utils/number.h"
 
