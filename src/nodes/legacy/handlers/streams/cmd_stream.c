@@ -23,7 +23,7 @@ static bool trim_threshold(struct call *c, uint32_t *i, struct trim_options *o)
     bool exact = slice_eq(c->argv[*i], SLICE_LIT("="));
     o->approx = slice_eq(c->argv[*i], SLICE_LIT("~")) && *i + 1 < c->argc;
     *i += o->approx || (exact && *i + 1 < c->argc);
-    if (!(maxlen ? arg_stream_int(c, c->argv[*i], NULL, &keep) : arg_stream_id(c, c->argv[*i], 0, &o->id))) {
+    if (!(maxlen ? arg_stream_int(c, c->argv[*i], NULL, &keep) : arg_stream_id(c, c->argv[*i], &o->id))) {
         return false;
     }
     if (keep < 0) {
@@ -103,7 +103,7 @@ static bool add_id(struct call *c, slice_t s, struct publish_item *it)
         return true;
     }
     it->flags |= MESSAGE_ID;
-    return arg_stream_id(c, s, 0, &it->id);
+    return arg_stream_id(c, s, &it->id);
 }
 
 /* XADD MINID: which offset the id is, then the trim, beside the addition. */
@@ -307,7 +307,7 @@ static void handle_xdel(struct call *c)
     struct buf ids = {0};
     for (uint32_t i = 2; i < c->argc; i++) {
         struct stream_id id;
-        if (!arg_stream_id(c, c->argv[i], 0, &id)) {
+        if (!arg_stream_id(c, c->argv[i], &id)) {
             buf_fini(&ids);
             return;
         }
@@ -421,7 +421,7 @@ static bool set_id_options(struct call *c, struct stream_id id, uint64_t *added)
             call_error(c, "ERR", "syntax error");
             return false;
         }
-        if (!(count ? arg_stream_int(c, c->argv[i + 1], NULL, &v) : arg_stream_id(c, c->argv[i + 1], 0, &deleted))) {
+        if (!(count ? arg_stream_int(c, c->argv[i + 1], NULL, &v) : arg_stream_id(c, c->argv[i + 1], &deleted))) {
             return false;
         }
         if (v < 0 || stream_id_less(id, deleted)) {
@@ -441,7 +441,7 @@ static void handle_xsetid(struct call *c)
     }
     struct stream_id id;
     uint64_t added = UINT64_MAX;
-    if (!arg_stream_id(c, c->argv[2], 0, &id) || !set_id_options(c, id, &added)) {
+    if (!arg_stream_id(c, c->argv[2], &id) || !set_id_options(c, id, &added)) {
         return;
     }
     struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);

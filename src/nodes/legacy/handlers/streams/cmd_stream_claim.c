@@ -203,7 +203,7 @@ static bool claim_options(struct call *c, uint32_t from, struct queue_take *o)
             ok = claim_number(c, c->argv[++i], "RETRYCOUNT", &v);
             o->retries = v >= 0 && v < UINT32_MAX ? (uint32_t)v : UINT32_MAX;
         } else if (slice_ieq(word, "LASTID") && value) {
-            ok = arg_stream_id(c, c->argv[++i], 0, &last);
+            ok = arg_stream_id(c, c->argv[++i], &last);
         } else {
             call_error(c, "ERR", "Unrecognized XCLAIM option '%.*s'", shown_length(word), (const char *)word.ptr);
             return false;

@@ -88,7 +88,7 @@ static void group_at(struct call *c, struct topic_ref *t, slice_t id, bool seek)
 {
     struct stream_id from;
     bool end = slice_eq(id, SLICE_LIT("$"));
-    if (!end && !arg_stream_id(c, id, 0, &from)) {
+    if (!end && !arg_stream_id(c, id, &from)) {
         return;
     }
     struct multi *m = multi_new(c, t, take_group, stream_reply_ok);
@@ -132,7 +132,7 @@ static void xgroup_create(struct call *c, bool seek)
     }
     struct stream_id from;
     slice_t id = c->argv[4];
-    if (make && !slice_eq(id, SLICE_LIT("$")) && !arg_stream_id(c, id, 0, &from)) {
+    if (make && !slice_eq(id, SLICE_LIT("$")) && !arg_stream_id(c, id, &from)) {
         return; /* before the stream is made */
     }
     struct topic_ref *t = call_stream(c, c->argv[2], make ? WANT_OR_CREATE_STREAM : WANT_IF_THERE);
@@ -216,7 +216,7 @@ static void handle_xack(struct call *c)
     struct buf items = {0};
     for (uint32_t i = 3; i < c->argc; i++) {
         struct settle_item it = {.kind = SETTLE_ACK, .by_id = true};
-        if (!arg_stream_id(c, c->argv[i], 0, &it.id)) {
+        if (!arg_stream_id(c, c->argv[i], &it.id)) {
             buf_fini(&items);
             return;
         }

@@ -11,7 +11,7 @@ extern const struct legacy_row cmd_stream_rows[], cmd_stream_group_rows[], cmd_s
 
 /* These parse arguments as their counterparts in keyspace/commands/streams/stream_arguments.h do. `error` may be NULL.
  */
-bool arg_stream_id(struct call *c, slice_t s, uint64_t no_seq, struct stream_id *id);
+bool arg_stream_id(struct call *c, slice_t s, struct stream_id *id);
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out);
 bool arg_stream_bound(struct call *c, slice_t s, bool start, struct stream_id *id);
 
