@@ -314,6 +314,34 @@ void put_log_events(struct buf *out)
     }
 }
 
+/* Appends the names of a cell's actions. `words` is in the order of the bits in mesi.h. */
+static void put_words(struct buf *out, uint32_t actions, const char *const *words, uint32_t n)
+{
+    for (uint32_t i = 0, first = 1; i < n; i++) {
+        if (actions >> i & 1) {
+            buf_append_str(out, first ? "" : ", ");
+            buf_append_str(out, words[i]);
+            first = 0;
+        }
+    }
+}
+
+static void mesi_put_actions(struct buf *out, uint32_t actions)
+{
+    static const char *const words[] = {"hit",  "stall", "BusRd", "BusRdX",        "BusUpgr",  "write",
+                                        "do",   "Flush", "ack",   "ack with data", "install",  "once",
+                                        "wake", "clean", "drop",  "count as lost", "ask again"};
+    put_words(out, actions, words, sizeof words / sizeof *words);
+}
+
+static void home_put_actions(struct buf *out, uint32_t actions)
+{
+    static const char *const words[] = {"grant S", "grant E",         "grant M", "ask down", "invalidate others",
+                                        "wait",    "flush to memory", "pass on", "fence",    "next",
+                                        "shares",  "clear",           "tell"};
+    put_words(out, actions, words, sizeof words / sizeof *words);
+}
+
 void put_transitions(struct buf *out, bool line)
 {
     uint32_t states = line ? MESI_STATES : HOME_STATES, events = line ? MESI_EVENTS : HOME_EVENTS;

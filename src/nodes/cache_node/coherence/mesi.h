@@ -121,9 +121,4 @@ struct home_cell { uint8_t next; uint32_t actions; };
 extern const struct home_cell HOME_TABLE[HOME_STATES][HOME_EVENTS];
 extern const char *const HOME_STATE_NAMES[HOME_STATES], *const HOME_EVENT_NAMES[HOME_EVENTS];
 
-/* The actions of a cell in words, for the docs and traces. */
-struct buf;
-void mesi_put_actions(struct buf *out, uint32_t actions);
-void home_put_actions(struct buf *out, uint32_t actions);
-
 #endif

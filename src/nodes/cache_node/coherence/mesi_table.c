@@ -2,9 +2,6 @@
  * for a table is UNREAD (mesi.h). */
 #include "nodes/cache_node/coherence/mesi.h"
 
-#include "utils/buf.h"
-
-
 const char *const MESI_STATE_NAMES[MESI_STATES] = {
     "I", "S", "E", "M", "IS", "ISI", "IM", "SM", "EM", "MI", "MS", "MF",
 };
@@ -376,28 +373,3 @@ const struct home_cell HOME_TABLE[HOME_STATES][HOME_EVENTS] = {
         [HOME_FENCED] = {HOME_I, HACT_CLEAR | HACT_NEXT},
     },
 };
-
-static void put_words(struct buf *out, uint32_t actions, const char *const *words, uint32_t n)
-{
-    for (uint32_t i = 0, first = 1; i < n; i++) {
-        if (actions >> i & 1) {
-            buf_append_str(out, first ? "" : ", ");
-            buf_append_str(out, words[i]);
-            first = 0;
-        }
-    }
-}
-
-void mesi_put_actions(struct buf *out, uint32_t actions)
-{
-    static const char *const words[] = {"hit",  "stall", "BusRd",   "BusRdX", "BusUpgr", "write", "do",   "Flush", "ack",
-                                        "ack with data", "install", "once", "wake", "clean", "drop", "count as lost", "ask again"};
-    put_words(out, actions, words, sizeof words / sizeof *words);
-}
-
-void home_put_actions(struct buf *out, uint32_t actions)
-{
-    static const char *const words[] = {"grant S", "grant E", "grant M", "ask down", "invalidate others", "wait", "flush to memory",
-                                        "pass on", "fence", "next", "shares", "clear", "tell"};
-    put_words(out, actions, words, sizeof words / sizeof *words);
-}
