@@ -28,19 +28,11 @@ static uint64_t transfer_ms(uint64_t bytes)
     return bytes > LIMIT_VALUE_BYTES ? bytes >> 10 : 0;
 }
 
-static void two_words(struct words *w, const char *command, const char *key)
-{
-    w->n = 0;
-    words_add(w, command);
-    words_add(w, key);
-}
-
 /* CACHE.GET says more of a value, but has no room for a long one, which GET alone returns. */
 static int ask_get(struct cli *c, struct resp_client *client, slice_t *reply)
 {
-    struct words w;
     struct resp_value v;
-    two_words(&w, "CACHE.GET", c->argv[0]);
+    struct words w = WORDS("CACHE.GET", c->argv[0]);
     enum call_status status = resp_call(client, now_ms() + c->opt.timeout_ms, w.v, w.n, reply);
     if (status != CALL_OK) {
         return cli_no_answer(c, client, status, c->opt.timeout_ms);
@@ -48,13 +40,13 @@ static int ask_get(struct cli *c, struct resp_client *client, slice_t *reply)
     if (c->opt.json || !slice_eq(resp_error_word(*reply), SLICE_LIT("LIMIT"))) {
         return resp_error_word(*reply).len > 0 ? cli_refused(c, *reply) : CLI_OK;
     }
-    two_words(&w, "STRLEN", c->argv[0]);
+    w = WORDS("STRLEN", c->argv[0]);
     int code = cli_ask(c, client, &w, 0, reply);
     struct reader r = reader_of(*reply);
     if (code != CLI_OK || !resp_next(&r, &v)) {
         return code;
     }
-    two_words(&w, "GET", c->argv[0]);
+    w = WORDS("GET", c->argv[0]);
     return cli_ask(c, client, &w, transfer_ms((uint64_t)v.num), reply);
 }
 
@@ -64,13 +56,12 @@ static int ask_get_verified(struct cli *c, const struct resp_client *client, str
 {
     enum { PAUSE_US = 20 * 1000 };
     struct quorum *q;
-    struct words w;
     slice_t reply;
     int code = quorum_open(c, client, &q);
     if (code != CLI_OK) {
         return code;
     }
-    two_words(&w, "GET", c->argv[0]);
+    struct words w = WORDS("GET", c->argv[0]);
     uint64_t deadline_ms = now_ms() + c->opt.timeout_ms;
     bool agreed;
     while (!(agreed = quorum_agree(q, &w, deadline_ms, &reply)) && now_ms() < deadline_ms && !quorum_is_refused(q)) {
@@ -151,15 +142,13 @@ static int show_set(struct cli *c, slice_t reply)
 
 static int set_value(struct cli *c, slice_t value)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "SET");
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS("SET", c->argv[0]);
     w.v[w.n++] = value;
     if (c->opt.ttl_given) {
         words_add(&w, "PX");
@@ -193,8 +182,7 @@ int cmd_cache_set(struct cli *c)
 
 static int of_keys(struct cli *c, const char *command)
 {
-    struct words w = {.n = 0};
-    words_add(&w, command);
+    struct words w = WORDS(command);
     for (int i = 0; i < c->argc; i++) {
         words_add(&w, c->argv[i]);
     }
@@ -208,14 +196,13 @@ int cmd_cache_del(struct cli *c)
 
 int cmd_cache_state(struct cli *c)
 {
-    struct words w;
     struct resp_client client;
     slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
-    two_words(&w, "CACHE.STATE", c->argv[0]);
+    struct words w = WORDS("CACHE.STATE", c->argv[0]);
     code = cli_ask(c, &client, &w, 0, &reply);
     if (code == CLI_OK) {
         cli_show(c, reply);
@@ -253,14 +240,13 @@ static void show_stats(struct cli *c, slice_t reply)
 
 int cmd_cache_stats(struct cli *c)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "CACHE.STATS");
+    struct words w = WORDS("CACHE.STATS");
     code = cli_ask(c, &client, &w, 0, &reply);
     if (code == CLI_OK && c->opt.json) {
         output_json(c->out, reply);

@@ -35,21 +35,12 @@ static void print_key(struct cli *c, struct scan *scan, slice_t element)
 /* Prints the page at scan->cursor, and advances the cursor. */
 static int print_page(struct cli *c, struct resp_client *client, struct scan *scan)
 {
-    struct words w = {.n = 0};
     struct resp_value pair, cursor, keys;
     slice_t reply;
-    words_add(&w, "SCAN");
-    words_add(&w, scan->cursor);
-    words_add(&w, "COUNT");
+    struct words w = WORDS("SCAN", scan->cursor, "COUNT");
     words_number(&w, SCAN_COUNT);
-    if (scan->pattern != NULL) {
-        words_add(&w, "MATCH");
-        words_add(&w, scan->pattern);
-    }
-    if (c->opt.type != NULL) {
-        words_add(&w, "TYPE");
-        words_add(&w, c->opt.type);
-    }
+    words_text_option(&w, "MATCH", scan->pattern);
+    words_text_option(&w, "TYPE", c->opt.type);
     int code = cli_ask(c, client, &w, 0, &reply);
     if (code != CLI_OK) {
         return code;

@@ -117,7 +117,7 @@ const char *lock_mode_word(struct cli *c);
 /* --lock-key or its variable; NULL: the lock has none. */
 const char *lock_key(const struct cli *c);
 struct words;
-/* Appends LOCK.ACQUIRE of c->argv[0] with the options of the command line and a new IDEM id. */
+/* Sets `w` to LOCK.ACQUIRE of c->argv[0] with the options of the command line and a new IDEM id. */
 void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, const char *owner, uint64_t wait_ms);
 
 #endif

@@ -44,28 +44,15 @@ const char *lock_key(const struct cli *c)
 
 void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, const char *owner, uint64_t wait_ms)
 {
-    words_add(w, "LOCK.ACQUIRE");
-    words_add(w, c->argv[0]);
-    words_add(w, mode);
-    words_add(w, "OWNER");
-    words_add(w, owner);
+    *w = WORDS("LOCK.ACQUIRE", c->argv[0], mode, "OWNER", owner);
     if (c->opt.once) {
         words_add(w, "ONCE");
     }
-    if (c->opt.permits != 0) {
-        words_add(w, "PERMITS");
-        words_number(w, c->opt.permits);
-    }
+    words_option(w, "PERMITS", c->opt.permits);
     words_add(w, "TTL");
     words_number(w, c->opt.ttl_ms);
-    if (wait_ms > 0) {
-        words_add(w, "WAIT");
-        words_number(w, wait_ms);
-    }
-    if (c->opt.meta != NULL) {
-        words_add(w, "META");
-        words_add(w, c->opt.meta);
-    }
+    words_option(w, "WAIT", wait_ms);
+    words_text_option(w, "META", c->opt.meta);
     words_lock_key(w, lock_key(c));
     words_idem(w);
 }
@@ -144,10 +131,7 @@ int cmd_lock_acquire(struct cli *c)
 
 int cmd_lock_release(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "LOCK.RELEASE");
-    words_add(&w, c->argv[0]);
-    words_add(&w, c->argv[1]);
+    struct words w = WORDS("LOCK.RELEASE", c->argv[0], c->argv[1]);
     words_lock_key(&w, lock_key(c));
     words_idem(&w);
     return cli_ask_and_show(c, &w, 0);
@@ -164,15 +148,11 @@ int cmd_lock_renew(struct cli *c)
 
 int cmd_lock_force(struct cli *c)
 {
-    struct words w = {.n = 0};
     if (c->opt.reason == NULL || c->opt.reason[0] == '\0') {
         fprintf(c->err, "synaxis: lock force: takes a lock away from its holder; say why with --reason (it is kept in the log)\n");
         return CLI_USAGE;
     }
-    words_add(&w, "LOCK.FORCE");
-    words_add(&w, c->argv[0]);
-    words_add(&w, "REASON");
-    words_add(&w, c->opt.reason);
+    struct words w = WORDS("LOCK.FORCE", c->argv[0], "REASON", c->opt.reason);
     words_idem(&w);
     return cli_ask_and_show(c, &w, 0);
 }
@@ -180,7 +160,6 @@ int cmd_lock_force(struct cli *c)
 /* 0: the token is the newest; 1: a newer one was granted, and is printed. */
 int cmd_lock_check(struct cli *c)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     struct resp_value v;
     slice_t reply;
@@ -188,9 +167,7 @@ int cmd_lock_check(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "LOCK.CHECK");
-    words_add(&w, c->argv[0]);
-    words_add(&w, c->argv[1]);
+    struct words w = WORDS("LOCK.CHECK", c->argv[0], c->argv[1]);
     code = cli_ask(c, &client, &w, 0, &reply);
     if (code == CLI_OK) {
         struct reader r = reader_of(reply);
@@ -208,9 +185,7 @@ int cmd_lock_check(struct cli *c)
 
 int cmd_lock_info(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "LOCK.INFO");
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS("LOCK.INFO", c->argv[0]);
     return cli_ask_and_show(c, &w, 0);
 }
 
@@ -238,18 +213,13 @@ static int list_group(struct cli *c, struct resp_client *client, uint32_t group,
 {
     uint64_t cursor = 0;
     do {
-        struct words w = {.n = 0};
         struct resp_value v;
         slice_t reply;
-        words_add(&w, "LOCK.LIST");
-        words_add(&w, "GROUP");
+        struct words w = WORDS("LOCK.LIST", "GROUP");
         words_number(&w, group);
         words_add(&w, "CURSOR");
         words_number(&w, cursor);
-        if (c->opt.match != NULL) {
-            words_add(&w, "MATCH");
-            words_add(&w, c->opt.match);
-        }
+        words_text_option(&w, "MATCH", c->opt.match);
         int code = cli_ask(c, client, &w, 0, &reply);
         if (code != CLI_OK) {
             return code;
@@ -283,9 +253,8 @@ static void show_rows(struct cli *c, const struct buf *rows, uint32_t count)
 
 static int count_groups(struct cli *c, struct resp_client *client, uint32_t *groups)
 {
-    struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "CLUSTER.GROUPS");
+    struct words w = WORDS("CLUSTER.GROUPS");
     int code = cli_ask(c, client, &w, 0, &reply);
     int64_t n = code == CLI_OK ? array_count(reply) : 0;
     *groups = n > 0 ? (uint32_t)n : 0;
@@ -294,10 +263,8 @@ static int count_groups(struct cli *c, struct resp_client *client, uint32_t *gro
 
 static int graph_group(struct cli *c, struct resp_client *client, uint32_t group, struct buf *rows, uint32_t *count)
 {
-    struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "LOCK.WAITGRAPH");
-    words_add(&w, "GROUP");
+    struct words w = WORDS("LOCK.WAITGRAPH", "GROUP");
     words_number(&w, group);
     int code = cli_ask(c, client, &w, 0, &reply);
     struct reader r = reader_of(reply);

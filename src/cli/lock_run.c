@@ -246,11 +246,8 @@ static int block_signals(struct run *r)
 
 static void release(struct run *r, struct resp_client *client)
 {
-    struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "LOCK.RELEASE");
-    words_add(&w, r->resource);
-    words_add(&w, r->lock_id);
+    struct words w = WORDS("LOCK.RELEASE", r->resource, r->lock_id);
     words_lock_key(&w, lock_key(r->c));
     words_idem(&w);
     const char *key = lock_key(r->c);

@@ -12,9 +12,7 @@
 
 static int one_word(struct cli *c, const char *command)
 {
-    struct words w = {.n = 0};
-    words_add(&w, command);
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS(command, c->argv[0]);
     return cli_ask_and_show(c, &w, 0);
 }
 
@@ -30,13 +28,11 @@ static void setting(struct words *w, const char *name, uint64_t value)
 static int with_settings(struct cli *c, const char *command)
 {
     const struct cli_options *o = &c->opt;
-    struct words w = {.n = 0};
     if (o->ordered != NULL && strcasecmp(o->ordered, "key") != 0 && strcasecmp(o->ordered, "none") != 0) {
         fprintf(c->err, "synaxis: --ordered %s: it takes key or none\n", o->ordered);
         return CLI_USAGE;
     }
-    words_add(&w, command);
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS(command, c->argv[0]);
     setting(&w, "PARTITIONS", o->partitions);
     setting(&w, "REPLICAS", o->replicas);
     setting(&w, "MAXDELIVER", o->max_deliver);
@@ -45,10 +41,7 @@ static int with_settings(struct cli *c, const char *command)
     setting(&w, "MAXAGE", o->max_age_ms);
     setting(&w, "BACKOFF", o->backoff_ms);
     setting(&w, "BACKOFFMAX", o->backoff_max_ms);
-    if (o->ordered != NULL) {
-        words_add(&w, "ORDERED");
-        words_add(&w, o->ordered);
-    }
+    words_text_option(&w, "ORDERED", o->ordered);
     if (w.n == 2 && strcmp(command, "QUEUE.ALTER") == 0) {
         fprintf(c->err, "synaxis: queue alter: name a setting to change; see synaxis queue alter --help\n");
         return CLI_USAGE;
@@ -73,7 +66,6 @@ int cmd_queue_delete(struct cli *c)
 
 int cmd_queue_purge(struct cli *c)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     struct resp_value messages = {0};
     slice_t info;
@@ -82,8 +74,7 @@ int cmd_queue_purge(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "QUEUE.INFO");
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS("QUEUE.INFO", c->argv[0]);
     code = cli_ask(c, &client, &w, 0, &info);
     if (code == CLI_OK && !resp_map_get(info, "messages", &messages)) {
         code = cli_refused(c, info);
@@ -113,11 +104,7 @@ int cmd_queue_info(struct cli *c)
 
 int cmd_queue_peek(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "QUEUE.PEEK");
-    words_add(&w, c->argv[0]);
-    words_add(&w, c->argv[1]);
-    words_add(&w, c->argv[2]);
+    struct words w = WORDS("QUEUE.PEEK", c->argv[0], c->argv[1], c->argv[2]);
     setting(&w, "COUNT", c->opt.count);
     return cli_ask_and_show(c, &w, 0);
 }
@@ -135,17 +122,13 @@ bool queue_needs_group(struct cli *c)
 /* command topic GROUP group, and one word more unless it is NULL */
 static int of_group(struct cli *c, const char *command, const char *more, enum queue_use use)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
     int code = queue_needs_group(c) ? cli_client(c, &client) : CLI_USAGE;
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, command);
-    words_add(&w, c->argv[0]);
-    words_add(&w, "GROUP");
-    words_add(&w, c->opt.group);
+    struct words w = WORDS(command, c->argv[0], "GROUP", c->opt.group);
     if (more != NULL) {
         words_add(&w, more);
     }

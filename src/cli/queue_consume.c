@@ -23,7 +23,7 @@ enum { CLAIM_COUNT = 100, CLAIM_BLOCK_MS = 5000, EARLY_PAUSE_MS = 100 };
 struct consumer {
     struct cli *c;
     struct resp_client client;
-    char name[128];
+    char name[UNIQUE_NAME_BYTES];
     uint64_t received, acked;
     struct buf receipts;            /* of the batch; lens[i] bytes each */
     size_t lens[CLAIM_COUNT];
@@ -44,16 +44,10 @@ static void remember_receipt(struct consumer *k, slice_t message)
 static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint32_t *count)
 {
     struct cli *c = k->c;
-    struct words w = {.n = 0};
     struct resp_value v;
     slice_t reply;
     uint64_t left = c->opt.count == CLI_UNSET ? CLAIM_COUNT : c->opt.count - k->received;
-    words_add(&w, "QUEUE.CONSUME");
-    words_add(&w, c->argv[0]);
-    words_add(&w, "GROUP");
-    words_add(&w, c->opt.group);
-    words_add(&w, "CONSUMER");
-    words_add(&w, k->name);
+    struct words w = WORDS("QUEUE.CONSUME", c->argv[0], "GROUP", c->opt.group, "CONSUMER", k->name);
     /* A shared consumer takes one message at a time, so that no message waits behind its output while another consumer is idle. */
     uint64_t most = c->opt.shared ? 1 : CLAIM_COUNT;
     words_add(&w, "COUNT");
@@ -61,10 +55,7 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     if (c->opt.shared) {
         words_add(&w, "SHARED");
     }
-    if (block_ms > 0) {
-        words_add(&w, "BLOCK");
-        words_number(&w, block_ms);
-    }
+    words_option(&w, "BLOCK", block_ms);
     if (c->opt.visibility_ms != CLI_UNSET) {
         words_add(&w, "VISIBILITY");
         words_number(&w, c->opt.visibility_ms);
@@ -170,14 +161,8 @@ static int consume(struct consumer *k)
 /* Best effort: a member that is not heard of is taken out by its TTL too. */
 static void leave(struct consumer *k)
 {
-    struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "QUEUE.LEAVE");
-    words_add(&w, k->c->argv[0]);
-    words_add(&w, "GROUP");
-    words_add(&w, k->c->opt.group);
-    words_add(&w, "CONSUMER");
-    words_add(&w, k->name);
+    struct words w = WORDS("QUEUE.LEAVE", k->c->argv[0], "GROUP", k->c->opt.group, "CONSUMER", k->name);
     k->client.stop = NULL;
     resp_call(&k->client, now_ms() + k->c->opt.timeout_ms, w.v, w.n, &reply);
 }
@@ -186,13 +171,10 @@ int cmd_queue_consume(struct cli *c)
 {
     struct consumer k = {.c = c};
     struct queue_signals before;
-    char id[17], host[64] = "?";
     if (!queue_needs_group(c)) {
         return CLI_USAGE;
     }
-    gethostname(host, sizeof host - 1);
-    random_id(id);
-    snprintf(k.name, sizeof k.name, "cli:%s/%d/%s", host, (int)getpid(), id);
+    unique_name("cli", k.name);
     if (c->opt.consumer != NULL) {
         snprintf(k.name, sizeof k.name, "%s", c->opt.consumer);
     }

@@ -52,9 +52,8 @@ struct publisher {
 static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
 {
     const struct cli_options *o = &p->c->opt;
-    slice_t argv[12 + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
-    char id[300], delay[24], priority[24];
-    uint32_t n = 0;
+    slice_t argv[WORDS_MAX + 3 * CLI_LIST_MAX], key = o->key != NULL ? slice_str(o->key) : SLICE_NONE, payload = l->text;
+    char id[300];
     if (p->key_sep.len > 0) {
         const uint8_t *at = memmem(payload.ptr, payload.len, p->key_sep.ptr, p->key_sep.len);
         if (at == NULL) {
@@ -65,25 +64,20 @@ static bool put_line(struct publisher *p, const struct line *l, struct buf *out)
         payload = slice_of(at + p->key_sep.len, payload.len - key.len - p->key_sep.len);
     }
     snprintf(id, sizeof id, "%s%" PRIu64, p->id_prefix, l->number);
-    argv[n++] = SLICE_LIT("QUEUE.PUBLISH");
-    argv[n++] = slice_str(p->c->argv[0]);
-    argv[n++] = payload;
+    struct words w = WORDS("QUEUE.PUBLISH", p->c->argv[0]);
+    words_bytes(&w, payload);
     if (key.ptr != NULL) {
-        argv[n++] = SLICE_LIT("KEY");
-        argv[n++] = key;
+        words_add(&w, "KEY");
+        words_bytes(&w, key);
     }
-    argv[n++] = SLICE_LIT("ID");
-    argv[n++] = slice_str(p->single && o->id != NULL ? o->id : id);
+    words_text_option(&w, "ID", p->single && o->id != NULL ? o->id : id);
     if (o->delay_ms != CLI_UNSET) {
-        snprintf(delay, sizeof delay, "%" PRIu64, o->delay_ms);
-        argv[n++] = SLICE_LIT("DELAY");
-        argv[n++] = slice_str(delay);
+        words_add(&w, "DELAY");
+        words_number(&w, o->delay_ms);
     }
-    if (o->priority > 0) {
-        snprintf(priority, sizeof priority, "%" PRIu64, o->priority);
-        argv[n++] = SLICE_LIT("PRIORITY");
-        argv[n++] = slice_str(priority);
-    }
+    words_option(&w, "PRIORITY", o->priority);
+    uint32_t n = w.n;
+    memcpy(argv, w.v, n * sizeof *argv);
     for (uint32_t i = 0; i < o->headers.n; i++) {
         const char *equals = strchr(o->headers.v[i], '=');
         argv[n++] = SLICE_LIT("HEADER");

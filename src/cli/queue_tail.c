@@ -65,12 +65,10 @@ static bool partition_rows(slice_t info, struct reader *rows, uint32_t *n)
 
 static int read_ends(struct tail *t)
 {
-    struct words w = {.n = 0};
     struct reader rows;
     slice_t reply;
     uint32_t n = 0;
-    words_add(&w, "QUEUE.INFO");
-    words_add(&w, t->c->argv[0]);
+    struct words w = WORDS("QUEUE.INFO", t->c->argv[0]);
     int code = ask(t, &w, &reply);
     if (code != CLI_OK) {
         return queue_stop != 0 ? CLI_OK : code;
@@ -98,12 +96,10 @@ static int read_ends(struct tail *t)
 /* Shows one page of a partition. *moved: how many messages. */
 static int show_page(struct tail *t, struct place *p, uint32_t *moved)
 {
-    struct words w = {.n = 0};
     struct resp_value v;
     slice_t reply;
     uint64_t want = p->end - p->next;
-    words_add(&w, "QUEUE.PEEK");
-    words_add(&w, t->c->argv[0]);
+    struct words w = WORDS("QUEUE.PEEK", t->c->argv[0]);
     words_number(&w, p->partition);
     words_number(&w, p->next);
     words_add(&w, "COUNT");

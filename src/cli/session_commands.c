@@ -5,23 +5,16 @@
 
 int cmd_session_create(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "SESSION.CREATE");
-    words_add(&w, "TTL");
+    struct words w = WORDS("SESSION.CREATE", "TTL");
     words_number(&w, c->opt.ttl_ms);
-    if (c->opt.name != NULL) {
-        words_add(&w, "NAME");
-        words_add(&w, c->opt.name);
-    }
+    words_text_option(&w, "NAME", c->opt.name);
     words_idem(&w);
     return cli_ask_and_show(c, &w, 0);
 }
 
 static int of_session(struct cli *c, const char *command)
 {
-    struct words w = {.n = 0};
-    words_add(&w, command);
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS(command, c->argv[0]);
     return cli_ask_and_show(c, &w, 0);
 }
 
@@ -37,7 +30,6 @@ int cmd_session_end(struct cli *c)
 
 int cmd_session_list(struct cli *c)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "SESSION.LIST");
+    struct words w = WORDS("SESSION.LIST");
     return cli_ask_and_show(c, &w, 0);
 }

@@ -33,8 +33,7 @@ static enum synaxis_status copy_out(slice_t bytes, char **value, size_t *len)
 
 static void words_set(struct words *w, const char *key, slice_t value, uint64_t ttl_ms)
 {
-    words_add(w, "SET");
-    words_add(w, key);
+    *w = WORDS("SET", key);
     words_bytes(w, value);
     words_option(w, "PX", ttl_ms);
 }
@@ -102,12 +101,9 @@ static enum synaxis_status lease(struct synaxis *client, const char *key, uint64
     if (c == NULL) {
         return client_out_of_memory();
     }
-    struct words w = {.n = 0};
     struct resp_value result, v;
     slice_t reply;
-    words_add(&w, "CACHE.LEASE");
-    words_add(&w, key);
-    words_add(&w, "WAIT");
+    struct words w = WORDS("CACHE.LEASE", key, "WAIT");
     words_number(&w, client->timeout_ms);
     enum synaxis_status status = connection_request(c, REQUEST_READ, 2 * client->timeout_ms, w.v, w.n, &reply);
     if (status == SYNAXIS_OK) {
@@ -132,11 +128,8 @@ static enum synaxis_status lease(struct synaxis *client, const char *key, uint64
 /* Gives up a lease, so that the next caller need not wait for it to expire. */
 static void abandon(struct synaxis *client, const char *key, uint64_t token)
 {
-    struct words w = {.n = 0};
     struct failure cause = *client_failure();
-    words_add(&w, "CACHE.LEASE");
-    words_add(&w, key);
-    words_add(&w, "ABANDON");
+    struct words w = WORDS("CACHE.LEASE", key, "ABANDON");
     words_number(&w, token);
     client_request(client, REQUEST_IDEMPOTENT, w.v, w.n);
     *client_failure() = cause;

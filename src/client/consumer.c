@@ -132,10 +132,8 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     struct worker *w = c->worker;
     struct worker_delivery d = consumer_delivery(c);
     bool late = now_ms() >= d.limit_at_ms, done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE;
-    struct words command;
     slice_t reply;
-    words_group(&command, done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, w->group);
-    words_add(&command, d.receipt);
+    struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
     if (!done) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
         why = late ? "the handler exceeded its time limit" : d.commit == COMMIT_TRIED ? "the commit failed" : why;
@@ -175,14 +173,11 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
  * The consumer then has a new name, so that a delayed copy of this command cannot take back a later message. */
 static void leave(struct consumer *c, uint64_t limit_ms)
 {
-    struct words command;
     slice_t reply;
     while (c->joining) { /* A QUEUE.JOIN that arrived later would make it a member again. */
         poll(NULL, 0, WORKER_TICK_MS);
     }
-    words_group(&command, "QUEUE.LEAVE", c->worker->topic, c->worker->group);
-    words_add(&command, "CONSUMER");
-    words_add(&command, c->name);
+    struct words command = WORDS("QUEUE.LEAVE", c->worker->topic, "GROUP", c->worker->group, "CONSUMER", c->name);
     if (connection_request(c->connection, REQUEST_IDEMPOTENT, limit_ms, command.v, command.n, &reply) !=
         SYNAXIS_STOPPED) {
         unique_name("c", c->name);
@@ -193,16 +188,12 @@ static void leave(struct consumer *c, uint64_t limit_ms)
 static enum synaxis_status consume(struct consumer *c)
 {
     struct worker *w = c->worker;
-    struct words command;
     slice_t bytes;
-    words_group(&command, "QUEUE.CONSUME", w->topic, w->group);
-    words_add(&command, "CONSUMER");
-    words_add(&command, c->name);
-    words_add(&command, "BLOCK");
+    struct words command = WORDS("QUEUE.CONSUME", w->topic, "GROUP", w->group, "CONSUMER", c->name);
     uint64_t block_ms = w->extras.idle_ms < BLOCK_MS_MIN ? BLOCK_MS_MIN
                         : w->extras.idle_ms < BLOCK_MS   ? w->extras.idle_ms
                                                          : BLOCK_MS;
-    words_number(&command, block_ms);
+    words_option(&command, "BLOCK", block_ms);
     words_option(&command, "VISIBILITY", w->visibility_ms);
     words_add(&command, "SHARED");
     c->asked_ms = now_ms();
@@ -335,9 +326,7 @@ enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size
         snprintf(client_failure()->code, sizeof client_failure()->code, "STALERECEIPT");
         return SYNAXIS_REFUSED;
     }
-    struct words command;
-    words_group(&command, "QUEUE.ACK", w->topic, w->group);
-    words_add(&command, d.receipt);
+    struct words command = WORDS("QUEUE.ACK", w->topic, "GROUP", w->group, d.receipt);
     enum synaxis_status status = connection_commit(c->connection, count, commands, &command, replies);
     pthread_mutex_lock(&w->mutex);
     c->delivery.commit = status == SYNAXIS_OK ? COMMIT_DONE : COMMIT_TRIED;

@@ -23,7 +23,7 @@ static struct synaxis_leader *leader_new(uint64_t token, slice_t owner, slice_t 
 static enum synaxis_status await_leader(struct connection *c, const char *name, const uint64_t *seen,
                                         struct synaxis_leader **leader)
 {
-    struct words w = {.v = {SLICE_LIT("LOCK.OBSERVE"), slice_str(name)}, .n = 2};
+    struct words w = WORDS("LOCK.OBSERVE", name);
     if (seen != NULL) {
         words_add(&w, "CHANGED");
         words_number(&w, *seen);

@@ -72,16 +72,10 @@ static enum synaxis_status read_grant(struct synaxis_lock *lock, slice_t reply)
 static enum synaxis_status send_acquire(struct synaxis_lock *lock, const struct acquisition *a, uint64_t limit_ms,
                                         slice_t *reply)
 {
-    struct words w = {.n = 0};
     uint64_t now = now_ms(), wait_ms = a->wait_until_ms > now ? a->wait_until_ms - now : 0;
-    words_add(&w, "LOCK.ACQUIRE");
-    words_add(&w, lock->name);
-    words_add(&w, a->options->shared || a->permits > 0 ? "SHARED" : "EXCLUSIVE");
+    struct words w = WORDS("LOCK.ACQUIRE", lock->name, a->options->shared || a->permits > 0 ? "SHARED" : "EXCLUSIVE");
     words_option(&w, "PERMITS", a->permits);
-    if (a->value != NULL) {
-        words_add(&w, "META");
-        words_add(&w, a->value);
-    }
+    words_text_option(&w, "META", a->value);
     words_add(&w, "OWNER");
     words_add(&w, a->owner);
     /* Reentrant grants share one TTL, so the renewal of one could shorten the time that another counts on. */
@@ -167,11 +161,8 @@ static enum synaxis_status acquire(struct synaxis_lock *lock, struct acquisition
 
 static enum synaxis_status send_release(struct synaxis_lock *lock, uint64_t limit_ms)
 {
-    struct words w = {.n = 0};
     slice_t reply;
-    words_add(&w, "LOCK.RELEASE");
-    words_add(&w, lock->name);
-    words_add(&w, lock->id);
+    struct words w = WORDS("LOCK.RELEASE", lock->name, lock->id);
     words_idem(&w);
     return connection_request(lock->connection, REQUEST_IDEMPOTENT, limit_ms, w.v, w.n, &reply);
 }

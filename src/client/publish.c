@@ -40,10 +40,7 @@ static enum synaxis_status send_with_options(struct connection *c, uint64_t limi
                                              slice_t *reply)
 {
     struct words w = {.v = {SLICE_LIT("ID"), id}, .n = 2};
-    if (o->key != NULL) {
-        words_add(&w, "KEY");
-        words_add(&w, o->key);
-    }
+    words_text_option(&w, "KEY", o->key);
     words_option(&w, "PRIORITY", o->priority);
     words_option(&w, "DELAY", o->delay_ms);
     enum synaxis_status status = lock_add_fence(&w, o->fence);
@@ -158,7 +155,7 @@ static enum synaxis_status publish_part(struct batch *b)
             break;
         }
     }
-    struct words w = {.v = {SLICE_LIT("QUEUE.PUBLISHBATCH"), slice_str(b->topic)}, .n = 2};
+    struct words w = WORDS("QUEUE.PUBLISHBATCH", b->topic);
     words_number(&w, n);
     memcpy(head, w.v, 3 * sizeof *head);
     struct buf id = {0};

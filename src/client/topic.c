@@ -13,7 +13,7 @@ enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *top
     if (status != SYNAXIS_OK) {
         return status;
     }
-    struct words w = {.v = {SLICE_LIT("QUEUE.CREATE"), slice_str(topic)}, .n = 2};
+    struct words w = WORDS("QUEUE.CREATE", topic);
     words_option(&w, "PARTITIONS", o->partitions);
     words_option(&w, "VISIBILITY", o->visibility_ms);
     words_option(&w, "MAXDELIVER", o->max_deliveries);
@@ -33,7 +33,7 @@ static enum synaxis_status begin(const struct synaxis *client, struct words *w, 
                                  const char *group)
 {
     enum synaxis_status status = client_check(client, topic, "topic");
-    words_group(w, command, status == SYNAXIS_OK ? topic : "", group != NULL ? group : DEFAULT_GROUP);
+    *w = WORDS(command, status == SYNAXIS_OK ? topic : "", "GROUP", group != NULL ? group : DEFAULT_GROUP);
     return status;
 }
 
@@ -75,7 +75,7 @@ enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *top
     if (status != SYNAXIS_OK || count == 0) {
         return status;
     }
-    struct words w = {.v = {SLICE_LIT("QUEUE.CANCEL"), slice_str(topic)}, .n = 2};
+    struct words w = WORDS("QUEUE.CANCEL", topic);
     return count_affected(client, &w, count, ids, total);
 }
 

@@ -10,6 +10,15 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+struct words words_of(const char *const *strings, size_t count)
+{
+    struct words w = {.n = 0};
+    for (size_t i = 0; i < count; i++) {
+        words_add(&w, strings[i]);
+    }
+    return w;
+}
+
 void words_bytes(struct words *w, slice_t bytes)
 {
     syn_assert(w->n < WORDS_MAX);
@@ -44,13 +53,12 @@ void words_pause(struct words *w, const char *name, uint64_t ms)
     }
 }
 
-void words_group(struct words *w, const char *command, const char *topic, const char *group)
+void words_text_option(struct words *w, const char *name, const char *text)
 {
-    w->n = 0;
-    words_add(w, command);
-    words_add(w, topic);
-    words_add(w, "GROUP");
-    words_add(w, group);
+    if (text != NULL) {
+        words_add(w, name);
+        words_add(w, text);
+    }
 }
 
 bool command_is_unrepeatable(slice_t name)
@@ -83,10 +91,7 @@ void words_lock_key(struct words *w, const char *key)
 
 void words_lock_renew(struct words *w, const char *resource, const char *lock_id, uint64_t ttl_ms)
 {
-    words_add(w, "LOCK.RENEW");
-    words_add(w, resource);
-    words_add(w, lock_id);
-    words_add(w, "TTL");
+    *w = WORDS("LOCK.RENEW", resource, lock_id, "TTL");
     words_number(w, ttl_ms);
 }
 

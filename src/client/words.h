@@ -13,6 +13,10 @@ struct words {
     char text[WORDS_MAX][48];
 };
 
+/* Returns a command that begins with `count` strings. WORDS("GET", key) counts them itself. */
+struct words words_of(const char *const *strings, size_t count);
+#define WORDS(...) words_of((const char *[]){__VA_ARGS__}, sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *))
+
 /* Each of these appends one argument. There must be room for it. */
 void words_add(struct words *w, const char *s);
 void words_bytes(struct words *w, slice_t bytes);
@@ -24,8 +28,8 @@ void words_option(struct words *w, const char *name, uint64_t v);
 /* Does the same for a pause, where SYNAXIS_NO_WAIT stands for an explicit 0. */
 void words_pause(struct words *w, const char *name, uint64_t ms);
 
-/* Sets `w` to the beginning of a command for a consumer group. */
-void words_group(struct words *w, const char *command, const char *topic, const char *group);
+/* Appends a name and a text, unless that is NULL. */
+void words_text_option(struct words *w, const char *name, const char *text);
 
 /* Returns true for a write that has no ID, and whose repeat could undo or affect what other clients did meanwhile. */
 bool command_is_unrepeatable(slice_t name);
@@ -36,7 +40,7 @@ void words_idem(struct words *w);
 /* Appends the option KEY of the lock commands, unless `key` is NULL or empty. */
 void words_lock_key(struct words *w, const char *key);
 
-/* Appends the command LOCK.RENEW. */
+/* Sets `w` to the command LOCK.RENEW. */
 void words_lock_renew(struct words *w, const char *resource, const char *lock_id, uint64_t ttl_ms);
 
 /* Writes 16 random hexadecimal digits and a NUL. */

@@ -69,9 +69,7 @@ static void extend_if_due(struct consumer *c, struct connection *connection)
         sent_ms >= d.limit_at_ms) {
         return;
     }
-    struct words command;
-    words_group(&command, "QUEUE.EXTEND", w->topic, w->group);
-    words_add(&command, d.receipt);
+    struct words command = WORDS("QUEUE.EXTEND", w->topic, "GROUP", w->group, d.receipt);
     words_number(&command, d.visibility_ms);
     enum synaxis_status status = send_briefly(connection, &command, &d);
     pthread_mutex_lock(&w->mutex);
@@ -104,11 +102,7 @@ static void stay_member(struct worker *w, struct connection *connection)
     oldest->delivery.joined_ms = now_ms();
     struct worker_delivery d = oldest->delivery;
     pthread_mutex_unlock(&w->mutex);
-    struct words command;
-    words_group(&command, "QUEUE.JOIN", w->topic, w->group);
-    words_add(&command, "CONSUMER");
-    words_add(&command, oldest->name);
-    words_add(&command, "SHARED");
+    struct words command = WORDS("QUEUE.JOIN", w->topic, "GROUP", w->group, "CONSUMER", oldest->name, "SHARED");
     send_briefly(connection, &command, &d);
     oldest->joining = false;
 }

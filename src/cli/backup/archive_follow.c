@@ -117,19 +117,11 @@ static bool refused(struct archiver *a, slice_t reply)
     return false;
 }
 
-static void begin_command(struct words *w, const char *subcommand)
-{
-    w->n = 0;
-    words_add(w, "CLUSTER.BACKUP");
-    words_add(w, subcommand);
-}
-
 static bool request_mark(struct archiver *a)
 {
     const struct archive_mark *last = &a->writer.mark;
-    struct words w;
     slice_t reply;
-    begin_command(&w, "MARK");
+    struct words w = WORDS("CLUSTER.BACKUP", "MARK");
     if (!call(a, &w, &reply)) {
         return false;
     }
@@ -170,11 +162,10 @@ static bool choose_target(struct archiver *a)
 
 static bool renew_hold(struct archiver *a)
 {
-    struct words w;
     struct buf mark = {0};
     slice_t reply;
     archive_put_mark(&mark, &a->writer.mark);
-    begin_command(&w, "HOLD");
+    struct words w = WORDS("CLUSTER.BACKUP", "HOLD");
     words_number(&w, a->writer.head.archive_id);
     words_number(&w, archive_bases_reach_mark(&a->bases) ? a->writer.mark.wall_ms : 0);
     words_number(&w, a->gap_wall_ms);
@@ -190,7 +181,7 @@ static bool renew_hold(struct archiver *a)
 
 static void log_command(const struct archiver *a, uint32_t group, uint64_t first, uint64_t last, struct words *w)
 {
-    begin_command(w, "LOG");
+    *w = WORDS("CLUSTER.BACKUP", "LOG");
     words_number(w, a->target.cluster_id);
     words_number(w, group);
     words_number(w, first);
@@ -341,9 +332,8 @@ static bool store_mark(struct archiver *a)
     a->interrupted = false;
     a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (backup_wall_ms() + MARK_LEAD_MS) % MARK_INTERVAL_MS;
     if (archive_bases_publish(&a->bases)) {
-        struct words w;
         slice_t reply;
-        begin_command(&w, "DONE");
+        struct words w = WORDS("CLUSTER.BACKUP", "DONE");
         call(a, &w, &reply);
     }
     renew_hold(a);

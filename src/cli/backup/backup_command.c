@@ -138,11 +138,9 @@ static int open_base(struct backup *b, slice_t settings)
 /* Reads the cluster's settings, and opens the file, whose name may depend on them. */
 static int begin_backup(struct backup *b)
 {
-    struct words w = {0};
     struct resp_value groups, version, settings, members;
     slice_t reply;
-    words_add(&w, "CLUSTER.BACKUP");
-    words_add(&w, "SETTINGS");
+    struct words w = WORDS("CLUSTER.BACKUP", "SETTINGS");
     int code = backup_source_ask(&b->source, &w, &reply);
     if (code != CLI_OK) {
         return code;
@@ -184,13 +182,11 @@ static bool next_number(struct reader *r, uint64_t *out)
 /* Requests a snapshot of the group, or polls whether the requested one is complete. */
 static int request_snapshot(struct backup *b, uint32_t group)
 {
-    struct words w = {0};
     struct backup_part *snap = &b->snapshots[group];
     struct resp_value v;
     slice_t reply;
     uint64_t ready;
-    words_add(&w, "CLUSTER.BACKUP");
-    words_add(&w, "CUT");
+    struct words w = WORDS("CLUSTER.BACKUP", "CUT");
     words_number(&w, group);
     words_number(&w, snap->index);
     int code = send_request(b, &w, &reply);
@@ -244,12 +240,10 @@ enum piece { PIECE_MORE, PIECE_LAST, PIECE_GONE, PIECE_FAILED };
  * PIECE_GONE if the snapshot no longer exists. On PIECE_FAILED, *code is the exit code. */
 static enum piece read_piece(struct backup *b, uint32_t group, uint64_t *offset, int *code)
 {
-    struct words w = {0};
     struct resp_value v, data;
     slice_t reply;
     uint64_t last;
-    words_add(&w, "CLUSTER.BACKUP");
-    words_add(&w, "READ");
+    struct words w = WORDS("CLUSTER.BACKUP", "READ");
     words_number(&w, group);
     words_number(&w, b->snapshots[group].source);
     words_number(&w, b->snapshots[group].index);

@@ -55,7 +55,7 @@ static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
 static int commit_switch(struct promoting *p, struct resp_client *client, uint64_t *id)
 {
     uint64_t limit_ms = p->cli->opt.timeout_given ? p->cli->opt.timeout_ms : ARCHIVE_WAIT_MS;
-    struct words w = {.v = {SLICE_LIT("CLUSTER.SWITCH"), SLICE_LIT("STATUS")}, .n = 2};
+    struct words w = WORDS("CLUSTER.SWITCH", "STATUS");
     slice_t reply;
     int code = cli_ask(p->cli, client, &w, 0, &reply);
     if (code != CLI_OK) {

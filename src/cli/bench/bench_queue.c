@@ -57,11 +57,9 @@ static int make_plan(struct cli *c, struct queue_plan *p)
 /* QUEUE.CREATE or QUEUE.DELETE of the run's own topic. */
 static int ask_topic(struct cli *c, const char *command, const char *topic)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
-    words_add(&w, command);
-    words_add(&w, topic);
+    struct words w = WORDS(command, topic);
     if (c->opt.partitions != CLI_UNSET && strcmp(command, "QUEUE.CREATE") == 0) {
         words_add(&w, "PARTITIONS");
         words_number(&w, c->opt.partitions);

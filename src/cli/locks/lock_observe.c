@@ -14,9 +14,7 @@ static int observe(struct cli *c, struct resp_client *client)
     for (uint64_t retry_until_ms = 0;; retry_until_ms = until_ms) {
         uint64_t now = now_ms(), left_ms = until_ms > now ? until_ms - now : 0;
         uint64_t wait_ms = left_ms < CALL_WAIT_MS ? left_ms : CALL_WAIT_MS;
-        struct words w = {.n = 0};
-        words_add(&w, "LOCK.OBSERVE");
-        words_add(&w, c->argv[0]);
+        struct words w = WORDS("LOCK.OBSERVE", c->argv[0]);
         if (waits) {
             words_add(&w, "CHANGED");
             words_number(&w, c->opt.changed);

@@ -34,9 +34,7 @@ static int descending(const void *a, const void *b)
  * With fewer replies they can shorten it, but still not extend it. */
 enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
 {
-    struct words w = {.n = 0};
-    words_add(&w, "LOCK.VERIFY");
-    words_add(&w, claim->resource);
+    struct words w = WORDS("LOCK.VERIFY", claim->resource);
     words_number(&w, claim->token);
     words_add(&w, claim->mode);
     words_add(&w, claim->owner);

@@ -103,15 +103,13 @@ static void show_groups(struct cli *c, struct resp_client *client, slice_t group
 
 int cmd_queue_groups(struct cli *c)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "QUEUE.GROUPS");
-    words_add(&w, c->argv[0]);
+    struct words w = WORDS("QUEUE.GROUPS", c->argv[0]);
     code = cli_ask(c, &client, &w, 0, &reply);
     if (code == CLI_OK) {
         struct buf groups = {0};

@@ -234,14 +234,13 @@ static int list_topics(struct cli *c, struct resp_client *client, slice_t reply)
 
 int cmd_queue_list(struct cli *c)
 {
-    struct words w = {.n = 0};
     struct resp_client client;
     slice_t reply;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
-    words_add(&w, "QUEUE.LIST");
+    struct words w = WORDS("QUEUE.LIST");
     code = cli_ask(c, &client, &w, 0, &reply);
     if (code == CLI_OK) {
         struct buf copy = {0}; /* The next call would overwrite the reply. */

@@ -254,7 +254,7 @@ static bool select_store(struct schedule_command *s, slice_t name)
 
 static int list_all_topics(struct schedule_command *s, struct buf *rows, uint32_t *count)
 {
-    const struct words w = {.v = {SLICE_LIT("QUEUE.LIST"), SLICE_LIT("NOSTREAMS")}, .n = 2};
+    const struct words w = WORDS("QUEUE.LIST", "NOSTREAMS");
     struct buf topics = {0};
     struct resp_value array = {0};
     slice_t reply;
