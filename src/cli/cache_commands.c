@@ -142,12 +142,6 @@ static int show_set(struct cli *c, slice_t reply)
 
 static int set_value(struct cli *c, slice_t value)
 {
-    struct resp_client client;
-    slice_t reply;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
     struct words w = WORDS("SET", c->argv[0]);
     w.v[w.n++] = value;
     if (c->opt.ttl_given) {
@@ -157,12 +151,7 @@ static int set_value(struct cli *c, slice_t value)
     if (c->opt.nx || c->opt.xx) {
         words_add(&w, c->opt.nx ? "NX" : "XX");
     }
-    code = cli_ask(c, &client, &w, transfer_ms(value.len), &reply);
-    if (code == CLI_OK) {
-        code = show_set(c, reply);
-    }
-    resp_client_fini(&client);
-    return code;
+    return cli_request(c, &w, transfer_ms(value.len), show_set);
 }
 
 int cmd_cache_set(struct cli *c)
@@ -180,47 +169,33 @@ int cmd_cache_set(struct cli *c)
     return code;
 }
 
-static int of_keys(struct cli *c, const char *command)
-{
-    struct words w = WORDS(command);
-    for (int i = 0; i < c->argc; i++) {
-        words_add(&w, c->argv[i]);
-    }
-    return cli_ask_and_show(c, &w, 0);
-}
-
 int cmd_cache_del(struct cli *c)
 {
-    return of_keys(c, "DEL");
+    return cli_send_operands(c, "DEL");
+}
+
+static int show_state(struct cli *c, slice_t reply)
+{
+    cli_show(c, reply);
+    if (slice_eq(resp_field_text(reply, "directory"), SLICE_LIT("unknown"))) {
+        fputs("synaxis: cache state: the key's home did not answer, so its existence, version, owner and sharers are unknown\n", c->err);
+    }
+    return CLI_OK;
 }
 
 int cmd_cache_state(struct cli *c)
 {
-    struct resp_client client;
-    slice_t reply;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
     struct words w = WORDS("CACHE.STATE", c->argv[0]);
-    code = cli_ask(c, &client, &w, 0, &reply);
-    if (code == CLI_OK) {
-        cli_show(c, reply);
-    }
-    if (code == CLI_OK && slice_eq(resp_field_text(reply, "directory"), SLICE_LIT("unknown"))) {
-        fputs("synaxis: cache state: the key's home did not answer, so its existence, version, owner and sharers are unknown\n", c->err);
-    }
-    resp_client_fini(&client);
-    return code;
+    return cli_request(c, &w, 0, show_state);
 }
 
 int cmd_cache_invalidate(struct cli *c)
 {
-    return of_keys(c, "CACHE.INVALIDATE");
+    return cli_send_operands(c, "CACHE.INVALIDATE");
 }
 
 /* A map of numbers as a table of two columns. */
-static void show_stats(struct cli *c, slice_t reply)
+static int show_stats(struct cli *c, slice_t reply)
 {
     struct reader r = reader_of(reply);
     struct resp_value map = {0}, name, value;
@@ -236,23 +211,11 @@ static void show_stats(struct cli *c, slice_t reply)
     }
     table_print(c, &t);
     table_fini(&t);
+    return CLI_OK;
 }
 
 int cmd_cache_stats(struct cli *c)
 {
-    struct resp_client client;
-    slice_t reply;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
     struct words w = WORDS("CACHE.STATS");
-    code = cli_ask(c, &client, &w, 0, &reply);
-    if (code == CLI_OK && c->opt.json) {
-        output_json(c->out, reply);
-    } else if (code == CLI_OK) {
-        show_stats(c, reply);
-    }
-    resp_client_fini(&client);
-    return code;
+    return cli_request(c, &w, 0, c->opt.json ? cli_show : show_stats);
 }

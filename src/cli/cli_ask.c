@@ -242,23 +242,8 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
     }
 }
 
-void cli_show(struct cli *c, slice_t reply)
+int cli_show(struct cli *c, slice_t reply)
 {
     c->opt.json ? output_json(c->out, reply) : output_reply(c, reply);
-}
-
-int cli_ask_and_show(struct cli *c, const struct words *w, uint64_t extra_ms)
-{
-    struct resp_client client;
-    slice_t reply;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
-    code = cli_ask(c, &client, w, extra_ms, &reply);
-    if (code == CLI_OK) {
-        cli_show(c, reply);
-    }
-    resp_client_fini(&client);
-    return code;
+    return CLI_OK;
 }

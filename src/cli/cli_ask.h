@@ -43,11 +43,15 @@ int cli_ask(struct cli *c, struct resp_client *client, const struct words *w, ui
 enum { CLI_STOPPED = -1 };
 int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply);
 
-/* Shows a reply, as --json or as people read it. */
-void cli_show(struct cli *c, slice_t reply);
+/* Shows a reply, as --json or as people read it. Returns CLI_OK. */
+int cli_show(struct cli *c, slice_t reply);
 
-/* Asks once and shows the answer, as --json or as people read it. */
-int cli_ask_and_show(struct cli *c, const struct words *w, uint64_t extra_ms);
+/* Calls `run` with a new client. This and the next two functions return an exit code. */
+int cli_with_client(struct cli *c, int (*run)(struct cli *c, struct resp_client *client));
+/* Calls cli_ask with a new client, and passes a reply that is no error to `handle`, which may be NULL. */
+int cli_request(struct cli *c, const struct words *w, uint64_t extra_ms, int (*handle)(struct cli *c, slice_t reply));
+/* Sends `command` with the operands of the command line, and shows the reply. */
+int cli_send_operands(struct cli *c, const char *command);
 
 /* What a failed call means: its exit code, its sentences on c->err. waited_ms: how long it was given. */
 int cli_no_answer(struct cli *c, const struct resp_client *client, enum call_status status, uint64_t waited_ms);

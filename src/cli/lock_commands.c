@@ -77,11 +77,7 @@ static void show_claim(struct cli *c, const struct lock_claim *claim, uint64_t b
     resp_u64(&b, claim->until_ms > now ? claim->until_ms - now : 0);
     resp_bulk_str(&b, "waited_ms");
     resp_u64(&b, now - began_ms);
-    if (c->opt.json) {
-        output_json(c->out, buf_slice(&b));
-    } else {
-        output_reply(c, buf_slice(&b));
-    }
+    cli_show(c, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -126,7 +122,7 @@ int cmd_lock_acquire(struct cli *c)
         return acquire_and_verify(c, mode, owner);
     }
     words_lock_acquire(&w, c, mode, owner, c->opt.wait_ms);
-    return cli_ask_and_show(c, &w, c->opt.wait_ms);
+    return cli_request(c, &w, c->opt.wait_ms, cli_show);
 }
 
 int cmd_lock_release(struct cli *c)
@@ -134,7 +130,7 @@ int cmd_lock_release(struct cli *c)
     struct words w = WORDS("LOCK.RELEASE", c->argv[0], c->argv[1]);
     words_lock_key(&w, lock_key(c));
     words_idem(&w);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 int cmd_lock_renew(struct cli *c)
@@ -143,7 +139,7 @@ int cmd_lock_renew(struct cli *c)
     words_lock_renew(&w, c->argv[0], c->argv[1], c->opt.ttl_ms);
     words_lock_key(&w, lock_key(c));
     words_idem(&w);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 int cmd_lock_force(struct cli *c)
@@ -154,39 +150,32 @@ int cmd_lock_force(struct cli *c)
     }
     struct words w = WORDS("LOCK.FORCE", c->argv[0], "REASON", c->opt.reason);
     words_idem(&w);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 /* 0: the token is the newest; 1: a newer one was granted, and is printed. */
+static int show_check(struct cli *c, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value v;
+    bool newest = resp_next(&r, &v) && v.type == RT_INT && v.num == 1;
+    if (c->opt.json) {
+        output_json(c->out, reply);
+    } else {
+        fputs(newest ? "newest\n" : "stale: a newer token was granted\n", c->out);
+    }
+    return newest ? CLI_OK : CLI_FAILED;
+}
+
 int cmd_lock_check(struct cli *c)
 {
-    struct resp_client client;
-    struct resp_value v;
-    slice_t reply;
-    int code = cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
     struct words w = WORDS("LOCK.CHECK", c->argv[0], c->argv[1]);
-    code = cli_ask(c, &client, &w, 0, &reply);
-    if (code == CLI_OK) {
-        struct reader r = reader_of(reply);
-        bool newest = resp_next(&r, &v) && v.type == RT_INT && v.num == 1;
-        if (c->opt.json) {
-            output_json(c->out, reply);
-        } else {
-            fputs(newest ? "newest\n" : "stale: a newer token was granted\n", c->out);
-        }
-        code = newest ? CLI_OK : CLI_FAILED;
-    }
-    resp_client_fini(&client);
-    return code;
+    return cli_request(c, &w, 0, show_check);
 }
 
 int cmd_lock_info(struct cli *c)
 {
-    struct words w = WORDS("LOCK.INFO", c->argv[0]);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_send_operands(c, "LOCK.INFO");
 }
 
 /* Reads the head of reply, which must be an array; how many elements, -1 when it is none. */
@@ -243,11 +232,7 @@ static void show_rows(struct cli *c, const struct buf *rows, uint32_t count)
     buf_init(&all);
     resp_array(&all, count);
     buf_append(&all, rows->ptr, rows->len);
-    if (c->opt.json) {
-        output_json(c->out, buf_slice(&all));
-    } else {
-        output_reply(c, buf_slice(&all));
-    }
+    cli_show(c, buf_slice(&all));
     buf_fini(&all);
 }
 
@@ -274,33 +259,30 @@ static int graph_group(struct cli *c, struct resp_client *client, uint32_t group
 
 /* Runs one of the two above on each group; what is held or waited for may be in any of them. */
 static int over_groups(struct cli *c, int (*each)(struct cli *, struct resp_client *, uint32_t, struct buf *, uint32_t *),
-                       struct buf *rows, uint32_t *count)
+                       void (*show)(struct cli *, const struct buf *rows, uint32_t count))
 {
     struct resp_client client;
-    uint32_t groups = 0;
+    struct buf rows = {0};
+    uint32_t groups = 0, count = 0;
     int code = cli_client(c, &client);
     if (code != CLI_OK) {
         return code;
     }
     code = count_groups(c, &client, &groups);
     for (uint32_t g = 0; g < groups && code == CLI_OK; g++) {
-        code = each(c, &client, g, rows, count);
+        code = each(c, &client, g, &rows, &count);
     }
     resp_client_fini(&client);
+    if (code == CLI_OK) {
+        show(c, &rows, count);
+    }
+    buf_fini(&rows);
     return code;
 }
 
 int cmd_lock_list(struct cli *c)
 {
-    struct buf rows;
-    uint32_t count = 0;
-    buf_init(&rows);
-    int code = over_groups(c, list_group, &rows, &count);
-    if (code == CLI_OK) {
-        show_rows(c, &rows, count);
-    }
-    buf_fini(&rows);
-    return code;
+    return over_groups(c, list_group, show_rows);
 }
 
 static void put_dot_name(FILE *f, slice_t name)
@@ -344,20 +326,15 @@ static void show_dot(struct cli *c, const struct buf *rows, uint32_t count)
     fputs("}\n", c->out);
 }
 
+static void show_edges(struct cli *c, const struct buf *rows, uint32_t count)
+{
+    show_rows(c, rows, count);
+    if (count == 0 && !c->opt.json) {
+        fputs("nobody waits\n", c->err);
+    }
+}
+
 int cmd_lock_graph(struct cli *c)
 {
-    struct buf rows;
-    uint32_t count = 0;
-    buf_init(&rows);
-    int code = over_groups(c, graph_group, &rows, &count);
-    if (code == CLI_OK && c->opt.dot) {
-        show_dot(c, &rows, count);
-    } else if (code == CLI_OK) {
-        show_rows(c, &rows, count);
-        if (count == 0 && !c->opt.json) {
-            fputs("nobody waits\n", c->err);
-        }
-    }
-    buf_fini(&rows);
-    return code;
+    return over_groups(c, graph_group, c->opt.dot ? show_dot : show_edges);
 }

@@ -27,8 +27,8 @@
 
 struct run {
     struct cli *c;
-    const char *resource, *mode;
-    char owner[UNIQUE_NAME_BYTES], lock_id[32], token[32];
+    const char *resource, *mode, *owner;
+    char lock_id[32], token[32];
     uint64_t granted_ms;
     bool waited;
     struct lock_claim claim; /* with --verify; otherwise its quorum is NULL */
@@ -38,16 +38,6 @@ struct run {
     bool ended_it;       /* we sent TERM since the lock was lost */
     sigset_t before;
 };
-
-static const char *owner_of(const struct run *r)
-{
-    return r->c->opt.owner != NULL ? r->c->opt.owner : r->owner;
-}
-
-static void acquire_words(const struct run *r, struct words *w, uint64_t wait_ms)
-{
-    words_lock_acquire(w, r->c, r->mode, owner_of(r), wait_ms);
-}
 
 static void announce_wait(struct cli *c, slice_t refusal)
 {
@@ -89,7 +79,7 @@ static int take_lock(struct run *r, struct resp_client *client)
     struct words try = {.n = 0}, wait = {.n = 0};
     uint64_t wait_ms = c->opt.wait_given ? c->opt.wait_ms : LIMIT_TTL_MS, asked_ms = now_ms();
     slice_t reply;
-    acquire_words(r, &try, 0);
+    words_lock_acquire(&try, c, r->mode, r->owner, 0);
     if (resp_call(client, asked_ms + c->opt.timeout_ms, try.v, try.n, &reply) == CALL_OK) {
         slice_t word = resp_error_word(reply);
         if (word.len == 0) {
@@ -100,7 +90,7 @@ static int take_lock(struct run *r, struct resp_client *client)
         }
         announce_wait(c, reply);
     }
-    acquire_words(r, &wait, wait_ms);
+    words_lock_acquire(&wait, c, r->mode, r->owner, wait_ms);
     asked_ms = now_ms();
     int code = cli_ask(c, client, &wait, wait_ms, &reply);
     struct resp_value waited;
@@ -132,16 +122,16 @@ static int take_lock_verified(struct run *r, struct resp_client *client)
     struct words try = {.n = 0}, wait = {.n = 0};
     struct buf refusal = {0};
     uint64_t wait_ms = c->opt.wait_given ? c->opt.wait_ms : LIMIT_TTL_MS;
-    int code = lock_claim_open(c, client, r->mode, owner_of(r), &r->claim);
+    int code = lock_claim_open(c, client, r->mode, r->owner, &r->claim);
     if (code != CLI_OK) {
         return code;
     }
-    acquire_words(r, &try, 0);
+    words_lock_acquire(&try, c, r->mode, r->owner, 0);
     code = lock_acquire_verified(c, client, &try, 0, &r->claim, &refusal);
     if (wait_ms > 0 && slice_eq(resp_error_word(buf_slice(&refusal)), SLICE_LIT("LOCKED"))) {
         announce_wait(c, buf_slice(&refusal));
         buf_clear(&refusal);
-        acquire_words(r, &wait, wait_ms);
+        words_lock_acquire(&wait, c, r->mode, r->owner, wait_ms);
         code = lock_acquire_verified(c, client, &wait, wait_ms, &r->claim, &refusal);
     }
     if (refusal.len > 0) {
@@ -319,7 +309,9 @@ int cmd_lock_run(struct cli *c)
         fputs(r.mode == NULL ? "" : "synaxis: lock run: --kill and --warn exclude each other\n", c->err);
         return CLI_USAGE;
     }
-    unique_name("run", r.owner);
+    char own_name[UNIQUE_NAME_BYTES];
+    unique_name("run", own_name);
+    r.owner = c->opt.owner != NULL ? c->opt.owner : own_name;
     int code = cli_client(c, &client);
     client.stays = false;
     if (code != CLI_OK) {

@@ -47,6 +47,7 @@ cli_files = files(
   'connection/cli_config.c',
   'connection/cli_tls.c',
   'connection/quorum.c',
+  'connection/request.c',
   'export/export_command.c',
   'export/export_file.c',
   'export/rdb_file.c',

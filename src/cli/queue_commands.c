@@ -10,12 +10,6 @@
 
 #include <strings.h>
 
-static int one_word(struct cli *c, const char *command)
-{
-    struct words w = WORDS(command, c->argv[0]);
-    return cli_ask_and_show(c, &w, 0);
-}
-
 static void setting(struct words *w, const char *name, uint64_t value)
 {
     if (value != CLI_UNSET) {
@@ -46,7 +40,7 @@ static int with_settings(struct cli *c, const char *command)
         fprintf(c->err, "synaxis: queue alter: name a setting to change; see synaxis queue alter --help\n");
         return CLI_USAGE;
     }
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 int cmd_queue_create(struct cli *c)
@@ -61,7 +55,7 @@ int cmd_queue_alter(struct cli *c)
 
 int cmd_queue_delete(struct cli *c)
 {
-    return one_word(c, "QUEUE.DELETE");
+    return cli_send_operands(c, "QUEUE.DELETE");
 }
 
 int cmd_queue_purge(struct cli *c)
@@ -94,19 +88,19 @@ int cmd_queue_purge(struct cli *c)
         words_add(&w, "MAXLEN");
         words_add(&w, "0");
     }
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 int cmd_queue_info(struct cli *c)
 {
-    return one_word(c, "QUEUE.INFO");
+    return cli_send_operands(c, "QUEUE.INFO");
 }
 
 int cmd_queue_peek(struct cli *c)
 {
     struct words w = WORDS("QUEUE.PEEK", c->argv[0], c->argv[1], c->argv[2]);
     setting(&w, "COUNT", c->opt.count);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 bool queue_needs_group(struct cli *c)

@@ -9,27 +9,20 @@ int cmd_session_create(struct cli *c)
     words_number(&w, c->opt.ttl_ms);
     words_text_option(&w, "NAME", c->opt.name);
     words_idem(&w);
-    return cli_ask_and_show(c, &w, 0);
-}
-
-static int of_session(struct cli *c, const char *command)
-{
-    struct words w = WORDS(command, c->argv[0]);
-    return cli_ask_and_show(c, &w, 0);
+    return cli_request(c, &w, 0, cli_show);
 }
 
 int cmd_session_keepalive(struct cli *c)
 {
-    return of_session(c, "SESSION.KEEPALIVE");
+    return cli_send_operands(c, "SESSION.KEEPALIVE");
 }
 
 int cmd_session_end(struct cli *c)
 {
-    return of_session(c, "SESSION.END");
+    return cli_send_operands(c, "SESSION.END");
 }
 
 int cmd_session_list(struct cli *c)
 {
-    struct words w = WORDS("SESSION.LIST");
-    return cli_ask_and_show(c, &w, 0);
+    return cli_send_operands(c, "SESSION.LIST");
 }

@@ -372,15 +372,13 @@ int backup_write_base(struct cli *c, struct resp_client *client, const char *pat
     return take_backup(&(struct backup){.c = c, .base_path = path, .cluster_id = cluster_id}, client);
 }
 
+static int run(struct cli *c, struct resp_client *client)
+{
+    return c->opt.follow ? archive_follow(c, client) : take_backup(&(struct backup){.c = c}, client);
+}
+
 int cmd_backup(struct cli *c)
 {
-    struct resp_client client;
     int code = backup_target_check(c);
-    code = code == CLI_OK ? cli_client(c, &client) : code;
-    if (code != CLI_OK) {
-        return code;
-    }
-    code = c->opt.follow ? archive_follow(c, &client) : take_backup(&(struct backup){.c = c}, &client);
-    resp_client_fini(&client);
-    return code;
+    return code == CLI_OK ? cli_with_client(c, run) : code;
 }

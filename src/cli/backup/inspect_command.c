@@ -1,6 +1,7 @@
 /* Implements `synaxis inspect`, which shows the contents of a backup file or of a stopped node's data directory. This
  * file prints the result; src/io/offline/inspect_directory.c reads the data. */
 #include "cli/cli.h"
+#include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/backup/cli_offline.h"
@@ -11,10 +12,8 @@ int cmd_inspect(struct cli *c)
     int code = c->offline->inspect(c->argv[0], &reply, &error);
     if (reply.len == 0) {
         fprintf(c->err, "synaxis: %.*s\n", (int)error.len, (const char *)error.ptr);
-    } else if (c->opt.json) {
-        output_json(c->out, buf_slice(&reply));
     } else {
-        output_reply(c, buf_slice(&reply));
+        cli_show(c, buf_slice(&reply));
     }
     buf_fini(&reply);
     buf_fini(&error);

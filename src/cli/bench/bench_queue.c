@@ -57,30 +57,17 @@ static int make_plan(struct cli *c, struct queue_plan *p)
 /* QUEUE.CREATE or QUEUE.DELETE of the run's own topic. */
 static int ask_topic(struct cli *c, const char *command, const char *topic)
 {
-    struct resp_client client;
-    slice_t reply;
     struct words w = WORDS(command, topic);
     if (c->opt.partitions != CLI_UNSET && strcmp(command, "QUEUE.CREATE") == 0) {
         words_add(&w, "PARTITIONS");
         words_number(&w, c->opt.partitions);
     }
-    int code = cli_client(c, &client);
-    if (code == CLI_OK) {
-        code = cli_ask(c, &client, &w, 0, &reply);
-        resp_client_fini(&client);
-    }
-    return code;
+    return cli_request(c, &w, 0, NULL);
 }
 
-static int warn_if_new(struct cli *c, const char *topic)
+static int warn_if_new(struct cli *c, struct resp_client *client)
 {
-    struct resp_client client;
-    int code = cli_client(c, &client);
-    if (code == CLI_OK) {
-        code = queue_warn_if_new(c, &client, topic, QUEUE_CREATES_TOPIC);
-        resp_client_fini(&client);
-    }
-    return code;
+    return queue_warn_if_new(c, client, c->opt.name, QUEUE_CREATES_TOPIC);
 }
 
 static bool nothing_done(const struct queue_plan *p, const struct queue_result *r)
@@ -121,7 +108,7 @@ int cmd_bench_queue(struct cli *c)
     bool own = c->opt.name == NULL;
     if (code == CLI_OK) {
         p->topic = own ? topic : c->opt.name;
-        code = own ? ask_topic(c, "QUEUE.CREATE", p->topic) : warn_if_new(c, p->topic);
+        code = own ? ask_topic(c, "QUEUE.CREATE", p->topic) : cli_with_client(c, warn_if_new);
     }
     if (code == CLI_OK) {
         code = run_plan(c, p);

@@ -45,11 +45,5 @@ int cmd_lock_observe(struct cli *c)
         fputs("synaxis: lock observe: --wait needs --changed TOKEN; --changed 0 waits for any holder\n", c->err);
         return CLI_USAGE;
     }
-    struct resp_client client;
-    int code = cli_client(c, &client);
-    if (code == CLI_OK) {
-        code = observe(c, &client);
-        resp_client_fini(&client);
-    }
-    return code;
+    return cli_with_client(c, observe);
 }

@@ -263,8 +263,15 @@ static int prepare(struct cli *c, struct resp_client *client, uint64_t *visibili
     return queue_warn_if_new(c, client, c->argv[0], QUEUE_CREATES_TOPIC);
 }
 
-static int run(struct cli *c, const struct resp_client *model, uint64_t visibility_ms)
+static int run(struct cli *c, struct resp_client *model)
 {
+    uint64_t visibility_ms = 0;
+    model->stays = false;
+    int code = prepare(c, model, &visibility_ms);
+    if (code != CLI_OK) {
+        return code;
+    }
+    resp_client_close(model);
     struct work w = {.c = c};
     struct queue_signals before;
     const struct synaxis_work_options options = {.group = c->opt.group,
@@ -288,21 +295,10 @@ static int run(struct cli *c, const struct resp_client *model, uint64_t visibili
 
 int cmd_queue_work(struct cli *c)
 {
-    struct resp_client client;
-    uint64_t visibility_ms = 0;
     if (c->opt.visibility_ms < VISIBILITY_MS_MIN) {
         fprintf(c->err, "synaxis: queue work: --visibility must be at least %dms\n", VISIBILITY_MS_MIN);
         return CLI_USAGE;
     }
     int error = check_program(c->argv[1]);
-    int code = error != 0 ? cannot_start(c, error) : cli_client(c, &client);
-    if (code != CLI_OK) {
-        return code;
-    }
-    client.stays = false;
-    code = prepare(c, &client, &visibility_ms);
-    resp_client_close(&client);
-    code = code == CLI_OK ? run(c, &client, visibility_ms) : code;
-    resp_client_fini(&client);
-    return code;
+    return error != 0 ? cannot_start(c, error) : cli_with_client(c, run);
 }
