@@ -70,8 +70,7 @@ static int ask_get_verified(struct cli *c, const struct resp_client *client, str
     code = !agreed ? quorum_failed(c, q) : resp_error_word(reply).len > 0 ? cli_refused(c, reply) : CLI_OK;
     if (code == CLI_OK && reply.ptr[0] == '$') {
         resp_map(result, 2);
-        resp_bulk_str(result, "key");
-        resp_bulk_str(result, c->argv[0]);
+        resp_field_str(result, "key", c->argv[0]);
         resp_bulk_str(result, "value");
     }
     buf_append_slice(result, code == CLI_OK ? reply : SLICE_NONE);

@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 enum { SCAN_COUNT = 1000 };
 
@@ -52,7 +53,7 @@ static int print_page(struct cli *c, struct resp_client *client, struct scan *sc
     }
     snprintf(scan->cursor, sizeof scan->cursor, "%.*s", (int)cursor.str.len, (const char *)cursor.str.ptr);
     for (uint32_t i = 0; i < keys.count && scan->printed < c->opt.count; i++) {
-        print_key(c, scan, queue_next_message(&r));
+        print_key(c, scan, resp_take_value(&r));
     }
     return CLI_OK;
 }

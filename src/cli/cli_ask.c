@@ -9,6 +9,7 @@
 #include "client/dial.h"
 #include "client/node_url.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/errors.h"
 
 #include <inttypes.h>
@@ -148,10 +149,9 @@ static const char *command_line_advice(slice_t error)
 
 int cli_refused(struct cli *c, slice_t error_reply)
 {
-    struct reader r = reader_of(error_reply);
-    struct resp_value v = {0};
+    struct resp_value v = resp_first_value(error_reply);
     enum error_word e;
-    if (!resp_next(&r, &v) || v.type != RT_ERROR) {
+    if (v.type != RT_ERROR) {
         fprintf(c->err, "synaxis: %s: the answer cannot be read: is this a Synaxis node of the same version?\n", c->command->path);
         return CLI_FAILED;
     }

@@ -7,6 +7,8 @@
 #include "cli/commands.h"
 #include "cli/locks/lock_verify.h"
 #include "communication/resp.h"
+#include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/text/text.h"
 
 #include <inttypes.h>
@@ -65,18 +67,12 @@ static void show_claim(struct cli *c, const struct lock_claim *claim, uint64_t b
     resp_map(&b, 7);
     resp_bulk_str(&b, "lock_id");
     resp_bulk_u64(&b, claim->token);
-    resp_bulk_str(&b, "resource");
-    resp_bulk_str(&b, claim->resource);
-    resp_bulk_str(&b, "mode");
-    resp_bulk_str(&b, claim->mode);
-    resp_bulk_str(&b, "owner");
-    resp_bulk_str(&b, claim->owner);
-    resp_bulk_str(&b, "token");
-    resp_u64(&b, claim->token);
-    resp_bulk_str(&b, "ttl_ms");
-    resp_u64(&b, claim->until_ms > now ? claim->until_ms - now : 0);
-    resp_bulk_str(&b, "waited_ms");
-    resp_u64(&b, now - began_ms);
+    resp_field_str(&b, "resource", claim->resource);
+    resp_field_str(&b, "mode", claim->mode);
+    resp_field_str(&b, "owner", claim->owner);
+    resp_field_u64(&b, "token", claim->token);
+    resp_field_u64(&b, "ttl_ms", claim->until_ms > now ? claim->until_ms - now : 0);
+    resp_field_u64(&b, "waited_ms", now - began_ms);
     cli_show(c, buf_slice(&b));
     buf_fini(&b);
 }
@@ -156,9 +152,8 @@ int cmd_lock_force(struct cli *c)
 /* 0: the token is the newest; 1: a newer one was granted, and is printed. */
 static int show_check(struct cli *c, slice_t reply)
 {
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    bool newest = resp_next(&r, &v) && v.type == RT_INT && v.num == 1;
+    struct resp_value v = resp_first_value(reply);
+    bool newest = v.type == RT_INT && v.num == 1;
     if (c->opt.json) {
         output_json(c->out, reply);
     } else {
@@ -176,14 +171,6 @@ int cmd_lock_check(struct cli *c)
 int cmd_lock_info(struct cli *c)
 {
     return cli_send_operands(c, "LOCK.INFO");
-}
-
-/* Reads the head of reply, which must be an array; how many elements, -1 when it is none. */
-static int64_t array_count(slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    return resp_next(&r, &v) && v.type == RT_ARRAY ? (int64_t)v.count : -1;
 }
 
 /* Appends the elements of the array that follows at r. */
@@ -241,8 +228,8 @@ static int count_groups(struct cli *c, struct resp_client *client, uint32_t *gro
     slice_t reply;
     struct words w = WORDS("CLUSTER.GROUPS");
     int code = cli_ask(c, client, &w, 0, &reply);
-    int64_t n = code == CLI_OK ? array_count(reply) : 0;
-    *groups = n > 0 ? (uint32_t)n : 0;
+    struct reader r = reader_of(code == CLI_OK ? reply : SLICE_NONE);
+    *groups = resp_take_array(&r);
     return code;
 }
 
@@ -306,12 +293,8 @@ static void show_dot(struct cli *c, const struct buf *rows, uint32_t count)
     struct reader r = reader_of(buf_slice(rows));
     fputs("digraph waits {\n  rankdir=LR;\n", c->out);
     for (uint32_t i = 0; i < count; i++) {
-        const uint8_t *start = r.p;
         struct resp_value waiter, holder, resource;
-        if (!resp_skip(&r)) {
-            break;
-        }
-        slice_t edge = slice_of(start, (size_t)(r.p - start));
+        slice_t edge = resp_take_value(&r);
         if (resp_map_get(edge, "waiter", &waiter) && resp_map_get(edge, "holder", &holder) &&
             resp_map_get(edge, "resource", &resource)) {
             fputs("  ", c->out);

@@ -11,6 +11,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -70,7 +71,7 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
         return cli_refused(c, reply);
     }
     for (uint32_t i = 0; v.type == RT_ARRAY && i < v.count; i++) {
-        slice_t message = queue_next_message(&r);
+        slice_t message = resp_take_value(&r);
         queue_put_message(c, message);
         remember_receipt(k, message);
         ++*count;

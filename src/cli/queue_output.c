@@ -10,12 +10,6 @@
 
 volatile sig_atomic_t queue_stop;
 
-slice_t queue_next_message(struct reader *r)
-{
-    const uint8_t *from = r->p;
-    return resp_skip(r) ? slice_of(from, (size_t)(r->p - from)) : SLICE_NONE;
-}
-
 void queue_put_message(struct cli *c, slice_t message)
 {
     struct resp_value v;

@@ -10,9 +10,6 @@
 /* One message to c->out: its payload and a newline, or with --json all of it. */
 void queue_put_message(struct cli *c, slice_t message);
 
-/* Moves r over one value and returns its bytes. */
-slice_t queue_next_message(struct reader *r);
-
 /* Not 0 once SIGINT or SIGTERM came. A further SIGINT sets it to QUEUE_STOP_NOW. */
 enum { QUEUE_STOP_NOW = 2 };
 extern volatile sig_atomic_t queue_stop;

@@ -8,6 +8,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -51,7 +52,7 @@ static bool partition_rows(slice_t info, struct reader *rows, uint32_t *n)
         struct reader value = r, first;
         bool array = resp_next(&value, &v) && v.type == RT_ARRAY && v.count > 0;
         first = value;
-        if (array && resp_map_get(queue_next_message(&first), "partition", &found)) {
+        if (array && resp_map_get(resp_take_value(&first), "partition", &found)) {
             *rows = value;
             *n = v.count;
             return true;
@@ -82,7 +83,7 @@ static int read_ends(struct tail *t)
     }
     for (uint32_t i = 0; i < n && i < t->n && t->places != NULL; i++) {
         struct place *p = &t->places[i];
-        slice_t row = queue_next_message(&rows);
+        slice_t row = resp_take_value(&rows);
         if (!number_of(row, "partition", &p->partition) || !number_of(row, "end", &p->end)) {
             return cli_refused(t->c, reply);
         }
@@ -111,7 +112,7 @@ static int show_page(struct tail *t, struct place *p, uint32_t *moved)
         return code != CLI_OK && queue_stop != 0 ? CLI_OK : code;
     }
     for (uint32_t i = 0; i < v.count; i++) {
-        slice_t message = queue_next_message(&r);
+        slice_t message = resp_take_value(&r);
         struct resp_value id;
         if (resp_map_get(message, "id", &id) && id.str.len > 0) {
             const uint8_t *colon = memrchr(id.str.ptr, ':', id.str.len);

@@ -229,11 +229,9 @@ static void fail(struct resp_client *c, const char *what)
 
 void resp_command(struct buf *out, const slice_t *argv, uint32_t argc)
 {
-    buf_printf(out, "*%u\r\n", argc);
+    resp_array(out, argc);
     for (uint32_t i = 0; i < argc; i++) {
-        buf_printf(out, "$%zu\r\n", argv[i].len);
-        buf_append_slice(out, argv[i]);
-        buf_append_str(out, "\r\n");
+        resp_bulk(out, argv[i]);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "cli/cluster/verdict.h"
 #include "cli/commands.h"
 #include "communication/resp.h"
+#include "communication/resp_fields.h"
 
 #include <inttypes.h>
 
@@ -113,12 +114,6 @@ static void print_groups(const struct cli *c, const struct view *view)
     table_fini(&t);
 }
 
-static void put_json_text(struct buf *b, const char *key, const char *value)
-{
-    resp_bulk_str(b, key);
-    resp_bulk_str(b, value);
-}
-
 static void put_json_number(struct buf *b, const char *key, uint64_t value)
 {
     resp_bulk_str(b, key);
@@ -152,11 +147,11 @@ static void print_json(const struct cli *c, const struct view *view, const char 
     struct tolerance tolerance;
     bool known = view_tolerance(view, &tolerance);
     resp_map(&b, 11);
-    put_json_text(&b, "verdict", verdict);
+    resp_field_str(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
-    put_json_text(&b, "keyspace", view->keyspace);
+    resp_field_str(&b, "keyspace", view->keyspace);
     put_json_number(&b, "gateways", view->gateways);
     put_json_number(&b, "node_failures_tolerated", known ? tolerance.nodes : VIEW_UNKNOWN);
     put_json_number(&b, "zone_failures_tolerated", known && view->zoned ? tolerance.zones : VIEW_UNKNOWN);
@@ -167,18 +162,17 @@ static void print_json(const struct cli *c, const struct view *view, const char 
         char address[ADDRESS_BYTES];
         struct buf problem = {0};
         resp_map(&b, 10);
-        put_json_text(&b, "id", m->id);
-        put_json_text(&b, "state", m->state == NODE_UP ? "up" : "down");
-        put_json_text(&b, "resp", resp_address(m, address));
+        resp_field_str(&b, "id", m->id);
+        resp_field_str(&b, "state", m->state == NODE_UP ? "up" : "down");
+        resp_field_str(&b, "resp", resp_address(m, address));
         put_json_number(&b, "groups_led", m->leads);
         put_json_number(&b, "silent_ms", m->silent_ms);
-        put_json_text(&b, "version", m->version);
-        put_json_text(&b, "node_type", m->type);
-        put_json_text(&b, "peer", m->peer_address);
-        put_json_text(&b, "zone", m->zone);
+        resp_field_str(&b, "version", m->version);
+        resp_field_str(&b, "node_type", m->type);
+        resp_field_str(&b, "peer", m->peer_address);
+        resp_field_str(&b, "zone", m->zone);
         describe_node_problem(m, &problem);
-        resp_bulk_str(&b, "problem");
-        resp_bulk(&b, buf_slice(&problem));
+        resp_field_bulk(&b, "problem", buf_slice(&problem));
         buf_fini(&problem);
     }
     put_json_leaving(&b, view);
@@ -188,13 +182,13 @@ static void print_json(const struct cli *c, const struct view *view, const char 
         const struct group *g = &view->groups[i];
         resp_map(&b, 8);
         put_json_number(&b, "group", i);
-        put_json_text(&b, "leader", g->leader != NULL ? g->leader->id : "");
+        resp_field_str(&b, "leader", g->leader != NULL ? g->leader->id : "");
         put_json_number(&b, "term", g->term);
         put_json_number(&b, "commit_index", g->commit);
         put_json_number(&b, "applied_index", g->applied);
         put_json_number(&b, "lag", g->worst_lag);
-        put_json_text(&b, "why_no_leader", g->unknown ? "unknown: no replica answered" : g->why);
-        put_json_text(&b, "serves", g->serves);
+        resp_field_str(&b, "why_no_leader", g->unknown ? "unknown: no replica answered" : g->why);
+        resp_field_str(&b, "serves", g->serves);
     }
     output_json(c->out, buf_slice(&b));
     buf_fini(&b);

@@ -1,5 +1,6 @@
 /* Implements the cache functions of libsynaxis (synaxis.h). */
 #include "client/client.h"
+#include "communication/resp_values.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -76,9 +77,7 @@ enum synaxis_status synaxis_cache_get(struct synaxis *client, const char *key, c
     slice_t argv[] = {SLICE_LIT("GET"), slice_str(key)}, reply;
     status = connection_request(c, REQUEST_READ, client->timeout_ms, argv, 2, &reply);
     if (status == SYNAXIS_OK) {
-        struct reader r = reader_of(reply);
-        struct resp_value v;
-        resp_next(&r, &v);
+        struct resp_value v = resp_first_value(reply);
         status = v.type == RT_BULK   ? copy_out(v.str, value, len)
                  : v.type == RT_NULL ? client_fail(SYNAXIS_NOT_FOUND, "the key does not exist")
                                      : client_bad_reply("GET");

@@ -1,6 +1,7 @@
 /* Publishes messages and batches for libsynaxis (synaxis.h). */
 #include "client/client.h"
 
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -81,9 +82,8 @@ enum synaxis_status synaxis_queue_publish_id(struct synaxis *client, const char 
     slice_t head[] = {SLICE_LIT("QUEUE.PUBLISH"), slice_str(topic), slice_of(payload, len)}, reply;
     status = send_with_options(c, client->timeout_ms, head, 3, slice_str(o->id != NULL ? o->id : random), o, &reply);
     if (status == SYNAXIS_OK && id != NULL) {
-        struct reader r = reader_of(reply);
-        struct resp_value v;
-        if (resp_next(&r, &v) && v.type == RT_BULK) {
+        struct resp_value v = resp_first_value(reply);
+        if (v.type == RT_BULK) {
             *id = memcpy(xcalloc(1, v.str.len + 1), v.str.ptr, v.str.len);
         } else {
             status = client_bad_reply("QUEUE.PUBLISH");

@@ -8,6 +8,7 @@
 #include "cli/cli_output.h"
 #include "cli/queue_output.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
 
 #include <inttypes.h>
@@ -83,14 +84,6 @@ static void notice(struct archiver *a, slice_t text)
     }
 }
 
-static struct resp_value value_of(slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
-    return v;
-}
-
 static bool call(struct archiver *a, const struct words *w, slice_t *reply)
 {
     enum call_status status = resp_call(a->client, now_ms() + a->c->opt.timeout_ms, w->v, w->n, reply);
@@ -112,7 +105,7 @@ static bool refused(struct archiver *a, slice_t reply)
         }
         return false;
     }
-    interrupt(a, CLI_NO_QUORUM, value_of(reply).str);
+    interrupt(a, CLI_NO_QUORUM, resp_first_value(reply).str);
     resp_client_leave(a->client);
     return false;
 }
@@ -125,7 +118,7 @@ static bool request_mark(struct archiver *a)
     if (!call(a, &w, &reply)) {
         return false;
     }
-    if (!archive_get_mark(value_of(reply).str, &a->target)) {
+    if (!archive_get_mark(resp_first_value(reply).str, &a->target)) {
         return refused(a, reply);
     }
     if (last->cluster_id != 0 && (a->target.cluster_id != last->cluster_id || a->target.groups != last->groups)) {
@@ -174,7 +167,7 @@ static bool renew_hold(struct archiver *a)
     buf_fini(&mark);
     a->hold_due_ms = now_ms() + 2 * MARK_INTERVAL_MS;
     if (answered && resp_is_error(reply)) {
-        notice(a, value_of(reply).str);
+        notice(a, resp_first_value(reply).str);
     }
     return answered;
 }
@@ -192,7 +185,7 @@ static void log_command(const struct archiver *a, uint32_t group, uint64_t first
 static bool take_entries(struct archiver *a, slice_t reply)
 {
     struct archive_run run;
-    slice_t record = value_of(reply).str;
+    slice_t record = resp_first_value(reply).str;
     if (record.len > ARCHIVE_RECORD_MAX || !archive_get_run(record, &run) || run.group >= a->target.groups ||
         run.first != a->writer.written[run.group] + 1 || run.first + run.count - 1 > a->target.index[run.group]) {
         return false;
@@ -252,7 +245,7 @@ static bool fetch_group(struct archiver *a, uint32_t group)
         if ((now_ms() >= a->hold_due_ms && !renew_hold(a)) || !call(a, &w, &reply)) {
             return false;
         }
-        if (value_of(reply).type == RT_NULL) {
+        if (resp_first_value(reply).type == RT_NULL) {
             a->missing_since_ms = a->missing_since_ms != 0 ? a->missing_since_ms : now_ms();
             a->writer.needs_chain = a->writer.needs_chain || now_ms() - a->missing_since_ms >= GAP_PATIENCE_MS;
             return interrupt(a, CLI_FAILED, SLICE_LIT("no reachable node has the entries that come next"));
@@ -295,10 +288,10 @@ static bool compare_last_entries(struct archiver *a)
         if (!call(a, &w, &reply)) {
             return false;
         }
-        if (archive_get_run(value_of(reply).str, &run)) {
+        if (archive_get_run(resp_first_value(reply).str, &run)) {
             writer->last_entry[g] = archive_run_last_entry(run);
             writer->needs_chain = archived != 0 && archived != writer->last_entry[g];
-        } else if (value_of(reply).type != RT_NULL) {
+        } else if (resp_first_value(reply).type != RT_NULL) {
             return refused(a, reply);
         }
     }

@@ -4,6 +4,7 @@
 
 #include "cli/cli.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <openssl/sha.h>
 #include <stdlib.h>
@@ -34,13 +35,6 @@ int backup_source_ask(const struct backup_source *from, const struct words *w, s
     return resp_error_word(*reply).len > 0 ? cli_refused(from->c, *reply) : CLI_OK;
 }
 
-static struct resp_value first_value(slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    return resp_next(&r, &v) ? v : (struct resp_value){.type = RT_NULL};
-}
-
 static void backup_command(struct words *w, const char *subcommand, uint64_t index)
 {
     words_add(w, "CLUSTER.BACKUP");
@@ -65,12 +59,12 @@ static int current_index(const struct backup_source *from, uint64_t *index)
     backup_command(&w, "MANIFEST", 0);
     if (from->quorum == NULL) {
         int code = backup_source_ask(from, &w, &reply);
-        *index = code == CLI_OK ? (uint64_t)first_value(reply).num : 0;
+        *index = code == CLI_OK ? (uint64_t)resp_first_value(reply).num : 0;
         return code;
     }
     quorum_broadcast(from->quorum, &w, now_ms() + REQUEST_TIMEOUT_MS);
     while (count < needed && quorum_next(from->quorum, &reply)) {
-        struct resp_value v = first_value(reply);
+        struct resp_value v = resp_first_value(reply);
         if (v.type == RT_INT && v.num > 0) {
             indexes[count++] = (uint64_t)v.num;
         }
@@ -92,13 +86,13 @@ static int wait_for_manifest(const struct backup_source *from, uint64_t index, s
     slice_t reply;
     int code;
     backup_command(&w, "MANIFEST", index);
-    while ((code = backup_source_ask(from, &w, &reply)) == CLI_OK && first_value(reply).type == RT_NULL) {
+    while ((code = backup_source_ask(from, &w, &reply)) == CLI_OK && resp_first_value(reply).type == RT_NULL) {
         poll_pause();
     }
     if (code != CLI_OK) {
         return code;
     }
-    struct resp_value v = first_value(reply);
+    struct resp_value v = resp_first_value(reply);
     if (v.type != RT_BULK || v.str.len <= HEADER_BYTES || v.str.len % SHA256_DIGEST_LENGTH != 0 ||
         v.str.len > BACKUP_DATA_MAX) {
         fprintf(from->c->err, "synaxis: backup: the node sent a malformed manifest; try --verify with all nodes\n");
@@ -121,8 +115,8 @@ static bool fetch_part(const struct backup_source *from, slice_t manifest, uint3
         uint32_t asked = client->at;
         slice_t reply;
         if (resp_call(client, now_ms() + from->c->opt.timeout_ms, w.v, w.n, &reply) == CALL_OK &&
-            first_value(reply).type == RT_BULK) {
-            *part = first_value(reply).str;
+            resp_first_value(reply).type == RT_BULK) {
+            *part = resp_first_value(reply).str;
             SHA256(part->ptr, part->len, digest);
             if (memcmp(digest, manifest.ptr + HEADER_BYTES + number * sizeof digest, sizeof digest) == 0) {
                 return true;

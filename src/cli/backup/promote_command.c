@@ -5,6 +5,7 @@
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 
 #include <poll.h>
 
@@ -23,12 +24,6 @@ static int contact(struct promoting *p, const struct promotion *request)
     return p->cli->offline->contact_standby(n, argv, request, &p->reply, &p->error);
 }
 
-static uint64_t number_of(slice_t map, const char *name)
-{
-    struct resp_value v = {0};
-    return resp_map_get(map, name, &v) ? (uint64_t)v.num : 0;
-}
-
 /* Waits until the standby has replayed the seal of switch `id`, or with 0, the commit of any switch. */
 static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
 {
@@ -36,7 +31,7 @@ static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
         int code = contact(p, NULL);
         slice_t status = buf_slice(&p->reply), problem = resp_field_text(status, "problem");
         if (code != CLI_OK || slice_ieq(resp_field_text(status, "switch"), "COMMITTED") ||
-            (id != 0 && number_of(status, "switch_id") == id)) {
+            (id != 0 && (uint64_t)resp_map_int(status, "switch_id") == id)) {
             return code;
         }
         if (waited_ms >= limit_ms) {
@@ -62,7 +57,7 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
         return code;
     }
     slice_t state = resp_field_text(reply, "state"), cluster = resp_field_text(buf_slice(&p->reply), "old_cluster");
-    if (number_of(buf_slice(&p->reply), "replayed_until_ms") != 0 &&
+    if (resp_map_int(buf_slice(&p->reply), "replayed_until_ms") != 0 &&
         !slice_eq(cluster, resp_field_text(reply, "cluster"))) {
         buf_append_str(&p->error, "the standby follows the archive of another cluster: check --nodes");
         return CLI_FAILED;
@@ -71,7 +66,7 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
         buf_append_str(&p->error, "the old cluster still serves clients: run synaxis switch there first");
         return CLI_FAILED;
     }
-    *id = number_of(reply, "id");
+    *id = (uint64_t)resp_map_int(reply, "id");
     code = await_mark(p, *id, limit_ms);
     slice_t status = buf_slice(&p->reply);
     if (code == CLI_OK && resp_field_text(status, "problem").len > 0) {
@@ -81,10 +76,10 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
     }
     w.v[1] = SLICE_LIT("COMMIT");
     words_number(&w, *id);
-    words_number(&w, number_of(status, "standby"));
+    words_number(&w, (uint64_t)resp_map_int(status, "standby"));
     words_bytes(&w, resp_field_text(status, "old_cluster"));
     code = code == CLI_OK ? cli_ask(p->cli, client, &w, 0, &reply) : code;
-    return code == CLI_OK && number_of(status, "every_node") != 0 ? await_mark(p, 0, limit_ms) : code;
+    return code == CLI_OK && resp_map_int(status, "every_node") != 0 ? await_mark(p, 0, limit_ms) : code;
 }
 
 static int prepare_switch(struct promoting *p, uint64_t *committed)

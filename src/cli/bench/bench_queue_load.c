@@ -9,6 +9,7 @@
 #include "cli/bench/bench_loop.h"
 #include "cli/bench/bench_queue_wire.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/assert.h"
 
 #include <inttypes.h>
@@ -186,11 +187,7 @@ static bool on_claimed(struct load *l, uint32_t consumer, slice_t reply, uint64_
         return false;
     }
     for (uint32_t i = 0; v.type == RT_ARRAY && i < v.count; i++) {
-        const uint8_t *from = r.p;
-        if (!resp_skip(&r)) {
-            return false;
-        }
-        on_message(l, k, slice_of(from, (size_t)(r.p - from)), now);
+        on_message(l, k, resp_take_value(&r), now);
     }
     if (v.type == RT_ERROR) {
         bench_loop_refused(&l->loop, claim_lane(l, consumer), resp_error_word(reply), now);
@@ -206,9 +203,8 @@ static bool on_acked(struct load *l, uint32_t lane, slice_t reply, uint64_t now)
 {
     uint32_t at = lane - l->n_publishers - l->plan->consumers, consumer = at / ACKERS;
     struct acker *a = &l->consumers[consumer].ackers[at % ACKERS];
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    if (!resp_next(&r, &v) || (v.type != RT_INT && v.type != RT_ERROR)) {
+    struct resp_value v = resp_first_value(reply);
+    if (v.type != RT_INT && v.type != RT_ERROR) {
         return false;
     }
     if (v.type == RT_ERROR) {

@@ -6,6 +6,7 @@
 #include "cli/cluster/cluster_view.h"
 
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
 #include "utils/config.h"
 #include "utils/settings/units.h"
@@ -55,12 +56,8 @@ static struct reader rows_of(slice_t array)
 
 static bool next_row(struct reader *r, slice_t *row)
 {
-    const uint8_t *start = r->p;
-    if (reader_left(r) == 0 || !resp_skip(r)) {
-        return false;
-    }
-    *row = slice_of(start, (size_t)(r->p - start));
-    return true;
+    *row = resp_take_value(r);
+    return row->len > 0;
 }
 
 /* Returns the value that follows `key` in an INFO value such as "id=n1,state=up". */
@@ -309,8 +306,7 @@ bool view_is_detached(const struct view *view, const struct group *g, const stru
 
 static void read_replicas(struct view *view, struct group *g, const struct member *from)
 {
-    slice_t list = SLICE_NONE, row;
-    resp_map_value(from->rows[g->id], "replicas", &list);
+    slice_t list = resp_map_bytes(from->rows[g->id], "replicas"), row;
     g->worst_lag = g->by_leader ? 0 : VIEW_UNKNOWN;
     for (struct reader rows = rows_of(list); g->n_replicas < REPLICAS_MAX && next_row(&rows, &row);) {
         struct replica r = {.node = intern_node(view, resp_field_text(row, "id")), .lag = VIEW_UNKNOWN};

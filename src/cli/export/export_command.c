@@ -4,6 +4,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <inttypes.h>
 
@@ -15,8 +16,7 @@ static bool report_rows(struct import *im, struct reader *in, const char *name, 
         return false;
     }
     for (uint32_t i = 0; i < rows.count; i++) {
-        const uint8_t *start = in->p;
-        if (!resp_skip(in) || !resp_map_get(slice_of(start, (size_t)(in->p - start)), name, &field)) {
+        if (!resp_map_get(resp_take_value(in), name, &field)) {
             return false;
         }
         import_report_key(&im->report, OUTCOME_LEFT_OUT, field.str, reason);

@@ -10,6 +10,7 @@
 #include "cli/commands.h"
 #include "cli/import/snapshot.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 
@@ -50,8 +51,7 @@ static uint64_t count_keys(struct database_import *d, struct import_server *s)
     struct resp_value v = {0};
     char reason[IMPORT_REASON_BYTES];
     if (import_call(s, &reply, ARGS(WORD("DBSIZE")))) {
-        struct reader in = reader_of(buf_slice(&reply));
-        resp_next(&in, &v);
+        v = resp_first_value(buf_slice(&reply));
     }
     /* A Redis may have fewer than 16 databases, or forbid SELECT. Its INFO shows that nothing is missed. */
     if (v.type == RT_ERROR && s == &im->source && im->source_database == ALL_DATABASES && d->from != 0 &&

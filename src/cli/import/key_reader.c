@@ -3,6 +3,7 @@
 #include "cli/import/key_reader.h"
 
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "rdb/rdb.h"
 #include "utils/array.h"
 
@@ -165,9 +166,8 @@ static void parse_consumers(struct key_reader *r, struct reader *in)
 {
     for (uint32_t left = next_of_type(in, RT_ARRAY).count; left > 0 && in->ok; left--) {
         slice_t map = next_whole_value(in), name = map_field(in, map, "name", RT_BULK).str;
-        struct resp_value idle;
-        uint64_t idle_ms =
-            resp_map_get(map, "idle", &idle) && idle.type == RT_INT && idle.num > 0 ? (uint64_t)idle.num : 0;
+        int64_t idle = resp_map_int(map, "idle");
+        uint64_t idle_ms = idle > 0 ? (uint64_t)idle : 0;
         add_record(r, (struct record){.kind = RECORD_CONSUMER, .group = r->group, .name = name, .idle_ms = idle_ms});
         r->has_stand_in |= slice_eq(name, WORD(RDB_NO_OWNER));
     }

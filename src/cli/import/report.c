@@ -5,6 +5,7 @@
 #include "cli/cli_output.h"
 #include "cli/resp_client.h"
 #include "communication/resp.h"
+#include "communication/resp_fields.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -158,14 +159,12 @@ static void print_key_json(struct import_report *r, enum import_outcome outcome,
 {
     struct buf map = {0};
     resp_map(&map, 4);
-    resp_bulk_str(&map, "outcome");
-    resp_bulk_str(&map, OUTCOMES[outcome].field);
+    resp_field_str(&map, "outcome", OUTCOMES[outcome].field);
     resp_bulk_str(&map, "db");
     key != NULL ? resp_int(&map, r->database) : resp_null(&map);
     resp_bulk_str(&map, "key");
     key != NULL ? resp_bulk(&map, *key) : resp_null(&map);
-    resp_bulk_str(&map, "reason");
-    resp_bulk_str(&map, reason);
+    resp_field_str(&map, "reason", reason);
     output_json(r->cli->out, buf_slice(&map));
     buf_fini(&map);
 }

@@ -3,6 +3,7 @@
 
 #include "cli/cli.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/array.h"
 #include "utils/number.h"
 
@@ -53,10 +54,7 @@ void import_expect(struct import_server *s, import_handler handler, void *owner)
 
 void import_queue(struct import_server *s, import_handler handler, void *owner, const slice_t *argv, uint32_t argc)
 {
-    resp_array(&s->commands, argc);
-    for (uint32_t i = 0; i < argc; i++) {
-        resp_bulk(&s->commands, argv[i]);
-    }
+    resp_command(&s->commands, argv, argc);
     import_expect(s, handler, owner);
 }
 
@@ -73,9 +71,8 @@ bool import_error_has(slice_t reply, const char *text)
 const char *import_describe_error(const struct import_server *s, slice_t reply, char reason[IMPORT_REASON_BYTES])
 {
     static const char ECHO[] = ", with args";
-    struct reader r = reader_of(reply);
-    struct resp_value v;
-    if (!resp_next(&r, &v) || v.type != RT_ERROR) {
+    struct resp_value v = resp_first_value(reply);
+    if (v.type != RT_ERROR) {
         snprintf(reason, IMPORT_REASON_BYTES, "the %s sent an unexpected reply", s->role);
         return reason;
     }

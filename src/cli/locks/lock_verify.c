@@ -4,6 +4,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -47,9 +48,8 @@ enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
     slice_t reply;
     quorum_broadcast(claim->quorum, &w, deadline_ms);
     while (n < 2 * needed - 1 && quorum_next(claim->quorum, &reply)) {
-        struct reader r = reader_of(reply);
-        struct resp_value v;
-        if (resp_next(&r, &v) && v.type == RT_INT && v.num >= 0) {
+        struct resp_value v = resp_first_value(reply);
+        if (v.type == RT_INT && v.num >= 0) {
             left_ms[n++] = (uint64_t)v.num;
         }
     }

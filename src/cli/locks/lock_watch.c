@@ -9,6 +9,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 
 #include <time.h>
 
@@ -70,9 +71,9 @@ static void on_push(void *arg, slice_t push)
     }
     struct buf fields = {0};
     resp_bulk_str(&fields, "token");
-    buf_append_slice(&fields, queue_next_message(&r));
+    buf_append_slice(&fields, resp_take_value(&r));
     resp_bulk_str(&fields, "owner");
-    buf_append_slice(&fields, queue_next_message(&r));
+    buf_append_slice(&fields, resp_take_value(&r));
     print_event(w, event.str, buf_slice(&fields), 2);
     buf_fini(&fields);
     w->events++;
@@ -82,18 +83,17 @@ static void print_state(struct watch *w)
 {
     slice_t info = buf_slice(&w->info), value = SLICE_NONE;
     struct buf fields = {0};
-    struct resp_value holders = {0};
     resp_field_bulk(&fields, "state", resp_field_text(info, "state"));
     resp_bulk_str(&fields, "token");
     resp_map_value(info, "token", &value) ? buf_append_slice(&fields, value) : resp_null(&fields);
     resp_bulk_str(&fields, "waiters");
     resp_map_value(info, "queue_length", &value) ? buf_append_slice(&fields, value) : resp_null(&fields);
     resp_bulk_str(&fields, "owners");
-    struct reader r = reader_of(resp_map_value(info, "holders", &value) ? value : SLICE_NONE);
-    uint32_t count = resp_next(&r, &holders) && holders.type == RT_ARRAY ? holders.count : 0;
+    struct reader r = reader_of(resp_map_bytes(info, "holders"));
+    uint32_t count = resp_take_array(&r);
     resp_array(&fields, count);
     for (uint32_t i = 0; i < count; i++) {
-        resp_bulk(&fields, resp_field_text(queue_next_message(&r), "owner"));
+        resp_bulk(&fields, resp_field_text(resp_take_value(&r), "owner"));
     }
     print_event(w, SLICE_LIT("current"), buf_slice(&fields), 4);
     buf_fini(&fields);

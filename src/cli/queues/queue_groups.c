@@ -5,17 +5,11 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/array.h"
 #include "utils/slice_order.h"
 
 #include <stdlib.h>
-
-/* Consumes the header of an array, and returns its length. Returns 0 for any other value. */
-static uint32_t array_length(struct reader *r)
-{
-    struct resp_value array;
-    return resp_next(r, &array) && array.type == RT_ARRAY ? array.count : 0;
-}
 
 /* The name of a consumer group, borrowed from a reply. */
 struct mention {
@@ -31,8 +25,8 @@ struct mentions {
 static void add_mentions(struct mentions *m, slice_t groups, bool listed)
 {
     struct reader r = reader_of(groups);
-    for (uint32_t left = array_length(&r); left > 0 && r.ok; left--) {
-        slice_t name = resp_field_text(queue_next_message(&r), "group");
+    for (uint32_t left = resp_take_array(&r); left > 0 && r.ok; left--) {
+        slice_t name = resp_field_text(resp_take_value(&r), "group");
         *array_push(m->all, m->count, m->cap) = (struct mention){name, listed};
     }
 }
@@ -51,13 +45,10 @@ static uint32_t put_unlisted(struct buf *out, slice_t groups, slice_t partitions
 {
     struct mentions m = {0};
     struct reader r = reader_of(partitions);
-    slice_t positions;
     uint32_t rows = 0;
     add_mentions(&m, groups, true);
-    for (uint32_t left = array_length(&r); left > 0 && r.ok; left--) {
-        if (resp_map_value(queue_next_message(&r), "groups", &positions)) {
-            add_mentions(&m, positions, false);
-        }
+    for (uint32_t left = resp_take_array(&r); left > 0 && r.ok; left--) {
+        add_mentions(&m, resp_map_bytes(resp_take_value(&r), "groups"), false);
     }
     if (m.count > 0) {
         qsort(m.all, m.count, sizeof *m.all, compare_mentions);
@@ -93,7 +84,7 @@ static void show_groups(struct cli *c, struct resp_client *client, slice_t group
               c->err);
     }
     struct reader r = reader_of(groups);
-    resp_array(&all, array_length(&r) + added);
+    resp_array(&all, resp_take_array(&r) + added);
     buf_append(&all, r.p, reader_left(&r));
     buf_append_slice(&all, buf_slice(&unlisted));
     cli_show(c, added > 0 ? buf_slice(&all) : groups);

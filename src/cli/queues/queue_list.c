@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/array.h"
 
 #include <inttypes.h>
@@ -47,22 +48,6 @@ struct groups {
     uint32_t n, cap;
 };
 
-static int64_t number_in(slice_t map, const char *key)
-{
-    struct resp_value v;
-    return resp_map_get(map, key, &v) && v.type == RT_INT ? v.num : 0;
-}
-
-/* Points `r` at the first element of the array in the field `key`, and returns the array's length. */
-static uint32_t array_in(slice_t map, const char *key, struct reader *r)
-{
-    slice_t value = SLICE_NONE;
-    struct resp_value v;
-    bool found = resp_map_value(map, key, &value);
-    *r = reader_of(value);
-    return found && resp_next(r, &v) && v.type == RT_ARRAY ? v.count : 0;
-}
-
 static struct group *find_or_add_group(struct groups *groups, slice_t name)
 {
     for (uint32_t i = 0; i < groups->n; i++) {
@@ -85,27 +70,28 @@ static void raise_figure(struct topic *t, enum figure figure, int64_t value)
 static void sum_up(struct topic *t, slice_t info)
 {
     struct groups groups = {0};
-    struct reader partitions, positions;
+    struct reader partitions = reader_of(resp_map_bytes(info, "partition_list"));
     int64_t all_delayed = 0;
-    for (uint32_t i = array_in(info, "partition_list", &partitions); i > 0; i--) {
-        slice_t partition = queue_next_message(&partitions);
-        int64_t messages = number_in(partition, "messages"), delayed = number_in(partition, "delayed");
+    for (uint32_t i = resp_take_array(&partitions); i > 0; i--) {
+        slice_t partition = resp_take_value(&partitions);
+        int64_t messages = resp_map_int(partition, "messages"), delayed = resp_map_int(partition, "delayed");
         all_delayed += delayed;
-        for (uint32_t k = array_in(partition, "groups", &positions); k > 0; k--) {
-            slice_t position = queue_next_message(&positions);
+        struct reader positions = reader_of(resp_map_bytes(partition, "groups"));
+        for (uint32_t k = resp_take_array(&positions); k > 0; k--) {
+            slice_t position = resp_take_value(&positions);
             struct group *group = find_or_add_group(&groups, resp_field_text(position, "group"));
-            group->received += messages - number_in(position, "lag");
-            t->figures[IN_FLIGHT] += number_in(position, "in_flight");
-            t->figures[DEAD] += number_in(position, "dead");
+            group->received += messages - resp_map_int(position, "lag");
+            t->figures[IN_FLIGHT] += resp_map_int(position, "in_flight");
+            t->figures[DEAD] += resp_map_int(position, "dead");
             struct resp_value paused = {0};
             t->has_readiness = resp_map_get(position, "paused", &paused);
             group->is_paused |= paused.num != 0;
-            group->ready += number_in(position, "ready") - (messages - delayed);
-            group->delayed += number_in(position, "delayed") - delayed;
-            raise_figure(t, OLDEST_READY, number_in(position, "oldest_ready_ms"));
+            group->ready += resp_map_int(position, "ready") - (messages - delayed);
+            group->delayed += resp_map_int(position, "delayed") - delayed;
+            raise_figure(t, OLDEST_READY, resp_map_int(position, "oldest_ready_ms"));
         }
     }
-    t->figures[DEPTH] = number_in(info, "messages");
+    t->figures[DEPTH] = resp_map_int(info, "messages");
     t->figures[GROUPS] = groups.n;
     for (uint32_t i = 0; i < groups.n; i++) {
         raise_figure(t, LAG, t->figures[DEPTH] - groups.items[i].received);
@@ -174,7 +160,7 @@ static void put_row(const struct cli *c, const struct topic *t, struct buf *out)
         resp_map(out, 3 + FIGURE_COUNT);
         resp_field_bulk(out, "topic", resp_field_text(t->row, "topic"));
         resp_field_bulk(out, "kind", resp_field_text(t->row, "kind"));
-        resp_field_u64(out, "partitions", (uint64_t)number_in(t->row, "partitions"));
+        resp_field_u64(out, "partitions", (uint64_t)resp_map_int(t->row, "partitions"));
     }
     for (int i = 0; i < FIGURE_COUNT; i++) {
         resp_bulk_str(out, FIGURE_NAMES[i]);
@@ -223,7 +209,7 @@ static int list_topics(struct cli *c, struct resp_client *client, slice_t reply)
     }
     struct listing l = {.topics = xcalloc(array.count + 1, sizeof *l.topics), .n = array.count};
     for (uint32_t i = 0; i < l.n; i++) {
-        l.topics[i].row = queue_next_message(&r);
+        l.topics[i].row = resp_take_value(&r);
     }
     read_figures(c, client, &l);
     show(c, &l);

@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 
 enum { NAME_BYTES = 32 }; /* cli_nearest ignores longer names. */
 
@@ -14,10 +15,9 @@ enum { NAME_BYTES = 32 }; /* cli_nearest ignores longer names. */
 static bool find_name(slice_t rows, const char *key, const char *name, char similar[NAME_BYTES])
 {
     struct reader r = reader_of(rows);
-    struct resp_value array;
-    uint32_t count = resp_next(&r, &array) && array.type == RT_ARRAY ? array.count : 0;
+    uint32_t count = resp_take_array(&r);
     for (uint32_t i = 0; i < count; i++) {
-        slice_t other = resp_field_text(queue_next_message(&r), key);
+        slice_t other = resp_field_text(resp_take_value(&r), key);
         if (slice_eq(other, slice_str(name))) {
             return true;
         }
@@ -39,17 +39,15 @@ static bool is_group_missing(struct cli *c, struct resp_client *client, const ch
                              uint64_t deadline_ms, char similar[NAME_BYTES])
 {
     const slice_t info[] = {SLICE_LIT("QUEUE.INFO"), slice_str(topic)};
-    slice_t reply, partitions, positions;
+    slice_t reply, partitions;
     if (resp_error_word(members).len > 0 || find_name(members, "group", c->opt.group, similar) ||
         resp_call(client, deadline_ms, info, 2, &reply) != CALL_OK ||
         !resp_map_value(reply, "partition_list", &partitions)) {
         return false;
     }
     struct reader r = reader_of(partitions);
-    struct resp_value array;
-    for (uint32_t left = resp_next(&r, &array) && array.type == RT_ARRAY ? array.count : 0; left > 0; left--) {
-        if (resp_map_value(queue_next_message(&r), "groups", &positions) &&
-            find_name(positions, "group", c->opt.group, similar)) {
+    for (uint32_t left = resp_take_array(&r); left > 0; left--) {
+        if (find_name(resp_map_bytes(resp_take_value(&r), "groups"), "group", c->opt.group, similar)) {
             return false;
         }
     }

@@ -7,6 +7,7 @@
 #include "cli/queue_output.h"
 #include "client/scheduler.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/hash.h"
 
 #include <poll.h>
@@ -266,7 +267,7 @@ static int list_all_topics(struct schedule_command *s, struct buf *rows, uint32_
     struct reader r = reader_of(buf_slice(&topics));
     code = resp_next(&r, &array) && array.type == RT_ARRAY ? CLI_OK : cli_refused(s->c, reply);
     for (uint32_t i = 0; code == CLI_OK && i < array.count; i++) {
-        if (select_store(s, resp_field_text(queue_next_message(&r), "topic"))) {
+        if (select_store(s, resp_field_text(resp_take_value(&r), "topic"))) {
             code = list_topic(s, rows, count);
         }
     }
@@ -285,7 +286,7 @@ static void print_table(const struct cli *c, slice_t rows, uint32_t count)
         table_cell(&table, "%s", titles[i]);
     }
     for (uint32_t i = 0; i < count; i++) {
-        slice_t row = queue_next_message(&r);
+        slice_t row = resp_take_value(&r);
         table_cell_text(&table, resp_field_text(row, "topic"));
         table_cell_text(&table, resp_field_text(row, "name"));
         if (schedule_field_ms(row, "every_ms") > 0) {

@@ -121,10 +121,7 @@ struct lane *write_batch_lane(struct write_batch *b, uint32_t database, slice_t 
 void lane_add_handled(struct lane *lane, import_handler handler, void *owner, const slice_t *argv, uint32_t argc)
 {
     size_t before = lane->commands.len;
-    resp_array(&lane->commands, argc);
-    for (uint32_t i = 0; i < argc; i++) {
-        resp_bulk(&lane->commands, argv[i]);
-    }
+    resp_command(&lane->commands, argv, argc);
     *array_push(lane->requests, lane->n_requests, lane->cap_requests) = (struct import_request){handler, owner};
     lane->batch->bytes += lane->commands.len - before;
     lane->batch->weight++;
