@@ -8,6 +8,7 @@
 #include "cli/cli_output.h"
 #include "client/dial.h"
 #include "client/node_url.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 #include "utils/errors.h"
@@ -17,7 +18,7 @@
 #include <time.h>
 
 #define DEFAULT_NODES "127.0.0.1:7379,127.0.0.1:7389,127.0.0.1:7399"
-enum { DEFAULT_PORT = 7379 };
+enum { DEFAULT_PORT = 7379, RETRY_PAUSE_MS = 200 };
 
 /* The login in the addresses that cli_endpoints has read. */
 static struct url_login url;
@@ -221,7 +222,6 @@ static void say_trouble(struct cli *c, const struct resp_client *client, enum ca
 int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply)
 {
     uint64_t wait_ms = c->opt.timeout_ms + extra_ms;
-    struct timespec pause = {.tv_nsec = 200 * 1000000};
     client->at_most_once = command_is_unrepeatable(argv[0]);
     for (bool told = c->opt.quiet;; told = true) {
         enum call_status status = resp_call_waiting(client, wait_ms, argv, argc, reply);
@@ -232,7 +232,7 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
             if (!told) {
                 say_trouble(c, client, status, *reply);
             }
-            nanosleep(&pause, NULL); /* a signal ends it */
+            sleep_ms(RETRY_PAUSE_MS); /* a signal ends it */
             continue;
         }
         if (status != CALL_OK) {

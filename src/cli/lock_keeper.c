@@ -7,6 +7,7 @@
 #include "cli/lock_keeper.h"
 
 #include "client/alarm_fd.h"
+#include "client/system.h"
 #include "client/words.h"
 #include "utils/assert.h"
 
@@ -113,16 +114,6 @@ static void *keep(void *arg)
     return NULL;
 }
 
-static bool start_thread(struct lock_keeper *k)
-{
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool started = pthread_create(&k->thread, NULL, keep, k) == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return started;
-}
-
 static void keeper_free(struct lock_keeper *k)
 {
     int fds[] = {k->stop_fd, k->renew_fd, k->lost_fd};
@@ -153,7 +144,7 @@ struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const str
     k->client.stop = &k->stopping;
     if (k->stop_fd >= 0 && k->renew_fd >= 0 && k->lost_fd >= 0) {
         alarm_fd_set(k->lost_fd, give_up_at(k));
-        if (start_thread(k)) {
+        if (thread_start_without_signals(&k->thread, keep, k)) {
             resp_client_init(take_client, k->client.endpoints, k->client.n_endpoints, k->client.login);
             return k;
         }

@@ -10,6 +10,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/queue_output.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
@@ -112,9 +113,8 @@ static int acknowledge(struct consumer *k, uint64_t until_ms)
 /* A server that answers at once though it was asked to wait (a member that has no partition, say) is not flooded with questions. */
 static void nothing_came(uint64_t asked_ms)
 {
-    struct timespec t = {.tv_nsec = EARLY_PAUSE_MS * 1000000};
     if (now_ms() - asked_ms < EARLY_PAUSE_MS) {
-        nanosleep(&t, NULL);
+        sleep_ms(EARLY_PAUSE_MS);
     }
 }
 

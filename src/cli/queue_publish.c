@@ -9,6 +9,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -140,12 +141,6 @@ static void show_bar(struct publisher *p)
     fflush(p->c->err);
 }
 
-static void pause_ms(uint64_t ms)
-{
-    struct timespec t = {.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)};
-    nanosleep(&t, NULL);
-}
-
 /* Sends what of the batch is not done; returns how many were left, and the connection's state. */
 static uint32_t send_rest(struct publisher *p, uint64_t deadline_ms, enum call_status *status)
 {
@@ -199,7 +194,7 @@ static void publish_batch(struct publisher *p)
         }
         show_bar(p);
         if (left > 0 && p->code == CLI_OK && now_ms() < deadline) {
-            pause_ms(PAUSE_MS);
+            sleep_ms(PAUSE_MS);
         }
         nobody = p->published == 0 && unreachable > p->client.n_endpoints;
     } while (left > 0 && p->code == CLI_OK && now_ms() < deadline && !nobody);

@@ -7,6 +7,7 @@
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "cli/queue_output.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
@@ -152,12 +153,6 @@ static void set_out(struct tail *t)
     }
 }
 
-static void pause_ms(uint64_t ms)
-{
-    struct timespec t = {.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)};
-    nanosleep(&t, NULL); /* a signal ends it */
-}
-
 int cmd_queue_tail(struct cli *c)
 {
     struct tail t = {.c = c};
@@ -175,7 +170,7 @@ int cmd_queue_tail(struct cli *c)
     }
     t.follows = c->opt.follow;
     while (t.follows && code == CLI_OK && queue_stop == 0) {
-        pause_ms(c->opt.interval_ms);
+        sleep_ms(c->opt.interval_ms);
         code = queue_stop == 0 ? read_ends(&t) : CLI_OK;
         code = code == CLI_OK && queue_stop == 0 ? show_new(&t) : code;
     }

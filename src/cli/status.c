@@ -5,6 +5,7 @@
 #include "cli/cluster/survey.h"
 #include "cli/cluster/verdict.h"
 #include "cli/commands.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_fields.h"
 
@@ -266,7 +267,7 @@ static int answer_can_stop(struct cli *c, struct survey *s)
     struct buf why = {0};
     int code = look_can_stop(c, s, &why);
     if (code == CLI_OK) {
-        survey_pause(SURE_MS);
+        sleep_ms(SURE_MS);
         buf_clear(&why);
         code = look_can_stop(c, s, &why);
     }
@@ -279,7 +280,7 @@ static int answer_can_stop(struct cli *c, struct survey *s)
 
 static int watch(struct cli *c, struct survey *s)
 {
-    for (;; survey_pause(c->opt.interval_ms)) {
+    for (;; sleep_ms(c->opt.interval_ms)) {
         show_once(c, s);
         if (fflush(c->out) != 0) {
             return CLI_FAILED;

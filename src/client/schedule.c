@@ -2,6 +2,7 @@
 #include "client/client.h"
 
 #include "client/scheduler.h"
+#include "client/system.h"
 #include "utils/alloc.h"
 
 #include <poll.h>
@@ -71,13 +72,9 @@ static enum synaxis_status start(struct synaxis_schedule *s, const struct synaxi
     if (status != SYNAXIS_OK) {
         return status;
     }
-    sigset_t all, before;
     s->connection->resp.stop = &s->stopping;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&s->thread, NULL, run_schedule, s);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return error == 0 ? SYNAXIS_OK : client_fail(SYNAXIS_NO_RESOURCES, "cannot start the schedule's thread");
+    bool started = thread_start_without_signals(&s->thread, run_schedule, s);
+    return started ? SYNAXIS_OK : client_fail(SYNAXIS_NO_RESOURCES, "cannot start the schedule's thread");
 }
 
 static void schedule_free(struct synaxis_schedule *s)

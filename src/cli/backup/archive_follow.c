@@ -7,6 +7,7 @@
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/queue_output.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 #include "utils/alloc.h"
@@ -128,7 +129,7 @@ static bool request_mark(struct archiver *a)
                 a->writer.path, last->cluster_id, a->target.cluster_id);
         return give_up(a, CLI_DATA);
     }
-    uint64_t ours = backup_wall_ms(), theirs = a->target.wall_ms;
+    uint64_t ours = unix_time_ms(), theirs = a->target.wall_ms;
     if (ours > theirs + CLOCK_SLACK_MS || theirs > ours + CLOCK_SLACK_MS) {
         notice(a, SLICE_LIT("this machine's clock, which dates the archive, differs from the cluster's: check both"));
     }
@@ -323,7 +324,7 @@ static bool store_mark(struct archiver *a)
         fputs("the archive has caught up\n", a->c->err);
     }
     a->interrupted = false;
-    a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (backup_wall_ms() + MARK_LEAD_MS) % MARK_INTERVAL_MS;
+    a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (unix_time_ms() + MARK_LEAD_MS) % MARK_INTERVAL_MS;
     if (archive_bases_publish(&a->bases)) {
         slice_t reply;
         struct words w = WORDS("CLUSTER.BACKUP", "DONE");
@@ -383,7 +384,7 @@ static bool run(struct archiver *a)
         uint64_t next_ms = !ok ? now + RETRY_MS : paced_ms < a->mark_due_ms ? paced_ms : a->mark_due_ms;
         previous_ms = began_ms;
         if (next_ms > now && queue_stop == 0) {
-            nanosleep(&(struct timespec){.tv_nsec = (long)(next_ms - now) * 1000000}, NULL);
+            sleep_ms(next_ms - now);
         }
     }
     return false;

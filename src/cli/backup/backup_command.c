@@ -17,6 +17,7 @@
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "utils/alloc.h"
 
@@ -56,18 +57,6 @@ struct backup {
      * remain the newest. */
     bool retaken;
 };
-
-uint64_t backup_wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-static void poll_pause(void)
-{
-    nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
-}
 
 static int send_request(struct backup *b, const struct words *w, slice_t *reply)
 {
@@ -228,7 +217,7 @@ static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
         }
         show_progress(b, false);
         if (left > 0 && code == CLI_OK) {
-            poll_pause();
+            sleep_ms(POLL_MS);
         }
     }
     return code;
@@ -328,7 +317,7 @@ static int write_all(struct backup *b)
     struct backup_record head = {.type = BACKUP_HEAD,
                                  .groups = b->groups,
                                  .cluster_version = b->version,
-                                 .wall_ms = backup_wall_ms(),
+                                 .wall_ms = unix_time_ms(),
                                  .fixed_settings = buf_slice(&b->settings),
                                  .cluster = buf_slice(&b->members)};
     int code = b->pbft ? CLI_OK : make_all_snapshots(b);
@@ -339,7 +328,7 @@ static int write_all(struct backup *b)
         code = b->pbft ? backup_pbft_download(&b->source, &b->file) : read_all(b);
     }
     if (code == CLI_OK &&
-        (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = backup_wall_ms()}) ||
+        (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = unix_time_ms()}) ||
          !backup_file_finish(&b->file))) {
         return write_failed(b);
     }

@@ -4,9 +4,6 @@
 
 #include "cli/cli_ask.h"
 
-/* Returns the Unix time in ms. */
-uint64_t backup_wall_ms(void);
-
 /* Writes a backup of the cluster with this ID to `path`, without showing progress. Returns an exit code, after printing
  * any error. It may run on any thread. */
 int backup_write_base(struct cli *c, struct resp_client *client, const char *path, uint64_t cluster_id);

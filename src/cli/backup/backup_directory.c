@@ -2,6 +2,7 @@
 #include "cli/backup/backup_directory.h"
 
 #include "cli/backup/backup_file.h"
+#include "client/system.h"
 #include "utils/assert.h"
 
 #include <ctype.h>
@@ -66,7 +67,7 @@ bool backup_directory_open(struct backup_directory *d, const char *path, slice_t
         return failed(d, "open the directory", "");
     }
     while (!try_name(d, dir)) {
-        nanosleep(&(struct timespec){.tv_nsec = NAME_RETRY_MS * 1000000L}, NULL);
+        sleep_ms(NAME_RETRY_MS);
     }
     close(dir);
     /* The path fits, because open() refuses one that is longer than PATH_MAX. */

@@ -3,6 +3,7 @@
 #include "cli/backup/backup_pbft.h"
 
 #include "cli/cli.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
@@ -15,11 +16,6 @@ enum { HEADER_BYTES = SHA256_DIGEST_LENGTH, REQUEST_TIMEOUT_MS = 60000, POLL_MS 
 /* The result of a download whose snapshot no node can supply any more. It is not an exit code. */
 enum { SNAPSHOT_GONE = -2 };
 
-static void poll_pause(void)
-{
-    nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
-}
-
 int backup_source_ask(const struct backup_source *from, const struct words *w, slice_t *reply)
 {
     uint64_t deadline_ms = now_ms() + REQUEST_TIMEOUT_MS;
@@ -30,7 +26,7 @@ int backup_source_ask(const struct backup_source *from, const struct words *w, s
         if (now_ms() >= deadline_ms || quorum_is_refused(from->quorum)) {
             return quorum_failed(from->c, from->quorum);
         }
-        poll_pause();
+        sleep_ms(POLL_MS);
     }
     return resp_error_word(*reply).len > 0 ? cli_refused(from->c, *reply) : CLI_OK;
 }
@@ -87,7 +83,7 @@ static int wait_for_manifest(const struct backup_source *from, uint64_t index, s
     int code;
     backup_command(&w, "MANIFEST", index);
     while ((code = backup_source_ask(from, &w, &reply)) == CLI_OK && resp_first_value(reply).type == RT_NULL) {
-        poll_pause();
+        sleep_ms(POLL_MS);
     }
     if (code != CLI_OK) {
         return code;

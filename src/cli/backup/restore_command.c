@@ -4,6 +4,7 @@
 #include "cli/commands.h"
 #include "cli/backup/cli_offline.h"
 #include "cli/backup/past_time.h"
+#include "client/system.h"
 
 #include <time.h>
 
@@ -27,9 +28,7 @@ int server_flags(const struct cli *c, char *argv[8])
 
 int parse_until(const struct cli *c, uint64_t *until_ms, struct buf *error)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    uint64_t now_ms = unix_time_ms();
     const char *why = NULL;
     if (c->opt.until == NULL) {
         *until_ms = 0;

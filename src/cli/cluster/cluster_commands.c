@@ -9,6 +9,7 @@
 #include "cli/cli_output.h"
 #include "cli/cluster/survey.h"
 #include "cli/cluster/verdict.h"
+#include "client/system.h"
 #include "communication/resp_fields.h"
 #include "utils/config.h"
 #include "utils/settings/units.h"
@@ -383,7 +384,7 @@ static int give_up(const struct change *change, struct survey *s, const struct r
 static int drive(struct change *change, struct survey *s, struct run *run, uint64_t timeout_ms)
 {
     struct cli *c = change->c;
-    for (bool waits = c->opt.until_done;; survey_pause(POLL_MS)) {
+    for (bool waits = c->opt.until_done;; sleep_ms(POLL_MS)) {
         enum step step = next_step(change, s, &run->text);
         bool late = now_ms() - run->begun_ms >= timeout_ms;
         if (!waits && run->accepted && step != STEP_DONE && step != STEP_ACCEPTED) {

@@ -3,6 +3,7 @@
 
 #include "cli/cli.h"
 #include "client/dial.h"
+#include "client/system.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -142,7 +143,7 @@ static bool is_in_transition(const struct view *view, const struct group *g)
 
 bool survey_take_settled(struct survey *s)
 {
-    for (uint64_t deadline_ms = now_ms() + s->timeout_ms; take_patiently(s); survey_pause(SETTLE_PAUSE_MS)) {
+    for (uint64_t deadline_ms = now_ms() + s->timeout_ms; take_patiently(s); sleep_ms(SETTLE_PAUSE_MS)) {
         bool settled = true;
         for (uint32_t i = 0; i < s->view.n_groups; i++) {
             settled &= !is_in_transition(&s->view, &s->view.groups[i]);
@@ -175,9 +176,4 @@ int survey_failed(struct cli *c, struct survey *s)
     }
     memcpy(s->client.why, r->why, sizeof s->client.why);
     return cli_no_answer(c, &s->client, r->status, s->timeout_ms);
-}
-
-void survey_pause(uint64_t ms)
-{
-    nanosleep(&(struct timespec){.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)}, NULL);
 }

@@ -38,7 +38,4 @@ bool survey_was_refused(const struct survey *s);
 /* Prints to c->err why the survey failed, and returns the exit code. */
 int survey_failed(struct cli *c, struct survey *s);
 
-/* Sleeps for `ms` milliseconds. */
-void survey_pause(uint64_t ms);
-
 #endif

@@ -4,6 +4,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cluster/survey.h"
 #include "cli/commands.h"
+#include "client/system.h"
 #include "communication/resp_fields.h"
 #include "utils/restore_options.h"
 
@@ -50,7 +51,7 @@ static int await_completion(struct switch_run *run)
                     run->id, state_is(run, "sealing") ? "sealed" : "abandoned");
             return CLI_TIMEOUT;
         }
-        survey_pause(POLL_MS);
+        sleep_ms(POLL_MS);
         code = ask(run, "STATUS", NULL);
     }
     return code;

@@ -3,6 +3,7 @@
 #include "cli/connection/quorum.h"
 
 #include "cli/cli.h"
+#include "client/system.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 
@@ -86,20 +87,16 @@ static void *member_run(void *arg)
  * which misses any that a thread receives. */
 static bool start_members(struct quorum *q, const struct resp_client *client)
 {
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
     for (; q->n < client->n_endpoints; q->n++) {
         struct member *m = &q->members[q->n];
         m->quorum = q;
         m->state = MEMBER_FAILED;
         resp_client_init(&m->client, &client->endpoints[q->n], 1, client->login);
         m->client.stop = &m->stop;
-        if (pthread_create(&m->thread, NULL, member_run, m) != 0) {
+        if (!thread_start_without_signals(&m->thread, member_run, m)) {
             break;
         }
     }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
     return q->n == client->n_endpoints;
 }
 

@@ -2,6 +2,7 @@
 #include "cli/import/server.h"
 
 #include "cli/cli.h"
+#include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 #include "utils/array.h"
@@ -106,7 +107,7 @@ static void wait_after_failure(struct import_server *s, const char *failure)
         import_stop(s->report, CLI_NO_QUORUM, "%s; giving up after %" PRIu64 " ms. Try again when the %s is back",
                     failure, import_patience_ms(s), s->role);
     }
-    nanosleep(&(struct timespec){.tv_nsec = RETRY_PAUSE_MS * 1000000L}, NULL);
+    sleep_ms(RETRY_PAUSE_MS);
 }
 
 /* Sends the queued commands once, and leaves them queued. */

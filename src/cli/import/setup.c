@@ -5,6 +5,7 @@
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/import/append_only.h"
+#include "client/system.h"
 #include "utils/alloc.h"
 #include "client/node_url.h"
 #include "communication/resp.h"
@@ -351,7 +352,7 @@ static bool check_target(struct import *im, struct buf *info)
                                "status; after an upgrade of all nodes, send CLUSTER.UPGRADE",
                                version, TARGET_VERSION_MIN);
         }
-        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+        sleep_ms(POLL_MS);
     }
     return false;
 }
@@ -396,10 +397,8 @@ static bool check_distinct(struct import *im, const struct buf *target_info)
 /* The times in a file, and those of a server that does not report its clock, are taken to be on this machine's. */
 static void read_source_clock(struct import *im)
 {
-    struct timespec local;
-    clock_gettime(CLOCK_REALTIME, &local);
     int64_t unix_ms = (int64_t)(info_number(&im->source_info, "server_time_usec:") / 1000);
-    im->source_epoch_ms = (unix_ms != 0 ? unix_ms : local.tv_sec * 1000 + local.tv_nsec / 1000000) - (int64_t)now_ms();
+    im->source_epoch_ms = (unix_ms != 0 ? unix_ms : (int64_t)unix_time_ms()) - (int64_t)now_ms();
 }
 
 bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset)

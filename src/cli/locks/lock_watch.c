@@ -8,6 +8,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/queue_output.h"
+#include "client/system.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
 
@@ -195,7 +196,7 @@ static int run(struct watch *w)
             return w->error.len > 0 ? cli_refused(w->c, buf_slice(&w->error))
                                     : cli_no_answer(w->c, client, status, w->c->opt.timeout_ms);
         } else if (all_tried) {
-            nanosleep(&(struct timespec){.tv_nsec = RETRY_PAUSE_MS * 1000000L}, NULL);
+            sleep_ms(RETRY_PAUSE_MS);
         }
         resp_client_close(client);
         client->at = (node + 1) % client->n_endpoints;
