@@ -43,33 +43,25 @@ static int make_plan(struct cli *c, struct bench_plan *p)
 static int run_plan(struct cli *c, const struct bench_plan *p)
 {
     char why[400];
-    struct bench_result *r = calloc(1, sizeof *r);
-    if (r == NULL) {
+    struct bench_result r;
+    if (!bench_load_run(p, &r, why, sizeof why)) {
+        return bench_could_not_run(c, "lock", why);
+    }
+    if (c->opt.json) {
+        bench_print_json(c->out, p, &r);
+    } else {
+        bench_print_text(c->out, p, &r);
+    }
+    if (r.acquired == 0) {
+        fprintf(c->err, "synaxis: bench lock: not one lock was acquired\n");
         return CLI_FAILED;
     }
-    int code = CLI_OK;
-    if (!bench_load_run(p, r, why, sizeof why)) {
-        code = bench_could_not_run(c, "lock", why);
-    } else if (c->opt.json) {
-        bench_print_json(c->out, p, r);
-    } else {
-        bench_print_text(c->out, p, r);
-    }
-    if (code == CLI_OK && r->acquired == 0) {
-        fprintf(c->err, "synaxis: bench lock: not one lock was acquired\n");
-        code = CLI_FAILED;
-    }
-    free(r);
-    return code;
+    return CLI_OK;
 }
 
 int cmd_bench_lock(struct cli *c)
 {
-    struct bench_plan *p = calloc(1, sizeof *p);
-    int code = p != NULL ? make_plan(c, p) : CLI_FAILED;
-    if (code == CLI_OK) {
-        code = run_plan(c, p);
-    }
-    free(p);
-    return code;
+    struct bench_plan plan;
+    int code = make_plan(c, &plan);
+    return code == CLI_OK ? run_plan(c, &plan) : code;
 }

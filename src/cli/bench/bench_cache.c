@@ -69,33 +69,25 @@ static int make_plan(struct cli *c, struct cache_plan *p)
 static int run_plan(struct cli *c, const struct cache_plan *p)
 {
     char why[400];
-    struct cache_result *r = calloc(1, sizeof *r);
-    if (r == NULL) {
+    struct cache_result r;
+    if (!bench_cache_run(p, &r, why, sizeof why)) {
+        return bench_could_not_run(c, "cache", why);
+    }
+    if (c->opt.json) {
+        bench_cache_print_json(c->out, p, &r);
+    } else {
+        bench_cache_print_text(c->out, p, &r);
+    }
+    if (r.all.count == 0) {
+        fprintf(c->err, "synaxis: bench cache: not one operation was answered\n");
         return CLI_FAILED;
     }
-    int code = CLI_OK;
-    if (!bench_cache_run(p, r, why, sizeof why)) {
-        code = bench_could_not_run(c, "cache", why);
-    } else if (c->opt.json) {
-        bench_cache_print_json(c->out, p, r);
-    } else {
-        bench_cache_print_text(c->out, p, r);
-    }
-    if (code == CLI_OK && r->all.count == 0) {
-        fprintf(c->err, "synaxis: bench cache: not one operation was answered\n");
-        code = CLI_FAILED;
-    }
-    free(r);
-    return code;
+    return CLI_OK;
 }
 
 int cmd_bench_cache(struct cli *c)
 {
-    struct cache_plan *p = calloc(1, sizeof *p);
-    int code = p != NULL ? make_plan(c, p) : CLI_FAILED;
-    if (code == CLI_OK) {
-        code = run_plan(c, p);
-    }
-    free(p);
-    return code;
+    struct cache_plan plan;
+    int code = make_plan(c, &plan);
+    return code == CLI_OK ? run_plan(c, &plan) : code;
 }

@@ -5,23 +5,9 @@
 
 #include <inttypes.h>
 
-struct figures {
-    double seconds, per_second, client_us, server_us; /* per operation */
-};
-
-static struct figures figures_of(const struct cache_plan *plan, const struct cache_result *r)
-{
-    double n = r->all.count > 0 ? (double)r->all.count : 1;
-    struct figures f = {.seconds = (double)r->tally.meters.elapsed_us / 1e6};
-    f.per_second = r->tally.meters.elapsed_us > 0 ? (double)r->all.count / f.seconds : 0;
-    f.client_us = (double)r->tally.meters.client_cpu_us / n;
-    f.server_us = (double)bench_meters_servers_us(&r->tally.meters, plan->run.n_pids) / n;
-    return f;
-}
-
 void bench_cache_print_text(FILE *f, const struct cache_plan *plan, const struct cache_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = bench_figures_of(&plan->run, &r->tally.meters, r->all.count);
     fprintf(f, "%s loop: %u connections x %u lanes, %u %% reads of %u keys", plan->run.rate > 0 ? "open" : "closed", plan->run.connections, plan->run.pipeline,
             plan->reads, plan->keys);
     if (plan->zipf > 0) {
@@ -30,11 +16,7 @@ void bench_cache_print_text(FILE *f, const struct cache_plan *plan, const struct
     fprintf(f, ", %u bytes\n%.0f operations/s over %.1f s\n", plan->bytes, x.per_second, x.seconds);
     bench_print_text_line(f, "get", &r->get);
     bench_print_text_line(f, "set", &r->set);
-    fprintf(f, "  client CPU %.2f us per operation", x.client_us);
-    if (plan->run.n_pids > 0) {
-        fprintf(f, ", server CPU %.2f us per operation (%u processes)", x.server_us, plan->run.n_pids);
-    }
-    fputc('\n', f);
+    bench_print_text_cpu(f, &plan->run, &x, "operation");
     if (r->absent > 0) {
         fprintf(f, "  %" PRIu64 " gets found no key%s\n", r->absent, plan->preload ? "" : " (--preload sets all of them first)");
     }
@@ -43,7 +25,7 @@ void bench_cache_print_text(FILE *f, const struct cache_plan *plan, const struct
 
 void bench_cache_print_json(FILE *f, const struct cache_plan *plan, const struct cache_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = bench_figures_of(&plan->run, &r->tally.meters, r->all.count);
     fprintf(f, "{\"loop\":\"%s\",\"connections\":%u,\"pipeline\":%u,\"reads_percent\":%u,\"keys\":%u,\"zipf\":%g,\"bytes\":%u,\"rate\":%" PRIu64 ",",
             plan->run.rate > 0 ? "open" : "closed", plan->run.connections, plan->run.pipeline, plan->reads, plan->keys, plan->zipf, plan->bytes, plan->run.rate);
     fprintf(f, "\"seconds\":%.3f,\"operations\":%" PRIu64 ",\"operations_per_s\":%.1f,\"absent\":%" PRIu64 ",\"preloaded\":%" PRIu64 ",", x.seconds,

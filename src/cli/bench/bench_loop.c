@@ -138,24 +138,6 @@ void bench_loop_run(struct bench_loop *l)
     }
 }
 
-static bool on_answer(void *owner, struct bench_conn *c, slice_t in, size_t *used, uint64_t now, bool *more)
-{
-    struct bench_loop *l = owner;
-    return l->is->take(l->load, c, in, used, now, more);
-}
-
-static void on_lost(void *owner, uint32_t lane, uint64_t now)
-{
-    struct bench_loop *l = owner;
-    l->is->lost(l->load, lane, now);
-}
-
-static void on_killed(void *owner, uint64_t now)
-{
-    struct bench_loop *l = owner;
-    l->tally->killed_us = now;
-}
-
 bool bench_loop_open(struct bench_loop *l, uint32_t conns, uint32_t lanes, uint32_t flight_max, char *why, size_t why_size)
 {
     const struct bench_run *r = l->run;
@@ -165,8 +147,8 @@ bool bench_loop_open(struct bench_loop *l, uint32_t conns, uint32_t lanes, uint3
     bench_ring_init(&l->asleep, lanes);
     bench_ring_init(&l->idle, lanes);
     l->start_us = l->bar_us = now_us();
-    l->net = (struct bench_net){.endpoints = r->endpoints, .n_endpoints = r->n_endpoints, .login = r->login, .owner = l,
-                                .take = on_answer, .lost = on_lost, .killed = on_killed};
+    l->net = (struct bench_net){.endpoints = r->endpoints, .n_endpoints = r->n_endpoints, .login = r->login, .owner = l->load,
+                                .take = l->is->take, .lost = l->is->lost, .killed_us = &l->tally->killed_us};
     return bench_net_open(&l->net, conns, flight_max, r->kill_from_stdin, why, why_size);
 }
 

@@ -201,7 +201,7 @@ static void kill_what_stdin_says(struct bench_net *n)
     int pid = atoi(line);
     epoll_ctl(n->epoll, EPOLL_CTL_DEL, STDIN_FILENO, NULL);
     if (pid > 0 && kill(pid, SIGKILL) == 0) {
-        n->killed(n->owner, now_us());
+        *n->killed_us = now_us();
     }
 }
 

@@ -39,8 +39,8 @@ struct bench_net {
     bool (*take)(void *owner, struct bench_conn *c, slice_t in, size_t *used, uint64_t now, bool *more);
     /* The connection broke while this lane's answer was to come; c->flight is being emptied. */
     void (*lost)(void *owner, uint32_t lane, uint64_t now);
-    /* A line with a process id came on stdin, and that process was killed. */
-    void (*killed)(void *owner, uint64_t now);
+    /* Receives the time at which the process that stdin named was killed. */
+    uint64_t *killed_us;
     void *owner;
     int epoll;
     uint32_t *dirty;

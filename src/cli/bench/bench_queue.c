@@ -78,44 +78,39 @@ static bool nothing_done(const struct queue_plan *p, const struct queue_result *
 static int run_plan(struct cli *c, const struct queue_plan *p)
 {
     char why[400];
-    struct queue_result *r = calloc(1, sizeof *r);
-    int code = r != NULL ? CLI_OK : CLI_FAILED;
-    if (r == NULL) {
-        return code;
+    struct queue_result r;
+    if (!bench_queue_run(p, &r, why, sizeof why)) {
+        return bench_could_not_run(c, "queue", why);
     }
-    if (!bench_queue_run(p, r, why, sizeof why)) {
-        code = bench_could_not_run(c, "queue", why);
-    } else if (c->opt.json) {
-        bench_queue_print_json(c->out, p, r);
+    if (c->opt.json) {
+        bench_queue_print_json(c->out, p, &r);
     } else {
-        bench_queue_print_text(c->out, p, r);
+        bench_queue_print_text(c->out, p, &r);
     }
-    if (code == CLI_OK && nothing_done(p, r)) {
+    if (nothing_done(p, &r)) {
         fprintf(c->err, "synaxis: bench queue: not one message was acknowledged\n");
-        code = CLI_FAILED;
+        return CLI_FAILED;
     }
-    free(r);
-    return code;
+    return CLI_OK;
 }
 
 int cmd_bench_queue(struct cli *c)
 {
-    struct queue_plan *p = calloc(1, sizeof *p);
+    struct queue_plan plan;
     char id[17], topic[32];
-    int code = p != NULL ? make_plan(c, p) : CLI_FAILED;
+    int code = make_plan(c, &plan);
     random_id(id);
     snprintf(topic, sizeof topic, "bench-%s", id);
     bool own = c->opt.name == NULL;
     if (code == CLI_OK) {
-        p->topic = own ? topic : c->opt.name;
-        code = own ? ask_topic(c, "QUEUE.CREATE", p->topic) : cli_with_client(c, warn_if_new);
+        plan.topic = own ? topic : c->opt.name;
+        code = own ? ask_topic(c, "QUEUE.CREATE", plan.topic) : cli_with_client(c, warn_if_new);
     }
     if (code == CLI_OK) {
-        code = run_plan(c, p);
+        code = run_plan(c, &plan);
         if (own) {
-            ask_topic(c, "QUEUE.DELETE", p->topic);
+            ask_topic(c, "QUEUE.DELETE", plan.topic);
         }
     }
-    free(p);
     return code;
 }

@@ -172,7 +172,7 @@ static void on_message(struct load *l, struct consumer *k, slice_t message, uint
         }
     }
     if (resp_map_get(message, "receipt", &v)) {
-        queue_wire_receipt(&k->receipts, v.str);
+        resp_bulk(&k->receipts, v.str);
         k->n++;
     }
     l->res->received++;

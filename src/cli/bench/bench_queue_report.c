@@ -6,19 +6,9 @@
 
 #include <inttypes.h>
 
-struct figures {
-    uint64_t messages;
-    double seconds, per_second, client_us, server_us; /* per message */
-};
-
-static struct figures figures_of(const struct queue_plan *plan, const struct queue_result *r)
+static struct bench_figures figures_of(const struct queue_plan *plan, const struct queue_result *r)
 {
-    struct figures f = {.messages = plan->mode == QUEUE_CONSUME ? r->acked : r->published, .seconds = (double)r->tally.meters.elapsed_us / 1e6};
-    double n = f.messages > 0 ? (double)f.messages : 1;
-    f.per_second = r->tally.meters.elapsed_us > 0 ? (double)f.messages / f.seconds : 0;
-    f.client_us = (double)r->tally.meters.client_cpu_us / n;
-    f.server_us = (double)bench_meters_servers_us(&r->tally.meters, plan->run.n_pids) / n;
-    return f;
+    return bench_figures_of(&plan->run, &r->tally.meters, plan->mode == QUEUE_CONSUME ? r->acked : r->published);
 }
 
 static const char *mode_name(const struct queue_plan *plan)
@@ -29,7 +19,7 @@ static const char *mode_name(const struct queue_plan *plan)
 
 void bench_queue_print_text(FILE *f, const struct queue_plan *plan, const struct queue_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = figures_of(plan, r);
     if (plan->mode == QUEUE_CONSUME) {
         fprintf(f, "consume: %u consumers of one group, up to %u messages a claim, each acknowledged\n", plan->consumers, plan->count);
     } else {
@@ -41,23 +31,19 @@ void bench_queue_print_text(FILE *f, const struct queue_plan *plan, const struct
         bench_print_text_line(f, "publish", &r->publish);
     }
     bench_print_text_line(f, "deliver", &r->deliver);
-    fprintf(f, "  client CPU %.2f us per message", x.client_us);
-    if (plan->run.n_pids > 0) {
-        fprintf(f, ", server CPU %.2f us per message (%u processes)", x.server_us, plan->run.n_pids);
-    }
-    fputc('\n', f);
+    bench_print_text_cpu(f, &plan->run, &x, "message");
     bench_print_text_tally(f, &r->tally, "messages", "acknowledged publish");
 }
 
 /* "latency_us" is what the mode is about: until acknowledged, or until delivered. */
 void bench_queue_print_json(FILE *f, const struct queue_plan *plan, const struct queue_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = figures_of(plan, r);
     fprintf(f, "{\"target\":\"synaxis\",\"mode\":\"%s\",\"loop\":\"%s\",\"connections\":%u,\"pipeline\":%u,\"batch\":%u,\"bytes\":%u,\"consumers\":%u,\"count\":%u,"
                "\"rate\":%" PRIu64 ",",
             mode_name(plan), plan->run.rate > 0 ? "open" : "closed", plan->run.connections, plan->run.pipeline, plan->batch, plan->bytes, plan->consumers, plan->count,
             plan->run.rate);
-    fprintf(f, "\"seconds\":%.3f,\"messages\":%" PRIu64 ",\"messages_per_s\":%.1f,\"received\":%" PRIu64 ",\"acked\":%" PRIu64 ",", x.seconds, x.messages,
+    fprintf(f, "\"seconds\":%.3f,\"messages\":%" PRIu64 ",\"messages_per_s\":%.1f,\"received\":%" PRIu64 ",\"acked\":%" PRIu64 ",", x.seconds, x.count,
             x.per_second, r->received, r->acked);
     bench_print_json_hist(f, "publish", &r->publish);
     bench_print_json_hist(f, "latency", plan->mode == QUEUE_LATENCY ? &r->deliver : &r->publish);

@@ -8,11 +8,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void word(struct buf *out, const char *text)
-{
-    buf_printf(out, "$%zu\r\n%s\r\n", strlen(text), text);
-}
-
 static void put_hex(uint8_t *out, uint64_t v)
 {
     for (int i = QUEUE_STAMP_BYTES - 1; i >= 0; i--) {
@@ -25,11 +20,9 @@ void queue_wire_publish(struct buf *out, const char *topic, uint32_t batch, uint
 {
     syn_assert(bytes >= QUEUE_STAMP_BYTES && batch > 0);
     buf_printf(out, batch > 1 ? "*%u\r\n$18\r\nQUEUE.PUBLISHBATCH\r\n" : "*%u\r\n$13\r\nQUEUE.PUBLISH\r\n", batch > 1 ? batch + 3 : 3);
-    word(out, topic);
+    resp_bulk_str(out, topic);
     if (batch > 1) {
-        char n[12];
-        snprintf(n, sizeof n, "%u", batch);
-        word(out, n);
+        resp_bulk_u64(out, batch);
     }
     for (uint32_t i = 0; i < batch; i++) {
         buf_printf(out, "$%u\r\n", bytes);
@@ -44,34 +37,24 @@ void queue_wire_publish(struct buf *out, const char *topic, uint32_t batch, uint
 
 void queue_wire_consume(struct buf *out, const char *topic, const char *consumer, uint32_t count, uint64_t block_ms)
 {
-    char n[24];
     buf_append_str(out, "*10\r\n$13\r\nQUEUE.CONSUME\r\n");
-    word(out, topic);
-    word(out, "GROUP");
-    word(out, QUEUE_BENCH_GROUP);
-    word(out, "CONSUMER");
-    word(out, consumer);
-    snprintf(n, sizeof n, "%u", count);
-    word(out, "COUNT");
-    word(out, n);
-    snprintf(n, sizeof n, "%" PRIu64, block_ms);
-    word(out, "BLOCK");
-    word(out, n);
-}
-
-void queue_wire_receipt(struct buf *receipts, slice_t receipt)
-{
-    buf_printf(receipts, "$%zu\r\n", receipt.len);
-    buf_append_slice(receipts, receipt);
-    buf_append_str(receipts, "\r\n");
+    resp_bulk_str(out, topic);
+    resp_bulk_str(out, "GROUP");
+    resp_bulk_str(out, QUEUE_BENCH_GROUP);
+    resp_bulk_str(out, "CONSUMER");
+    resp_bulk_str(out, consumer);
+    resp_bulk_str(out, "COUNT");
+    resp_bulk_u64(out, count);
+    resp_bulk_str(out, "BLOCK");
+    resp_bulk_u64(out, block_ms);
 }
 
 void queue_wire_ack(struct buf *out, const char *topic, uint32_t n, slice_t receipts)
 {
     buf_printf(out, "*%u\r\n$9\r\nQUEUE.ACK\r\n", n + 4);
-    word(out, topic);
-    word(out, "GROUP");
-    word(out, QUEUE_BENCH_GROUP);
+    resp_bulk_str(out, topic);
+    resp_bulk_str(out, "GROUP");
+    resp_bulk_str(out, QUEUE_BENCH_GROUP);
     buf_append_slice(out, receipts);
 }
 

@@ -10,8 +10,7 @@ enum { QUEUE_STAMP_BYTES = 16 }; /* hexadecimal digits at the front of each payl
 void queue_wire_publish(struct buf *out, const char *topic, uint32_t batch, uint32_t bytes, uint64_t stamp);
 void queue_wire_consume(struct buf *out, const char *topic, const char *consumer, uint32_t count, uint64_t block_ms);
 
-/* QUEUE.ACK is written in two parts, since its words are counted first: receipts are gathered, then the command made. */
-void queue_wire_receipt(struct buf *receipts, slice_t receipt);
+/* Appends QUEUE.ACK for n receipts, which are already encoded as bulk strings. */
 void queue_wire_ack(struct buf *out, const char *topic, uint32_t n, slice_t receipts);
 
 /* The stamp of a payload, 0 when it has none. */

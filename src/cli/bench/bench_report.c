@@ -3,20 +3,31 @@
 
 #include <inttypes.h>
 
-struct figures {
-    uint64_t ops, server_cpu_us;
-    double seconds, per_second, client_us_per_op, server_us_per_op;
-};
-
-static struct figures figures_of(const struct bench_plan *plan, const struct bench_result *r)
+struct bench_figures bench_figures_of(const struct bench_run *run, const struct bench_meters *m, uint64_t count)
 {
-    struct figures f = {.ops = r->acquired + r->release.count, .seconds = (double)r->tally.meters.elapsed_us / 1e6};
-    f.server_cpu_us = bench_meters_servers_us(&r->tally.meters, plan->run.n_pids);
-    uint64_t done = plan->hold > 0 ? r->acquired : r->pairs;
-    f.per_second = r->tally.meters.elapsed_us > 0 ? (double)done / f.seconds : 0;
-    f.client_us_per_op = f.ops > 0 ? (double)r->tally.meters.client_cpu_us / (double)f.ops : 0;
-    f.server_us_per_op = f.ops > 0 ? (double)f.server_cpu_us / (double)f.ops : 0;
+    struct bench_figures f = {.count = count, .seconds = (double)m->elapsed_us / 1e6};
+    f.per_second = m->elapsed_us > 0 ? (double)count / f.seconds : 0;
+    double n = count > 0 ? (double)count : 1;
+    f.client_us = (double)m->client_cpu_us / n;
+    f.server_us = (double)bench_meters_servers_us(m, run->n_pids) / n;
     return f;
+}
+
+/* The throughput counts pairs or held locks, and the processor time counts operations. */
+static struct bench_figures figures_of(const struct bench_plan *plan, const struct bench_result *r)
+{
+    struct bench_figures f = bench_figures_of(&plan->run, &r->tally.meters, r->acquired + r->release.count);
+    f.per_second = f.seconds > 0 ? (double)(plan->hold > 0 ? r->acquired : r->pairs) / f.seconds : 0;
+    return f.count > 0 ? f : (struct bench_figures){.seconds = f.seconds};
+}
+
+void bench_print_text_cpu(FILE *f, const struct bench_run *run, const struct bench_figures *x, const char *unit)
+{
+    fprintf(f, "  client CPU %.2f us per %s", x->client_us, unit);
+    if (run->n_pids > 0) {
+        fprintf(f, ", server CPU %.2f us per %s (%u processes)", x->server_us, unit, run->n_pids);
+    }
+    fputc('\n', f);
 }
 
 void bench_print_text_line(FILE *f, const char *name, const struct hist *h)
@@ -42,7 +53,7 @@ void bench_print_text_tally(FILE *f, const struct bench_tally *t, const char *th
 
 void bench_print_text(FILE *f, const struct bench_plan *plan, const struct bench_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = figures_of(plan, r);
     if (plan->run.rate > 0) {
         fprintf(f, "open loop, %" PRIu64 " pairs/s asked, ", plan->run.rate);
     } else {
@@ -53,11 +64,7 @@ void bench_print_text(FILE *f, const struct bench_plan *plan, const struct bench
     bench_print_text_line(f, "acquire", &r->acquire);
     bench_print_text_line(f, "release", &r->release);
     bench_print_text_line(f, "pair", &r->pair);
-    fprintf(f, "  client CPU %.2f us per operation", x.client_us_per_op);
-    if (plan->run.n_pids > 0) {
-        fprintf(f, ", server CPU %.2f us per operation (%u processes)", x.server_us_per_op, plan->run.n_pids);
-    }
-    fputc('\n', f);
+    bench_print_text_cpu(f, &plan->run, &x, "operation");
     bench_print_text_tally(f, &r->tally, "pairs", "grant");
     for (uint32_t i = 0; i < r->n_gaps; i++) {
         fprintf(f, "  no grant for %.1f ms\n", (double)(r->gaps[i].to_us - r->gaps[i].from_us) / 1e3);
@@ -89,7 +96,7 @@ void bench_print_json_errors(FILE *f, const struct bench_errors *e)
 
 void bench_print_json(FILE *f, const struct bench_plan *plan, const struct bench_result *r)
 {
-    struct figures x = figures_of(plan, r);
+    struct bench_figures x = figures_of(plan, r);
     fprintf(f, "{\"target\":\"%s\",\"mode\":\"%s\",\"connections\":%u,\"pipeline\":%u,\"resources\":%u,\"rate\":%" PRIu64 ",",
             plan->redis ? "redis" : "synaxis", plan->hold > 0 ? "hold" : plan->run.rate > 0 ? "open" : "closed", plan->run.connections, plan->run.pipeline,
             plan->resources, plan->run.rate);
@@ -100,7 +107,7 @@ void bench_print_json(FILE *f, const struct bench_plan *plan, const struct bench
     bench_print_json_hist(f, "pair", &r->pair);
     bench_print_json_errors(f, &r->tally.errors);
     fprintf(f, "\"unsent\":%" PRIu64 ",\"reconnects\":%" PRIu64 ",\"client_cpu_us_per_op\":%.3f,\"server_cpu_us_per_op\":%.3f,\"server_cpu_us\":[",
-            r->tally.unsent, r->tally.reconnects, x.client_us_per_op, x.server_us_per_op);
+            r->tally.unsent, r->tally.reconnects, x.client_us, x.server_us);
     for (uint32_t i = 0; i < plan->run.n_pids; i++) {
         fprintf(f, "%s%" PRIu64, i > 0 ? "," : "", r->tally.meters.server_cpu_us[i]);
     }

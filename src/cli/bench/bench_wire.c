@@ -2,6 +2,7 @@
  * must stay small beside the server's, since both share the machine. */
 #include "cli/bench/bench_wire.h"
 
+#include "cli/resp_client.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 
@@ -94,15 +95,6 @@ static bool find_lock_id(slice_t reply, slice_t *id)
     return id->len > 0 && id->len <= WIRE_ID_MAX;
 }
 
-static slice_t first_word(slice_t line)
-{
-    size_t n = 0;
-    while (n < line.len && line.ptr[n] != ' ' && line.ptr[n] != '\r') {
-        n++;
-    }
-    return slice_of(line.ptr, n);
-}
-
 enum wire_answer wire_reply(const struct bench_wire *w, slice_t in, bool acquire, size_t *used, slice_t *what)
 {
     size_t n = resp_reply_size(in);
@@ -117,7 +109,7 @@ enum wire_answer wire_reply(const struct bench_wire *w, slice_t in, bool acquire
     slice_t reply = slice_of(in.ptr, n);
     switch (in.ptr[0]) {
     case '-':
-        *what = first_word(slice_of(in.ptr + 1, n - 1));
+        *what = resp_error_word(reply);
         return WIRE_REFUSED;
     case '$':
     case '_':
