@@ -5,6 +5,7 @@
 #include "cli/cli_output.h"
 
 #include "communication/resp.h"
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/text/text.h"
 
@@ -98,16 +99,6 @@ void table_fini(struct table *t)
     free(t->ends);
 }
 
-static void end_cell(struct table *t)
-{
-    if (t->cells == t->cap) {
-        t->cap = t->cap ? t->cap * 2 : 64;
-        t->ends = realloc(t->ends, t->cap * sizeof *t->ends);
-        syn_assert(t->ends != NULL);
-    }
-    t->ends[t->cells++] = (uint32_t)t->bytes.len;
-}
-
 void table_cell(struct table *t, const char *fmt, ...)
 {
     char text[512];
@@ -121,7 +112,7 @@ void table_cell(struct table *t, const char *fmt, ...)
 void table_cell_text(struct table *t, slice_t text)
 {
     put_text(&t->bytes, text, IN_A_CELL);
-    end_cell(t);
+    *array_push(t->ends, t->cells, t->cap) = (uint32_t)t->bytes.len;
 }
 
 static slice_t cell_at(const struct table *t, uint32_t i)

@@ -67,11 +67,7 @@ bool backup_file_put(struct backup_file *f, const struct backup_record *r)
 {
     buf_clear(&f->record);
     backup_put(&f->record, r, &f->digest);
-    return backup_file_write(f, buf_slice(&f->record));
-}
-
-bool backup_file_write(struct backup_file *f, slice_t bytes)
-{
+    slice_t bytes = buf_slice(&f->record);
     for (size_t at = 0; at < bytes.len;) {
         ssize_t n = write(f->fd, bytes.ptr + at, bytes.len - at);
         if (n < 0 && errno != EINTR) {

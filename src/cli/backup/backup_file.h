@@ -27,8 +27,6 @@ struct backup_file {
 bool backup_file_open(struct backup_file *f, const char *name);
 /* Encodes one record and writes it. Returns false and sets f->why on failure. */
 bool backup_file_put(struct backup_file *f, const struct backup_record *r);
-/* Writes bytes as they are, for `synaxis export`. Returns false and sets f->why on failure. */
-bool backup_file_write(struct backup_file *f, slice_t bytes);
 /* Syncs the file and renames it to its final name. Returns false and sets f->why on failure. */
 bool backup_file_finish(struct backup_file *f);
 /* Releases the resources of `f`, and deletes the temporary file if the backup was not finished. */

@@ -8,22 +8,20 @@
 
 #include <time.h>
 
-static int add_flag(char **argv, int n, const char *flag, const char *value)
-{
-    if (value == NULL) {
-        return n;
-    }
-    argv[n] = (char *)(uintptr_t)flag;
-    argv[n + 1] = (char *)(uintptr_t)value;
-    return n + 2;
-}
-
 int server_flags(const struct cli *c, char *argv[8])
 {
-    int n = add_flag(argv, 0, "--config", c->opt.config);
-    n = add_flag(argv, n, "--data-dir", c->opt.data_dir);
-    n = add_flag(argv, n, "--node-id", c->opt.node_id);
-    return add_flag(argv, n, "--cluster-nodes", c->opt.cluster_nodes);
+    const char *flags[][2] = {{"--config", c->opt.config},
+                              {"--data-dir", c->opt.data_dir},
+                              {"--node-id", c->opt.node_id},
+                              {"--cluster-nodes", c->opt.cluster_nodes}};
+    int n = 0;
+    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
+        if (flags[i][1] != NULL) {
+            argv[n++] = (char *)flags[i][0];
+            argv[n++] = (char *)flags[i][1];
+        }
+    }
+    return n;
 }
 
 int parse_until(const struct cli *c, uint64_t *until_ms, struct buf *error)

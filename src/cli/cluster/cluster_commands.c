@@ -67,19 +67,15 @@ static enum step judge_joining(const struct view *view, const struct member *m, 
 {
     uint64_t moving = 0;
     buf_printf(text, "%s is a member", m->id);
-    if (m->state != NODE_UP) {
-        buf_append_str(text, ", but is not connected (start it with all members in CLUSTER_NODES, or see its log)");
-        append_obstacle(view, m, text);
-        return STEP_ACCEPTED;
-    }
     /* No replicas start to move until the member list records the node's type. */
-    if (view->typed && m->type[0] == '\0') {
-        buf_append_str(text, ", but serves nothing yet (if that lasts, check its NODE_TYPE and see its log)");
-        append_obstacle(view, m, text);
-        return STEP_ACCEPTED;
-    }
-    if (m->awaits_zone) {
-        buf_append_str(text, ", but its zone is not recorded yet");
+    bool lacks_type = view->typed && m->type[0] == '\0';
+    const char *problem = m->state != NODE_UP
+                              ? "is not connected (start it with all members in CLUSTER_NODES, or see its log)"
+                          : lacks_type     ? "serves nothing yet (if that lasts, check its NODE_TYPE and see its log)"
+                          : m->awaits_zone ? "its zone is not recorded yet"
+                                           : NULL;
+    if (problem != NULL) {
+        buf_printf(text, ", but %s", problem);
         append_obstacle(view, m, text);
         return STEP_ACCEPTED;
     }

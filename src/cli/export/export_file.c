@@ -86,11 +86,6 @@ static void add_to_fingerprint(const struct import *im, struct reading *k, enum 
 
 /* --- Writing */
 
-static struct rdb_stream_id rdb_id(struct entry_id id)
-{
-    return (struct rdb_stream_id){id.ms, id.seq};
-}
-
 static uint64_t unix_expiry(const struct import *im, struct expiry expiry)
 {
     return expiry.latest_ms != 0 ? expiry.latest_ms + (uint64_t)im->source_epoch_ms : 0;
@@ -123,7 +118,7 @@ static bool encode_entry(struct rdb_value *v, const struct record *record)
     for (uint32_t i = 0; i < fields.count && resp_next(&in, &string); i++) {
         strings[i] = string.str;
     }
-    rdb_add_entry(v, &(struct rdb_stream_entry){rdb_id(record->id), strings, fields.count});
+    rdb_add_entry(v, &(struct rdb_stream_entry){record->id, strings, fields.count});
     free(strings);
     return true;
 }
@@ -135,15 +130,13 @@ static bool encode_record(const struct import *im, struct reading *k, const stru
     int64_t used_ms = (int64_t)(im->source.sent_ms + (uint64_t)im->source_epoch_ms - record->idle_ms);
     switch (record->kind) {
     case RECORD_GROUP:
-        rdb_add_group(
-            v, &(struct rdb_stream_group){record->group, rdb_id(record->id), .entries_read = record->entries_read});
+        rdb_add_group(v, &(struct rdb_stream_group){record->group, record->id, .entries_read = record->entries_read});
         return true;
     case RECORD_CONSUMER:
         rdb_add_consumer(v, &(struct rdb_stream_consumer){.name = record->name, .seen_ms = used_ms});
         return true;
     case RECORD_PENDING:
-        return rdb_add_pending(v, record->name,
-                               &(struct rdb_stream_pending){rdb_id(record->id), used_ms, record->deliveries});
+        return rdb_add_pending(v, record->name, &(struct rdb_stream_pending){record->id, used_ms, record->deliveries});
     case RECORD_ENTRY:
         return encode_entry(v, record);
     default:
@@ -170,8 +163,8 @@ static void write_key(struct file_export *e, struct reading *k, const struct key
         return; /* SCAN may return a name twice. */
     }
     if (r->type == VALUE_STREAM) {
-        rdb_set_stream_info(&k->value.rdb, &(struct rdb_stream_info){.last_id = rdb_id(r->stream.last_id),
-                                                                     .max_deleted_id = rdb_id(r->stream.max_deleted_id),
+        rdb_set_stream_info(&k->value.rdb, &(struct rdb_stream_info){.last_id = r->stream.last_id,
+                                                                     .max_deleted_id = r->stream.max_deleted_id,
                                                                      .entries_added = r->stream.entries_added});
     }
     rdb_file_put(&e->file, im->report.database, r->key, unix_expiry(im, r->expiry), &k->value);

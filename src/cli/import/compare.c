@@ -229,9 +229,9 @@ static void set_state(struct import_key *key, enum import_state state, const cha
 /* A stream that Redis 6.2 has saved has no max-deleted-entry-id, but its copy gets one for a deleted pending entry. */
 static bool headers_agree(const struct stream_header *from, const struct stream_header *to)
 {
-    bool deletions_agree = entry_id_compare(from->max_deleted_id, to->max_deleted_id) == 0 ||
-                           entry_id_compare(from->max_deleted_id, (struct entry_id){0, 0}) == 0;
-    return entry_id_compare(from->last_id, to->last_id) == 0 &&
+    bool deletions_agree = rdb_stream_id_compare(from->max_deleted_id, to->max_deleted_id) == 0 ||
+                           rdb_stream_id_compare(from->max_deleted_id, (struct rdb_stream_id){0, 0}) == 0;
+    return rdb_stream_id_compare(from->last_id, to->last_id) == 0 &&
            (!from->has_counters || !to->has_counters || (from->entries_added == to->entries_added && deletions_agree));
 }
 

@@ -41,7 +41,7 @@ enum copy_status {
 };
 
 struct id_list {
-    struct entry_id *ids;
+    struct rdb_stream_id *ids;
     uint32_t n, cap;
 };
 
@@ -67,7 +67,7 @@ struct copy {
     struct id_list pending, placeholders;
     uint32_t next_pending;
     bool has_entries;
-    struct entry_id first_entry;
+    struct rdb_stream_id first_entry;
 };
 
 static void give_up(struct copy *c, enum copy_status status, const char *reason)
@@ -357,22 +357,23 @@ static void defer_group_record(struct copy *c, const struct record *e)
 
 static int compare_ids(const void *a, const void *b)
 {
-    return entry_id_compare(*(const struct entry_id *)a, *(const struct entry_id *)b);
+    return rdb_stream_id_compare(*(const struct rdb_stream_id *)a, *(const struct rdb_stream_id *)b);
 }
 
 /* Adds placeholders for the pending IDs that come before the entry `next`, or for all that remain if it is NULL. */
-static void add_placeholders(struct copy *c, const struct entry_id *next)
+static void add_placeholders(struct copy *c, const struct rdb_stream_id *next)
 {
     if (!c->has_entries && c->pending.n > 1) {
         qsort(c->pending.ids, c->pending.n, sizeof *c->pending.ids, compare_ids);
     }
     for (; c->next_pending < c->pending.n && c->status == COPY_OK; c->next_pending++) {
-        struct entry_id id = c->pending.ids[c->next_pending];
-        int order = next != NULL ? entry_id_compare(id, *next) : -1;
+        struct rdb_stream_id id = c->pending.ids[c->next_pending];
+        int order = next != NULL ? rdb_stream_id_compare(id, *next) : -1;
         if (order > 0) {
             break;
         }
-        if (order < 0 && (c->next_pending == 0 || entry_id_compare(id, c->pending.ids[c->next_pending - 1]) != 0)) {
+        if (order < 0 &&
+            (c->next_pending == 0 || rdb_stream_id_compare(id, c->pending.ids[c->next_pending - 1]) != 0)) {
             *array_push(c->placeholders.ids, c->placeholders.n, c->placeholders.cap) = id;
             put(c, ARGS(WORD("XADD"), staging_key(c), ENTRY_ID(id), WORD("deleted"), WORD("1")));
             flush_if_full(c->im);
@@ -406,7 +407,7 @@ static void remove_placeholders(struct copy *c)
         put(c, ARGS(WORD("XTRIM"), staging_key(c), WORD("MAXLEN"), WORD("0")));
     }
     for (uint32_t i = 0; c->has_entries && i < c->placeholders.n && c->status == COPY_OK; i++) {
-        if (entry_id_compare(c->placeholders.ids[i], c->first_entry) > 0) {
+        if (rdb_stream_id_compare(c->placeholders.ids[i], c->first_entry) > 0) {
             put(c, ARGS(WORD("XDEL"), staging_key(c), ENTRY_ID(c->placeholders.ids[i])));
             flush_if_full(c->im);
         }
@@ -432,7 +433,7 @@ static void finish_stream(struct copy *c, const struct stream_header *header)
     remove_placeholders(c);
     if (!c->im->target_lacks_counters && header->has_counters) {
         /* MAXDELETEDID must not exceed the ID in the same command, but it may exceed the stream's last ID. */
-        bool was_lowered = entry_id_compare(header->last_id, header->max_deleted_id) < 0;
+        bool was_lowered = rdb_stream_id_compare(header->last_id, header->max_deleted_id) < 0;
         put(c, ARGS(WORD("XSETID"), key, ENTRY_ID(was_lowered ? header->max_deleted_id : header->last_id),
                     WORD("ENTRIESADDED"), NUMBER(header->entries_added), WORD("MAXDELETEDID"),
                     ENTRY_ID(header->max_deleted_id)));

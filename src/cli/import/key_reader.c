@@ -54,12 +54,7 @@ struct expiry expiry_from_ttl(const struct import_server *s, int64_t ttl_ms)
     return (struct expiry){s->sent_ms + (uint64_t)ttl_ms, now_ms() + (uint64_t)ttl_ms};
 }
 
-int entry_id_compare(struct entry_id a, struct entry_id b)
-{
-    return a.ms != b.ms ? (a.ms > b.ms) - (a.ms < b.ms) : (a.seq > b.seq) - (a.seq < b.seq);
-}
-
-slice_t entry_id_text(char text[IMPORT_WORD_BYTES], struct entry_id id)
+slice_t entry_id_text(char text[IMPORT_WORD_BYTES], struct rdb_stream_id id)
 {
     return slice_of(text, (size_t)snprintf(text, IMPORT_WORD_BYTES, "%" PRIu64 "-%" PRIu64, id.ms, id.seq));
 }
@@ -110,14 +105,14 @@ static uint64_t take_number(struct reader *in, slice_t *text)
     return number;
 }
 
-static struct entry_id parse_id(struct reader *in, slice_t text)
+static struct rdb_stream_id parse_id(struct reader *in, slice_t text)
 {
     uint64_t ms = take_number(in, &text);
-    return (struct entry_id){ms, take_number(in, &text)};
+    return (struct rdb_stream_id){ms, take_number(in, &text)};
 }
 
 /* Advances an ID by one. Returns false if it was the highest possible one. */
-static bool increment_id(struct entry_id *id)
+static bool increment_id(struct rdb_stream_id *id)
 {
     return ++id->seq != 0 || ++id->ms != 0;
 }
@@ -144,10 +139,10 @@ static void begin_next_group(struct key_reader *r, struct reader *in)
     slice_t map = next_whole_value(&r->next_group);
     r->group = map_field(in, map, "name", RT_BULK).str;
     r->group_pending = (uint64_t)map_field(in, map, "pending", RT_INT).num;
-    r->next_id = (struct entry_id){0, 0};
+    r->next_id = (struct rdb_stream_id){0, 0};
     r->has_stand_in = false;
     r->step = STEP_CONSUMERS;
-    struct entry_id delivered = parse_id(in, map_field(in, map, "last-delivered-id", RT_BULK).str);
+    struct rdb_stream_id delivered = parse_id(in, map_field(in, map, "last-delivered-id", RT_BULK).str);
     struct resp_value v;
     int64_t entries_read = resp_map_get(map, "entries-read", &v) && v.type == RT_INT ? v.num : -1;
     add_record(r,
@@ -254,7 +249,7 @@ static void parse_stream_header(struct key_reader *r, struct reader *in)
         r->stream.entries_added = (uint64_t)added.num;
         r->stream.max_deleted_id = parse_id(in, map_field(in, map, "max-deleted-entry-id", RT_BULK).str);
     }
-    r->next_id = (struct entry_id){0, 0};
+    r->next_id = (struct rdb_stream_id){0, 0};
 }
 
 static void parse_length(struct key_reader *r, struct reader *in)
@@ -333,7 +328,7 @@ static bool parse_entries(struct key_reader *r, struct reader *in)
         r->next_id = parse_id(in, next_of_type(in, RT_BULK).str);
         add_record(r, (struct record){.kind = RECORD_ENTRY, .id = r->next_id, .value = next_whole_value(in)});
     }
-    return count == r->page_elements && entry_id_compare(r->next_id, r->stream.last_id) < 0 &&
+    return count == r->page_elements && rdb_stream_id_compare(r->next_id, r->stream.last_id) < 0 &&
            increment_id(&r->next_id);
 }
 

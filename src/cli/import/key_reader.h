@@ -4,16 +4,13 @@
 #define SYN_CLI_IMPORT_KEY_READER_H
 
 #include "cli/import/server.h"
+#include "rdb/rdb.h"
 #include "utils/limits.h"
 
 enum value_type { VALUE_NONE, VALUE_STRING, VALUE_LIST, VALUE_SET, VALUE_HASH, VALUE_ZSET, VALUE_STREAM, VALUE_TYPES };
 
 /* A longer string is read in pieces of this size. */
 enum { STRING_PIECE_BYTES = LIMIT_VALUE_BYTES };
-
-struct entry_id {
-    uint64_t ms, seq;
-};
 
 /* When a key or a hash field expires, on the clock of now_ms(). It is an interval, because the server computed the TTL
  * at some time between the request and the reply. Both ends are 0 if there is no TTL. */
@@ -30,14 +27,14 @@ struct record {
     slice_t value;
     slice_t group;
     /* The ID of an entry, or the last ID that a group has delivered. */
-    struct entry_id id;
+    struct rdb_stream_id id;
     uint64_t deliveries, idle_ms;
     int64_t entries_read; /* of a group; -1 if it is not known */
     struct expiry expiry;
 };
 
 struct stream_header {
-    struct entry_id last_id, max_deleted_id;
+    struct rdb_stream_id last_id, max_deleted_id;
     uint64_t entries_added;
     bool has_counters; /* Redis before 7.0 has only last_id */
 };
@@ -73,7 +70,7 @@ struct key_reader {
     bool has_stand_in; /* the group has a consumer for the pending entries without an owner */
     uint64_t cursor, elements_read, element_bytes;
     uint32_t page_elements, ttls_read, ttls_requested;
-    struct entry_id next_id;
+    struct rdb_stream_id next_id;
     bool reported;
 };
 
@@ -91,8 +88,7 @@ const char *value_type_name(enum value_type type);
 /* Converts a reply of PTTL or HPTTL that has just arrived from a server. */
 struct expiry expiry_from_ttl(const struct import_server *s, int64_t ttl_ms);
 
-int entry_id_compare(struct entry_id a, struct entry_id b);
-slice_t entry_id_text(char text[IMPORT_WORD_BYTES], struct entry_id id);
+slice_t entry_id_text(char text[IMPORT_WORD_BYTES], struct rdb_stream_id id);
 #define ENTRY_ID(id) entry_id_text((char[IMPORT_WORD_BYTES]){0}, id)
 
 #endif

@@ -50,11 +50,6 @@ static struct record take_record(const struct stored_value *v, struct reader *in
     return e;
 }
 
-static struct entry_id id_of(struct rdb_stream_id id)
-{
-    return (struct entry_id){id.ms, id.seq};
-}
-
 static void add_string(struct stored_value *v, slice_t rest)
 {
     v->length = rest.len;
@@ -85,7 +80,7 @@ static void add_entry(struct stored_value *v, const struct rdb_stream_entry *ent
 {
     struct buf fields = {0};
     resp_command(&fields, entry->strings, entry->n_strings);
-    put_record(v, (struct record){.kind = RECORD_ENTRY, .id = id_of(entry->id), .value = buf_slice(&fields)});
+    put_record(v, (struct record){.kind = RECORD_ENTRY, .id = entry->id, .value = buf_slice(&fields)});
     buf_fini(&fields);
     v->length++;
 }
@@ -111,13 +106,13 @@ void stored_value_add(const struct import *im, struct stored_value *v, const str
         add_entry(v, &item->entry);
         break;
     case RDB_STREAM_INFO:
-        v->stream = (struct stream_header){id_of(item->info.last_id), id_of(item->info.max_deleted_id),
-                                           item->info.entries_added, true};
+        v->stream =
+            (struct stream_header){item->info.last_id, item->info.max_deleted_id, item->info.entries_added, true};
         break;
     case RDB_STREAM_GROUP:
         put_record(v, (struct record){.kind = RECORD_GROUP,
                                       .group = item->group.name,
-                                      .id = id_of(item->group.last_id),
+                                      .id = item->group.last_id,
                                       .entries_read = item->group.entries_read});
         break;
     case RDB_STREAM_CONSUMER:
@@ -127,7 +122,7 @@ void stored_value_add(const struct import *im, struct stored_value *v, const str
         put_record(v, (struct record){.kind = RECORD_PENDING,
                                       .group = item->group.name,
                                       .name = item->consumer.name,
-                                      .id = id_of(item->pending.id),
+                                      .id = item->pending.id,
                                       .deliveries = item->pending.deliveries,
                                       .idle_ms = import_age_ms(im, item->pending.delivered_ms)});
         break;

@@ -75,11 +75,12 @@ static void put_family(FILE *f, uint32_t first)
     }
 }
 
-static void put_server_flag(FILE *f, const struct setting_info *s)
+static void put_server_flag(FILE *f, const char *dashes, const struct setting_info *s)
 {
     struct buf flag = {0};
     config_append_flag(s->name, &flag);
-    fprintf(f, "%.*s%s", (int)flag.len, (const char *)flag.ptr, s->type == SETTING_TYPE_SECRET ? "-file" : "");
+    fprintf(f, "%s%.*s%s", dashes, (int)flag.len - 2, (const char *)flag.ptr + 2,
+            s->type == SETTING_TYPE_SECRET ? "-file" : "");
     buf_fini(&flag);
 }
 
@@ -121,7 +122,7 @@ static void print_bash(FILE *f)
         fprintf(f, "%s ", ACTIONS[i].name);
     }
     for (int s = 0; s < SETTING_COUNT; s++) {
-        put_server_flag(f, &setting_table[s]);
+        put_server_flag(f, "--", &setting_table[s]);
         fputs(" ", f);
     }
     fputs("\" ;;\n", f);
@@ -162,7 +163,7 @@ static void print_zsh_options(FILE *f)
     }
     for (int s = 0; s < SETTING_COUNT; s++) {
         fputs("            '", f);
-        put_server_flag(f, &setting_table[s]);
+        put_server_flag(f, "--", &setting_table[s]);
         fputs(":", f);
         put_quoted(f, setting_table[s].meaning);
         fputs("'\n", f);
@@ -298,11 +299,8 @@ static void print_fish(FILE *f)
     }
     for (int s = 0; s < SETTING_COUNT; s++) {
         fputs("complete -c synaxis -n '__synaxis_is server; or __synaxis_is gateway' -r -a '' -l ", f);
-        struct buf flag = {0};
-        config_append_flag(setting_table[s].name, &flag);
-        fprintf(f, "%.*s%s -d '", (int)flag.len - 2, (const char *)flag.ptr + 2,
-                setting_table[s].type == SETTING_TYPE_SECRET ? "-file" : "");
-        buf_fini(&flag);
+        put_server_flag(f, "", &setting_table[s]);
+        fputs(" -d '", f);
         put_quoted(f, setting_table[s].meaning);
         fputs("'\n", f);
     }
