@@ -1,6 +1,7 @@
 /* Start and stop of a node's process: settings, directory, store, doors; and the refusals of each with one line that says why. */
 #include "io/server.h"
 
+#include "io/exit_codes.h"
 #include "io/security/acl_file.h"
 #include "io/network/address_check.h"
 #include "io/network/listen_address.h"
@@ -37,7 +38,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74, SEGMENT_BYTES = 16 * 1024 * 1024, CONFIG_FILE_BYTES_MAX = 1024 * 1024 };
+enum { SEGMENT_BYTES = 16 * 1024 * 1024, CONFIG_FILE_BYTES_MAX = 1024 * 1024 };
 
 static bool read_file(void *arg, const char *path, struct buf *out, const char **why)
 {
@@ -101,16 +102,6 @@ static bool is_misplaced(const struct config *c, struct buf *error)
     size_t before = error->len;
     store_backend_check(c, error);
     return error->len > before;
-}
-
-static int store_exit(enum store_status st)
-{
-    switch (st) {
-    case STORE_CORRUPT:
-    case STORE_MISMATCH: return EXIT_DATA;
-    case STORE_LOCKED: return EXIT_UNAVAILABLE;
-    default: return EXIT_IO;
-    }
 }
 
 static int server_open_files(struct server *sv)

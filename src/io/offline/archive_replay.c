@@ -1,14 +1,13 @@
 /* Implements the replay of an archive (archive_replay.h). */
 #include "io/offline/archive_replay.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/instant.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/node_state.h"
 
 #include <limits.h>
 #include <stdlib.h>
-
-enum { EXIT_DATA = 65, EXIT_IO = 74 };
 
 static void base_path(const char *dir, const struct archive_file *base, char path[PATH_MAX])
 {

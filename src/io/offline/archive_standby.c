@@ -3,6 +3,7 @@
 #include "io/offline/archive_standby.h"
 
 #include "communication/resp_fields.h"
+#include "io/exit_codes.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/instant.h"
@@ -14,7 +15,6 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum { EXIT_FAILED = 1, EXIT_USAGE = 2 };
 enum { POLL_MS = 100, RETRY_MS = 500, LAG_LINE_MS = 10000, CLOCK_WAIT_MS = 10000 };
 
 struct archive_standby {
@@ -288,7 +288,7 @@ int standby_run(const struct restore_options *options, struct buf *report, struc
     }
     if (code == 0 && !store_backend_is_directory(&r->config)) {
         /* Only Redis knows whether DATA_DIR belongs to a node, which the standby's files would keep from starting. */
-        code = reseed_exit_code(staged_store_create(&r->staged, &r->config, error));
+        code = store_exit(staged_store_create(&r->staged, &r->config, error));
         withdraws = code != 0 && is_new;
     }
     if (code == 0) {

@@ -2,6 +2,7 @@
  * delivers its snapshots. */
 #include "io/offline/backup_reader.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/reseed_common.h"
 #include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/reseed.h"
@@ -12,8 +13,6 @@
 #include <stdlib.h>
 
 enum {
-    EXIT_DATA = 65,
-    EXIT_IO = 74,
     SNAPSHOT_TERM_AT = 24 /* docs/internals/disk.md, "Snapshot files" */,
     SNAPSHOT_HEAD_BYTES = 40,
 };
@@ -170,7 +169,7 @@ int backup_reader_import(struct backup_reader *s, struct store *store, const boo
         }
     }
     buf_fini(&p.data);
-    return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
+    return code != 0 ? code : store_exit(st);
 }
 
 int backup_reader_load_parts(struct backup_reader *s, struct store *store, struct node *n)
@@ -181,7 +180,7 @@ int backup_reader_load_parts(struct backup_reader *s, struct store *store, struc
         uint64_t at = s->at;
         code = next_record(s);
         if (code == 0 && s->r.type == BACKUP_DATA && at > s->newest[0]) {
-            code = reseed_exit_code(node_reseed_load_part(n, store, record++, s->r.data, s->error));
+            code = store_exit(node_reseed_load_part(n, store, record++, s->r.data, s->error));
         }
     }
     return code == 0 && !backup_parts_complete(n) ? damaged(s, "parts of the snapshot are missing") : code;

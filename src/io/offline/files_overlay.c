@@ -323,25 +323,20 @@ enum store_status files_overlay_open(const char *dir, int scratch, struct files 
         overlay_free(o);
         return st;
     }
-    *out = (struct files){o,
-                          overlay_open,
-                          overlay_close,
-                          overlay_pread,
-                          overlay_pwrite,
-                          overlay_sync,
-                          overlay_sync,
-                          overlay_size,
-                          overlay_truncate,
-                          overlay_rename,
-                          overlay_unlink,
-                          overlay_sync_dir,
-                          overlay_list,
-                          overlay_room,
-                          NULL,
-                          NULL,
-                          false,
-                          false,
-                          NULL};
+    *out = (struct files){.ctx = o,
+                          .open = overlay_open,
+                          .close = overlay_close,
+                          .pread = overlay_pread,
+                          .pwrite = overlay_pwrite,
+                          .sync = overlay_sync,
+                          .uncache = overlay_sync,
+                          .size = overlay_size,
+                          .truncate = overlay_truncate,
+                          .rename = overlay_rename,
+                          .unlink = overlay_unlink,
+                          .sync_dir = overlay_sync_dir,
+                          .list = overlay_list,
+                          .room = overlay_room};
     return STORE_OK;
 }
 

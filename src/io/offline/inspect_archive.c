@@ -3,12 +3,12 @@
 #include "io/offline/archive_replay.h"
 
 #include "communication/resp_fields.h"
+#include "io/exit_codes.h"
 #include "io/offline/instant.h"
 #include "nodes/base_node/recovery/deletion_notes.h"
 #include "utils/array.h"
 
 enum {
-    EXIT_DATA = 65,
     SAME_FLUSH_MS = 5000, /* The groups apply one flush within this time. */
     DELETIONS_MAX = 20000,
 };

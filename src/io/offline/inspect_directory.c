@@ -2,6 +2,7 @@
  * describe its contents. cli/backup/inspect_command.c prints the result. */
 #include "io/offline/offline_node.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/restore_backup.h"
 #include "io/offline/archive_standby.h"
@@ -9,8 +10,6 @@
 
 #include <stdlib.h>
 #include <sys/stat.h>
-
-enum { EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
 int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
 {
@@ -30,10 +29,7 @@ int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
         return inspect_standby(dir, reply);
     }
     enum store_status st = offline_node_open(&o, dir, -1, NULL, error);
-    int code = st == STORE_OK                                ? 0
-               : st == STORE_LOCKED                          ? EXIT_UNAVAILABLE
-               : st == STORE_CORRUPT || st == STORE_MISMATCH ? EXIT_DATA
-                                                             : EXIT_IO;
+    int code = store_exit(st);
     if (code == 0) {
         node_inspect(o.node, &o.recovered, reply);
         code = o.recovered.damage.len > 0 ? EXIT_DATA : 0;

@@ -5,6 +5,7 @@
  * nodes may have acknowledged them to clients. */
 #include "io/offline/restore_backup.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
 #include "io/offline/staged_store.h"
@@ -17,8 +18,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-enum { EXIT_USAGE = 2 };
 
 static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
 {
@@ -69,7 +68,7 @@ static int write_new_store(struct offline_node *o, const struct offline_reseed *
     if (st == STORE_OK && job.lost_messages > 0) {
         buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)job.lost_messages);
     }
-    return reseed_exit_code(st);
+    return store_exit(st);
 }
 
 static bool is_same_file(const char *a, const char *b)
@@ -91,7 +90,7 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
     if (st == STORE_OK) {
         st = offline_node_open(&o, old, scratch, &reseed, error);
     }
-    int code = reseed_exit_code(st);
+    int code = store_exit(st);
     if (code == 0 && !execute) {
         describe_survivor(&o, report);
     } else if (code == 0) {
@@ -104,7 +103,7 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
         close(scratch);
     }
     st = staged_store_finish(&staged, code == 0, error);
-    return code != 0 ? code : reseed_exit_code(st);
+    return code != 0 ? code : store_exit(st);
 }
 
 int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error)

@@ -1,14 +1,14 @@
 /* Chooses the id and first log index of a restored or rescued cluster, and reports the outcome (reseed_common.h). */
 #include "io/offline/reseed_common.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/data_owner.h"
+#include "io/server.h"
 #include "utils/assert.h"
 #include "utils/config.h"
 
 #include <sys/random.h>
 #include <time.h>
-
-enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
 /* A formula for the first log index of a restored cluster: per_ms for each millisecond after the Unix time since_ms.
  * That grows faster than a group can write entries, so a later restore starts above every index that an earlier
@@ -46,10 +46,7 @@ void reseed_format_time(uint64_t wall_ms, char out[32])
 
 uint64_t reseed_new_cluster_id(void)
 {
-    uint64_t v;
-    ssize_t n = getrandom(&v, sizeof v, 0);
-    syn_assert(n == sizeof v);
-    return v | 1;
+    return server_random() | 1;
 }
 
 int reseed_first_index(uint64_t now_ms, uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
@@ -80,19 +77,4 @@ void reseed_print_next_steps(const struct config *c, struct buf *out)
         buf_append_str(out, ": they will join it");
     }
     buf_append_str(out, "\n");
-}
-
-int reseed_exit_code(enum store_status st)
-{
-    switch (st) {
-    case STORE_OK:
-        return 0;
-    case STORE_CORRUPT:
-    case STORE_MISMATCH:
-        return EXIT_DATA;
-    case STORE_LOCKED:
-        return EXIT_UNAVAILABLE;
-    default:
-        return EXIT_IO;
-    }
 }

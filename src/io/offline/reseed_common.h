@@ -23,7 +23,5 @@ uint64_t reseed_new_cluster_id(void);
 int reseed_first_index(uint64_t now_ms, uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
 /* Appends a line that tells the operator which nodes to start next. */
 void reseed_print_next_steps(const struct config *c, struct buf *out);
-/* Returns the exit code for a store status, which is 0 for STORE_OK. */
-int reseed_exit_code(enum store_status st);
 
 #endif

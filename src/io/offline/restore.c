@@ -2,6 +2,7 @@
  * restores itself from that store as it does at any start. The parts of a PBFT backup are loaded into it directly. */
 #include "io/offline/restore.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
 #include "io/offline/restore_shards.h"
@@ -16,8 +17,6 @@
 #include <sys/stat.h>
 
 enum {
-    EXIT_USAGE = 2,
-    EXIT_DATA = 65,
     /* How far --cluster-time may be behind and ahead of this machine's clock. */
     CLUSTER_TIME_BEHIND_S = 3600,
     CLUSTER_TIME_AHEAD_S = 60,
@@ -105,7 +104,7 @@ static int prepare_options(struct restore *r)
 
 static int open_store(struct restore *r)
 {
-    return reseed_exit_code(staged_store_open(&r->staged, &r->config, &r->node_options, r->error));
+    return store_exit(staged_store_open(&r->staged, &r->config, &r->node_options, r->error));
 }
 
 /* Leaves an empty staged store open. */
@@ -116,7 +115,7 @@ static int create_store(struct restore *r)
         return open_store(r);
     }
     data_owner_assign(&r->config, NULL, r->opt.n_settings, r->opt.settings);
-    int code = reseed_exit_code(staged_store_create(&r->staged, &r->config, r->error));
+    int code = store_exit(staged_store_create(&r->staged, &r->config, r->error));
     return code == 0 ? open_store(r) : code;
 }
 
@@ -144,7 +143,7 @@ static int load_raft(struct restore *r)
     }
     int code = backup_reader_import(&r->base, r->staged.store, wanted);
     code = code == 0 ? create_node(r, 0) : code;
-    return code == 0 ? reseed_exit_code(node_restore(r->node, r->staged.store, &r->staged.recovered, r->error)) : code;
+    return code == 0 ? store_exit(node_restore(r->node, r->staged.store, &r->staged.recovered, r->error)) : code;
 }
 
 static int load_pbft(struct restore *r)
@@ -224,8 +223,8 @@ int restore_finish(struct restore *r)
     uint64_t highest = applied > r->base.highest ? applied : r->base.highest;
     int code = reseed_first_index(begin_ms(r), r->newest_ms, highest, &job.index, r->error);
     code = code == 0 && restore_splits(r) ? restore_split(r, begin_ms(r)) : code;
-    code = code == 0 ? reseed_exit_code(node_reseed(r->node, &job, r->staged.store, r->error)) : code;
-    code = code == 0 ? reseed_exit_code(staged_store_finish(&r->staged, true, r->error)) : code;
+    code = code == 0 ? store_exit(node_reseed(r->node, &job, r->staged.store, r->error)) : code;
+    code = code == 0 ? store_exit(staged_store_finish(&r->staged, true, r->error)) : code;
     if (code == 0) {
         print_result(r);
     }

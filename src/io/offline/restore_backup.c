@@ -2,13 +2,12 @@
 #include "io/offline/restore_backup.h"
 
 #include "communication/resp_fields.h"
+#include "io/exit_codes.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/reseed_common.h"
 #include "io/offline/archive_standby.h"
 
 #include <sys/stat.h>
-
-enum { EXIT_USAGE = 2 };
 
 int inspect_backup(const char *file, struct buf *reply, struct buf *error)
 {

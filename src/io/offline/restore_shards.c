@@ -2,6 +2,7 @@
  * with the old ones uses its first groups. */
 #include "io/offline/restore_shards.h"
 
+#include "io/exit_codes.h"
 #include "io/offline/reseed_common.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -11,8 +12,6 @@
 #include "utils/alloc.h"
 
 #include <stdlib.h>
-
-enum { EXIT_USAGE = 2 };
 
 /* GROUPS and KEYSPACE, if they are set, describe the new cluster, so they are not compared with the backup. */
 static bool load_old_options(struct restore *r)
@@ -69,5 +68,5 @@ int restore_split(struct restore *r, uint64_t wall_ms)
     enum store_status st = node_reshard(old, r->node, r->plan.needs, r->staged.store, r->error);
     node_free(old);
     free(empty.groups);
-    return reseed_exit_code(st);
+    return store_exit(st);
 }

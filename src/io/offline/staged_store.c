@@ -3,6 +3,7 @@
  * of starting with part of the data. */
 #include "io/offline/staged_store.h"
 
+#include "io/server.h"
 #include "nodes/node.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
 #include "utils/array.h"
@@ -117,14 +118,6 @@ static uint64_t staged_room(void *ctx)
 
 /* --- Creating and publishing the store */
 
-static uint64_t random_u64(void)
-{
-    uint64_t v;
-    ssize_t n = getrandom(&v, sizeof v, 0);
-    syn_assert(n == sizeof v);
-    return v;
-}
-
 struct names {
     char (*v)[NAME_BYTES];
     size_t n, cap;
@@ -160,7 +153,7 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
 {
     bool data = false;
     *p = (struct staged_store){0};
-    enum store_status st = store_backend_open(c, random_u64(), BACKEND_TOOL, &p->backend, error);
+    enum store_status st = store_backend_open(c, server_random(), BACKEND_TOOL, &p->backend, error);
     if (st != STORE_OK) {
         p->backend.files.ctx = NULL;
         return st;
@@ -204,7 +197,7 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
 enum store_status staged_store_open(struct staged_store *p, const struct config *c, const struct node_options *o,
                                     struct buf *error)
 {
-    struct store_options so = {.node_uuid_seed = random_u64(),
+    struct store_options so = {.node_uuid_seed = server_random(),
                                .self = o->self,
                                .node_name = slice_str(config_self(c)->name),
                                .cluster_key = o->cluster_key,

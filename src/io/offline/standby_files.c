@@ -4,6 +4,7 @@
 #include "io/offline/archive_standby.h"
 
 #include "communication/resp_fields.h"
+#include "io/exit_codes.h"
 #include "io/offline/instant.h"
 #include "io/offline/reseed_common.h"
 #include "io/server.h"
@@ -18,7 +19,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 enum { MESSAGE_BYTES = 16 * 1024, REQUEST_WAIT_MS = 5000, HEALTHY_LAG_MS = 5 * 60 * 1000 };
 
 /* The standby locks these bytes of STANDBY_FILE: one at once, and one when the files of its last run are replaced. */

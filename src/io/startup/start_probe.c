@@ -1,6 +1,7 @@
 /* Implements the probes of --check-config (start_probe.h), in the order in which a start would fail. */
 #include "io/startup/start_probe.h"
 
+#include "io/exit_codes.h"
 #include "io/network/unix_socket.h"
 #include "io/redis_store/redis_link.h"
 #include "io/security/acl_file.h"
@@ -13,8 +14,6 @@
 #include <stdio.h>
 #include <sys/file.h>
 #include <unistd.h>
-
-enum { EXIT_USAGE = 2, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
 /* Checks that an existing data directory and its files can be written. Sets *in_use if a node has it open. */
 static int probe_directory(const char *path, bool *in_use, struct buf *error)
