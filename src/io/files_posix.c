@@ -7,6 +7,7 @@
 #include "io/files_posix.h"
 
 #include "io/free_space.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <dirent.h>
@@ -251,8 +252,7 @@ static struct files files_of(struct files_posix *p)
 
 static struct files_posix *files_new(void)
 {
-    struct files_posix *p = malloc(sizeof *p);
-    syn_assert(p != NULL);
+    struct files_posix *p = xmalloc(sizeof *p);
     *p = (struct files_posix){-1, -1};
     return p;
 }

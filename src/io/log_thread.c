@@ -8,6 +8,7 @@
  * the log thread's, and the loop's while that thread rests. Whoever wakes a thread has let go of the mutex before: it would wait again at once. */
 #include "io/log_thread.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdio.h>
@@ -375,8 +376,7 @@ static void on_async(uv_async_t *h)
 
 struct log_thread *log_thread_start(struct store *store, uv_loop_t *loop, const struct log_thread_callbacks *callbacks)
 {
-    struct log_thread *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL);
+    struct log_thread *t = xcalloc(1, sizeof *t);
     t->store = store;
     t->cb = *callbacks;
     t->jobs_end = &t->jobs;
@@ -501,9 +501,7 @@ void log_thread_append(struct log_thread *t, struct buf *take_records, uint64_t 
 
 struct log_job *log_job_new(void)
 {
-    struct log_job *j = calloc(1, sizeof *j);
-    syn_assert(j != NULL);
-    return j;
+    return xcalloc(1, sizeof(struct log_job));
 }
 
 void log_thread_submit(struct log_thread *t, struct log_job *take_job)

@@ -24,6 +24,7 @@
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
 #include "storage/embedded/embedded.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/config.h"
 
@@ -378,8 +379,7 @@ static int member_run_loop(struct server *sv, struct address_check **addresses)
 
 int server_run(struct server *sv)
 {
-    sv->shell = calloc(1, sizeof *sv->shell);
-    syn_assert(sv->shell != NULL);
+    sv->shell = xcalloc(1, sizeof *sv->shell);
     shell_init(sv->shell, &sv->logger);
     sv->shell->max_clients = sv->clients_max;
     sv->shell->client_memory = sv->options.client_memory_bytes;
@@ -623,8 +623,7 @@ bool server_settings(int argc, char *const *argv, struct config *c, struct buf *
 
 int server_main(int argc, char **argv, bool is_gateway)
 {
-    struct server *sv = calloc(1, sizeof *sv);
-    syn_assert(sv != NULL);
+    struct server *sv = xcalloc(1, sizeof *sv);
     struct buf text = {0};
     char machine[256];
     struct config_input in = inputs(argc, argv, machine);

@@ -9,6 +9,7 @@
 #include "nodes/base_node/replica/disk_health.h"
 #include "nodes/doors/doors.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -121,8 +122,7 @@ static void on_discarded(uv_work_t *w, int status)
 
 static void shell_discard(struct shell *s, struct effect *e)
 {
-    struct discarding *d = malloc(sizeof *d);
-    syn_assert(d != NULL);
+    struct discarding *d = xmalloc(sizeof *d);
     *d = (struct discarding){.work.data = d, .discard = e->discard, .what = e->what};
     e->what = NULL;
     int rc = uv_queue_work(&s->loop, &d->work, on_discard, on_discarded);
@@ -155,8 +155,7 @@ static void on_worked(uv_work_t *w, int status)
 
 static void shell_work(struct shell *s, struct effect *e)
 {
-    struct working *k = malloc(sizeof *k);
-    syn_assert(k != NULL);
+    struct working *k = xmalloc(sizeof *k);
     *k = (struct working){.work.data = k, .shell = s, .effect = *e};
     k->effect.data = (struct buf){0};
     e->what = NULL;

@@ -5,6 +5,7 @@
 #include "io/security/certs.h"
 #include "io/shell.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -373,8 +374,7 @@ static void client_report_opened(struct client *c, int what)
 
 void clients_accept(struct shell *s, int what, int take_fd)
 {
-    struct client *c = calloc(1, sizeof *c);
-    syn_assert(c != NULL);
+    struct client *c = xcalloc(1, sizeof *c);
     c->shell = s;
     c->fd = take_fd;
     c->door = what == DOOR_HTTP ? DOOR_HTTP : DOOR_RESP;
@@ -469,8 +469,7 @@ void clients_reply(struct shell *s, struct effect *e)
         client_drained(c);
         return;
     }
-    struct client_write *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct client_write *w = xcalloc(1, sizeof *w);
     buf_swap(&w->data, &e->data);
     uv_buf_t b = uv_buf_init((char *)w->data.ptr + sent, (unsigned)(w->data.len - sent));
     c->writes++;

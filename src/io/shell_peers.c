@@ -4,6 +4,7 @@
 #include "io/shell.h"
 #include "io/network/gateway_output.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -275,8 +276,7 @@ void link_up(struct peer_link *l, slice_t first)
 
 struct peer_link *link_new(struct shell *s, node_id_t peer)
 {
-    struct peer_link *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL);
+    struct peer_link *l = xcalloc(1, sizeof *l);
     l->shell = s;
     l->peer = peer;
     l->fd = -1;

@@ -6,6 +6,7 @@
  * of the runs that are held (I42), and those by how often the node writes down what is committed. */
 #include "storage/replay.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
@@ -23,8 +24,7 @@ static void push_entry(struct replay *g, slice_t bytes)
 {
     if (g->count == g->cap) {
         g->cap = g->cap ? g->cap * 2 : 64;
-        g->at = realloc(g->at, g->cap * sizeof *g->at);
-        syn_assert(g->at != NULL);
+        g->at = xreallocarray(g->at, g->cap, sizeof *g->at);
     }
     g->at[g->count++] = g->run.len;
     buf_append_slice(&g->run, bytes);

@@ -9,6 +9,7 @@
  * when no chain of hand-overs can make room; with the replica cap it can never pass ceil(1.25 x mean) (Hall). */
 #include "utils/hash_ring.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -18,13 +19,6 @@
 enum { RING_HASH_KEY = 0x52494e47 }; /* "RING"; not secret: placement must be the same everywhere */
 
 #define NONE UINT32_MAX
-
-static void *new_array(size_t n, size_t size)
-{
-    void *p = calloc(n > 0 ? n : 1, size);
-    syn_assert(p != NULL);
-    return p;
-}
 
 static int by_hash(const void *a, const void *b)
 {
@@ -41,7 +35,7 @@ void ring_init(struct hash_ring *r, const uint32_t *ids, uint32_t n, uint32_t vi
     syn_assert(virtual_nodes <= UINT32_MAX / n);
     r->count = n * virtual_nodes;
     r->nodes = n;
-    r->points = new_array(r->count, sizeof *r->points);
+    r->points = xcalloc(r->count, sizeof *r->points);
     for (uint32_t i = 0; i < r->count; i++) {
         uint32_t id = ids[i / virtual_nodes];
         r->points[i] = (struct ring_point){hash_u64(hash_u64(id) + i % virtual_nodes), id};
@@ -125,15 +119,15 @@ static void placement_init(struct placement *p, const uint32_t *ids, uint32_t n,
     syn_assert(n > 0 && groups > 0 && replicas > 0 && replicas <= n);
     *p = (struct placement){.n = n, .groups = groups, .replicas = replicas};
     ring_init(&p->ring, ids, n, virtual_nodes);
-    p->ids = new_array(n, sizeof *p->ids);
+    p->ids = xcalloc(n, sizeof *p->ids);
     memcpy(p->ids, ids, n * sizeof *ids);
     qsort(p->ids, n, sizeof *p->ids, by_id);
-    p->room = new_array(n, sizeof *p->room);
-    p->rows = new_array((size_t)groups * replicas, sizeof *p->rows);
-    p->leader = new_array(groups, sizeof *p->leader);
-    p->leads = new_array(n, sizeof *p->leads);
-    p->via = new_array(n, sizeof *p->via);
-    p->queue = new_array(n, sizeof *p->queue);
+    p->room = xcalloc(n, sizeof *p->room);
+    p->rows = xcalloc((size_t)groups * replicas, sizeof *p->rows);
+    p->leader = xcalloc(groups, sizeof *p->leader);
+    p->leads = xcalloc(n, sizeof *p->leads);
+    p->via = xcalloc(n, sizeof *p->via);
+    p->queue = xcalloc(n, sizeof *p->queue);
     for (uint32_t i = 0; i < n; i++) {
         syn_assert(i == 0 || p->ids[i - 1] < p->ids[i]);
         p->room[i] = bounded_load((uint64_t)groups * replicas, n);

@@ -6,6 +6,7 @@
 
 #include "cli/bench/bench_cache_wire.h"
 #include "cli/bench/bench_loop.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -167,8 +168,7 @@ bool bench_cache_run(const struct cache_plan *plan, struct cache_result *out, ch
     cache_wire_init(&l.wire, plan->prefix, plan->bytes);
     zipf_init(&l.zipf, plan->keys, plan->zipf);
     prng_init(&l.prng, SEED);
-    l.lanes = calloc(n_lanes, sizeof *l.lanes);
-    syn_assert(l.lanes != NULL);
+    l.lanes = xcalloc(n_lanes, sizeof *l.lanes);
     bool ok = bench_loop_open(&l.loop, r->connections, n_lanes, r->pipeline, why, why_size);
     if (ok) {
         l.next_key = plan->preload ? 0 : plan->keys;

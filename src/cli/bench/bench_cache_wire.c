@@ -4,6 +4,7 @@
 
 #include "cli/resp_client.h"
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <math.h>
@@ -20,8 +21,7 @@ void zipf_init(struct zipf *z, uint32_t n, double exponent)
         return;
     }
     double sum = 0;
-    z->sums = calloc(n, sizeof *z->sums);
-    syn_assert(z->sums != NULL);
+    z->sums = xcalloc(n, sizeof *z->sums);
     for (uint32_t i = 0; i < n; i++) {
         z->sums[i] = sum += pow(i + 1.0, -exponent);
     }

@@ -8,6 +8,7 @@
 #include "cli/bench/bench_wire.h"
 #include "cli/cli_ask.h"
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -207,8 +208,7 @@ bool bench_load_run(const struct bench_plan *plan, struct bench_result *out, cha
     random_id(id);
     id[4] = '\0';
     wire_init(&l.wire, plan->redis, plan->ttl_ms, id);
-    l.lanes = calloc(n_lanes, sizeof *l.lanes);
-    syn_assert(l.lanes != NULL);
+    l.lanes = xcalloc(n_lanes, sizeof *l.lanes);
     bool ok = bench_loop_open(&l.loop, r->connections, n_lanes, r->pipeline, why, why_size);
     if (ok) {
         start_lanes(&l);

@@ -3,6 +3,7 @@
  * Not here: connections (bench_net.c), what lanes send (bench_load.c, bench_queue_load.c, bench_cache_load.c), printing of results (bench_*report.c). */
 #include "cli/bench/bench_loop.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -142,8 +143,8 @@ bool bench_loop_open(struct bench_loop *l, uint32_t conns, uint32_t lanes, uint3
 {
     const struct bench_run *r = l->run;
     l->n_lanes = lanes;
-    l->wake_us = calloc(lanes, sizeof *l->wake_us);
-    syn_assert(l->wake_us != NULL && l->batch > 0);
+    l->wake_us = xcalloc(lanes, sizeof *l->wake_us);
+    syn_assert(l->batch > 0);
     bench_ring_init(&l->asleep, lanes);
     bench_ring_init(&l->idle, lanes);
     l->start_us = l->bar_us = now_us();

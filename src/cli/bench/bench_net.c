@@ -4,6 +4,7 @@
  * I1: an answer belongs to the lane at the head of its connection's flight. */
 #include "cli/bench/bench_net.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -234,9 +235,9 @@ bool bench_net_open(struct bench_net *n, uint32_t conns, uint32_t flight_max, bo
 {
     n->epoll = epoll_create1(EPOLL_CLOEXEC);
     n->n_conns = conns;
-    n->conns = calloc(conns, sizeof *n->conns);
-    n->dirty = calloc(conns, sizeof *n->dirty);
-    syn_assert(n->epoll >= 0 && n->conns != NULL && n->dirty != NULL);
+    n->conns = xcalloc(conns, sizeof *n->conns);
+    n->dirty = xcalloc(conns, sizeof *n->dirty);
+    syn_assert(n->epoll >= 0);
     for (uint32_t i = 0; i < conns; i++) {
         n->conns[i] = (struct bench_conn){.wire.fd = -1, .endpoint = i % n->n_endpoints};
         bench_ring_init(&n->conns[i].flight, flight_max);

@@ -10,6 +10,7 @@
 #include "cli/bench/bench_queue_wire.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <inttypes.h>
@@ -315,9 +316,8 @@ static bool load_open(struct load *l, char *why, size_t why_size)
     uint32_t consumers = consuming(l) ? p->consumers : 0;
     uint32_t flight_max = p->run.pipeline > ACKERS ? p->run.pipeline : ACKERS;
     l->n_publishers = p->run.connections * p->run.pipeline;
-    l->publishers = calloc(l->n_publishers, sizeof *l->publishers);
-    l->consumers = calloc(p->consumers, sizeof *l->consumers);
-    syn_assert(l->publishers != NULL && l->consumers != NULL);
+    l->publishers = xcalloc(l->n_publishers, sizeof *l->publishers);
+    l->consumers = xcalloc(p->consumers, sizeof *l->consumers);
     for (uint32_t i = 0; i < p->consumers; i++) {
         snprintf(l->consumers[i].name, sizeof l->consumers[i].name, "bench-%u", i);
     }

@@ -170,8 +170,7 @@ static void keep_name(void *arg, const char *name)
     uint64_t number;
     if (backlog_name_parse(name, &group, &number) && group == k->group &&
         bsearch(&number, k->kept, k->n, sizeof *k->kept, by_value) == NULL) {
-        k->gone = realloc(k->gone, (k->n_gone + 1) * sizeof *k->gone);
-        syn_assert(k->gone != NULL);
+        k->gone = xreallocarray(k->gone, k->n_gone + 1, sizeof *k->gone);
         memcpy(k->gone[k->n_gone++], name, strlen(name) + 1);
     }
 }

@@ -5,6 +5,7 @@
 #include "storage/embedded/files_mem.h"
 
 #include "storage/embedded/files_mem_inode.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -96,7 +97,7 @@ static void names_set(struct names *d, const char *name, struct inode *inode)
     inode_ref(inode);
     names_remove(d, name);
     size_t i = names_at(d, name);
-    d->v = mem_grow(d->v, d->n + 1, sizeof *d->v);
+    d->v = xreallocarray(d->v, d->n + 1, sizeof *d->v);
     memmove(&d->v[i + 1], &d->v[i], (d->n - i) * sizeof *d->v);
     copy_name(d->v[i].name, name);
     d->v[i].inode = inode;
@@ -132,7 +133,7 @@ static void change_apply(struct names *d, const struct change *c)
 
 static void change_push(struct files_mem *m, const char *from, const char *to, struct inode *inode)
 {
-    m->changes = mem_grow(m->changes, m->n_changes + 1, sizeof *m->changes);
+    m->changes = xreallocarray(m->changes, m->n_changes + 1, sizeof *m->changes);
     struct change *c = &m->changes[m->n_changes++];
     *c = (struct change){.inode = inode_ref(inode)};
     copy_name(c->from, from);
@@ -212,7 +213,7 @@ static int mem_open(void *ctx, const char *path, bool create)
         change_push(m, "", path, i);
         inode_unref(i);
     }
-    m->handles = mem_grow(m->handles, m->n_handles + 1, sizeof *m->handles);
+    m->handles = xreallocarray(m->handles, m->n_handles + 1, sizeof *m->handles);
     struct handle *h = &m->handles[m->n_handles++];
     *h = (struct handle){.fd = m->next_fd++, .inode = inode_ref(i)};
     copy_name(h->path, path);
@@ -419,8 +420,7 @@ struct files files_mem_table(struct files_mem *m)
 
 struct files_mem *files_mem_new(void)
 {
-    struct files_mem *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct files_mem *m = xcalloc(1, sizeof *m);
     m->next_fd = 3;
     return m;
 }
@@ -468,8 +468,7 @@ static struct inode *twin(struct twins *t, struct inode *i)
 
 struct files_mem *files_mem_clone(const struct files_mem *m)
 {
-    struct twins *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL);
+    struct twins *t = xcalloc(1, sizeof *t);
     struct files_mem *c = files_mem_new();
     for (size_t i = 0; i < m->disk.n; i++) {
         names_set(&c->disk, m->disk.v[i].name, twin(t, m->disk.v[i].inode));

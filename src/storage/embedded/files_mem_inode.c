@@ -4,17 +4,11 @@
  * differ. Of several unsynced writes to one sector only the last is remembered. Names are files_mem.c's business. */
 #include "storage/embedded/files_mem_inode.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-void *mem_grow(void *p, size_t n, size_t size)
-{
-    p = realloc(p, n * size);
-    syn_assert(p != NULL);
-    return p;
-}
 
 static struct page *page_ref(struct page *p)
 {
@@ -37,8 +31,7 @@ struct page *page_own(struct page **slot)
     if (p != NULL && p->refs == 1) {
         return p;
     }
-    struct page *q = calloc(1, sizeof *q);
-    syn_assert(q != NULL);
+    struct page *q = xcalloc(1, sizeof *q);
     q->refs = 1;
     if (p != NULL) {
         memcpy(q->data, p->data, PAGE);
@@ -63,8 +56,7 @@ const uint8_t *page_bytes(const struct page *p)
 
 struct inode *inode_new(void)
 {
-    struct inode *i = calloc(1, sizeof *i);
-    syn_assert(i != NULL);
+    struct inode *i = xcalloc(1, sizeof *i);
     i->refs = 1;
     return i;
 }
@@ -99,9 +91,9 @@ struct inode *inode_clone(const struct inode *i)
     c->size_disk = i->size_disk;
     c->pages = i->pages;
     if (i->pages > 0) {
-        c->now = mem_grow(NULL, i->pages, sizeof *c->now);
-        c->disk = mem_grow(NULL, i->pages, sizeof *c->disk);
-        c->dirty = mem_grow(NULL, i->pages, 1);
+        c->now = xreallocarray(NULL, i->pages, sizeof *c->now);
+        c->disk = xreallocarray(NULL, i->pages, sizeof *c->disk);
+        c->dirty = xreallocarray(NULL, i->pages, 1);
         memcpy(c->dirty, i->dirty, i->pages);
     }
     for (size_t k = 0; k < i->pages; k++) {
@@ -117,9 +109,9 @@ static void inode_reserve(struct inode *i, uint64_t size)
     if (n <= i->pages) {
         return;
     }
-    i->now = mem_grow(i->now, n, sizeof *i->now);
-    i->disk = mem_grow(i->disk, n, sizeof *i->disk);
-    i->dirty = mem_grow(i->dirty, n, 1);
+    i->now = xreallocarray(i->now, n, sizeof *i->now);
+    i->disk = xreallocarray(i->disk, n, sizeof *i->disk);
+    i->dirty = xreallocarray(i->dirty, n, 1);
     for (; i->pages < n; i->pages++) {
         i->now[i->pages] = i->disk[i->pages] = NULL;
         i->dirty[i->pages] = 0;

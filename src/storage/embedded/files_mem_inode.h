@@ -21,7 +21,6 @@ struct inode {
     uint8_t *dirty;      /* a bit per sector of the page */
 };
 
-void *mem_grow(void *p, size_t n, size_t size); /* realloc of n elements; never fails */
 struct page *page_own(struct page **slot);      /* the page for writing: made, or copied when it is shared */
 const uint8_t *page_bytes(const struct page *p); /* PAGE bytes */
 

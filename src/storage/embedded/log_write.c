@@ -7,6 +7,7 @@
  * durable again (W5, S28); an append that answers FULL has changed nothing (W8). */
 #include "storage/embedded/embedded_private.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
@@ -34,8 +35,7 @@ enum store_status io_error(struct side_error *t, bool may_be_full, const char *w
 
 void log_begin_segment(struct log_side *s, uint64_t number, uint64_t bytes, uint64_t first_block)
 {
-    uint64_t *none = calloc(s->options.groups, sizeof *none);
-    syn_assert(none != NULL);
+    uint64_t *none = xcalloc(s->options.groups, sizeof *none);
     segment_list_put(&s->recent, &(struct segment){.number = number, .bytes = bytes, .first_block = first_block, .max_index = none}, s->options.groups);
     s->begun = (struct segment_sum){s->begun.segments + 1, s->begun.bytes + bytes};
     free(none);

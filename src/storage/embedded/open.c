@@ -9,6 +9,7 @@
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/embedded_private.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -44,8 +45,7 @@ static void collect(void *arg, const char *name)
     if (n >= FILE_NAME_BYTES) {
         return; /* no file of ours */
     }
-    l->v = realloc(l->v, (l->n + 1) * sizeof *l->v);
-    syn_assert(l->v != NULL);
+    l->v = xreallocarray(l->v, l->n + 1, sizeof *l->v);
     memcpy(l->v[l->n++], name, n + 1);
 }
 
@@ -214,8 +214,7 @@ static enum store_status check_backlogs(struct opening *o)
 {
     uint32_t groups = o->s->upkeep.options.groups, group;
     uint64_t number;
-    bool *some = calloc(groups, sizeof *some);
-    syn_assert(some != NULL);
+    bool *some = xcalloc(groups, sizeof *some);
     for (size_t i = 0; i < o->names.n; i++) {
         if (backlog_name_parse(o->names.v[i], &group, &number) && group < groups) {
             some[group] = true;
@@ -286,8 +285,7 @@ static enum store_status read_log(struct opening *o)
     for (size_t i = 0; i < o->names.n; i++) { /* names ascend, and so do the numbers in them */
         uint64_t number;
         if (segment_number(o->names.v[i], &number)) {
-            o->numbers = realloc(o->numbers, (o->n_numbers + 1) * sizeof *o->numbers);
-            syn_assert(o->numbers != NULL);
+            o->numbers = xreallocarray(o->numbers, o->n_numbers + 1, sizeof *o->numbers);
             o->numbers[o->n_numbers++] = number;
         }
     }
@@ -431,8 +429,7 @@ static void hand_over(struct opening *o, struct store_recovery *out)
     buf_swap(&out->damage, &o->damage);
     out->self = s->identity.self;
     buf_append_slice(&out->node_name, buf_slice(&s->identity.node_name));
-    out->groups = calloc(s->options.groups, sizeof *out->groups);
-    syn_assert(out->groups != NULL);
+    out->groups = xcalloc(s->options.groups, sizeof *out->groups);
     for (uint32_t g = 0; g < s->options.groups; g++) {
         struct replay *r = &o->groups[g];
         const struct snapshot *n = &s->snapshots[g];
@@ -446,25 +443,18 @@ static void hand_over(struct opening *o, struct store_recovery *out)
     }
 }
 
-static void *per_group(const struct store_options *o, size_t size)
-{
-    void *p = calloc(o->groups, size);
-    syn_assert(p != NULL);
-    return p;
-}
-
 static struct embedded *embedded_new(const struct files *files, const struct store_options *o)
 {
-    struct embedded *s = calloc(1, sizeof *s);
-    syn_assert(s != NULL && o->groups > 0 && o->segment_bytes >= SEGMENT_BYTES_MIN && o->segment_bytes % BLOCK_ALIGN == 0);
+    struct embedded *s = xcalloc(1, sizeof *s);
+    syn_assert(o->groups > 0 && o->segment_bytes >= SEGMENT_BYTES_MIN && o->segment_bytes % BLOCK_ALIGN == 0);
     s->base.table = &embedded_table;
     s->log = (struct log_side){.files = *files, .options = *o, .file.fd = -1, .next.fd = -1,
-                               .groups = per_group(o, sizeof *s->log.groups), .ended = per_group(o, sizeof *s->log.ended)};
+                               .groups = xcalloc(o->groups, sizeof *s->log.groups), .ended = xcalloc(o->groups, sizeof *s->log.ended)};
     s->upkeep = (struct upkeep_side){.files = *files, .options = *o, .ready.fd = -1, .room = UINT64_MAX,
-                                     .snapshots = per_group(o, sizeof *s->upkeep.snapshots), .ended = per_group(o, sizeof *s->upkeep.ended)};
+                                     .snapshots = xcalloc(o->groups, sizeof *s->upkeep.snapshots), .ended = xcalloc(o->groups, sizeof *s->upkeep.ended)};
     s->log.error.files = &s->log.files;
     s->upkeep.error.files = &s->upkeep.files;
-    s->handoff = (struct store_handoff){.ready.fd = -1, .ended = per_group(o, sizeof *s->handoff.ended)};
+    s->handoff = (struct store_handoff){.ready.fd = -1, .ended = xcalloc(o->groups, sizeof *s->handoff.ended)};
     for (uint32_t g = 0; g < o->groups; g++) {
         s->upkeep.snapshots[g].writer.fd = -1;
     }
@@ -523,7 +513,7 @@ enum store_status embedded_open(const void *at, const struct store_options *opti
                                 struct buf *error)
 {
     struct opening o = {.s = embedded_new(at, options), .error = error};
-    o.groups = per_group(options, sizeof *o.groups);
+    o.groups = xcalloc(options->groups, sizeof *o.groups);
     for (uint32_t g = 0; g < options->groups; g++) {
         o.groups[g].hold_bytes = options->hold_bytes != 0 ? options->hold_bytes : UINT64_MAX;
     }

@@ -7,6 +7,7 @@
 #include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/embedded_private.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
@@ -63,10 +64,8 @@ void segment_list_put(struct segment_list *l, const struct segment *g, uint32_t 
     }
     if (at == l->n) {
         syn_assert(l->n == 0 || l->v[l->n - 1].number + 1 == g->number);
-        l->v = realloc(l->v, ++l->n * sizeof *l->v);
-        syn_assert(l->v != NULL);
-        l->v[at].max_index = calloc(groups, sizeof *g->max_index);
-        syn_assert(l->v[at].max_index != NULL);
+        l->v = xreallocarray(l->v, ++l->n, sizeof *l->v);
+        l->v[at].max_index = xcalloc(groups, sizeof *g->max_index);
     }
     syn_assert(at + 1 == l->n || l->v[at].number == g->number);
     uint64_t *max = l->v[at].max_index;
@@ -304,8 +303,7 @@ enum store_status segments_trim(struct upkeep_side *s, const uint64_t *snapshot_
     if (s->error.failed) {
         return STORE_FAILED;
     }
-    uint64_t *limit = calloc(s->options.groups, sizeof *limit);
-    syn_assert(limit != NULL);
+    uint64_t *limit = xcalloc(s->options.groups, sizeof *limit);
     for (uint32_t g = 0; g < s->options.groups; g++) {
         uint64_t durable = s->snapshots[g].index;
         limit[g] = snapshot_index_per_group[g];
