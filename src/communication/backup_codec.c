@@ -11,11 +11,6 @@ void backup_digest_begin(struct backup_digest *d)
     crypto_hash_sha256_init(&d->state);
 }
 
-static void digest_update(struct backup_digest *d, const uint8_t *p, size_t n)
-{
-    crypto_hash_sha256_update(&d->state, p, n);
-}
-
 /* Computes the digest of all records added so far. It works on a copy, so that more can be added to `d`. */
 static void digest_so_far(const struct backup_digest *d, uint8_t out[crypto_hash_sha256_BYTES])
 {
@@ -50,7 +45,7 @@ void backup_put(struct buf *out, const struct backup_record *r, struct backup_di
     }
     le32_put(out->ptr + at + 1, (uint32_t)(out->len - at - BACKUP_HEAD_BYTES));
     buf_put_u32(out, crc32c(0, out->ptr + at, out->len - at));
-    digest_update(d, out->ptr + at, out->len - at);
+    crypto_hash_sha256_update(&d->state, out->ptr + at, out->len - at);
 }
 
 size_t backup_record_size(const uint8_t head[BACKUP_HEAD_BYTES])
@@ -106,6 +101,6 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
                   ? "the backup's digest does not match its contents"
                   : NULL;
     }
-    digest_update(d, bytes.ptr, bytes.len);
+    crypto_hash_sha256_update(&d->state, bytes.ptr, bytes.len);
     return why != NULL ? why : reader_done(&in) ? NULL : "a record is malformed";
 }

@@ -5,6 +5,7 @@
 #include "utils/limits.h"
 #include "utils/log.h"
 #include "utils/mutant.h"
+#include "utils/settings/units.h"
 
 #include <jansson.h>
 #include <math.h>
@@ -192,15 +193,8 @@ bool json_id(struct json_in *in, const char *name, bool need, uint64_t *out)
     if (!json_is_string(v) && !json_is_integer(v)) {
         return json_mistyped(in, name, v, "a number as a string of digits");
     }
-    const char *s = json_string_value(v);
-    uint64_t n = 0;
-    bool ok = s != NULL && json_string_length(v) > 0;
-    for (size_t i = 0; ok && i < json_string_length(v); i++) {
-        uint64_t d = (uint64_t)(uint8_t)s[i] - '0';
-        ok = s[i] >= '0' && s[i] <= '9' && n <= (UINT64_MAX - d) / 10;
-        n = n * 10 + d;
-    }
-    if (!ok) {
+    uint64_t n;
+    if (!json_is_string(v) || !units_number(slice_of(json_string_value(v), json_string_length(v)), &n)) {
         return fail(in, "%s must be a 64-bit number as a string of digits", name);
     }
     *out = n;

@@ -9,6 +9,7 @@
 
 #include "utils/assert.h"
 #include "utils/mutant.h"
+#include "utils/text/text.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -366,11 +367,6 @@ static enum resp_status parse_multibulk(struct resp_parser *p, slice_t in, size_
     *used = p->scanned;
     parser_reset(p);
     return RESP_OK;
-}
-
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
 /* One escape inside double quotes, as sdssplitargs reads it; returns how many bytes of the line it took. */

@@ -167,7 +167,6 @@ static bool text_ok(const struct setting_info *s, slice_t text)
 
 bool setting_parse(const struct setting_info *s, slice_t text, struct setting_value *v)
 {
-    slice_t unit;
     switch (s->type) {
     case SETTING_TYPE_PATH:
     case SETTING_TYPE_SECRET:
@@ -181,13 +180,13 @@ bool setting_parse(const struct setting_info *s, slice_t text, struct setting_va
     case SETTING_TYPE_EVENTS: return parse_events(text, &v->number);
     case SETTING_TYPE_NUMBER:
     case SETTING_TYPE_PORT:
-        return units_digits(text, &v->number, &unit) && unit.len == 0 && v->number >= s->min && v->number <= s->max;
+        return units_number(text, &v->number) && v->number >= s->min && v->number <= s->max;
     case SETTING_TYPE_MS:
         return units_ms(text, &v->number) && v->number >= s->min && v->number <= s->max;
     case SETTING_TYPE_BYTES:
         return units_bytes(text, &v->number) && v->number >= s->min && v->number <= s->max;
     case SETTING_TYPE_CAPACITY:
-        v->is_bytes = !(units_digits(text, &v->number, &unit) && unit.len == 0);
+        v->is_bytes = !units_number(text, &v->number);
         return (!v->is_bytes || units_bytes(text, &v->number)) && v->number >= s->min && v->number <= s->max;
     }
     SYN_UNREACHABLE();

@@ -468,8 +468,7 @@ int cmd_cluster_remove(struct cli *c)
 int cmd_cluster_transfer(struct cli *c)
 {
     struct change change = {.c = c, .judge = judge_transfer, .node = c->argv[1]};
-    slice_t unit;
-    if (!units_digits(slice_str(c->argv[0]), &change.group, &unit) || unit.len > 0) {
+    if (!units_number(slice_str(c->argv[0]), &change.group)) {
         fprintf(c->err, "synaxis: cluster transfer: '%s' is not the number of a group; synaxis status lists them\n",
                 c->argv[0]);
         return CLI_USAGE;

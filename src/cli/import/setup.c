@@ -45,8 +45,7 @@ static bool parse_address(const char *text, struct endpoint *endpoint, int64_t *
     size_t len = strcspn(text, "/");
     if (text[len] == '/' && text[len + 1] != '\0') {
         uint64_t database;
-        slice_t rest;
-        if (!units_digits(slice_str(text + len + 1), &database, &rest) || rest.len > 0 || database > INT32_MAX) {
+        if (!units_number(slice_str(text + len + 1), &database) || database > INT32_MAX) {
             return false;
         }
         *selected = (int64_t)database;

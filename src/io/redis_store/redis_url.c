@@ -2,16 +2,12 @@
 #include "io/redis_store/redis_url.h"
 
 #include "utils/settings/units.h"
+#include "utils/text/text.h"
 
 #include <stdio.h>
 
 #define PREFIX "synaxis"
 #define FORM "redis:// or rediss://[user:password@]host[:port][/database]"
-
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : (c | 32) >= 'a' && (c | 32) <= 'f' ? (c | 32) - 'a' + 10 : -1;
-}
 
 /* Decodes the %XX escapes of `s` into the C string `out`. Returns false if the result does not fit, or if an escape is
  * malformed or is %00. */
@@ -54,8 +50,7 @@ static slice_t split_at(slice_t *s, char at, bool last, bool whole)
 
 static bool parse_number(slice_t s, uint64_t max, uint64_t *out)
 {
-    slice_t rest;
-    return units_digits(s, out, &rest) && rest.len == 0 && *out <= max;
+    return units_number(s, out) && *out <= max;
 }
 
 /* Returns the field of `u` for the query parameter ca, cert or key, or NULL for any other name. */

@@ -38,12 +38,6 @@ static int run(struct redis_files *f, struct redis_command *c, struct buf *out)
     return redis_session_run(&f->session, c, out);
 }
 
-static bool parse_number(slice_t s, uint64_t *out)
-{
-    slice_t rest;
-    return units_digits(s, out, &rest) && rest.len == 0;
-}
-
 static struct handle *handle_of(struct redis_files *f, int fd)
 {
     syn_assert(fd >= 0 && fd < HANDLES_MAX);
@@ -213,7 +207,7 @@ static int64_t files_size(void *ctx, int fd)
     redis_command_begin(&c, false, "size");
     redis_command_add(&c, slice_str(handle_of(f, fd)->id));
     int err = run(f, &c, &text);
-    if (err == 0 && (!parse_number(buf_slice(&text), &size) || size > INT64_MAX)) {
+    if (err == 0 && (!units_number(buf_slice(&text), &size) || size > INT64_MAX)) {
         err = redis_session_bad_reply(&f->session);
     }
     buf_fini(&text);

@@ -151,12 +151,6 @@ static char reply_status(const struct redis_reply *a)
     return a->kind == REDIS_TEXT && a->text.len > 0 ? (char)a->text.ptr[0] : '?';
 }
 
-static bool parse_number(slice_t text, uint64_t *out)
-{
-    slice_t rest;
-    return units_digits(text, out, &rest) && rest.len == 0;
-}
-
 /* Parses the namespace state that follows the status byte of a reply. */
 static bool parse_state(const struct redis_reply *a, struct namespace_state *out)
 {
@@ -169,7 +163,7 @@ static bool parse_state(const struct redis_reply *a, struct namespace_state *out
         return false;
     }
     out->lost = lost != '0';
-    return parse_number(slice_str(writes[0]), &out->writes[0]) && parse_number(slice_str(writes[1]), &out->writes[1]);
+    return units_number(slice_str(writes[0]), &out->writes[0]) && units_number(slice_str(writes[1]), &out->writes[1]);
 }
 
 /* Records in Redis that the namespace has lost writes, if it is still in `state`, and then fails the session. Returns
@@ -307,8 +301,8 @@ uint64_t redis_session_room(struct redis_session *s)
     struct redis_reply a;
     uint64_t used = 0, limit = 0;
     bool known = send_request(s, lane, &(struct redis_request){.argv = argv, .argc = 2}, &a) == 0 &&
-                 parse_number(redis_info_field(a.text, "maxmemory"), &limit) && limit != 0 &&
-                 parse_number(redis_info_field(a.text, "used_memory"), &used);
+                 units_number(redis_info_field(a.text, "maxmemory"), &limit) && limit != 0 &&
+                 units_number(redis_info_field(a.text, "used_memory"), &used);
     lane_leave(s, lane);
     return !known ? UINT64_MAX : used < limit ? limit - used : 0;
 }

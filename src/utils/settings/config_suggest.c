@@ -79,8 +79,7 @@ static void suggest_decimal_point(slice_t given, struct buf *out)
 static void explain_unit(const struct setting_info *info, slice_t given, struct buf *error)
 {
     uint64_t number;
-    slice_t unit;
-    if (units_digits(given, &number, &unit) && unit.len == 0 && number > 0 && number < info->min) {
+    if (units_number(given, &number) && number > 0 && number < info->min) {
         buf_printf(error, "; a number without a unit counts %s",
                    info->type == SETTING_TYPE_MS ? "milliseconds" : "bytes");
     }

@@ -50,8 +50,7 @@ void config_warn_of_value(struct loading *l, enum setting s, slice_t value, cons
     const struct setting_info *info = &setting_table[s];
     struct buf *out = &l->c->warnings;
     uint64_t parsed = 0;
-    slice_t unit;
-    bool bare = units_digits(value, &parsed, &unit) && unit.len == 0;
+    bool bare = units_number(value, &parsed);
     unsigned long long number = parsed;
     if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
         buf_printf(out, "%s=%llu (%s) means %llu milliseconds: write %llus for seconds, or %llums to confirm it\n",

@@ -33,6 +33,12 @@ bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
     return i > 0;
 }
 
+bool units_number(slice_t s, uint64_t *out)
+{
+    slice_t unit;
+    return units_digits(s, out, &unit) && unit.len == 0;
+}
+
 /* Returns the multiplier of a unit, which may be preceded by one space, or 0 if the unit is unknown. */
 static uint64_t unit_factor(const struct unit *units, slice_t name)
 {

@@ -7,6 +7,8 @@
 /* Parses the leading digits of `s` into *out, and sets *unit to the rest. Returns false if there are no digits, or if
  * the number does not fit into 64 bits. */
 bool units_digits(slice_t s, uint64_t *out, slice_t *unit);
+/* Does the same for a text that must consist of digits alone. */
+bool units_number(slice_t s, uint64_t *out);
 /* Parses a duration such as 1500, 1500ms, 30s, 5m, 2h, 1d or "30 sec", ignoring case. Without a unit, an integer means
  * milliseconds, and a number with a decimal point (5.0, 0.25) means seconds. Returns false if the text is invalid,
  * overflows, or is not a whole number of milliseconds. */

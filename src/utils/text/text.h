@@ -17,6 +17,15 @@ bool text_is_hidden(uint32_t code);
 /* Appends a code point as the JSON escape \uNNNN, or as a surrogate pair of two escapes if it is above U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
 
+/* Returns the value of a hexadecimal digit in either case, or -1. */
+static inline int hex_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9'   ? c - '0'
+           : c >= 'a' && c <= 'f' ? c - 'a' + 10
+           : c >= 'A' && c <= 'F' ? c - 'A' + 10
+                                  : -1;
+}
+
 /* The state for decoding a file or pipe that is read in pieces of any size. A zeroed struct is ready for use. */
 struct text_input {
     enum { TEXT_BEGINS, TEXT_AS_IS, TEXT_UTF16_LE, TEXT_UTF16_BE } form;
