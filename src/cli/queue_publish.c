@@ -20,7 +20,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { BATCH_LINES = 512, READ_BYTES = 64 << 10, LINE_BYTES_MAX = 16 << 20, BATCH_BYTES = 1 << 20, BAR_MS = 200, PAUSE_MS = 50, FIRST_BAR_MS = 500 };

@@ -12,7 +12,6 @@
 #include "communication/resp_values.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 enum { PEEK_COUNT = 256, LAST_DEFAULT = 10 };
 

@@ -4,7 +4,6 @@
 
 #include "communication/json.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <jansson.h>
 #include <stdlib.h>

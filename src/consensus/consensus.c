@@ -4,7 +4,6 @@
 #include "consensus/protocol.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,6 @@
 #include "io/network/gateway_output.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 

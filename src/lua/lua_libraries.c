@@ -3,8 +3,6 @@
  * identical on all replicas. */
 #include <lualib.h>
 
-#include <string.h>
-
 #include "lua/interpreter.h"
 #include "lua/lua_internals.h"
 #include "lua/metered_core.h"

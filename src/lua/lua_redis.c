@@ -3,7 +3,6 @@
  * arguments and otherwise do nothing. Error texts are those of Redis 7.0. */
 #include <openssl/sha.h>
 
-#include "communication/resp.h"
 #include "lua/interpreter.h"
 #include "lua/lua_internals.h"
 #include "utils/text/decimal.h"

@@ -21,10 +21,8 @@
 #include "communication/resp.h"
 #include "utils/alloc.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { REQUEST_TIMEOUT_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, LAST_MAX = 8 };

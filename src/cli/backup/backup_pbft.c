@@ -9,7 +9,6 @@
 
 #include <openssl/sha.h>
 #include <stdlib.h>
-#include <time.h>
 
 /* A manifest starts with a header of the size of one digest, whose first field is the snapshot's log index. */
 enum { HEADER_BYTES = SHA256_DIGEST_LENGTH, REQUEST_TIMEOUT_MS = 60000, POLL_MS = 10, SNAPSHOTS_MAX = 10 };

@@ -1,10 +1,8 @@
 /* Implements `synaxis inspect`, which shows the contents of a backup file or of a stopped node's data directory. This
  * file prints the result; src/io/offline/inspect_directory.c reads the data. */
-#include "cli/cli.h"
-#include "cli/cli_ask.h"
-#include "cli/cli_output.h"
-#include "cli/commands.h"
 #include "cli/backup/cli_offline.h"
+#include "cli/cli_ask.h"
+#include "cli/commands.h"
 
 int cmd_inspect(struct cli *c)
 {

@@ -1,10 +1,10 @@
 /* Implements `synaxis rescue`, which starts a new cluster from the data directory of one surviving node. It shows what
  * can be recovered and asks for confirmation before it writes anything. src/io/offline/rescue_directory.c creates the
  * new directory. */
+#include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/backup/cli_offline.h"
 #include "cli/terminal/prompt.h"
 
 static const char QUESTION[] =

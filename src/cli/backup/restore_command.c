@@ -6,8 +6,6 @@
 #include "cli/backup/past_time.h"
 #include "client/system.h"
 
-#include <time.h>
-
 int server_flags(const struct cli *c, char *argv[8])
 {
     const char *flags[][2] = {{"--config", c->opt.config},

@@ -6,7 +6,6 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 static int make_plan(struct cli *c, struct bench_plan *p)

@@ -7,7 +7,6 @@
 #include "cli/bench/bench_cache_wire.h"
 #include "cli/bench/bench_loop.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <stdlib.h>
 

@@ -9,7 +9,6 @@
 #include "cli/cli_ask.h"
 #include "communication/resp.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <stdlib.h>
 #include <time.h>

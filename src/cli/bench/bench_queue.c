@@ -7,8 +7,6 @@
 #include "cli/commands.h"
 #include "communication/resp.h"
 
-#include <stdlib.h>
-
 enum { LANES_MAX = 1000000, LATENCY_RATE = 1000, COUNT_DEFAULT = 256 };
 
 static bool read_mode(struct cli *c, enum queue_mode *mode)

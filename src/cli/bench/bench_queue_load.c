@@ -11,7 +11,6 @@
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

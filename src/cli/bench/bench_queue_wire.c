@@ -5,9 +5,6 @@
 #include "communication/resp.h"
 #include "utils/assert.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 static void put_hex(uint8_t *out, uint64_t v)
 {
     for (int i = QUEUE_STAMP_BYTES - 1; i >= 0; i--) {

@@ -4,7 +4,6 @@
 #include "cli/cluster/verdict.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 enum { REASONS_MAX = 600, GROUPS_NAMED = 16 };
 

@@ -3,8 +3,8 @@
  * Each command names a goal. It surveys the cluster, sends its request if the goal needs it, and surveys again. Nothing
  * but the cluster's state decides what happens next, so a command may be repeated or interrupted, and it survives lost
  * replies and leader changes. */
-#include "cli/cli.h"
 #include "cli/backup/cli_offline.h"
+#include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/cli_output.h"
 #include "cli/cluster/survey.h"

@@ -7,7 +7,6 @@
 #include "utils/alloc.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 enum { ROUNDS_MAX = 3, SETTLE_PAUSE_MS = 100 };
 

@@ -2,7 +2,6 @@
  * and may be interrupted or repeated. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
-#include "cli/cluster/survey.h"
 #include "cli/commands.h"
 #include "client/system.h"
 #include "communication/resp_fields.h"

@@ -5,7 +5,6 @@
 #include "cli/cli.h"
 #include "client/system.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <pthread.h>
 #include <stdlib.h>

@@ -6,8 +6,6 @@
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
-#include <inttypes.h>
-
 /* Reports the field `name` of each map in the array that comes next. Returns false if the reply has another form. */
 static bool report_rows(struct import *im, struct reader *in, const char *name, const char *reason)
 {

@@ -9,7 +9,6 @@
 #include "utils/number.h"
 
 #include <inttypes.h>
-#include <time.h>
 
 enum {
     PATIENCE_TIMEOUTS = 12,

@@ -8,14 +8,11 @@
 #include "client/system.h"
 #include "utils/alloc.h"
 #include "client/node_url.h"
-#include "communication/resp.h"
 #include "tls/tls_context.h"
 #include "utils/settings/units.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 #include <errno.h>
 
 /* The first cluster version that has all types of keys. */

@@ -2,7 +2,6 @@
 #include "cli/import/stored_value.h"
 
 #include "cli/import/import.h"
-#include "communication/resp.h"
 #include "utils/array.h"
 
 enum { PAGE_BYTES = 256 * 1024, PAGE_RECORDS = 1000 };

@@ -6,7 +6,6 @@
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 int lock_claim_open(struct cli *c, const struct resp_client *client, const char *mode, const char *owner,

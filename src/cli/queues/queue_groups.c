@@ -3,7 +3,6 @@
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
-#include "cli/queue_output.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
 #include "utils/array.h"

@@ -4,7 +4,6 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/queue_output.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
 

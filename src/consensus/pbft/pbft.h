@@ -422,7 +422,6 @@ struct pbft {
     struct pbft_peer peers[PBFT_MEMBERS_MAX];
     struct pbft_pending_msg *pending;
     uint32_t n_pending, cap_pending;
-    struct buf sending;
     /* The time of the next retransmission round, and the number of consecutive rounds without pending work. */
     uint64_t resend_at_ms, idle;
 

@@ -4,8 +4,6 @@
 
 #include "utils/array.h"
 
-#include <stdlib.h>
-
 bool pbft_may_vote(const struct pbft *r)
 {
     return !r->halted && !r->lost;

@@ -4,8 +4,6 @@
 
 #include <errno.h>
 #include <netdb.h>
-#include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -9,7 +9,6 @@
 #include "io/shell.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

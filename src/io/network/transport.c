@@ -4,7 +4,6 @@
 
 #include "io/shell.h"
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,6 @@
 #include "io/offline/backup_reader.h"
 
 #include "io/exit_codes.h"
-#include "io/offline/reseed_common.h"
 #include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/reseed.h"
 #include "nodes/node.h"

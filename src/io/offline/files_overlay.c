@@ -5,7 +5,6 @@
 
 #include "io/free_space.h"
 #include "utils/array.h"
-#include "utils/assert.h"
 #include "utils/buf.h"
 
 #include <dirent.h>

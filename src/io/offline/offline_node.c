@@ -13,7 +13,6 @@
 #include "nodes/queue_node/log/queue_log_verify.h"
 #include "storage/embedded/embedded.h"
 #include "storage/snapshot_verify.h"
-#include "utils/assert.h"
 
 #include <stdio.h>
 

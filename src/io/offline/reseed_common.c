@@ -4,10 +4,8 @@
 #include "io/exit_codes.h"
 #include "io/offline/data_owner.h"
 #include "io/server.h"
-#include "utils/assert.h"
 #include "utils/config.h"
 
-#include <sys/random.h>
 #include <time.h>
 
 /* A formula for the first log index of a restored cluster: per_ms for each millisecond after the Unix time since_ms.

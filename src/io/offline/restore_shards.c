@@ -3,7 +3,6 @@
 #include "io/offline/restore_shards.h"
 
 #include "io/exit_codes.h"
-#include "io/offline/reseed_common.h"
 #include "io/server.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/keyspace_layout.h"

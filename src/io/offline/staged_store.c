@@ -7,14 +7,11 @@
 #include "nodes/node.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
 #include "utils/array.h"
-#include "utils/assert.h"
 #include "utils/config.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024, NAME_BYTES = 256 };
 

@@ -4,8 +4,6 @@
 #include "utils/settings/units.h"
 #include "utils/text/text.h"
 
-#include <stdio.h>
-
 #define PREFIX "synaxis"
 #define FORM "redis:// or rediss://[user:password@]host[:port][/database]"
 

@@ -6,7 +6,6 @@
 #include "io/redis_store/redis_witness.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 #include "utils/crc32c.h"
 #include "utils/settings/units.h"
 

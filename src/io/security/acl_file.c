@@ -9,7 +9,6 @@
 #include <fcntl.h>
 #include <sodium.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 enum { FILE_BYTES_MAX = 4 * LIMIT_USERS_BYTES, READ_BYTES = 16 * 1024 };

@@ -5,7 +5,6 @@
 #include "storage/embedded/files_mem_inode.h"
 
 #include "utils/alloc.h"
-#include "utils/assert.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -14,7 +14,6 @@
 #include "utils/assert.h"
 #include "utils/crc32c.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

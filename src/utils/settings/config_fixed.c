@@ -2,7 +2,6 @@
  * lines. */
 #include "utils/config_internal.h"
 
-#include "utils/assert.h"
 #include "utils/mutant.h"
 
 static const enum setting FIXED[] = {SETTING_GROUPS,      SETTING_CONSENSUS_TYPE,     SETTING_VIRTUAL_NODES,
