@@ -99,10 +99,6 @@ static void view(struct http_answer *a, slice_t resp3)
 {
     buf_append(&a->body, resp3.ptr + 1, resp3.len - 3);
 }
-static void http_toy(struct http_call *h)
-{
-    http_command(h, (slice_t[]){SLICE_LIT("TOY")}, 1, view);
-}
 static void metrics(struct node *n, struct buf *out)
 {
     unsigned long long value = n->groups[0].hosted ? mark(n->groups[0].machine[SERVICE_TOY]) : 0;
@@ -113,7 +109,7 @@ static void metrics(struct node *n, struct buf *out)
 static const struct command ROWS[] = {
     {"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.", "[mark]", "0.5.0", NO_NAMES}};
 static const struct command_table COMMANDS = COMMAND_TABLE(ROWS);
-static const struct route PATHS[] = {{"/toy", METHOD_GET, http_toy, NULL}};
+static const struct route PATHS[] = {{"/toy", METHOD_GET, .command = "TOY", .view = {.put = view}}};
 static const struct route_table ROUTES = ROUTE_TABLE(PATHS);
 static const struct service_api API = {.commands = (const struct command_table *const[]){&COMMANDS, NULL},
                                        .routes = (const struct route_table *const[]){&ROUTES, NULL},

@@ -14,15 +14,12 @@ struct command;
 struct command_stats;
 struct http_parser;
 struct long_arg_ops;
-struct http_answer;
+struct http_view;
 struct multi_state;
 struct output_chain;
 struct shared_output;
 struct subscriber;
 struct watcher;
-
-/* Converts a successful RESP3 reply to an HTTP response. */
-typedef void (*http_view_fn)(struct http_answer *a, slice_t resp3);
 
 /* A large reply that is built only once its client has read enough of its earlier output (conn_output.c). A service
  * makes this the first member of a struct that holds what it needs to build the reply. Exactly one of the two callbacks
@@ -47,7 +44,7 @@ struct door_slot {
     /* Where the slow log keeps the arguments of the command (slowlog.c), or 0. */
     uint64_t slowlog_position;
     /* HTTP only: converts the reply to a response. If NULL, the reply already is the complete response. */
-    http_view_fn view;
+    const struct http_view *view;
     const char *reply_names; /* the command's name_spec.reply_names; set only if db is not 0 */
     /* The reply that will be built once the client has read enough earlier output, or NULL. */
     struct deferred_reply *deferred;

@@ -85,6 +85,23 @@ void http_write(struct node *n, const struct door_slot *s, const struct http_ans
     }
 }
 
+static void view_answer(struct http_answer *a, const struct http_view *view, slice_t resp3)
+{
+    a->status = view->status != 0 ? view->status : 200;
+    if (view->put != NULL) {
+        view->put(a, resp3);
+    } else if (view->constant != NULL) {
+        buf_append_str(&a->body, view->constant);
+    } else if (view->member != NULL) {
+        buf_put_u8(&a->body, '{');
+        json_key(&a->body, view->member);
+        resp_to_json(&a->body, resp3, view->id_keys);
+        buf_put_u8(&a->body, '}');
+    } else {
+        resp_to_json(&a->body, resp3, view->id_keys);
+    }
+}
+
 /* A command's reply, RESP3, in its turn. */
 void http_door_reply(struct node *n, struct conn *c, const struct door_slot *s, slice_t reply)
 {
@@ -92,22 +109,23 @@ void http_door_reply(struct node *n, struct conn *c, const struct door_slot *s, 
         buf_append_slice(&c->out, reply);
         return;
     }
-    struct http_answer a = {.n = n, .status = 200, .type = HTTP_JSON};
+    struct http_answer a = {.n = n, .type = HTTP_JSON};
     if (reply.len > 0 && reply.ptr[0] == '-') {
         error_answer(&a, reply);
     } else {
-        s->view(&a, reply);
+        view_answer(&a, s->view, reply);
     }
     http_write(n, s, &a, &c->out);
     buf_fini(&a.body);
 }
 
-void http_send(struct http_call *h, const struct http_answer *a)
+void http_send(struct http_call *h, struct http_answer *a)
 {
     struct buf *b = &h->n->doors->scratch;
     struct door_slot *s = conn_slot(h->conn, h->slot);
     buf_clear(b);
     http_write(h->n, s, a, b);
+    buf_fini(&a->body);
     metrics_request(&h->n->metrics, METRIC_REQUEST_LOCAL, METRIC_OPERATION_OTHER, a->status < 400 ? SLICE_LIT("+OK") : SLICE_LIT("-ERR"), 0);
     conn_reply(h->n, h->conn, h->slot, buf_slice(b));
 }
@@ -123,17 +141,16 @@ void http_refuse(struct http_call *h, int status, const char *code, const char *
     http_write_error(&a.body, code, slice_str(text));
     buf_put_u8(&a.body, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
-void http_command(struct http_call *h, const slice_t *argv, uint32_t argc, http_view_fn view)
+void http_command(struct http_call *h, const slice_t *argv, uint32_t argc, const struct http_view *view)
 {
     const struct command *cmd = command_find(h->n->doors, argv[0]);
     syn_assert(cmd != NULL);
     http_command_as(h, cmd, argv, argc, view);
 }
 
-void http_command_as(struct http_call *h, const struct command *cmd, const slice_t *argv, uint32_t argc, http_view_fn view)
+void http_command_as(struct http_call *h, const struct command *cmd, const slice_t *argv, uint32_t argc, const struct http_view *view)
 {
     struct node *n = h->n;
     struct call c = {.n = n, .conn = h->conn, .cmd = cmd, .argc = argc, .argv = argv, .reply = &n->doors->scratch, .slot = h->slot, .long_at = h->long_at};
@@ -172,7 +189,6 @@ bool http_lacks_right(struct http_call *h, const char *command)
     struct http_answer a = {.n = h->n, .type = HTTP_JSON};
     error_answer(&a, buf_slice(c.reply));
     http_send(h, &a);
-    buf_fini(&a.body);
     return true;
 }
 

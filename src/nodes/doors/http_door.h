@@ -21,11 +21,27 @@ struct http_call {
     uint32_t long_at;  /* as in struct call */
 };
 
+struct http_answer;
+struct http_field;
+
+/* Says how a command's reply, unless it is an error, becomes a response. By default the body is the reply as JSON. */
+struct http_view {
+    const char *member;         /* Makes that JSON the only member of an object. */
+    const char *const *id_keys; /* See resp_to_json(). */
+    const char *constant;       /* The body, if it does not depend on the reply. */
+    void (*put)(struct http_answer *a, slice_t resp3); /* Writes any other body, and may change status and type. */
+    int status;                 /* 0 means 200. */
+};
+
 struct route {
     const char *path; /* ends in '/': a prefix, and something must follow it; "/" is itself */
     enum http_method method;
     void (*fn)(struct http_call *h);
     const char *name; /* the parameter that has what would follow: clients and proxies take . and .. out of a path, and join // */
+    /* A route without `fn` runs this command, as http_run_route() describes. */
+    const char *command;
+    const struct http_field *fields;
+    struct http_view view;
 };
 
 /* What stands in one file, behind its handlers, for its counter (service_api.h). Paths before prefixes. */
@@ -45,16 +61,16 @@ struct http_answer {
 };
 
 /* door_http.c: each fills the request's reply place. */
-void http_send(struct http_call *h, const struct http_answer *a);
+void http_send(struct http_call *h, struct http_answer *a); /* Frees a->body. */
 /* code: an error word. extra: header lines or NULL. */
 void http_refuse(struct http_call *h, int status, const char *code, const char *extra, const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
 /* Executes a RESP command; its reply, now or later, goes through `view`, errors through the table of words. */
-void http_command(struct http_call *h, const slice_t *argv, uint32_t argc, http_view_fn view);
+void http_command(struct http_call *h, const slice_t *argv, uint32_t argc, const struct http_view *view);
 /* The same for a command that is not in the table. */
-void http_command_as(struct http_call *h, const struct command *cmd, const slice_t *argv, uint32_t argc, http_view_fn view);
+void http_command_as(struct http_call *h, const struct command *cmd, const slice_t *argv, uint32_t argc, const struct http_view *view);
 /* http_long_body.c: the same for a request with long_bytes, which are argv[at]. Done when they have come. */
-void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at, http_view_fn view);
+void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at, const struct http_view *view);
 size_t http_long_data(struct node *n, struct conn *c, slice_t data); /* of such a body, while conn.resp.long_at is set: how much was taken; paused: no more now */
 void http_long_ended(struct node *n, struct conn *c); /* its client sends nothing more: a body that is not whole is refused; nothing if there is none */
 /* For a path that runs no command: may its client not run this one, which shows the same? Then it is refused. */

@@ -152,10 +152,9 @@ static void http_metrics(struct http_call *h)
     struct http_answer a = {.n = h->n, .status = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
     metrics_text(h->n, &a.body);
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static const struct route ROUTES[] = {
-    {"/metrics", METHOD_GET, http_metrics, NULL},
+    {"/metrics", METHOD_GET, .fn = http_metrics},
 };
 const struct route_table http_metrics_routes = ROUTE_TABLE(ROUTES);

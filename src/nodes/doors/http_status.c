@@ -182,7 +182,6 @@ static void http_livez(struct http_call *h)
     struct http_answer a = {.n = h->n, .status = 200, .type = HTTP_TEXT};
     buf_append_str(&a.body, "ok\n");
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static void write_verbose(struct node *n, struct buf *b)
@@ -221,7 +220,6 @@ static void answer_probe(struct http_call *h, bool ready)
     }
     buf_append_str(&a.body, ready ? "ok\n" : "not ready\n");
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static void http_readyz(struct http_call *h)
@@ -253,7 +251,6 @@ static void http_health(struct http_call *h)
     }
     buf_put_u8(b, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
     buf_fini(&reasons);
 }
 
@@ -309,7 +306,6 @@ static void http_consensus_state(struct http_call *h)
     }
     buf_put_u8(b, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 /* The top level is group 0, where members and sessions live. */
@@ -331,7 +327,6 @@ static void http_raft_state(struct http_call *h)
     put_groups(n, b);
     buf_put_u8(b, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static void http_openapi(struct http_call *h)
@@ -339,7 +334,6 @@ static void http_openapi(struct http_call *h)
     struct http_answer a = {.n = h->n, .status = 200, .type = HTTP_JSON};
     buf_append(&a.body, openapi_json, openapi_json_bytes);
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static void http_cluster(struct http_call *h)
@@ -357,18 +351,17 @@ static void http_cluster(struct http_call *h)
     put_groups(h->n, &a.body);
     buf_put_u8(&a.body, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
     buf_fini(&resp);
 }
 
 static const struct route ROUTES[] = {
-    {"/livez", METHOD_GET, http_livez, NULL},
-    {"/readyz", METHOD_GET, http_readyz, NULL},
-    {"/servez", METHOD_GET, http_servez, NULL},
-    {"/health", METHOD_GET, http_health, NULL},
-    {"/openapi.json", METHOD_GET, http_openapi, NULL},
-    {"/raft/state", METHOD_GET, http_raft_state, NULL},
-    {"/consensus/state", METHOD_GET, http_consensus_state, NULL},
-    {"/cluster", METHOD_GET, http_cluster, NULL},
+    {"/livez", METHOD_GET, .fn = http_livez},
+    {"/readyz", METHOD_GET, .fn = http_readyz},
+    {"/servez", METHOD_GET, .fn = http_servez},
+    {"/health", METHOD_GET, .fn = http_health},
+    {"/openapi.json", METHOD_GET, .fn = http_openapi},
+    {"/raft/state", METHOD_GET, .fn = http_raft_state},
+    {"/consensus/state", METHOD_GET, .fn = http_consensus_state},
+    {"/cluster", METHOD_GET, .fn = http_cluster},
 };
 const struct route_table http_status_routes = ROUTE_TABLE(ROUTES);

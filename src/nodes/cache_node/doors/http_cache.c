@@ -24,17 +24,8 @@ static void view_entry(struct http_answer *a, slice_t reply)
     resp_to_json(&a->body, reply, (const char *const[]){"version", NULL});
 }
 
-static void http_cache_get(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("CACHE.GET"), h->rest};
-    http_command(h, argv, 2, view_entry);
-}
-
-static void view_ok(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    buf_append_str(&a->body, "{\"ok\":true}");
-}
+static const char OK_BODY[] = "{\"ok\":true}";
+static const struct http_view OK_VIEW = {.constant = OK_BODY};
 
 /* --- /value/KEY: a value as it is, of any length */
 
@@ -52,9 +43,11 @@ static void view_bytes(struct http_answer *a, slice_t reply)
     buf_append_slice(&a->body, v.str);
 }
 
+static const struct http_view BYTES_VIEW = {.put = view_bytes};
+
 bool http_value_head(const struct node *n, const struct door_slot *s, uint64_t bytes, struct buf *out)
 {
-    if (s->view != view_bytes) {
+    if (s->view != &BYTES_VIEW) {
         return false;
     }
     http_response_begin(out, 200, BYTES, n->wall_ms);
@@ -69,7 +62,7 @@ static void http_value_get(struct http_call *h)
     slice_t start = SLICE_LIT("0"), end = SLICE_LIT("-1");
     bool has_start = http_query(h->req, "start", &start), is_part = http_query(h->req, "end", &end) || has_start;
     const slice_t argv[] = {slice_str(is_part ? "GETRANGE" : "GET"), h->rest, start, end};
-    http_command(h, argv, is_part ? 4 : 2, view_bytes);
+    http_command(h, argv, is_part ? 4 : 2, &BYTES_VIEW);
 }
 
 static void http_value_put(struct http_call *h)
@@ -82,39 +75,21 @@ static void http_value_put(struct http_call *h)
     if (has_ttl && (!digits_u64(ttl, &seconds) || seconds == 0 || seconds > LIMIT_EXPIRY_MS / 1000)) {
         http_refuse(h, 400, "ERR", NULL, "ttl must be a number of seconds from 1 to %llu", LIMIT_EXPIRY_MS / 1000);
     } else if (h->req->long_bytes > 0) {
-        http_long_command(h, argv, argc, 2, view_ok);
+        http_long_command(h, argv, argc, 2, &OK_VIEW);
     } else {
-        http_command(h, argv, argc, view_ok);
+        http_command(h, argv, argc, &OK_VIEW);
     }
 }
 
-static void http_cache_set(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
-        {"value", .type = http_value, .max = LIMIT_VALUE_BYTES},
-        {"ttl_ms", "PX", .type = http_duration, .min = 1, .max = LIMIT_EXPIRY_MS, .seconds = "ttl"},
-        {0}};
-    http_post(h, "SET", fields, view_ok);
-}
+static const struct http_field SET_FIELDS[] = {
+    {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
+    {"value", .type = http_value, .max = LIMIT_VALUE_BYTES},
+    {"ttl_ms", "PX", .type = http_duration, .min = 1, .max = LIMIT_EXPIRY_MS, .seconds = "ttl"},
+    {0}};
 
-static void view_dropped(struct http_answer *a, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
-    buf_put_u8(&a->body, '{');
-    put_number(&a->body, "copies", (uint64_t)v.num);
-    buf_put_u8(&a->body, '}');
-}
-
-static void http_cache_invalidate(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
-        {0}};
-    http_post(h, "CACHE.INVALIDATE", fields, view_dropped);
-}
+static const struct http_field INVALIDATE_FIELDS[] = {
+    {"key", .type = http_text, .max = LIMIT_NAME_BYTES, .required = true},
+    {0}};
 
 /* Of this node. */
 static void http_stats(struct http_call *h)
@@ -139,18 +114,18 @@ static void http_stats(struct http_call *h)
     put_number(&a.body, "cache_bytes", s.bytes);
     buf_put_u8(&a.body, '}');
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static const struct route ROUTES[] = {
-    {"/cache", METHOD_POST, http_cache_set, NULL},
-    {"/cache", METHOD_GET, http_cache_get, "key"},
-    {"/cache/invalidate", METHOD_POST, http_cache_invalidate, NULL},
-    {"/cache/", METHOD_GET, http_cache_get, NULL},
-    {"/value", METHOD_GET, http_value_get, "key"},
-    {"/value", METHOD_PUT, http_value_put, "key"},
-    {"/value/", METHOD_GET, http_value_get, NULL},
-    {"/value/", METHOD_PUT, http_value_put, NULL},
-    {"/stats", METHOD_GET, http_stats, NULL},
+    {"/cache", METHOD_POST, .command = "SET", .fields = SET_FIELDS, .view = {.constant = OK_BODY}},
+    {"/cache", METHOD_GET, .name = "key", .command = "CACHE.GET", .view = {.put = view_entry}},
+    {"/cache/invalidate", METHOD_POST, .command = "CACHE.INVALIDATE", .fields = INVALIDATE_FIELDS,
+     .view = {.member = "copies"}},
+    {"/cache/", METHOD_GET, .command = "CACHE.GET", .view = {.put = view_entry}},
+    {"/value", METHOD_GET, .name = "key", .fn = http_value_get},
+    {"/value", METHOD_PUT, .name = "key", .fn = http_value_put},
+    {"/value/", METHOD_GET, .fn = http_value_get},
+    {"/value/", METHOD_PUT, .fn = http_value_put},
+    {"/stats", METHOD_GET, .fn = http_stats},
 };
 const struct route_table http_cache_routes = ROUTE_TABLE(ROUTES);

@@ -363,7 +363,7 @@ static void http_connections(struct http_call *h)
 }
 
 static const struct route ROUTES[] = {
-    {"/connections", METHOD_GET, http_connections, NULL},
-    {"/events", METHOD_GET, http_events, NULL},
+    {"/connections", METHOD_GET, .fn = http_connections},
+    {"/events", METHOD_GET, .fn = http_events},
 };
 const struct route_table http_events_routes = ROUTE_TABLE(ROUTES);

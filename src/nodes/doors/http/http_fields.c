@@ -164,12 +164,12 @@ bool http_read_object(struct json_in *in, const struct http_field *fields, struc
     return (ignores_unknown || json_only(in, names)) && http_read_fields(in, fields, a);
 }
 
-void http_post(struct http_call *h, const char *command, const struct http_field *fields, http_view_fn view)
+static void http_post(struct http_call *h, const struct route *r)
 {
     struct json_in in;
-    struct http_args a = {.idempotency_key = h->req->idempotency_key, .view = view};
-    http_add_arg(&a, NULL, slice_str(command));
-    if (!json_begin(&in, h->req->body) || !http_read_object(&in, fields, &a)) {
+    struct http_args a = {.idempotency_key = h->req->idempotency_key, .view = &r->view};
+    http_add_arg(&a, NULL, slice_str(r->command));
+    if (!json_begin(&in, h->req->body) || !http_read_object(&in, r->fields, &a)) {
         http_bad_field(h, &in);
     } else if (a.command != NULL) {
         http_command_as(h, a.command, a.argv, a.argc, a.view);
@@ -181,7 +181,7 @@ void http_post(struct http_call *h, const char *command, const struct http_field
 }
 
 void http_get(struct http_call *h, const slice_t *argv, uint32_t argc, const struct http_field *parameters,
-              http_view_fn view)
+              const struct http_view *view)
 {
     struct http_args a = {0};
     for (uint32_t i = 0; i < argc; i++) {
@@ -195,4 +195,17 @@ void http_get(struct http_call *h, const slice_t *argv, uint32_t argc, const str
     }
     http_command(h, a.argv, a.argc, view);
     args_fini(&a);
+}
+
+void http_run_route(struct http_call *h, const struct route *r)
+{
+    const slice_t argv[] = {slice_str(r->command), h->rest};
+    uint32_t argc = h->rest.len > 0 ? 2 : 1;
+    if (r->method == METHOD_POST) {
+        http_post(h, r);
+    } else if (r->fields != NULL) {
+        http_get(h, argv, argc, r->fields, &r->view);
+    } else {
+        http_command(h, argv, argc, &r->view);
+    }
 }

@@ -18,7 +18,7 @@ struct http_args {
     uint32_t n_buffers, buffers_cap;
     slice_t idempotency_key;       /* The Idempotency-Key header; empty if there is none. */
     const struct command *command; /* If a type sets this, it runs instead of the command that argv[0] names. */
-    http_view_fn view;             /* Converts the reply. A type may replace it. */
+    const struct http_view *view;  /* Converts the reply. A type may replace it. */
 };
 
 struct http_field;
@@ -52,13 +52,14 @@ http_field_type http_bytes;           /* Required bytes, in the format of json_b
 http_field_type http_value;           /* Required bytes, in the format of json_value(). */
 http_field_type http_idempotency_key; /* The Idempotency-Key header, for a row without a name. */
 
-/* Runs `command` with arguments from the request's JSON body, or responds with 400 if the body is invalid. */
-void http_post(struct http_call *h, const char *command, const struct http_field *fields, http_view_fn view);
+/* Runs r->command. A POST takes r->fields from its JSON body, or gets 400 if that is invalid. With any other method,
+ * h->rest is the first argument unless it is empty, and r->fields, which may be NULL, are read as by http_get(). */
+void http_run_route(struct http_call *h, const struct route *r);
 
 /* Runs the command in `argv`, with an option added for each of `parameters` that the query string has. Only the names
  * and options of the rows are used, because the command checks the values. */
 void http_get(struct http_call *h, const slice_t *argv, uint32_t argc, const struct http_field *parameters,
-              http_view_fn view);
+              const struct http_view *view);
 
 /* The remaining functions serve the types that routes define for themselves. */
 

@@ -10,7 +10,8 @@ static void put_bulk(struct buf *out, slice_t arg)
     buf_append_str(out, "\r\n");
 }
 
-void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at, http_view_fn view)
+void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at,
+                       const struct http_view *view)
 {
     struct conn *c = h->conn;
     struct call call = {.n = h->n, .conn = c};

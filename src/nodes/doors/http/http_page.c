@@ -158,7 +158,6 @@ static void http_front(struct http_call *h)
     put_plain_page(h, &a.body);
     buf_append(&a.body, text + before, index->bytes - before);
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static const char *type_of(const char *name)
@@ -177,30 +176,26 @@ static const char *type_of(const char *name)
     return HTTP_TEXT;
 }
 
-static void http_console(struct http_call *h)
+static void send_page(struct http_call *h, const struct page *files, const char *if_missing)
 {
-    const struct page *p = page_find(console_files, h->rest);
+    const struct page *p = page_find(files, h->rest);
     if (p == NULL) {
-        http_refuse(h, 404, "ERR", NULL, "the console has no such file");
+        http_refuse(h, 404, "ERR", NULL, "%s", if_missing);
         return;
     }
     struct http_answer a = {.n = h->n, .status = 200, .type = type_of(p->name), .extra = HTML_POLICY};
     buf_append(&a.body, p->text, p->bytes);
     http_send(h, &a);
-    buf_fini(&a.body);
+}
+
+static void http_console(struct http_call *h)
+{
+    send_page(h, console_files, "the console has no such file");
 }
 
 static void http_manual(struct http_call *h)
 {
-    const struct page *p = page_find(pages, h->rest);
-    if (p == NULL) {
-        http_refuse(h, 404, "ERR", NULL, "no such page: GET /docs/ lists them");
-        return;
-    }
-    struct http_answer a = {.n = h->n, .status = 200, .type = type_of(p->name), .extra = HTML_POLICY};
-    buf_append(&a.body, p->text, p->bytes);
-    http_send(h, &a);
-    buf_fini(&a.body);
+    send_page(h, pages, "no such page: GET /docs/ lists them");
 }
 
 static void http_manual_contents(struct http_call *h)
@@ -214,13 +209,12 @@ static void http_manual_contents(struct http_call *h)
     put_manual_contents(&a.body);
     buf_append_str(&a.body, "</main>\n</html>\n");
     http_send(h, &a);
-    buf_fini(&a.body);
 }
 
 static const struct route ROUTES[] = {
-    {"/", METHOD_GET, http_front, NULL},
-    {"/docs", METHOD_GET, http_manual_contents, NULL},
-    {"/docs/", METHOD_GET, http_manual, NULL},
-    {"/console/", METHOD_GET, http_console, NULL},
+    {"/", METHOD_GET, .fn = http_front},
+    {"/docs", METHOD_GET, .fn = http_manual_contents},
+    {"/docs/", METHOD_GET, .fn = http_manual},
+    {"/console/", METHOD_GET, .fn = http_console},
 };
 const struct route_table http_page_routes = ROUTE_TABLE(ROUTES);

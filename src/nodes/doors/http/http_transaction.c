@@ -11,12 +11,7 @@
 
 #include <stdlib.h>
 
-static void view_results(struct http_answer *a, slice_t reply)
-{
-    buf_append_str(&a->body, "{\"results\":");
-    resp_to_json(&a->body, reply, NULL);
-    buf_put_u8(&a->body, '}');
-}
+static const struct http_view RESULTS_VIEW = {.member = "results"};
 
 /* Checks one command and queues it in `m`, as after MULTI, so that an invalid command is refused before anything is
  * submitted. Returns false, with the error in doors.scratch, if it is refused. */
@@ -63,11 +58,11 @@ static void http_txn(struct http_call *h)
     if (read && !ok) {
         http_bad_field(h, &in);
     } else if (read && !accepted) {
-        conn_slot(h->conn, h->slot)->view = view_results;
+        conn_slot(h->conn, h->slot)->view = &RESULTS_VIEW;
         conn_reply(h->n, h->conn, h->slot, buf_slice(&h->n->doors->scratch));
     }
     if (ok && accepted) {
-        conn_slot(h->conn, h->slot)->view = view_results;
+        conn_slot(h->conn, h->slot)->view = &RESULTS_VIEW;
         exec_run(h->n, h->conn, h->slot, &m);
     } else {
         multi_state_fini(&m);
@@ -76,5 +71,5 @@ static void http_txn(struct http_call *h)
     json_end(&in);
 }
 
-static const struct route ROUTES[] = {{"/txn", METHOD_POST, http_txn, NULL}};
+static const struct route ROUTES[] = {{"/txn", METHOD_POST, .fn = http_txn}};
 const struct route_table http_transaction_routes = ROUTE_TABLE(ROUTES);

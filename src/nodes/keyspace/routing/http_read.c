@@ -100,6 +100,8 @@ static void view_body(struct http_answer *a, slice_t body)
     buf_append_slice(&a->body, body);
 }
 
+static const struct http_view BODY_VIEW = {.put = view_body};
+
 static void free_commands(struct read_command *take_commands, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -158,7 +160,7 @@ static bool resolve(struct http_call *h, struct read_command *c, uint32_t *pages
     c->cmd = call.cmd;
     bool accepted = error.len == 0;
     if (!accepted) {
-        conn_slot(h->conn, h->slot)->view = view_body;
+        conn_slot(h->conn, h->slot)->view = &BODY_VIEW;
         conn_reply(h->n, h->conn, h->slot, buf_slice(&error));
     }
     buf_fini(&error);
@@ -189,7 +191,7 @@ static void run_commands(struct http_call *h, struct read_command *take_commands
     x->commands = take_commands;
     x->n = n;
     x->max_bytes = max_bytes;
-    conn_slot(h->conn, h->slot)->view = view_body;
+    conn_slot(h->conn, h->slot)->view = &BODY_VIEW;
     for (uint32_t i = 0; i < n; i++) {
         struct read_command *c = &x->commands[i];
         struct http_call part = *h;
@@ -239,5 +241,5 @@ static void http_read(struct http_call *h)
     json_end(&in);
 }
 
-static const struct route ROUTES[] = {{"/read", METHOD_POST, http_read, NULL}};
+static const struct route ROUTES[] = {{"/read", METHOD_POST, .fn = http_read}};
 const struct route_table http_read_routes = ROUTE_TABLE(ROUTES);

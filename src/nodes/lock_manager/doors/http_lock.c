@@ -87,24 +87,20 @@ static bool lock_type(struct json_in *in, const struct http_field *f, struct htt
     return true;
 }
 
-static void http_lock_acquire(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-        {"lock_type", .type = lock_type},
-        {"client_id", "OWNER", .type = http_text, .max = LIMIT_OWNER_BYTES},
-        {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
-        {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
-        {"session", "SESSION", .type = http_id, .omit_zero = true, .error_rank = 1},
-        {"meta", "META", .type = http_text, .max = LIMIT_META_BYTES, .error_rank = 1},
-        {"max_hold_ms", "MAXHOLD", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS},
-        {"once", "ONCE", .type = http_flag, .error_rank = 1},
-        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES, .error_rank = 1},
-        {"permits", "PERMITS", .type = http_count, .min = 1, .max = LIMIT_HOLDERS_PER_RESOURCE, .error_rank = 1},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        {0}};
-    http_post(h, "LOCK.ACQUIRE", fields, view_grant);
-}
+static const struct http_field ACQUIRE_FIELDS[] = {
+    {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"lock_type", .type = lock_type},
+    {"client_id", "OWNER", .type = http_text, .max = LIMIT_OWNER_BYTES},
+    {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
+    {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
+    {"session", "SESSION", .type = http_id, .omit_zero = true, .error_rank = 1},
+    {"meta", "META", .type = http_text, .max = LIMIT_META_BYTES, .error_rank = 1},
+    {"max_hold_ms", "MAXHOLD", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS},
+    {"once", "ONCE", .type = http_flag, .error_rank = 1},
+    {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES, .error_rank = 1},
+    {"permits", "PERMITS", .type = http_count, .min = 1, .max = LIMIT_HOLDERS_PER_RESOURCE, .error_rank = 1},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    {0}};
 
 /* lock_id "id@resource", or the bare id, or the fencing token in its place, with resource_id beside it. */
 static bool held_lock(struct json_in *in, const struct http_field *f, struct http_args *a)
@@ -130,63 +126,39 @@ static bool held_lock(struct json_in *in, const struct http_field *f, struct htt
     return true;
 }
 
-static void view_released(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    buf_append_str(&a->body, "{\"released\":true}");
-}
-
-static void view_renewed(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    buf_append_str(&a->body, "{\"renewed\":true}");
-}
-
 /* The answer of an acquire, sent back as it is: what is not asked for here is not looked at. */
-static void http_lock_release(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"lock_id", .type = held_lock},
-        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        {.name = HTTP_ANY_FIELD},
-        {0}};
-    http_post(h, "LOCK.RELEASE", fields, view_released);
-}
+static const struct http_field RELEASE_FIELDS[] = {
+    {"lock_id", .type = held_lock},
+    {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    {.name = HTTP_ANY_FIELD},
+    {0}};
 
 /* What else an acquire answers: it may be sent back with what is to change. */
 #define OF_A_GRANT {.name = "fencing_token"}, {.name = "waited_ms"}, {.name = "expires_at"}
 
-static void http_lock_renew(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"lock_id", .type = held_lock},
-        {.name = "resource_id"},
-        {.name = "client_id"},
-        {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
-        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        OF_A_GRANT,
-        {.name = "lock_type"},
-        {0}};
-    http_post(h, "LOCK.RENEW", fields, view_renewed);
-}
+static const struct http_field RENEW_FIELDS[] = {
+    {"lock_id", .type = held_lock},
+    {.name = "resource_id"},
+    {.name = "client_id"},
+    {"ttl_ms", "TTL", .type = http_duration, .min = 1, .max = LIMIT_TTL_MS, .seconds = "ttl"},
+    {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    OF_A_GRANT,
+    {.name = "lock_type"},
+    {0}};
 
-static void http_lock_convert(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"lock_id", .type = held_lock},
-        {.name = "resource_id"},
-        {.name = "client_id"},
-        {"lock_type", .type = lock_type, .required = true},
-        {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
-        {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        OF_A_GRANT,
-        {.name = "ttl_ms"},
-        {0}};
-    http_post(h, "LOCK.CONVERT", fields, view_grant);
-}
+static const struct http_field CONVERT_FIELDS[] = {
+    {"lock_id", .type = held_lock},
+    {.name = "resource_id"},
+    {.name = "client_id"},
+    {"lock_type", .type = lock_type, .required = true},
+    {"wait_ms", "WAIT", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true},
+    {"key", "KEY", .type = http_text, .max = LIMIT_LOCK_KEY_BYTES},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    OF_A_GRANT,
+    {.name = "ttl_ms"},
+    {0}};
 
 static void view_forced(struct http_answer *a, slice_t reply)
 {
@@ -196,15 +168,11 @@ static void view_forced(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '}');
 }
 
-static void http_lock_force(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-        {"reason", "REASON", .type = http_text, .max = LIMIT_REASON_BYTES, .required = true},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        {0}};
-    http_post(h, "LOCK.FORCE", fields, view_forced);
-}
+static const struct http_field FORCE_FIELDS[] = {
+    {"resource_id", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"reason", "REASON", .type = http_text, .max = LIMIT_REASON_BYTES, .required = true},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    {0}};
 
 /* The owners of `holders`, as JSON strings. */
 static void put_owners(struct buf *b, slice_t holders)
@@ -260,12 +228,6 @@ static void view_info(struct http_answer *a, slice_t reply)
     buf_put_u8(b, '}');
 }
 
-static void http_lock_info(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("LOCK.INFO"), h->rest};
-    http_command(h, argv, 2, view_info);
-}
-
 /* [cursor, [lock ...]] */
 static void view_locks(struct http_answer *a, slice_t reply)
 {
@@ -280,24 +242,12 @@ static void view_locks(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '}');
 }
 
-static void http_locks(struct http_call *h)
-{
-    static const struct http_field parameters[] = {
-        {"match", .option = "MATCH"},
-        {"group", .option = "GROUP"},
-        {"cursor", .option = "CURSOR"},
-        {"count", .option = "COUNT"},
-        {0}};
-    const slice_t argv[] = {SLICE_LIT("LOCK.LIST")};
-    http_get(h, argv, 1, parameters, view_locks);
-}
-
-static void view_edges(struct http_answer *a, slice_t reply)
-{
-    buf_append_str(&a->body, "{\"edges\":");
-    resp_to_json(&a->body, reply, ID_KEYS);
-    buf_put_u8(&a->body, '}');
-}
+static const struct http_field LOCKS_PARAMETERS[] = {
+    {"match", .option = "MATCH"},
+    {"group", .option = "GROUP"},
+    {"cursor", .option = "CURSOR"},
+    {"count", .option = "COUNT"},
+    {0}};
 
 static void view_dot(struct http_answer *a, slice_t reply)
 {
@@ -311,6 +261,7 @@ static void view_dot(struct http_answer *a, slice_t reply)
 static void http_locks_graph(struct http_call *h)
 {
     static const struct http_field parameters[] = {{"group", .option = "GROUP"}, {0}};
+    static const struct http_view as_dot = {.put = view_dot}, as_json = {.member = "edges", .id_keys = ID_KEYS};
     slice_t format = SLICE_LIT("json");
     http_query(h->req, "format", &format);
     bool dot = slice_eq(format, SLICE_LIT("dot"));
@@ -319,71 +270,15 @@ static void http_locks_graph(struct http_call *h)
         return;
     }
     const slice_t argv[] = {SLICE_LIT("LOCK.WAITGRAPH"), SLICE_LIT("DOT")};
-    http_get(h, argv, dot ? 2 : 1, parameters, dot ? view_dot : view_edges);
+    http_get(h, argv, dot ? 2 : 1, parameters, dot ? &as_dot : &as_json);
 }
 
-static void view_session(struct http_answer *a, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
-    a->status = 201;
-    buf_put_u8(&a->body, '{');
-    put_field(&a->body, "session", v.str);
-    buf_put_u8(&a->body, '}');
-}
-
-static void http_session_create(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"ttl_ms", "TTL", .type = http_duration, .min = LIMIT_SESSION_TTL_MS_MIN, .max = LIMIT_TTL_MS,
-         .seconds = "ttl"},
-        {"name", "NAME", .type = http_text, .max = LIMIT_SESSION_NAME_BYTES},
-        {NULL, "IDEM", .type = http_idempotency_key},
-        {0}};
-    http_post(h, "SESSION.CREATE", fields, view_session);
-}
-
-static void view_kept(struct http_answer *a, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
-    buf_put_u8(&a->body, '{');
-    put_count(&a->body, "ttl_ms", (uint64_t)v.num);
-    buf_put_u8(&a->body, '}');
-}
-
-static void http_session_keepalive(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("SESSION.KEEPALIVE"), h->rest};
-    http_command(h, argv, 2, view_kept);
-}
-
-static void view_ended(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    buf_append_str(&a->body, "{\"ended\":true}");
-}
-
-static void http_session_end(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("SESSION.END"), h->rest};
-    http_command(h, argv, 2, view_ended);
-}
-
-static void view_sessions(struct http_answer *a, slice_t reply)
-{
-    buf_append_str(&a->body, "{\"sessions\":");
-    resp_to_json(&a->body, reply, ID_KEYS);
-    buf_put_u8(&a->body, '}');
-}
-
-static void http_sessions(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("SESSION.LIST")};
-    http_command(h, argv, 1, view_sessions);
-}
+static const struct http_field SESSION_CREATE_FIELDS[] = {
+    {"ttl_ms", "TTL", .type = http_duration, .min = LIMIT_SESSION_TTL_MS_MIN, .max = LIMIT_TTL_MS,
+     .seconds = "ttl"},
+    {"name", "NAME", .type = http_text, .max = LIMIT_SESSION_NAME_BYTES},
+    {NULL, "IDEM", .type = http_idempotency_key},
+    {0}};
 
 /* "a waits x held by b, b waits y held by a": the text of a DEADLOCK, edge by edge. */
 void lock_error_fields(struct buf *body, enum error_word word, slice_t text)
@@ -405,18 +300,21 @@ void lock_error_fields(struct buf *body, enum error_word word, slice_t text)
 }
 
 static const struct route ROUTES[] = {
-    {"/lock/acquire", METHOD_POST, http_lock_acquire, NULL},
-    {"/lock/release", METHOD_POST, http_lock_release, NULL},
-    {"/lock/renew", METHOD_POST, http_lock_renew, NULL},
-    {"/lock/convert", METHOD_POST, http_lock_convert, NULL},
-    {"/lock/force", METHOD_POST, http_lock_force, NULL},
-    {"/lock", METHOD_GET, http_lock_info, "resource_id"},
-    {"/lock/", METHOD_GET, http_lock_info, NULL},
-    {"/locks", METHOD_GET, http_locks, NULL},
-    {"/locks/graph", METHOD_GET, http_locks_graph, NULL},
-    {"/session", METHOD_POST, http_session_create, NULL},
-    {"/session/", METHOD_PUT, http_session_keepalive, NULL},
-    {"/session/", METHOD_DELETE, http_session_end, NULL},
-    {"/sessions", METHOD_GET, http_sessions, NULL},
+    {"/lock/acquire", METHOD_POST, .command = "LOCK.ACQUIRE", .fields = ACQUIRE_FIELDS, .view = {.put = view_grant}},
+    {"/lock/release", METHOD_POST, .command = "LOCK.RELEASE", .fields = RELEASE_FIELDS,
+     .view = {.constant = "{\"released\":true}"}},
+    {"/lock/renew", METHOD_POST, .command = "LOCK.RENEW", .fields = RENEW_FIELDS,
+     .view = {.constant = "{\"renewed\":true}"}},
+    {"/lock/convert", METHOD_POST, .command = "LOCK.CONVERT", .fields = CONVERT_FIELDS, .view = {.put = view_grant}},
+    {"/lock/force", METHOD_POST, .command = "LOCK.FORCE", .fields = FORCE_FIELDS, .view = {.put = view_forced}},
+    {"/lock", METHOD_GET, .name = "resource_id", .command = "LOCK.INFO", .view = {.put = view_info}},
+    {"/lock/", METHOD_GET, .command = "LOCK.INFO", .view = {.put = view_info}},
+    {"/locks", METHOD_GET, .command = "LOCK.LIST", .fields = LOCKS_PARAMETERS, .view = {.put = view_locks}},
+    {"/locks/graph", METHOD_GET, .fn = http_locks_graph},
+    {"/session", METHOD_POST, .command = "SESSION.CREATE", .fields = SESSION_CREATE_FIELDS,
+     .view = {.member = "session", .status = 201}},
+    {"/session/", METHOD_PUT, .command = "SESSION.KEEPALIVE", .view = {.member = "ttl_ms"}},
+    {"/session/", METHOD_DELETE, .command = "SESSION.END", .view = {.constant = "{\"ended\":true}"}},
+    {"/sessions", METHOD_GET, .command = "SESSION.LIST", .view = {.member = "sessions", .id_keys = ID_KEYS}},
 };
 const struct route_table http_lock_routes = ROUTE_TABLE(ROUTES);

@@ -291,14 +291,10 @@ static void view_holder(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '}');
 }
 
-static void http_lock_observe(struct http_call *h)
-{
-    static const struct http_field PARAMETERS[] = {
-        {"changed", .option = "CHANGED"}, {"wait_ms", .option = "WAIT"}, {0}};
-    const slice_t argv[] = {SLICE_LIT("LOCK.OBSERVE"), h->rest};
-    http_get(h, argv, 2, PARAMETERS, view_holder);
-}
+static const struct http_field OBSERVE_PARAMETERS[] = {
+    {"changed", .option = "CHANGED"}, {"wait_ms", .option = "WAIT"}, {0}};
 
 /* Any path below /lock/ is the name of a resource. */
-static const struct route ROUTES[] = {{"/locks/observe", METHOD_GET, http_lock_observe, "resource_id"}};
+static const struct route ROUTES[] = {{"/locks/observe", METHOD_GET, .name = "resource_id", .command = "LOCK.OBSERVE",
+                                       .fields = OBSERVE_PARAMETERS, .view = {.put = view_holder}}};
 const struct route_table observe_routes = ROUTE_TABLE(ROUTES);

@@ -9,6 +9,11 @@
 
 enum { MAX_MESSAGES_DEFAULT = 10, RECEIPT_BYTES = 96 };
 
+static const char *const OFFSET_KEYS[] = {"start", "end", "next", "offset", NULL};
+static const struct http_view DESCRIPTION_VIEW = {.id_keys = OFFSET_KEYS};
+static const struct http_view MESSAGES_VIEW = {.put = view_messages};
+static const struct http_view PUBLISHED_MANY_VIEW = {.put = view_published_many};
+
 static bool take_header(void *a, slice_t key, slice_t value)
 {
     http_add_arg(a, "HEADER", key);
@@ -78,7 +83,7 @@ static bool many(struct json_in *in, struct http_args *a, size_t count)
         }
     }
     a->command = &queue_publish_many;
-    a->view = view_published_many;
+    a->view = &PUBLISHED_MANY_VIEW;
     a->idempotency_key = SLICE_NONE; /* One ID cannot name several messages. */
     http_add_arg(a, NULL, http_format_number(a, count));
     for (size_t i = 0; i < count; i++) {
@@ -101,32 +106,24 @@ static bool one_or_many(struct json_in *in, const struct http_field *f, struct h
            (count > 0 ? many(in, a, count) : http_read_fields(in, f->fields, a));
 }
 
-static void http_publish(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-        {.type = one_or_many, .fields = PUBLISH_FIELDS},
-        {.name = "messages"},
-        {0}};
-    http_post(h, "QUEUE.PUBLISH", fields, view_published);
-}
+static const struct http_field PUBLISH_BODY_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {.type = one_or_many, .fields = PUBLISH_FIELDS},
+    {.name = "messages"},
+    {0}};
 
-static void http_consume(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-        {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
-        {"consumer_id", "CONSUMER", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
-        {"max_messages", "COUNT", .type = http_count, .min = 1, .max = LIMIT_CLAIM_MESSAGES,
-         .default_number = MAX_MESSAGES_DEFAULT},
-        {"wait_ms", "BLOCK", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true,
-         .error_rank = 1},
-        {"visibility_ms", "VISIBILITY", .type = http_duration, .min = 10, .max = LIMIT_TTL_MS, .error_rank = 2},
-        {"max_poll_ms", "MAXPOLL", .type = http_duration, .min = 100, .max = LIMIT_TTL_MS, .error_rank = 1},
-        {"shared", "SHARED", .type = http_flag},
-        {0}};
-    http_post(h, "QUEUE.CONSUME", fields, view_consumed);
-}
+static const struct http_field CONSUME_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+    {"consumer_id", "CONSUMER", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+    {"max_messages", "COUNT", .type = http_count, .min = 1, .max = LIMIT_CLAIM_MESSAGES,
+     .default_number = MAX_MESSAGES_DEFAULT},
+    {"wait_ms", "BLOCK", .type = http_duration, .max = LIMIT_TTL_MS, .seconds = "timeout", .omit_zero = true,
+     .error_rank = 1},
+    {"visibility_ms", "VISIBILITY", .type = http_duration, .min = 10, .max = LIMIT_TTL_MS, .error_rank = 2},
+    {"max_poll_ms", "MAXPOLL", .type = http_duration, .min = 100, .max = LIMIT_TTL_MS, .error_rank = 1},
+    {"shared", "SHARED", .type = http_flag},
+    {0}};
 
 /* Which delivery: by its receipt, which message_id may be as well, or by its message, where topic and consumer group need not be said. */
 struct delivery_named { slice_t topic, group, receipt, id; };
@@ -208,18 +205,14 @@ static bool receipts(struct json_in *in, const struct http_field *f, struct http
 #define OF_A_MESSAGE {.name = "partition"}, {.name = "offset"}, {.name = "key"}, {.name = "payload"}, \
                      {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}
 
-static void http_ack(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = delivery},
-        {.name = "consumer_group"},
-        {.name = "receipt"},
-        {"receipts", .type = receipts, .max = LIMIT_HTTP_RECEIPTS},
-        {.name = "message_id"},
-        OF_A_MESSAGE,
-        {0}};
-    http_post(h, "QUEUE.ACK", fields, view_acked);
-}
+static const struct http_field ACK_FIELDS[] = {
+    {"topic", .type = delivery},
+    {.name = "consumer_group"},
+    {.name = "receipt"},
+    {"receipts", .type = receipts, .max = LIMIT_HTTP_RECEIPTS},
+    {.name = "message_id"},
+    OF_A_MESSAGE,
+    {0}};
 
 static bool check_nack(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
@@ -230,21 +223,17 @@ static bool check_nack(struct json_in *in, const struct http_field *f, struct ht
             http_invalid(in, "mode must be \"fail\", \"silent\" or \"fatal\""));
 }
 
-static void http_nack(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = delivery},
-        {.name = "consumer_group"},
-        {.name = "receipt"},
-        {.name = "message_id"},
-        {"delay_ms", "DELAY", .type = http_duration, .max = DELAY_MS_MAX, .error_rank = 1},
-        {"mode", .type = http_text, .max = 16},
-        {"reason", "REASON", .type = http_text, .max = LIMIT_VALUE_BYTES},
-        {.type = check_nack, .error_rank = 1},
-        OF_A_MESSAGE,
-        {0}};
-    http_post(h, "QUEUE.NACK", fields, view_nacked);
-}
+static const struct http_field NACK_FIELDS[] = {
+    {"topic", .type = delivery},
+    {.name = "consumer_group"},
+    {.name = "receipt"},
+    {.name = "message_id"},
+    {"delay_ms", "DELAY", .type = http_duration, .max = DELAY_MS_MAX, .error_rank = 1},
+    {"mode", .type = http_text, .max = 16},
+    {"reason", "REASON", .type = http_text, .max = LIMIT_VALUE_BYTES},
+    {.type = check_nack, .error_rank = 1},
+    OF_A_MESSAGE,
+    {0}};
 
 static bool extension(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
@@ -252,46 +241,32 @@ static bool extension(struct json_in *in, const struct http_field *f, struct htt
            (json_is_given(in, f->name) || http_invalid(in, "ms is missing: milliseconds from now"));
 }
 
-static void http_extend(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = delivery},
-        {.name = "consumer_group"},
-        {.name = "receipt"},
-        {.name = "message_id"},
-        {"ms", .type = extension, .max = LIMIT_TTL_MS},
-        OF_A_MESSAGE,
-        {0}};
-    http_post(h, "QUEUE.EXTEND", fields, view_extended);
-}
+static const struct http_field EXTEND_FIELDS[] = {
+    {"topic", .type = delivery},
+    {.name = "consumer_group"},
+    {.name = "receipt"},
+    {.name = "message_id"},
+    {"ms", .type = extension, .max = LIMIT_TTL_MS},
+    OF_A_MESSAGE,
+    {0}};
 
-static void http_topic_create(struct http_call *h)
-{
-    static const struct http_field fields[] = {
-        {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true, .error_rank = -1},
-        {"partitions", "PARTITIONS", .type = http_count, .max = LIMIT_PARTITIONS},
-        {"max_deliver", "MAXDELIVER", .type = http_count, .max = 1000000},
-        {"visibility_ms", "VISIBILITY", .type = http_count, .max = LIMIT_TTL_MS},
-        {"retention_bytes", "RETENTION", .type = http_count, .max = INT64_MAX},
-        {"max_age_ms", "MAXAGE", .type = http_count, .max = INT64_MAX},
-        {"backoff_ms", "BACKOFF", .type = http_count, .max = LIMIT_TTL_MS},
-        {"backoff_max_ms", "BACKOFFMAX", .type = http_count, .max = LIMIT_TTL_MS},
-        {"replicas", "REPLICAS", .type = http_count, .max = 15},
-        {"ordered", "ORDERED", .type = http_text, .max = 8, .error_rank = -1},
-        {0}};
-    http_post(h, "QUEUE.CREATE", fields, view_topic_created);
-}
-
-static void http_topics(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("QUEUE.LIST")};
-    http_command(h, argv, 1, view_topics);
-}
+static const struct http_field TOPIC_CREATE_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true, .error_rank = -1},
+    {"partitions", "PARTITIONS", .type = http_count, .max = LIMIT_PARTITIONS},
+    {"max_deliver", "MAXDELIVER", .type = http_count, .max = 1000000},
+    {"visibility_ms", "VISIBILITY", .type = http_count, .max = LIMIT_TTL_MS},
+    {"retention_bytes", "RETENTION", .type = http_count, .max = INT64_MAX},
+    {"max_age_ms", "MAXAGE", .type = http_count, .max = INT64_MAX},
+    {"backoff_ms", "BACKOFF", .type = http_count, .max = LIMIT_TTL_MS},
+    {"backoff_max_ms", "BACKOFFMAX", .type = http_count, .max = LIMIT_TTL_MS},
+    {"replicas", "REPLICAS", .type = http_count, .max = 15},
+    {"ordered", "ORDERED", .type = http_text, .max = 8, .error_rank = -1},
+    {0}};
 
 static void http_topic_info(struct http_call *h)
 {
     const slice_t argv[] = {SLICE_LIT("QUEUE.INFO"), h->rest};
-    http_command(h, argv, 2, view_topic);
+    http_command(h, argv, 2, &DESCRIPTION_VIEW);
 }
 
 static void http_dlq(struct http_call *h)
@@ -303,7 +278,7 @@ static void http_dlq(struct http_call *h)
         return;
     }
     const slice_t argv[] = {SLICE_LIT("QUEUE.DLQ"), h->rest, SLICE_LIT("GROUP"), group};
-    http_get(h, argv, 4, parameters, view_dead);
+    http_get(h, argv, 4, parameters, &MESSAGES_VIEW);
 }
 
 static void http_peek(struct http_call *h)
@@ -312,7 +287,7 @@ static void http_peek(struct http_call *h)
     http_query(h->req, "partition", &argv[2]);
     http_query(h->req, "offset", &argv[3]);
     http_query(h->req, "count", &argv[5]);
-    http_command(h, argv, 6, view_consumed);
+    http_command(h, argv, 6, &MESSAGES_VIEW);
 }
 
 /* /topic/{topic}, or /topic/{topic}/dlq?group=g. A topic whose own name ends so is sent as ...%2Fdlq, or named by a parameter. */
@@ -326,12 +301,6 @@ static void http_topic(struct http_call *h)
     dead ? http_dlq(h) : http_topic_info(h);
 }
 
-static void http_topic_delete(struct http_call *h)
-{
-    const slice_t argv[] = {SLICE_LIT("QUEUE.DELETE"), h->rest};
-    http_command(h, argv, 2, view_topic_deleted);
-}
-
 static void http_group(struct http_call *h)
 {
     slice_t topic;
@@ -340,24 +309,26 @@ static void http_group(struct http_call *h)
         return;
     }
     const slice_t argv[] = {SLICE_LIT("QUEUE.GROUPS"), topic, SLICE_LIT("GROUP"), h->rest};
-    http_command_as(h, &queue_group_info, argv, 4, view_group);
+    http_command_as(h, &queue_group_info, argv, 4, &DESCRIPTION_VIEW);
 }
 
 static const struct route ROUTES[] = {
-    {"/publish", METHOD_POST, http_publish, NULL},
-    {"/consume", METHOD_POST, http_consume, NULL},
-    {"/ack", METHOD_POST, http_ack, NULL},
-    {"/nack", METHOD_POST, http_nack, NULL},
-    {"/extend", METHOD_POST, http_extend, NULL},
-    {"/topics", METHOD_GET, http_topics, NULL},
-    {"/topic", METHOD_POST, http_topic_create, NULL},
-    {"/topic", METHOD_GET, http_topic_info, "topic"},
-    {"/topic", METHOD_DELETE, http_topic_delete, "topic"},
-    {"/topic/", METHOD_GET, http_topic, NULL},
-    {"/topic/", METHOD_DELETE, http_topic_delete, NULL},
-    {"/dlq", METHOD_GET, http_dlq, "topic"},
-    {"/peek", METHOD_GET, http_peek, "topic"},
-    {"/group", METHOD_GET, http_group, "group"},
-    {"/group/", METHOD_GET, http_group, NULL},
+    {"/publish", METHOD_POST, .command = "QUEUE.PUBLISH", .fields = PUBLISH_BODY_FIELDS,
+     .view = {.put = view_published}},
+    {"/consume", METHOD_POST, .command = "QUEUE.CONSUME", .fields = CONSUME_FIELDS, .view = {.put = view_messages}},
+    {"/ack", METHOD_POST, .command = "QUEUE.ACK", .fields = ACK_FIELDS, .view = {.member = "acked"}},
+    {"/nack", METHOD_POST, .command = "QUEUE.NACK", .fields = NACK_FIELDS, .view = {.member = "nacked"}},
+    {"/extend", METHOD_POST, .command = "QUEUE.EXTEND", .fields = EXTEND_FIELDS, .view = {.member = "extended"}},
+    {"/topics", METHOD_GET, .command = "QUEUE.LIST", .view = {.member = "topics", .id_keys = OFFSET_KEYS}},
+    {"/topic", METHOD_POST, .command = "QUEUE.CREATE", .fields = TOPIC_CREATE_FIELDS,
+     .view = {.constant = "{\"created\":true}", .status = 201}},
+    {"/topic", METHOD_GET, .name = "topic", .fn = http_topic_info},
+    {"/topic", METHOD_DELETE, .name = "topic", .command = "QUEUE.DELETE", .view = {.constant = "{\"deleted\":true}"}},
+    {"/topic/", METHOD_GET, .fn = http_topic},
+    {"/topic/", METHOD_DELETE, .command = "QUEUE.DELETE", .view = {.constant = "{\"deleted\":true}"}},
+    {"/dlq", METHOD_GET, .name = "topic", .fn = http_dlq},
+    {"/peek", METHOD_GET, .name = "topic", .fn = http_peek},
+    {"/group", METHOD_GET, .name = "group", .fn = http_group},
+    {"/group/", METHOD_GET, .fn = http_group},
 };
 const struct route_table http_queue_routes = ROUTE_TABLE(ROUTES);

@@ -7,16 +7,6 @@
 
 #include <stdio.h>
 
-static const char *const OFFSET_KEYS[] = {"start", "end", "next", "offset", NULL};
-
-static void put_whole(struct http_answer *a, const char *name, slice_t reply)
-{
-    buf_put_u8(&a->body, '{');
-    json_key(&a->body, name);
-    resp_to_json(&a->body, reply, OFFSET_KEYS);
-    buf_put_u8(&a->body, '}');
-}
-
 /* Elements of an array, one after the other. False: no more. */
 struct each { struct reader r; uint32_t left; };
 
@@ -68,19 +58,15 @@ static void put_place(struct buf *b, slice_t id)
     buf_put_u8(b, '"');
 }
 
-static void put_published(struct buf *b, slice_t reply)
+void view_published(struct http_answer *a, slice_t reply)
 {
+    struct buf *b = &a->body;
     slice_t id = text_of(reply);
     buf_put_u8(b, '{');
     json_key(b, "message_id");
     json_put_string(b, id);
     put_place(b, id);
     buf_put_u8(b, '}');
-}
-
-void view_published(struct http_answer *a, slice_t reply)
-{
-    put_published(&a->body, reply);
 }
 
 /* "-WORD text" as the object that errors are everywhere. */
@@ -114,7 +100,7 @@ void view_published_many(struct http_answer *a, slice_t reply)
             enum error_word word = put_error(&a->body, one);
             first = count == 1 ? word : first;
         } else {
-            put_published(&a->body, one);
+            view_published(a, one);
             taken++;
         }
     }
@@ -165,7 +151,7 @@ static void put_message_head(struct buf *b, slice_t message)
     put_rest(b, message, "deliveries");
 }
 
-static void put_messages(struct http_answer *a, slice_t reply)
+void view_messages(struct http_answer *a, slice_t reply)
 {
     struct each e = each_of(reply);
     slice_t one;
@@ -182,67 +168,4 @@ static void put_messages(struct http_answer *a, slice_t reply)
         buf_put_u8(&a->body, '}');
     }
     buf_append_str(&a->body, "]}");
-}
-
-void view_consumed(struct http_answer *a, slice_t reply)
-{
-    put_messages(a, reply);
-}
-
-void view_dead(struct http_answer *a, slice_t reply)
-{
-    put_messages(a, reply);
-}
-
-static void put_number(struct http_answer *a, const char *name, slice_t reply)
-{
-    put_whole(a, name, reply);
-}
-
-void view_acked(struct http_answer *a, slice_t reply)
-{
-    put_number(a, "acked", reply);
-}
-
-void view_nacked(struct http_answer *a, slice_t reply)
-{
-    put_number(a, "nacked", reply);
-}
-
-void view_extended(struct http_answer *a, slice_t reply)
-{
-    put_number(a, "extended", reply);
-}
-
-void view_redriven(struct http_answer *a, slice_t reply)
-{
-    put_number(a, "redriven", reply);
-}
-
-void view_topics(struct http_answer *a, slice_t reply)
-{
-    put_whole(a, "topics", reply);
-}
-
-void view_topic(struct http_answer *a, slice_t reply)
-{
-    resp_to_json(&a->body, reply, OFFSET_KEYS);
-}
-
-void view_group(struct http_answer *a, slice_t reply)
-{
-    resp_to_json(&a->body, reply, OFFSET_KEYS);
-}
-
-void view_topic_created(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    a->status = 201;
-    buf_append_str(&a->body, "{\"created\":true}");
-}
-
-void view_topic_deleted(struct http_answer *a, slice_t reply)
-{
-    (void)reply;
-    buf_append_str(&a->body, "{\"deleted\":true}");
 }
