@@ -21,7 +21,6 @@ void queue_op_memory(struct queue_sm *sm, struct reader *r)
 {
     uint8_t level = reader_u8(r);
     if (!reader_done(r) || level > QUEUE_MEMORY_FULL) {
-        sm->stats.refused_malformed++;
         return;
     }
     for (struct list *it = sm->partitions.next; level < sm->memory_level && it != &sm->partitions; it = it->next) {

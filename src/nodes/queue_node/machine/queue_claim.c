@@ -358,7 +358,6 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
 {
     struct queue_claim c;
     if (!queue_get_claim(r, sm->cluster_version, &c)) {
-        sm->stats.refused_malformed++;
         return;
     }
     struct topic *t = topic_live(sm, c.topic);
@@ -485,11 +484,7 @@ static uint64_t take_scan(struct queue_sm *sm, struct claiming *cl, const struct
 void queue_op_take(struct queue_sm *sm, struct reader *r)
 {
     struct queue_take o;
-    if (!queue_get_take(r, sm->cluster_version, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_take(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }
@@ -538,11 +533,7 @@ void queue_op_take(struct queue_sm *sm, struct reader *r)
 void queue_op_again(struct queue_sm *sm, struct reader *r)
 {
     struct queue_again o;
-    if (!queue_get_again(r, sm->cluster_version, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_again(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }

@@ -14,7 +14,7 @@ void queue_put_control(struct buf *out, const struct queue_control *o)
     buf_put_bytes(out, o->messages);
 }
 
-bool queue_get_control(struct reader *r, struct queue_control *o)
+static bool queue_get_control(struct reader *r, struct queue_control *o)
 {
     o->topic = reader_u64(r);
     o->action = reader_u8(r);
@@ -117,7 +117,6 @@ void queue_op_control(struct queue_sm *sm, struct reader *r)
 {
     struct queue_control o;
     if (!queue_get_control(r, &o)) {
-        sm->stats.refused_malformed++;
         return;
     }
     const struct topic *t = topic_live(sm, o.topic);

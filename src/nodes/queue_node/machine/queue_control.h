@@ -26,9 +26,6 @@ struct queue_control {
 
 void queue_put_control(struct buf *out, const struct queue_control *o);
 
-/* Returns false if the operation is malformed. */
-bool queue_get_control(struct reader *r, struct queue_control *o);
-
 void queue_op_control(struct queue_sm *sm, struct reader *r);
 
 #endif

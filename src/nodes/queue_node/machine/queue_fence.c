@@ -148,7 +148,6 @@ void queue_op_raise_fence(struct queue_sm *sm, struct reader *r)
     struct queue_reset_fence o;
     uint8_t step = reader_u8(r);
     if (!queue_get_reset_fence(r, &o) || step > FENCE_CONFIRM) {
-        sm->stats.refused_malformed++;
         return;
     }
     if (topic_live(sm, o.topic) == NULL) {
@@ -177,7 +176,6 @@ void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
 {
     struct queue_reset_fence o;
     if (!queue_get_reset_fence(r, &o)) {
-        sm->stats.refused_malformed++;
         return;
     }
     if (topic_live(sm, o.topic) == NULL) {

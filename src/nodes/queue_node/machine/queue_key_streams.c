@@ -361,7 +361,6 @@ void queue_op_manage_stream(struct queue_sm *sm, struct reader *r)
     struct topic_config config;
     bool deletes = r->ok && reader_left(r) == 0;
     if (!sm->key_streams || (!deletes && !(topic_get_config(r, &config) && reader_done(r)))) {
-        sm->stats.refused_malformed++;
         return;
     }
     bool found = t != NULL && t->config.stream;

@@ -488,7 +488,6 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
         r->ok = queue_parse_item(sm, r, &it);
     }
     if (!reader_done(r)) {
-        sm->stats.refused_malformed++;
         return;
     }
     struct buf *out = queue_reply(sm, QUEUE_DONE);

@@ -135,7 +135,6 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
         ok = queue_get_settle_item(&items, &it);
     }
     if (!ok || !reader_done(&items)) {
-        sm->stats.refused_malformed++;
         return;
     }
     const struct topic *t = topic_live(sm, s.topic);
@@ -170,7 +169,6 @@ void queue_op_release(struct queue_sm *sm, struct reader *r)
 {
     struct queue_release o;
     if (!queue_get_release(r, &o)) {
-        sm->stats.refused_malformed++;
         return;
     }
     struct topic *t = topic_live(sm, o.topic);
@@ -201,7 +199,6 @@ void queue_op_redrive(struct queue_sm *sm, struct reader *r)
 {
     struct queue_redrive o;
     if (!queue_get_redrive(r, &o)) {
-        sm->stats.refused_malformed++;
         return;
     }
     struct topic *t = topic_live(sm, o.topic);

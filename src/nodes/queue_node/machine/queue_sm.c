@@ -201,7 +201,6 @@ static void op_tick(struct queue_sm *sm, struct reader *r)
 {
     uint64_t horizon_ms = horizon_read(r, sm->cluster_version >= FEATURE_BOUNDED_PAUSES, sm->time_ms);
     if (!reader_done(r)) {
-        sm->stats.refused_malformed++;
         return;
     }
     if (sm->cluster_version > CLUSTER_VERSION_FIRST) {
@@ -211,7 +210,7 @@ static void op_tick(struct queue_sm *sm, struct reader *r)
     queue_reply(sm, QUEUE_DONE);
 }
 
-/* Each decodes all of its operation before it changes anything, counts a malformed one, and else leaves exactly one result. */
+/* Each decodes all of its operation before it changes anything, and leaves exactly one result, or none if it is malformed. */
 void queue_dispatch(struct queue_sm *sm, struct reader *r)
 {
     static void (*const ops[QUEUE_OP_MAX])(struct queue_sm *, struct reader *) = {
@@ -232,6 +231,8 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
     ops[sm->head.kind](sm, r);
     if (sm->out->n_results > results) {
         reply_end(sm, results);
+    } else {
+        sm->stats.refused_malformed++;
     }
 }
 

@@ -133,11 +133,7 @@ static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t n
 void queue_op_group(struct queue_sm *sm, struct reader *r)
 {
     struct queue_group o;
-    if (!queue_get_group(r, sm->cluster_version, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_group(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }
@@ -198,11 +194,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
 void queue_op_seek(struct queue_sm *sm, struct reader *r)
 {
     struct queue_seek o;
-    if (!queue_get_seek(r, sm->cluster_version, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_seek(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }
@@ -242,11 +234,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
 void queue_op_trim(struct queue_sm *sm, struct reader *r)
 {
     struct queue_trim o;
-    if (!queue_get_trim(r, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_trim(r, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p != NULL) {
         queue_reply_u64(sm, QUEUE_DONE, part_raise(sm, p, o.start));
     }
@@ -255,11 +243,7 @@ void queue_op_trim(struct queue_sm *sm, struct reader *r)
 void queue_op_purge(struct queue_sm *sm, struct reader *r)
 {
     struct queue_trim o;
-    if (!queue_get_trim(r, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_trim(r, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }
@@ -319,11 +303,7 @@ bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool 
 void queue_op_erase(struct queue_sm *sm, struct reader *r)
 {
     struct queue_erase o;
-    if (!queue_get_erase(r, sm->cluster_version, &o)) {
-        sm->stats.refused_malformed++;
-        return;
-    }
-    struct partition *p = part_or_refuse(sm, o.topic, o.partition);
+    struct partition *p = queue_get_erase(r, sm->cluster_version, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p == NULL) {
         return;
     }
@@ -342,7 +322,6 @@ void queue_op_set_id(struct queue_sm *sm, struct reader *r)
 {
     struct queue_set_id o;
     if (!queue_get_set_id(r, &o) || (o.may_lower && sm->cluster_version < FEATURE_ENGINE)) {
-        sm->stats.refused_malformed++;
         return;
     }
     struct partition *p = part_or_refuse(sm, o.topic, o.partition);

@@ -210,7 +210,6 @@ void queue_op_open(struct queue_sm *sm, struct reader *r)
 {
     struct queue_open o;
     if (!queue_get_open(r, &o) || o.name.len > LIMIT_KEY_BYTES) { /* Only the stream of a key has a longer name. */
-        sm->stats.refused_malformed++;
         return;
     }
     drops_forget(sm);
@@ -237,7 +236,6 @@ void queue_op_drop(struct queue_sm *sm, struct reader *r)
 {
     bool several = sm->cluster_version >= FEATURE_STREAM_KEYS && reader_left(r) % sizeof(uint64_t) == 0 && reader_left(r) > 0;
     if (!several && reader_left(r) != sizeof(uint64_t)) {
-        sm->stats.refused_malformed++;
         return;
     }
     while (reader_left(r) > 0) {
