@@ -22,7 +22,7 @@ static struct model_handover *find_handover(struct group_history *h, struct requ
 static void pop_executed(struct sim *s, const struct executed_unit *x, struct reader *op)
 {
     struct group_history *h = &s->keys->groups[x->group];
-    struct request_id id = pop_id_read(op);
+    struct request_id id = request_id_read(op);
     struct model_handover *existing = find_handover(h, id);
     struct pop_result result;
     if (!pop_result_decode(x->body, &result) || result.outcome == POP_AGAIN) {
@@ -141,7 +141,7 @@ void blocking_pops_executed(struct sim *s, const struct executed_unit *x, slice_
         return;
     }
     while (r.ok && reader_left(&r) > 0) {
-        struct model_handover *handover = find_handover(h, pop_id_read(&r));
+        struct model_handover *handover = find_handover(h, request_id_read(&r));
         uint64_t index = reader_u64(&r);
         if (handover != NULL && handover->index == index &&
             (action != HANDOVER_EXPIRE || handover->due_ms <= x->log_ms)) {

@@ -75,7 +75,7 @@ static bool is_own_report(const struct node_peer *from, slice_t op)
     uint8_t action = reader_u8(&r);
     bool allowed = action == HANDOVER_CONFIRM || action == HANDOVER_RETURN;
     for (; allowed && r.ok && reader_left(&r) > 0; reader_u64(&r)) {
-        allowed = origin_is(pop_id_read(&r).origin, from->origin);
+        allowed = origin_is(request_id_read(&r).origin, from->origin);
     }
     return allowed && r.ok;
 }

@@ -18,8 +18,7 @@ static uint32_t put_rows(const struct access_table *t, bool lines, struct buf *o
 void access_op_encode(struct request_id req, uint64_t version, const struct access_table *puts,
                       const struct access_table *drops, struct buf *out)
 {
-    buf_put_u64(out, req.origin);
-    buf_put_u64(out, req.seq);
+    request_id_put(out, req);
     buf_put_u64(out, version);
     size_t at = out->len;
     buf_put_u32(out, 0);
@@ -75,8 +74,7 @@ static void encode(const struct access_machine *m, struct buf *out)
     access_table_encode(&m->table, out);
     buf_put_u64(out, m->n_recent);
     for (uint64_t i = 0; i < ACCESS_DEDUP_SIZE && i < m->n_recent; i++) {
-        buf_put_u64(out, m->recent[i].origin);
-        buf_put_u64(out, m->recent[i].seq);
+        request_id_put(out, m->recent[i]);
     }
 }
 
@@ -153,8 +151,7 @@ bool access_machine_restore_end(struct access_machine *m)
     if (m->restored.len > 0 && ok) {
         m->n_recent = reader_u64(&r);
         for (uint64_t i = 0; i < ACCESS_DEDUP_SIZE && i < m->n_recent; i++) {
-            m->recent[i].origin = reader_u64(&r);
-            m->recent[i].seq = reader_u64(&r);
+            m->recent[i] = request_id_read(&r);
         }
         ok = reader_done(&r);
         update_digest(m);

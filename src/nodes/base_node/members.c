@@ -323,7 +323,7 @@ void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t
         apply_setting(n, g, index, what, &r);
         return;
     }
-    struct request_id req = {.origin = reader_u64(&r), .seq = reader_u64(&r)};
+    struct request_id req = request_id_read(&r);
     struct node_member m;
     struct buf reply = {0};
     if (g->id != 0 || !member_decode(&r, &m) || index <= n->members_version) {
@@ -470,7 +470,6 @@ void members_payload(struct node *n, struct request *r, uint8_t what, const stru
     struct request_id id = request_id_of(n, r);
     buf_put_u8(&r->payload, SERVICE_META);
     buf_put_u8(&r->payload, what);
-    buf_put_u64(&r->payload, id.origin);
-    buf_put_u64(&r->payload, id.seq);
+    request_id_put(&r->payload, id);
     member_encode(m, &r->payload);
 }

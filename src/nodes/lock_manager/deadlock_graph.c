@@ -195,8 +195,7 @@ static void add_holder_edges(struct deadlock_graph *g, struct resource_report *t
 static void add_waiter(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
 {
     struct wait_node node = {.group = t->group};
-    node.req.origin = reader_u64(r);
-    node.req.seq = reader_u64(r);
+    node.req = request_id_read(r);
     uint64_t key = reader_u64(r);
     uint8_t flags = reader_u8(r);
     r->ok = r->ok && node.req.origin != 0;

@@ -267,8 +267,7 @@ static void save_origin(const struct snap_item *x, struct buf *out)
 static void save_record(const struct snap_item *x, struct buf *out)
 {
     const struct record *r = CONTAINER_OF(x, struct record, in_age);
-    buf_put_u64(out, r->req.origin);
-    buf_put_u64(out, r->req.seq);
+    request_id_put(out, r->req);
     buf_put_u64(out, r->time_ms);
     buf_put_u8(out, r->code);
     buf_put_bytes(out, slice_of(r->reply, r->len));
@@ -317,8 +316,7 @@ static bool restore_origin(struct dedup *d, struct reader *r, uint64_t now_ms)
 
 static bool restore_record(struct dedup *d, struct reader *r, uint64_t now_ms)
 {
-    struct request_id req = {.origin = reader_u64(r), .seq = 0};
-    req.seq = reader_u64(r);
+    struct request_id req = request_id_read(r);
     uint64_t time = reader_u64(r);
     uint8_t code = reader_u8(r);
     slice_t reply = reader_bytes(r);

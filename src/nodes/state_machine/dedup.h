@@ -27,6 +27,19 @@ static inline uint64_t request_id_hash(struct request_id req)
     return hash_u64(req.origin ^ hash_u64(req.seq));
 }
 
+/* These encode and decode an ID as entries and snapshots store it. */
+static inline void request_id_put(struct buf *out, struct request_id req)
+{
+    buf_put_u64(out, req.origin);
+    buf_put_u64(out, req.seq);
+}
+
+static inline struct request_id request_id_read(struct reader *r)
+{
+    uint64_t origin = reader_u64(r);
+    return (struct request_id){origin, reader_u64(r)};
+}
+
 struct origin {
     struct map_node by_id;
     struct list records;     /* struct record, in the order of applying */

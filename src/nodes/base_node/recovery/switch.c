@@ -32,8 +32,7 @@ void switch_put_operation(struct request_id req, struct switch_state wanted, str
 {
     buf_put_u8(out, SERVICE_META);
     buf_put_u8(out, META_SWITCH);
-    buf_put_u64(out, req.origin);
-    buf_put_u64(out, req.seq);
+    request_id_put(out, req);
     switch_state_put(wanted, out);
 }
 
@@ -118,8 +117,7 @@ bool switch_apply(struct node *n, struct node_group *g, const struct applied_op 
     if (reader_u8(&r) != META_SWITCH || g->cluster_version < FEATURE_SWITCH || e->requester != 0) {
         return false;
     }
-    struct request_id req = {.origin = reader_u64(&r)};
-    req.seq = reader_u64(&r);
+    struct request_id req = request_id_read(&r);
     struct switch_state before = g->switch_state, wanted;
     if (!switch_state_get(&r, &wanted) || !reader_done(&r)) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);

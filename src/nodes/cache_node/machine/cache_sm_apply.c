@@ -167,8 +167,7 @@ static bool get_entry(slice_t bytes, struct entry *e)
     struct reader *r = &e->body;
     e->kind = reader_u8(r);
     if (!cache_entry_is_bare(e->kind)) {
-        e->req.origin = reader_u64(r);
-        e->req.seq = reader_u64(r);
+        e->req = request_id_read(r);
         e->low = reader_u64(r);
     }
     return r->ok && e->kind > 0 && e->kind < CACHE_ENTRY_MAX;

@@ -15,8 +15,7 @@ void cache_put_head(struct buf *out, enum cache_entry_kind kind, struct request_
     if (cache_entry_is_bare(kind)) {
         return;
     }
-    buf_put_u64(out, req.origin);
-    buf_put_u64(out, req.seq);
+    request_id_put(out, req);
     buf_put_u64(out, low);
 }
 

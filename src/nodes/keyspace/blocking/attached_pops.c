@@ -75,7 +75,7 @@ static bool read_id(slice_t op, struct request_id *id)
 {
     struct reader r = reader_of(op);
     bool is_pop = reader_u8(&r) == HANDOVER_POP;
-    *id = pop_id_read(&r);
+    *id = request_id_read(&r);
     return is_pop && r.ok;
 }
 

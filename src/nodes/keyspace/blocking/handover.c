@@ -44,23 +44,10 @@ bool pop_result_decode(slice_t bytes, struct pop_result *result)
     return r.ok && result->outcome <= POP_WITHDRAWN && (!has_reply || (result->replies > 0 && reader_done(&r)));
 }
 
-void pop_id_put(struct buf *out, struct request_id id)
-{
-    buf_put_u64(out, id.origin);
-    buf_put_u64(out, id.seq);
-}
-
-struct request_id pop_id_read(struct reader *r)
-{
-    struct request_id id = {.origin = reader_u64(r)};
-    id.seq = reader_u64(r);
-    return id;
-}
-
 void handover_put_pop(struct buf *op, struct request_id id, uint64_t term, uint8_t flags, slice_t command)
 {
     buf_put_u8(op, HANDOVER_POP);
-    pop_id_put(op, id);
+    request_id_put(op, id);
     buf_put_u64(op, term);
     buf_put_u8(op, flags);
     buf_append_slice(op, command);
@@ -71,7 +58,7 @@ void handover_put_report(struct buf *op, enum handover_action action, struct req
     if (op->len == 0) {
         buf_put_u8(op, (uint8_t)action);
     }
-    pop_id_put(op, id);
+    request_id_put(op, id);
     buf_put_u64(op, index);
 }
 
@@ -204,7 +191,7 @@ static void serve_successors(struct pop_context *p, struct request_id id, const 
 static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
 {
     struct handover_table *table = &engine_machine(x->g)->handovers;
-    struct request_id id = pop_id_read(r);
+    struct request_id id = request_id_read(r);
     uint64_t term = reader_u64(r);
     uint8_t flags = reader_u8(r);
     struct buf reply = {0};
@@ -362,7 +349,7 @@ static bool execute_report(struct execution *x, enum handover_action action, str
         return false;
     }
     while (reader_left(r) > 0) {
-        struct handover *h = handover_table_find(table, pop_id_read(r));
+        struct handover *h = handover_table_find(table, request_id_read(r));
         uint64_t index = reader_u64(r);
         if (h != NULL && h->index == index &&
             (action == HANDOVER_EXPIRE ? h->due_ms <= x->entry->time_ms : may_act_for(x, h->id))) {

@@ -46,9 +46,6 @@ void pop_result_put(struct buf *out, const struct pop_result *result);
 /* Returns false if the bytes are malformed. The result points into them. */
 bool pop_result_decode(slice_t bytes, struct pop_result *result);
 
-void pop_id_put(struct buf *out, struct request_id id);
-struct request_id pop_id_read(struct reader *r);
-
 /* Appends the operation that runs the command step `command` for a waiter. If `term` is not 0, the operation has no
  * effect in an entry of another term. */
 void handover_put_pop(struct buf *op, struct request_id id, uint64_t term, uint8_t flags, slice_t command);

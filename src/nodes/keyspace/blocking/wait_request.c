@@ -10,14 +10,14 @@ static void put_header(struct buf *payload, struct request_id id)
 {
     buf_put_u8(payload, SERVICE_ENGINE);
     buf_put_u64(payload, 0);
-    pop_id_put(payload, id);
+    request_id_put(payload, id);
 }
 
 static struct reader read_header(slice_t payload, struct request_id *id)
 {
     struct reader r = reader_of(is_wait_or_end_request(payload) ? payload : SLICE_NONE);
     reader_take(&r, HEADER_BYTES);
-    *id = pop_id_read(&r);
+    *id = request_id_read(&r);
     return r;
 }
 

@@ -9,8 +9,7 @@
 
 void batch_put_head(struct buf *out, const struct batch *b)
 {
-    buf_put_u64(out, b->req.origin);
-    buf_put_u64(out, b->req.seq);
+    request_id_put(out, b->req);
     buf_put_u64(out, b->low);
     buf_put_u64(out, b->wall_ms);
     buf_put_u8(out, b->flags);
@@ -55,8 +54,7 @@ static bool keys_are_valid(const struct unit *u, const struct version_limits *li
 bool batch_decode_head(slice_t op, struct batch *b)
 {
     struct reader r = reader_of(op);
-    b->req.origin = reader_u64(&r);
-    b->req.seq = reader_u64(&r);
+    b->req = request_id_read(&r);
     b->low = reader_u64(&r);
     b->wall_ms = reader_u64(&r);
     b->flags = reader_u8(&r);

@@ -8,8 +8,7 @@ void expired_moves_add(struct expired_moves *moves, struct request_id id)
     if (moves->ids.len == BYTES_MAX) {
         buf_consume(&moves->ids, ID_BYTES);
     }
-    buf_put_u64(&moves->ids, id.origin);
-    buf_put_u64(&moves->ids, id.seq);
+    request_id_put(&moves->ids, id);
 }
 
 bool expired_moves_contain(const struct expired_moves *moves, struct request_id id)

@@ -21,8 +21,7 @@ static size_t handover_bytes(const struct handover *h)
 static void save_handover(const struct snap_item *item, struct buf *out)
 {
     const struct handover *h = CONTAINER_OF(item, struct handover, item);
-    buf_put_u64(out, h->id.origin);
-    buf_put_u64(out, h->id.seq);
+    request_id_put(out, h->id);
     buf_put_u64(out, h->index);
     buf_put_u64(out, h->due_ms);
     buf_put_u8(out, h->flags);
@@ -122,8 +121,7 @@ bool handover_table_restore(struct handover_table *t, slice_t body)
 {
     struct reader r = reader_of(body);
     struct handover h = {0};
-    h.id.origin = reader_u64(&r);
-    h.id.seq = reader_u64(&r);
+    h.id = request_id_read(&r);
     h.index = reader_u64(&r);
     h.due_ms = reader_u64(&r);
     h.flags = reader_u8(&r);

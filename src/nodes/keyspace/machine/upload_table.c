@@ -33,8 +33,7 @@ static void save_upload(const struct snap_item *item, struct buf *out)
 {
     const struct upload *u = upload_of(&item->link);
     buf_put_u64(out, u->owner);
-    buf_put_u64(out, u->id.origin);
-    buf_put_u64(out, u->id.seq);
+    request_id_put(out, u->id);
     buf_put_u64(out, u->due_ms);
     buf_put_bytes(out, buf_slice(&u->bytes));
 }
@@ -130,8 +129,7 @@ bool upload_table_restore(struct upload_table *t, slice_t body)
 {
     struct reader r = reader_of(body);
     uint64_t owner = reader_u64(&r);
-    struct request_id id = {.origin = reader_u64(&r)};
-    id.seq = reader_u64(&r);
+    struct request_id id = request_id_read(&r);
     uint64_t due_ms = reader_u64(&r);
     slice_t bytes = reader_bytes(&r);
     struct upload *u = reader_done(&r) ? begin_upload(t, owner, id) : NULL;

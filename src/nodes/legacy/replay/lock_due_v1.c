@@ -14,8 +14,7 @@ static void put_item(struct buf *out, const struct due *d)
         buf_put_u32(out, h->renewals);
     } else if (d->mark.kind == DUE_WAITER) {
         const struct waiter *w = CONTAINER_OF(d, struct waiter, due);
-        buf_put_u64(out, w->req.origin);
-        buf_put_u64(out, w->req.seq);
+        request_id_put(out, w->req);
     } else {
         const struct session *s = CONTAINER_OF(d, struct session, due);
         buf_put_u64(out, s->id);
@@ -65,8 +64,7 @@ static void due_holder(struct lock_sm *sm, struct reader *r)
 
 static void due_waiter(struct lock_sm *sm, struct reader *r)
 {
-    struct request_id req = {.origin = reader_u64(r), .seq = 0};
-    req.seq = reader_u64(r);
+    struct request_id req = request_id_read(r);
     struct waiter *w = r->ok ? waiter_find(sm, req) : NULL;
     if (w != NULL && w->until_ms <= sm->time_ms) {
         expire_wait(sm, w);

@@ -37,8 +37,7 @@ bool legacy_skip_script(struct node *n, struct node_group *g, const struct appli
     }
     struct reader r = reader_of(e->op);
     reader_u8(&r);
-    struct request_id req = {.origin = reader_u64(&r)};
-    req.seq = reader_u64(&r);
+    struct request_id req = request_id_read(&r);
     if (cache_sm_knows(cache_machine(g), req)) {
         return false; /* Applying a duplicate only resends its reply. */
     }

@@ -29,8 +29,7 @@ bool transaction_decode(slice_t op, struct transaction_entry *e)
 
 void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS])
 {
-    buf_put_u64(out, req.origin);
-    buf_put_u64(out, req.seq);
+    request_id_put(out, req);
     buf_put_u64(out, low);
     for (uint8_t id = 0; id < SERVICE_IDS; id++) {
         if (all[id].len > 0) {

@@ -101,8 +101,7 @@ static bool is_done(struct group_cache *q, slice_t op)
 {
     struct reader r = reader_of(op);
     reader_u8(&r);
-    struct request_id req = {.origin = reader_u64(&r)};
-    req.seq = reader_u64(&r);
+    struct request_id req = request_id_read(&r);
     return cache_sm_knows(cache_machine(cache_group_of(q)), req);
 }
 

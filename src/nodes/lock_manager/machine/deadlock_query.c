@@ -27,8 +27,7 @@ static void put_resource(struct resource *r, uint64_t key, struct buf *out)
     buf_put_u32(out, r->n_places);
     list_each (it, &r->places) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
-        buf_put_u64(out, w->req.origin);
-        buf_put_u64(out, w->req.seq);
+        request_id_put(out, w->req);
         buf_put_u64(out, owner_hash(key, w->owner));
         buf_put_u8(out, flags_of(r, w));
     }
@@ -98,10 +97,8 @@ void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, s
 {
     struct reader r = reader_of(q->match);
     struct wait_step s = {0};
-    s.req.origin = reader_u64(&r);
-    s.req.seq = reader_u64(&r);
-    s.ahead.origin = reader_u64(&r);
-    s.ahead.seq = reader_u64(&r);
+    s.req = request_id_read(&r);
+    s.ahead = request_id_read(&r);
     s.holder = reader_u64(&r);
     struct buf out = {0};
     struct waiter *w = reader_done(&r) ? waiter_find((struct lock_sm *)sm, s.req) : NULL;

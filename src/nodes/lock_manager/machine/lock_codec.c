@@ -76,8 +76,7 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
     buf_put_u8(out, (uint8_t)op->kind);
     buf_put_u32(out, m);
     if (m & F_REQ) {
-        buf_put_u64(out, op->req.origin);
-        buf_put_u64(out, op->req.seq);
+        request_id_put(out, op->req);
     }
     if (m & F_LOW) {
         buf_put_u64(out, op->low);
@@ -113,8 +112,7 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
         put_short(out, op->reason);
     }
     if (m & F_TARGET) {
-        buf_put_u64(out, op->target.origin);
-        buf_put_u64(out, op->target.seq);
+        request_id_put(out, op->target);
     }
     if (m & F_GROUP) {
         buf_put_u32(out, op->group);
@@ -149,12 +147,6 @@ static void take_resources(struct reader *r, struct lock_op *op, slice_t *resour
     op->resources = resources;
 }
 
-static struct request_id take_request_id(struct reader *r)
-{
-    uint64_t origin = reader_u64(r);
-    return (struct request_id){origin, reader_u64(r)};
-}
-
 /* What no well-formed operation of its kind lacks. */
 static bool op_valid(const struct lock_op *op)
 {
@@ -180,7 +172,7 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
     }
     for (uint32_t left = m & ~(uint32_t)F_KEY; left != 0; left &= left - 1) {
         switch (__builtin_ctz(left)) {
-        case __builtin_ctz(F_REQ): op->req = take_request_id(&r); break;
+        case __builtin_ctz(F_REQ): op->req = request_id_read(&r); break;
         case __builtin_ctz(F_LOW): op->low = reader_u64(&r); break;
         case __builtin_ctz(F_IDEM): op->idem = take_short(&r, LIMIT_IDEM_BYTES); break;
         case __builtin_ctz(F_RESOURCES): take_resources(&r, op, resources, max); break;
@@ -193,7 +185,7 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
         case __builtin_ctz(F_META): op->meta = take_short(&r, LIMIT_META_BYTES); break;
         case __builtin_ctz(F_LOCK_ID): op->lock_id = reader_u64(&r); break;
         case __builtin_ctz(F_REASON): op->reason = take_short(&r, LIMIT_META_BYTES); break;
-        case __builtin_ctz(F_TARGET): op->target = take_request_id(&r); break;
+        case __builtin_ctz(F_TARGET): op->target = request_id_read(&r); break;
         case __builtin_ctz(F_GROUP): op->group = reader_u32(&r); break;
         case __builtin_ctz(F_ITEMS): op->items = reader_bytes(&r); break;
         case __builtin_ctz(F_ONCE): op->once = true; break;

@@ -79,8 +79,7 @@ static bool load_key(struct reader *r, slice_t *key)
 static bool load_waiter(struct lock_sm *sm, struct reader *r)
 {
     uint64_t serial = reader_u64(r);
-    struct request_id req = {.origin = reader_u64(r), .seq = 0};
-    req.seq = reader_u64(r);
+    struct request_id req = request_id_read(r);
     slice_t owner = reader_bytes(r);
     uint64_t session = reader_u64(r), converts = reader_u64(r), began = reader_u64(r), until = reader_u64(r);
     uint32_t ttl = reader_u32(r), maxhold = reader_u32(r);

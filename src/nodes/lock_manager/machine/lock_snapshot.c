@@ -36,8 +36,7 @@ static void save_waiter(const struct snap_item *x, struct buf *out)
 {
     const struct waiter *w = CONTAINER_OF(x, struct waiter, all);
     buf_put_u64(out, w->serial);
-    buf_put_u64(out, w->req.origin);
-    buf_put_u64(out, w->req.seq);
+    request_id_put(out, w->req);
     buf_put_bytes(out, owner_name(w->owner));
     buf_put_u64(out, w->session ? w->session->id : 0);
     buf_put_u64(out, w->converts ? w->converts->lock_id : 0);

@@ -44,8 +44,7 @@ static slice_t get_array(struct reader *r, uint32_t n, size_t width)
 void queue_put_head(struct buf *out, const struct queue_head *h)
 {
     buf_put_u8(out, (uint8_t)h->kind);
-    buf_put_u64(out, h->req.origin);
-    buf_put_u64(out, h->req.seq);
+    request_id_put(out, h->req);
     buf_put_u64(out, h->low);
     buf_put_u64(out, h->wall_ms);
 }
@@ -54,8 +53,7 @@ bool queue_get_head(struct reader *r, struct queue_head *h)
 {
     uint8_t kind = reader_u8(r);
     h->kind = (enum queue_op_kind)kind;
-    h->req.origin = reader_u64(r);
-    h->req.seq = reader_u64(r);
+    h->req = request_id_read(r);
     h->low = reader_u64(r);
     h->wall_ms = reader_u64(r);
     return r->ok && kind > 0 && kind < QUEUE_OP_MAX;

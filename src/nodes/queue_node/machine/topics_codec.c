@@ -7,16 +7,14 @@
 void topic_put_head(struct buf *out, const struct topic_head *h)
 {
     buf_put_u8(out, (uint8_t)h->kind);
-    buf_put_u64(out, h->req.origin);
-    buf_put_u64(out, h->req.seq);
+    request_id_put(out, h->req);
     buf_put_u64(out, h->low);
 }
 
 bool topic_get_head(struct reader *r, struct topic_head *h)
 {
     h->kind = (enum topic_op_kind)reader_u8(r);
-    h->req.origin = reader_u64(r);
-    h->req.seq = reader_u64(r);
+    h->req = request_id_read(r);
     h->low = reader_u64(r);
     return r->ok && h->kind >= TOPIC_OP_CREATE && h->kind < TOPIC_OP_MAX;
 }
