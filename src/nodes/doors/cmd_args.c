@@ -36,6 +36,20 @@ bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t
     return true;
 }
 
+bool arg_u32(struct call *c, slice_t s, const char *what, uint32_t min, uint32_t max, uint32_t *out)
+{
+    uint64_t value = 0;
+    bool ok = arg_u64(c, s, what, min, max, &value);
+    *out = (uint32_t)value;
+    return ok;
+}
+
+bool arg_unknown(struct call *c, slice_t word)
+{
+    call_error(c, "ERR", "syntax error: unknown option '%.*s'", shown_length(word), (const char *)word.ptr);
+    return false;
+}
+
 bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 {
     if (s.len == 0 || s.len > max) {

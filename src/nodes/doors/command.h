@@ -371,6 +371,9 @@ bool digits_u64(slice_t s, uint64_t *out);
 /* Parses a number from min to max, inclusive. On failure it returns false, with an error in c->reply. `what` describes
  * the argument in that error. */
 bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t max, uint64_t *out);
+bool arg_u32(struct call *c, slice_t s, const char *what, uint32_t min, uint32_t max, uint32_t *out);
+/* Refuses an unknown option, and returns false. */
+bool arg_unknown(struct call *c, slice_t word);
 
 /* Checks that a name has 1 to max bytes, including its database prefix. Otherwise it returns false, with an error in
  * c->reply. `what` describes the argument in that error. */

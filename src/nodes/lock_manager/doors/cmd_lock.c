@@ -123,8 +123,7 @@ static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *
     if (slice_ieq(word, "KEY")) {
         return option_key(c, v, &o->key);
     }
-    call_error(c, "ERR", "syntax error: unknown option '%.*s'", shown_length(word), (const char *)word.ptr);
-    return false;
+    return arg_unknown(c, word);
 }
 
 static bool acquire_options(struct call *c, uint32_t from, enum lock_mode mode, struct acquire_options *o)
@@ -338,41 +337,26 @@ static void handle_lock_acquireall(struct call *c)
 }
 
 /* The options that RELEASE, RENEW, CONVERT and FORCE share. */
-static bool held_options(struct call *c, uint32_t from, struct lock_op *op, slice_t *key)
+static bool held_option(struct call *c, slice_t word, slice_t v, struct lock_op *op, slice_t *key)
 {
-    for (uint32_t i = from; i < c->argc; i += 2) {
-        slice_t word = c->argv[i], v;
-        if (!option_value(c, i, &v)) {
-            return false;
-        }
-        if (slice_ieq(word, "IDEM")) {
-            op->idem = v;
-            if (!arg_name(c, v, "IDEM", LIMIT_IDEM_BYTES)) {
-                return false;
-            }
-        } else if (slice_ieq(word, "TTL") && op->kind == LOCK_OP_RENEW) {
-            if (!arg_u64(c, v, "TTL", 1, LIMIT_TTL_MS, &op->ttl_ms)) {
-                return false;
-            }
-        } else if (slice_ieq(word, "WAIT") && op->kind == LOCK_OP_CONVERT) {
-            if (!option_wait(c, v, &op->wait_ms)) {
-                return false;
-            }
-        } else if (slice_ieq(word, "KEY") && op->kind != LOCK_OP_FORCE) {
-            if (!option_key(c, v, key)) {
-                return false;
-            }
-        } else if (slice_ieq(word, "REASON") && op->kind == LOCK_OP_FORCE) {
-            op->reason = v;
-            if (!arg_name(c, v, "REASON", LIMIT_REASON_BYTES)) {
-                return false;
-            }
-        } else {
-            call_error(c, "ERR", "syntax error: unknown option '%.*s'", shown_length(word), (const char *)word.ptr);
-            return false;
-        }
+    if (slice_ieq(word, "IDEM")) {
+        op->idem = v;
+        return arg_name(c, v, "IDEM", LIMIT_IDEM_BYTES);
     }
-    return true;
+    if (slice_ieq(word, "TTL") && op->kind == LOCK_OP_RENEW) {
+        return arg_u64(c, v, "TTL", 1, LIMIT_TTL_MS, &op->ttl_ms);
+    }
+    if (slice_ieq(word, "WAIT") && op->kind == LOCK_OP_CONVERT) {
+        return option_wait(c, v, &op->wait_ms);
+    }
+    if (slice_ieq(word, "KEY") && op->kind != LOCK_OP_FORCE) {
+        return option_key(c, v, key);
+    }
+    if (slice_ieq(word, "REASON") && op->kind == LOCK_OP_FORCE) {
+        op->reason = v;
+        return arg_name(c, v, "REASON", LIMIT_REASON_BYTES);
+    }
+    return arg_unknown(c, word);
 }
 
 static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options_at)
@@ -388,8 +372,11 @@ static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options
     if (kind == LOCK_OP_CONVERT && !arg_mode(c, c->argv[3], &op.mode)) {
         return;
     }
-    if (!held_options(c, options_at, &op, &key)) {
-        return;
+    for (uint32_t i = options_at; i < c->argc; i += 2) {
+        slice_t v;
+        if (!option_value(c, i, &v) || !held_option(c, c->argv[i], v, &op, &key)) {
+            return;
+        }
     }
     if (kind == LOCK_OP_FORCE && op.reason.len == 0) {
         call_error(c, "ERR", "LOCK.FORCE needs REASON: it is kept in the log");

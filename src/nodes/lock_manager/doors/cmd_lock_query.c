@@ -59,7 +59,7 @@ static void handle_lock_info(struct call *c)
 static void handle_lock_list(struct call *c)
 {
     struct lock_query q = {.kind = LOCK_Q_LIST, .count = 100};
-    uint64_t group = 0, v = 0;
+    uint64_t group = 0;
     int64_t only = -1;
     for (uint32_t i = 1; i < c->argc; i += 2) {
         if (i + 1 >= c->argc) {
@@ -77,8 +77,7 @@ static void handle_lock_list(struct call *c)
             ok = arg_u64(c, arg, "GROUP", 0, c->n->opt.groups - 1, &group);
             only = (int64_t)group;
         } else if (slice_ieq(word, "COUNT")) {
-            ok = arg_u64(c, arg, "COUNT", 1, 10000, &v);
-            q.count = (uint32_t)v;
+            ok = arg_u32(c, arg, "COUNT", 1, 10000, &q.count);
         } else {
             call_error(c, "ERR", "syntax error: LOCK.LIST [MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]");
             ok = false;

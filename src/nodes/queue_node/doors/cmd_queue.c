@@ -18,12 +18,6 @@ bool arg_option(struct call *c, uint32_t i, slice_t *v)
     return true;
 }
 
-bool arg_unknown(struct call *c, slice_t word)
-{
-    call_error(c, "ERR", "syntax error: unknown option '%.*s'", shown_length(word), (const char *)word.ptr);
-    return false;
-}
-
 bool call_is_old_script(const struct call *c)
 {
     return c->script != NULL && c->script->run->version < FEATURE_SHARED_GROUPS;
@@ -34,19 +28,13 @@ bool arg_delay(struct call *c, slice_t v, uint64_t *ms)
     return arg_u64(c, v, "DELAY", 0, call_is_old_script(c) ? LIMIT_TTL_MS : DELAY_MS_MAX, ms);
 }
 
-static bool config_number_option(struct call *c, slice_t word, slice_t v, struct topic_config *o, bool *known)
+static bool config_option(struct call *c, slice_t word, slice_t v, struct topic_config *o)
 {
-    uint64_t x = 0;
-    *known = true;
     if (slice_ieq(word, "PARTITIONS")) {
-        bool ok = arg_u64(c, v, "PARTITIONS", 1, LIMIT_PARTITIONS, &x);
-        o->partitions = (uint32_t)x;
-        return ok;
+        return arg_u32(c, v, "PARTITIONS", 1, LIMIT_PARTITIONS, &o->partitions);
     }
     if (slice_ieq(word, "MAXDELIVER")) {
-        bool ok = arg_u64(c, v, "MAXDELIVER", 0, 1000000, &x);
-        o->max_deliver = (uint32_t)x;
-        return ok;
+        return arg_u32(c, v, "MAXDELIVER", 0, 1000000, &o->max_deliver);
     }
     if (slice_ieq(word, "VISIBILITY")) {
         return arg_u64(c, v, "VISIBILITY", 10, LIMIT_TTL_MS, &o->visibility_ms);
@@ -58,29 +46,10 @@ static bool config_number_option(struct call *c, slice_t word, slice_t v, struct
         return arg_u64(c, v, "MAXAGE", 0, UINT64_MAX / 2, &o->max_age_ms);
     }
     if (slice_ieq(word, "BACKOFF")) {
-        bool ok = arg_u64(c, v, "BACKOFF", 0, LIMIT_TTL_MS, &x);
-        o->backoff_ms = (uint32_t)x;
-        return ok;
+        return arg_u32(c, v, "BACKOFF", 0, LIMIT_TTL_MS, &o->backoff_ms);
     }
     if (slice_ieq(word, "BACKOFFMAX")) {
-        bool ok = arg_u64(c, v, "BACKOFFMAX", 0, LIMIT_TTL_MS, &x);
-        o->backoff_ms_max = (uint32_t)x;
-        return ok;
-    }
-    *known = false;
-    return true;
-}
-
-static bool config_option(struct call *c, uint32_t i, struct topic_config *o)
-{
-    slice_t word = c->argv[i], v;
-    bool known;
-    uint64_t x;
-    if (!arg_option(c, i, &v) || !config_number_option(c, word, v, o, &known)) {
-        return false;
-    }
-    if (known) {
-        return true;
+        return arg_u32(c, v, "BACKOFFMAX", 0, LIMIT_TTL_MS, &o->backoff_ms_max);
     }
     if (slice_ieq(word, "ORDERED")) {
         o->ordered = slice_ieq(v, "key");
@@ -91,6 +60,7 @@ static bool config_option(struct call *c, uint32_t i, struct topic_config *o)
         return true;
     }
     if (slice_ieq(word, "REPLICAS")) {
+        uint64_t x;
         uint32_t has = replication_factor_of(c->n);
         if (!arg_u64(c, v, "REPLICAS", 1, 15, &x)) {
             return false;
@@ -111,7 +81,8 @@ static bool config_option(struct call *c, uint32_t i, struct topic_config *o)
 static bool config_options(struct call *c, uint32_t from, struct topic_config *o)
 {
     for (uint32_t i = from; i < c->argc; i += 2) {
-        if (!config_option(c, i, o)) {
+        slice_t v;
+        if (!arg_option(c, i, &v) || !config_option(c, c->argv[i], v, o)) {
             return false;
         }
     }
@@ -484,7 +455,6 @@ struct local_member_options { slice_t group, consumer; uint64_t ttl_ms, max_poll
 static bool local_member_option(struct call *c, uint32_t i, struct local_member_options *m, bool consume)
 {
     slice_t word = c->argv[i], v;
-    uint64_t x;
     if (!arg_option(c, i, &v)) {
         return false;
     }
@@ -503,9 +473,7 @@ static bool local_member_option(struct call *c, uint32_t i, struct local_member_
         return arg_u64(c, v, "MAXPOLL", 100, LIMIT_TTL_MS, &m->max_poll_ms);
     }
     if (consume && slice_ieq(word, "COUNT")) {
-        bool ok = arg_u64(c, v, "COUNT", 1, LIMIT_CLAIM_MESSAGES, &x);
-        m->o.count = (uint32_t)x;
-        return ok;
+        return arg_u32(c, v, "COUNT", 1, LIMIT_CLAIM_MESSAGES, &m->o.count);
     }
     if (consume && slice_ieq(word, "BLOCK")) {
         m->o.block = true;

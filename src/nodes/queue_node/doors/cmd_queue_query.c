@@ -412,21 +412,23 @@ static void take_peek(struct multi *m, uint32_t partition, slice_t reply)
     }
 }
 
+/* Parses an optional "COUNT n" at argv[4], which must end the command. Without it, *count keeps its value. */
+static bool arg_final_count(struct call *c, uint32_t *count)
+{
+    if (c->argc != 4 && (c->argc != 6 || !slice_ieq(c->argv[4], "COUNT"))) {
+        call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
+        return false;
+    }
+    return c->argc == 4 || arg_u32(c, c->argv[5], "COUNT", 1, LIMIT_CLAIM_MESSAGES, count);
+}
+
 static void handle_queue_peek(struct call *c)
 {
-    uint64_t partition, offset, count = 1;
-    if (!arg_u64(c, c->argv[2], "the partition", 0, LIMIT_PARTITIONS - 1, &partition) ||
-        !arg_u64(c, c->argv[3], "the offset", 0, UINT64_MAX / 2, &offset)) {
-        return;
-    }
-    if (c->argc != 4 && (c->argc != 6 || !slice_ieq(c->argv[4], "COUNT"))) {
-        call_error(c, "ERR", "syntax error: QUEUE.PEEK topic partition offset [COUNT count]");
-        return;
-    }
-    if (c->argc == 6 && !arg_u64(c, c->argv[5], "COUNT", 1, LIMIT_CLAIM_MESSAGES, &count)) {
-        return;
-    }
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
+    uint32_t partition, count = 1;
+    uint64_t offset;
+    bool valid = arg_u32(c, c->argv[2], "the partition", 0, LIMIT_PARTITIONS - 1, &partition) &&
+                 arg_u64(c, c->argv[3], "the offset", 0, UINT64_MAX / 2, &offset) && arg_final_count(c, &count);
+    struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
     if (t == NULL) {
         return;
     }
@@ -436,9 +438,9 @@ static void handle_queue_peek(struct call *c)
     }
     struct multi *m = multi_new(c, t, take_peek, end_rows);
     m->missing_ok = true;
-    struct queue_query q = {.kind = QQ_RANGE, .topic = t->id, .partition = (uint32_t)partition, .first = {.ms = offset},
-                            .last = {.ms = UINT64_MAX}, .count = (uint32_t)count};
-    request_submit(c->n, multi_query(m, t->groups[partition], (uint32_t)partition, &q));
+    struct queue_query q = {.kind = QQ_RANGE, .topic = t->id, .partition = partition, .first = {.ms = offset},
+                            .last = {.ms = UINT64_MAX}, .count = count};
+    request_submit(c->n, multi_query(m, t->groups[partition], partition, &q));
     multi_begin(m);
 }
 
@@ -489,23 +491,14 @@ static void take_dlq(struct multi *m, uint32_t partition, slice_t reply)
 static void handle_queue_dlq(struct call *c)
 {
     slice_t group;
-    uint64_t count = 100;
-    if (!arg_group(c, 2, &group)) {
-        return;
-    }
-    if (c->argc != 4 && (c->argc != 6 || !slice_ieq(c->argv[4], "COUNT"))) {
-        call_error(c, "ERR", "syntax error: QUEUE.DLQ topic GROUP group [COUNT count]");
-        return;
-    }
-    if (c->argc == 6 && !arg_u64(c, c->argv[5], "COUNT", 1, LIMIT_CLAIM_MESSAGES, &count)) {
-        return;
-    }
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
+    uint32_t count = 100;
+    bool valid = arg_group(c, 2, &group) && arg_final_count(c, &count);
+    struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
     if (t == NULL) {
         return;
     }
     struct multi *m = multi_new(c, t, take_dlq, end_rows);
-    m->want = (uint32_t)count;
+    m->want = count;
     m->missing_ok = true;
     buf_append_slice(&m->name, group);
     struct queue_query q = {.kind = QQ_DEAD, .topic = t->id, .partition = 0, .name = group, .count = m->want};

@@ -271,7 +271,6 @@ struct seek_args { slice_t group; enum seek_to to; uint64_t value; bool time; ui
 static bool seek_args(struct call *c, struct seek_args *s)
 {
     slice_t word = c->argv[4], v;
-    uint64_t partition = 0;
     uint32_t at = 5;
     *s = (struct seek_args){.only = UINT32_MAX};
     s->to = slice_ieq(word, "BEGIN") ? SEEK_BEGIN : slice_ieq(word, "END") ? SEEK_END : SEEK_OFFSET;
@@ -294,10 +293,9 @@ static bool seek_args(struct call *c, struct seek_args *s)
         if (!slice_ieq(c->argv[at], "PARTITION")) {
             return arg_unknown(c, c->argv[at]);
         }
-        if (!arg_option(c, at, &v) || !arg_u64(c, v, "PARTITION", 0, LIMIT_PARTITIONS - 1, &partition)) {
+        if (!arg_option(c, at, &v) || !arg_u32(c, v, "PARTITION", 0, LIMIT_PARTITIONS - 1, &s->only)) {
             return false;
         }
-        s->only = (uint32_t)partition;
         at += 2;
     }
     return at >= c->argc || arg_unknown(c, c->argv[at]);

@@ -95,7 +95,6 @@ static inline slice_t topic_name(const struct topic_ref *t) { return slice_of(t-
 
 /* cmd_queue.c: arguments */
 bool arg_option(struct call *c, uint32_t i, slice_t *v);     /* the value behind option i */
-bool arg_unknown(struct call *c, slice_t word);               /* refuses; false */
 bool arg_group(struct call *c, uint32_t at, slice_t *group);  /* GROUP name */
 
 bool arg_delay(struct call *c, slice_t v, uint64_t *ms);      /* the value of DELAY */
