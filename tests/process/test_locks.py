@@ -239,6 +239,15 @@ def test_watch_pushes_what_happens_to_a_resource():
         assert 'released' in str(watcher.read_push()).lower()
 
 
+def test_force_logs_its_reason_after_another_option() -> None:
+    needs_one_program('it logs the ID instead of the reason', since=10)
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        acquire(node.client(), 'stuck')
+        node.client().cmd('LOCK.FORCE', 'stuck', 'IDEM', 'first', 'REASON', 'holder hangs')
+        wait_for('the reason in the log', lambda: ': holder hangs' in node.log())
+
+
 def test_force_frees_by_name_and_fences_the_holder():
     with Cluster(3) as cluster:
         client = cluster.nodes[0].client()

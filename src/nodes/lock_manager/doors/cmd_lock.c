@@ -392,6 +392,11 @@ static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options
     } else {
         submit(c, own_request(c, group, op.wait_ms > 0), &op, key);
     }
+    if (kind == LOCK_OP_FORCE) {
+        node_log(c->n, LOG_WARN, ABOUT(LOCK_FORCED), "LOCK.FORCE %.*s by %s: %.*s",
+                 (int)(c->argv[1].len < 128 ? c->argv[1].len : 128), (const char *)c->argv[1].ptr, c->conn->remote,
+                 (int)(op.reason.len < 256 ? op.reason.len : 256), (const char *)op.reason.ptr);
+    }
 }
 
 static void handle_lock_release(struct call *c)
@@ -412,11 +417,6 @@ static void handle_lock_convert(struct call *c)
 static void handle_lock_force(struct call *c)
 {
     change_held(c, LOCK_OP_FORCE, 2);
-    if (c->later) {
-        node_log(c->n, LOG_WARN, ABOUT(LOCK_FORCED), "LOCK.FORCE %.*s by %s: %.*s", (int)(c->argv[1].len < 128 ? c->argv[1].len : 128),
-                 (const char *)c->argv[1].ptr, c->conn->remote, (int)(c->argv[3].len < 256 ? c->argv[3].len : 256),
-                 (const char *)c->argv[3].ptr);
-    }
 }
 
 static void handle_session_create(struct call *c)
