@@ -1,6 +1,7 @@
 /* Connection commands: what drivers send before the user's first command, and what redis-cli uses; CLIENT has a file of its own.
  * Replies and error texts are Redis' own. */
 #include "nodes/access/accounts.h"
+#include "communication/resp_fields.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel/sentinel.h"
@@ -95,19 +96,14 @@ static void handle_reset(struct call *c)
 static void hello_reply(struct call *c)
 {
     resp_map(c->reply, c->conn->sentinel_only ? 6 : 7);
-    resp_bulk_str(c->reply, "server");
-    resp_bulk_str(c->reply, "redis");
-    resp_bulk_str(c->reply, "version");
-    resp_bulk_str(c->reply, REDIS_VERSION);
+    resp_field_str(c->reply, "server", "redis");
+    resp_field_str(c->reply, "version", REDIS_VERSION);
     resp_bulk_str(c->reply, "proto");
     resp_int(c->reply, c->conn->proto);
-    resp_bulk_str(c->reply, "id");
-    resp_u64(c->reply, c->conn->id);
-    resp_bulk_str(c->reply, "mode");
-    resp_bulk_str(c->reply, c->conn->sentinel_only ? "sentinel" : "standalone");
+    resp_field_u64(c->reply, "id", c->conn->id);
+    resp_field_str(c->reply, "mode", c->conn->sentinel_only ? "sentinel" : "standalone");
     if (!c->conn->sentinel_only) {
-        resp_bulk_str(c->reply, "role");
-        resp_bulk_str(c->reply, sentinel_is_master(c->n) ? "master" : "replica");
+        resp_field_str(c->reply, "role", sentinel_is_master(c->n) ? "master" : "replica");
     }
     resp_bulk_str(c->reply, "modules");
     resp_array(c->reply, 0);

@@ -10,13 +10,10 @@
 
 static void handle_time(struct call *c)
 {
-    char s[24], us[24];
     uint64_t wall_ms = services_call_wall_ms(c);
-    snprintf(s, sizeof s, "%llu", (unsigned long long)wall_ms / 1000);
-    snprintf(us, sizeof us, "%llu", (unsigned long long)(wall_ms % 1000) * 1000);
     resp_array(c->reply, 2);
-    resp_bulk_str(c->reply, s);
-    resp_bulk_str(c->reply, us);
+    resp_bulk_u64(c->reply, wall_ms / 1000);
+    resp_bulk_u64(c->reply, wall_ms % 1000 * 1000);
 }
 
 static void handle_role(struct call *c)

@@ -1,6 +1,7 @@
 /* COMMAND, COMMAND INFO, COMMAND DOCS: what redis-cli completes and explains commands from. The arguments of DOCS are made from
  * the one-line syntax in the command table, so that there is one place to change. */
 #include "nodes/access/accounts.h"
+#include "communication/resp_fields.h"
 #include "nodes/doors/metadata/command_metadata.h"
 #include "nodes/doors/metadata/command_syntax.h"
 #include "nodes/doors/door.h"
@@ -28,14 +29,10 @@ static void put_docs(struct buf *b, const struct access_catalogue *k, const stru
     access_entry_name(e, name);
     resp_bulk_str(b, name);
     resp_map(b, (uint32_t)(4 + has_arguments + (e->subs > 0)));
-    resp_bulk_str(b, "summary");
-    resp_bulk_str(b, text.summary);
-    resp_bulk_str(b, "since");
-    resp_bulk_str(b, e->cmd->since);
-    resp_bulk_str(b, "group");
-    resp_bulk_str(b, strcmp(e->cmd->group, "script") == 0 ? "scripting" : e->cmd->group);
-    resp_bulk_str(b, "complexity");
-    resp_bulk_str(b, e->categories >> CATEGORY_FAST & 1 ? "O(1) or O(log(N)) for each element" : "Depends on the arguments and the data");
+    resp_field_str(b, "summary", text.summary);
+    resp_field_str(b, "since", e->cmd->since);
+    resp_field_str(b, "group", strcmp(e->cmd->group, "script") == 0 ? "scripting" : e->cmd->group);
+    resp_field_str(b, "complexity", e->categories >> CATEGORY_FAST & 1 ? "O(1) or O(log(N)) for each element" : "Depends on the arguments and the data");
     if (has_arguments) {
         resp_bulk_str(b, "arguments");
         /* The KEY of a message is no key of the database. */

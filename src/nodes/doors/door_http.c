@@ -6,6 +6,8 @@
  * A request that changes or reads locks becomes the RESP command of the same name, with the same checks and words; its reply is
  * turned into JSON by the view that its path chose. */
 #include "nodes/access/accounts.h"
+#include "communication/json_fields.h"
+#include "communication/resp_values.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/stats/command_stats.h"
@@ -33,20 +35,16 @@ void http_write_error(struct buf *body, const char *code, slice_t text)
     buf_put_u8(body, '"');
     log_escape_json(body, text);
     buf_put_u8(body, '"');
-    json_key(body, "code");
-    json_put_str(body, code);
-    json_key(body, "detail");
-    json_put_str(body, known ? error_table[word].todo : "Correct the request.");
+    json_field_str(body, "code", code);
+    json_field_str(body, "detail", known ? error_table[word].todo : "Correct the request.");
 }
 
 /* "-WORD text": the word chooses the status (utils/errors.h). */
 static void error_answer(struct http_answer *a, slice_t resp3)
 {
-    struct reader r = reader_of(resp3);
-    struct resp_value v;
+    struct resp_value v = resp_first_value(resp3);
     char code[32];
     enum error_word word;
-    resp_next(&r, &v);
     const uint8_t *space = v.str.len ? memchr(v.str.ptr, ' ', v.str.len) : NULL;
     size_t n = space != NULL ? (size_t)(space - v.str.ptr) : v.str.len;
     slice_t text = space != NULL ? slice_of(space + 1, v.str.len - n - 1) : v.str;

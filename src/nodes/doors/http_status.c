@@ -109,25 +109,16 @@ static uint32_t unready_reasons(struct node *n, bool needs_room, struct buf *b)
             json_put_str(b, why);
         }
     }
-    if (outside(n) != NULL) {
-        buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, outside(n));
-    }
-    if (freshness_has_lapsed(n)) {
-        buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, ADMISSION_UNCONFIRMED);
-    }
-    if (n->space_low && needs_room) {
-        buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, "the disk is full: writes are refused");
-    }
-    if (store_problem(n) != NULL) {
-        buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, store_problem(n));
-    }
-    if (n->stopping) {
-        buf_append_str(b, count++ > 0 ? "," : "");
-        json_put_str(b, "shutting down");
+    const char *of_node[] = {outside(n),
+                             freshness_has_lapsed(n) ? ADMISSION_UNCONFIRMED : NULL,
+                             n->space_low && needs_room ? "the disk is full: writes are refused" : NULL,
+                             store_problem(n),
+                             n->stopping ? "shutting down" : NULL};
+    for (size_t i = 0; i < sizeof of_node / sizeof *of_node; i++) {
+        if (of_node[i] != NULL) {
+            buf_append_str(b, count++ > 0 ? "," : "");
+            json_put_str(b, of_node[i]);
+        }
     }
     return count;
 }

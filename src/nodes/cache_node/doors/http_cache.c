@@ -1,15 +1,10 @@
 /* The cache over HTTP: values as text or base64, with version and the state of this node's line (share/openapi.json). */
 #include "nodes/doors/http/http_cors.h"
+#include "communication/json_fields.h"
 #include "nodes/doors/http/http_fields.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/limits.h"
-
-static void put_number(struct buf *b, const char *name, uint64_t v)
-{
-    json_key(b, name);
-    buf_printf(b, "%llu", (unsigned long long)v);
-}
 
 /* {"key", "value", "version", "state"}; 404 when there is none. */
 static void view_entry(struct http_answer *a, slice_t reply)
@@ -102,16 +97,16 @@ static void http_stats(struct http_call *h)
     struct http_answer a = {.n = h->n, .status = 200, .type = HTTP_JSON};
     uint64_t looks = s.hits + s.misses;
     buf_put_u8(&a.body, '{');
-    put_number(&a.body, "hits", s.hits);
-    put_number(&a.body, "misses", s.misses);
+    json_field_u64(&a.body, "hits", s.hits);
+    json_field_u64(&a.body, "misses", s.misses);
     json_key(&a.body, "hit_rate");
     buf_printf(&a.body, "%.4f", looks > 0 ? (double)s.hits / (double)looks : 0.0);
-    put_number(&a.body, "invalidations", s.invalidated);
-    put_number(&a.body, "flushes", s.flushes);
-    put_number(&a.body, "evictions", s.evicted);
-    put_number(&a.body, "dirty", s.dirty);
-    put_number(&a.body, "cache_size", s.lines);
-    put_number(&a.body, "cache_bytes", s.bytes);
+    json_field_u64(&a.body, "invalidations", s.invalidated);
+    json_field_u64(&a.body, "flushes", s.flushes);
+    json_field_u64(&a.body, "evictions", s.evicted);
+    json_field_u64(&a.body, "dirty", s.dirty);
+    json_field_u64(&a.body, "cache_size", s.lines);
+    json_field_u64(&a.body, "cache_bytes", s.bytes);
     buf_put_u8(&a.body, '}');
     http_send(h, &a);
 }

@@ -3,6 +3,7 @@
 #include "nodes/doors/metadata/command_syntax.h"
 
 #include "communication/resp.h"
+#include "communication/resp_fields.h"
 
 #include <string.h>
 
@@ -224,8 +225,7 @@ static void put_argument(struct buf *out, struct argument a, struct key_numbers 
     a.token = is_token ? a.text : a.token;
     resp_map(out, (uint32_t)(3 + is_key + (a.token.len > 0) + has_flags));
     put_name(out, "name", has_parts && a.token.len > 0 ? a.token : a.text);
-    resp_bulk_str(out, "type");
-    resp_bulk_str(out, type);
+    resp_field_str(out, "type", type);
     if (!has_parts) {
         put_name(out, "display_text", a.text);
     }
@@ -234,8 +234,7 @@ static void put_argument(struct buf *out, struct argument a, struct key_numbers 
         resp_int(out, next_key_spec(keys, a.text));
     }
     if (a.token.len > 0) {
-        resp_bulk_str(out, "token");
-        resp_bulk(out, a.token);
+        resp_field_bulk(out, "token", a.token);
     }
     if (has_flags) {
         put_flags(out, &a);

@@ -19,9 +19,8 @@ struct sentinel_node_info {
 /* Appends a numeric field as a string, as Redis Sentinel does. */
 static void put_count(struct buf *b, const char *name, uint64_t value)
 {
-    char text[24];
-    snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    resp_field_str(b, name, text);
+    resp_bulk_str(b, name);
+    resp_bulk_u64(b, value);
 }
 
 /* Starts the map that describes a node. The caller appends `more` further fields. */
@@ -106,11 +105,9 @@ static void sentinel_address(struct call *c)
         return;
     }
     struct client_address address = announced_address(c->n, node_peer_of(c->n, master), c->conn->direct);
-    char port[16];
-    snprintf(port, sizeof port, "%u", address.resp_port);
     resp_array(c->reply, 2);
     resp_bulk_str(c->reply, address.host);
-    resp_bulk_str(c->reply, port);
+    resp_bulk_u64(c->reply, address.resp_port);
 }
 
 static void sentinel_sentinels(struct call *c)

@@ -1,5 +1,6 @@
 /* Implements CLUSTER.BACKUP, the command through which `synaxis backup` fetches snapshots. Any node accepts it. */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "communication/resp_fields.h"
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/recovery/reseed.h"
@@ -35,16 +36,12 @@ static void put_settings(struct call *c)
     struct buf members = {0};
     reseed_put_members(&c->n->opt, &members);
     resp_map(c->reply, 6);
-    resp_bulk_str(c->reply, "groups");
-    resp_u64(c->reply, c->n->opt.groups);
+    resp_field_u64(c->reply, "groups", c->n->opt.groups);
     resp_bulk_str(c->reply, "last");
     put_last_groups(&c->n->layout, c->reply);
-    resp_bulk_str(c->reply, "version");
-    resp_u64(c->reply, c->n->cluster_version);
-    resp_bulk_str(c->reply, "settings");
-    resp_bulk_str(c->reply, c->n->opt.creation_settings);
-    resp_bulk_str(c->reply, "members");
-    resp_bulk(c->reply, buf_slice(&members));
+    resp_field_u64(c->reply, "version", c->n->cluster_version);
+    resp_field_str(c->reply, "settings", c->n->opt.creation_settings);
+    resp_field_bulk(c->reply, "members", buf_slice(&members));
     resp_bulk_str(c->reply, "cluster_id");
     put_cluster_id(c->n, c->reply);
     buf_fini(&members);

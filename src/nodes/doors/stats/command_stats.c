@@ -4,6 +4,7 @@
  * missing right or a wrong number of arguments, is counted separately as rejected. */
 #include "nodes/doors/stats/command_stats.h"
 
+#include "communication/resp_fields.h"
 #include "nodes/access/accounts.h"
 #include "nodes/doors/reply_helpers.h"
 #include "utils/alloc.h"
@@ -230,8 +231,7 @@ static void put_histogram(const uint64_t *histogram, struct buf *b)
         }
     }
     resp_map(b, 2);
-    resp_bulk_str(b, "calls");
-    resp_u64(b, total);
+    resp_field_u64(b, "calls", total);
     resp_bulk_str(b, "histogram_usec");
     resp_map(b, count);
     buf_append_slice(b, buf_slice(&pairs));

@@ -1,24 +1,13 @@
 /* Builds a node's part of the view "connections" (connections_view.h), which has the data of CLIENT LIST. */
 #include "nodes/doors/views/connections_view.h"
 
+#include "communication/json_fields.h"
 #include "nodes/base_node/members.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/http_door.h"
 
 /* A part may be this many times as large as that of other views, because the console searches it. */
 enum { SIZE_FACTOR = 4 };
-
-static void put_text(struct buf *b, const char *name, const char *text)
-{
-    json_key(b, name);
-    json_put_str(b, text);
-}
-
-static void put_name(struct buf *b, const char *field, const struct buf *name)
-{
-    json_key(b, field);
-    json_put_string(b, buf_slice(name));
-}
 
 static void put_connection(const struct node *n, struct buf *b, const struct conn *c, bool blocked)
 {
@@ -27,14 +16,13 @@ static void put_connection(const struct node *n, struct buf *b, const struct con
         command_lower_name(c->last_command, command);
     }
     buf_printf(b, "{\"id\":\"%llu\"", (unsigned long long)c->id);
-    put_text(b, "address", c->remote);
-    put_text(b, "protocol", c->kind == DOOR_HTTP ? "http" : c->proto == 3 ? "resp3" : "resp2");
-    put_name(b, "name", &c->name);
-    json_key(b, "user");
-    json_put_string(b, access_user(c));
-    put_name(b, "library", &c->lib_name);
-    put_name(b, "library_version", &c->lib_ver);
-    put_text(b, "last_command", command);
+    json_field_str(b, "address", c->remote);
+    json_field_str(b, "protocol", c->kind == DOOR_HTTP ? "http" : c->proto == 3 ? "resp3" : "resp2");
+    json_field_string(b, "name", buf_slice(&c->name));
+    json_field_string(b, "user", access_user(c));
+    json_field_string(b, "library", buf_slice(&c->lib_name));
+    json_field_string(b, "library_version", buf_slice(&c->lib_ver));
+    json_field_str(b, "last_command", command);
     buf_printf(b, ",\"age_ms\":%llu,\"idle_ms\":%llu,\"db\":%u,\"blocked\":%s,\"subscriptions\":%u}",
                (unsigned long long)(n->now_ms - c->opened_ms), (unsigned long long)(n->now_ms - c->last_ms), c->db,
                blocked ? "true" : "false",

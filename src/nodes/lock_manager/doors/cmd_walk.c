@@ -36,15 +36,6 @@ static void walk_ask(struct node *n, struct walk *w)
     request_submit(n, r);
 }
 
-static uint64_t number_of(slice_t s)
-{
-    uint64_t v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        v = v * 10 + (uint64_t)(s.ptr[i] - '0');
-    }
-    return v;
-}
-
 /* Maps, each about a resource, of which those stay that are of this database. False: not what a group answers. */
 static bool take_resources(struct walk *w, struct reader *r, uint32_t n)
 {
@@ -69,8 +60,7 @@ static bool take_rows(struct walk *w, struct reader *r)
     if (!resp_next(r, &head) || head.type != RT_ARRAY || !resp_next(r, &cursor) || !resp_next(r, &rows) || rows.type != RT_ARRAY) {
         return false;
     }
-    w->q.cursor = number_of(cursor.str);
-    return take_resources(w, r, rows.count);
+    return digits_u64(cursor.str, &w->q.cursor) && take_resources(w, r, rows.count);
 }
 
 static bool take_edges(struct walk *w, struct reader *r)
@@ -121,11 +111,8 @@ static void walk_end(struct node *n, struct gather *g, struct buf *b)
     if (w->q.kind == LOCK_Q_LIST) {
         uint64_t groups = n->opt.groups;
         uint64_t next = w->q.cursor != 0 ? w->q.cursor * groups + w->group : w->group < w->last ? w->group + 1 : 0;
-        struct buf text = {0};
-        buf_printf(&text, "%llu", (unsigned long long)next);
         resp_array(b, 2);
-        resp_bulk(b, buf_slice(&text));
-        buf_fini(&text);
+        resp_bulk_u64(b, next);
     }
     resp_array(b, w->rows);
     buf_append_slice(b, buf_slice(&w->out));

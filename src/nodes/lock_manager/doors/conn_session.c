@@ -6,6 +6,7 @@
  * that is not notified would continue as if it held the locks. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
+#include "communication/resp_values.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "communication/resp.h"
 
@@ -68,13 +69,10 @@ static void end_session(struct node *n, uint64_t session)
 static void done_conn_session(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);
-    struct reader rd = reader_of(a.bytes);
-    struct resp_value v;
+    struct resp_value v = resp_first_value(a.bytes);
     uint64_t id = 0;
-    if (resp_next(&rd, &v) && v.type == RT_BULK) {
-        for (size_t i = 0; i < v.str.len; i++) {
-            id = id * 10 + (uint64_t)(v.str.ptr[i] - '0');
-        }
+    if (v.type == RT_BULK) {
+        digits_u64(v.str, &id);
     }
     if (c == NULL) {
         if (id != 0) {

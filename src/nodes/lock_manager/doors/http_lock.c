@@ -2,7 +2,9 @@
  *
  * A lock_id here is "id@resource", so that release, renew and convert need nothing else. Ids and tokens are strings. */
 #include "nodes/doors/http/http_fields.h"
+#include "communication/json_fields.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -11,33 +13,12 @@
 
 static const char *const ID_KEYS[] = {"token", "lock_id", "session", "id", NULL};
 
-static uint64_t map_number(slice_t reply, const char *key)
-{
-    struct resp_value v;
-    return resp_map_get(reply, key, &v) && v.type == RT_INT ? (uint64_t)v.num : 0;
-}
-
 /* Tokens are integers while they fit into 63 bits, then strings. */
-static void put_token(struct buf *b, slice_t reply, const char *name, const char *key)
+static void put_token(struct buf *b, slice_t reply)
 {
     struct resp_value v = {0};
-    resp_map_get(reply, key, &v);
-    json_key(b, name);
-    buf_put_u8(b, '"');
-    buf_append_slice(b, v.str);
-    buf_put_u8(b, '"');
-}
-
-static void put_field(struct buf *b, const char *name, slice_t value)
-{
-    json_key(b, name);
-    json_put_string(b, value);
-}
-
-static void put_count(struct buf *b, const char *name, uint64_t v)
-{
-    json_key(b, name);
-    buf_printf(b, "%llu", (unsigned long long)v);
+    resp_map_get(reply, "token", &v);
+    json_field_string(b, "fencing_token", v.str);
 }
 
 static const char *mode_in_json(slice_t mode)
@@ -50,19 +31,19 @@ static void view_grant(struct http_answer *a, slice_t reply)
 {
     struct buf *b = &a->body;
     slice_t resource = resp_field_text(reply, "resource"), id = resp_field_text(reply, "lock_id");
-    uint64_t ttl_ms = map_number(reply, "ttl_ms");
+    uint64_t ttl_ms = (uint64_t)resp_map_int(reply, "ttl_ms");
     struct buf name = {0};
     buf_append_slice(&name, id);
     buf_put_u8(&name, '@');
     buf_append_slice(&name, resource);
     buf_put_u8(b, '{');
-    put_field(b, "lock_id", buf_slice(&name));
-    put_token(b, reply, "fencing_token", "token");
-    put_field(b, "resource_id", resource);
-    put_field(b, "lock_type", slice_str(mode_in_json(resp_field_text(reply, "mode"))));
-    put_field(b, "client_id", resp_field_text(reply, "owner"));
-    put_count(b, "ttl_ms", ttl_ms);
-    put_count(b, "waited_ms", map_number(reply, "waited_ms"));
+    json_field_string(b, "lock_id", buf_slice(&name));
+    put_token(b, reply);
+    json_field_string(b, "resource_id", resource);
+    json_field_string(b, "lock_type", slice_str(mode_in_json(resp_field_text(reply, "mode"))));
+    json_field_string(b, "client_id", resp_field_text(reply, "owner"));
+    json_field_u64(b, "ttl_ms", ttl_ms);
+    json_field_u64(b, "waited_ms", (uint64_t)resp_map_int(reply, "waited_ms"));
     json_key(b, "expires_at");
     buf_append_str(b, ttl_ms > 0 ? "\"" : "null");
     if (ttl_ms > 0) {
@@ -163,8 +144,8 @@ static const struct http_field CONVERT_FIELDS[] = {
 static void view_forced(struct http_answer *a, slice_t reply)
 {
     buf_put_u8(&a->body, '{');
-    put_count(&a->body, "freed", map_number(reply, "freed"));
-    put_token(&a->body, reply, "fencing_token", "token");
+    json_field_u64(&a->body, "freed", (uint64_t)resp_map_int(reply, "freed"));
+    put_token(&a->body, reply);
     buf_put_u8(&a->body, '}');
 }
 
@@ -178,21 +159,9 @@ static const struct http_field FORCE_FIELDS[] = {
 static void put_owners(struct buf *b, slice_t holders)
 {
     struct reader r = reader_of(holders);
-    struct resp_value head;
-    bool first = true;
-    if (!resp_next(&r, &head)) {
-        return;
-    }
-    for (uint32_t i = 0; i < head.count; i++) {
-        const uint8_t *at = r.p;
-        if (!resp_skip(&r)) {
-            return;
-        }
-        if (!first) {
-            buf_put_u8(b, ',');
-        }
-        json_put_string(b, resp_field_text(slice_of(at, (size_t)(r.p - at)), "owner"));
-        first = false;
+    for (uint32_t i = 0, count = resp_take_array(&r); i < count; i++) {
+        buf_append_str(b, i > 0 ? "," : "");
+        json_put_string(b, resp_field_text(resp_take_value(&r), "owner"));
     }
 }
 
@@ -203,8 +172,8 @@ static void view_info(struct http_answer *a, slice_t reply)
     resp_map_value(reply, "holders", &holders);
     resp_map_value(reply, "waiters", &waiters);
     buf_put_u8(b, '{');
-    put_field(b, "resource_id", resp_field_text(reply, "resource"));
-    put_field(b, "state", state);
+    json_field_string(b, "resource_id", resp_field_text(reply, "resource"));
+    json_field_string(b, "state", state);
     json_key(b, "exclusive_owner");
     size_t at = b->len;
     if (slice_ieq(state, "EXCLUSIVE")) {
@@ -219,8 +188,8 @@ static void view_info(struct http_answer *a, slice_t reply)
         put_owners(b, holders);
     }
     buf_put_u8(b, ']');
-    put_token(b, reply, "fencing_token", "token");
-    put_count(b, "queue_length", map_number(reply, "queue_length"));
+    put_token(b, reply);
+    json_field_u64(b, "queue_length", (uint64_t)resp_map_int(reply, "queue_length"));
     json_key(b, "holders");
     resp_to_json(b, holders, ID_KEYS);
     json_key(b, "waiters");
@@ -238,7 +207,7 @@ static void view_locks(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '{');
     json_key(&a->body, "locks");
     resp_to_json(&a->body, slice_of(r.p, reader_left(&r)), ID_KEYS);
-    put_field(&a->body, "cursor", cursor.str);
+    json_field_string(&a->body, "cursor", cursor.str);
     buf_put_u8(&a->body, '}');
 }
 
@@ -251,11 +220,8 @@ static const struct http_field LOCKS_PARAMETERS[] = {
 
 static void view_dot(struct http_answer *a, slice_t reply)
 {
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
     a->type = "text/vnd.graphviz; charset=utf-8";
-    buf_append_slice(&a->body, v.str);
+    buf_append_slice(&a->body, resp_first_value(reply).str);
 }
 
 static void http_locks_graph(struct http_call *h)

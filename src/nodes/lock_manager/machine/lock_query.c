@@ -79,8 +79,7 @@ static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
     resp_bulk_str(b, "lock_id");
     resp_bulk_u64(b, h->lock_id);
     resp_field_u64(b, "token", h->token);
-    resp_bulk_str(b, "mode");
-    resp_bulk_str(b, mode_name(h->mode));
+    resp_field_str(b, "mode", mode_name(h->mode));
     resp_field_u64(b, "count", h->count);
     resp_bulk_str(b, "session");
     resp_bulk_u64(b, h->session ? h->session->id : 0);
@@ -93,8 +92,7 @@ static void put_waiter(struct buf *b, const struct waiter *w, uint64_t now)
 {
     resp_map(b, 5);
     resp_field_bulk(b, "owner", owner_name(w->owner));
-    resp_bulk_str(b, "mode");
-    resp_bulk_str(b, mode_name(w->mode));
+    resp_field_str(b, "mode", mode_name(w->mode));
     resp_bulk_str(b, "converts");
     resp_bool(b, w->converts != NULL);
     resp_field_u64(b, "waited_ms", now > w->began_ms ? now - w->began_ms : 0);
@@ -109,8 +107,7 @@ static void query_info(const struct lock_sm *sm, uint64_t now, slice_t name, str
     const char *state = r == NULL || r->n_holders == 0 ? "FREE" : mode_name(r->mode);
     resp_map(b, 6);
     resp_field_bulk(b, "resource", name);
-    resp_bulk_str(b, "state");
-    resp_bulk_str(b, state);
+    resp_field_str(b, "state", state);
     resp_field_u64(b, "token", r ? r->token : 0);
     resp_field_u64(b, "queue_length", r ? r->n_places : 0);
     resp_bulk_str(b, "holders");
@@ -190,8 +187,7 @@ static void put_lock_row(struct buf *b, const struct resource *r)
     const struct holder *h = list_empty(&r->holders) ? NULL : CONTAINER_OF(r->holders.next, struct holder, in_resource);
     resp_map(b, 6);
     resp_field_bulk(b, "resource", resource_name(r));
-    resp_bulk_str(b, "state");
-    resp_bulk_str(b, h ? mode_name(r->mode) : "FREE");
+    resp_field_str(b, "state", h ? mode_name(r->mode) : "FREE");
     resp_field_u64(b, "holders", r->n_holders);
     resp_field_u64(b, "waiters", r->n_places);
     resp_field_u64(b, "token", r->token);
@@ -259,8 +255,7 @@ static void put_edge(struct buf *b, bool dot, const struct waiter *w, const stru
     resp_field_bulk(b, "waiter", owner_name(w->owner));
     resp_field_bulk(b, "resource", resource_name(r));
     resp_field_bulk(b, "holder", owner_name(to));
-    resp_bulk_str(b, "mode");
-    resp_bulk_str(b, mode_name(w->mode));
+    resp_field_str(b, "mode", mode_name(w->mode));
     resp_field_u64(b, "waited_ms", now > w->began_ms ? now - w->began_ms : 0);
 }
 

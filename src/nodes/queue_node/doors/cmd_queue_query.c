@@ -17,10 +17,8 @@ static void put_config(struct buf *b, const struct topic_config *c)
     resp_field_u64(b, "max_age_ms", c->max_age_ms);
     resp_field_u64(b, "backoff_ms", c->backoff_ms);
     resp_field_u64(b, "backoff_max_ms", c->backoff_ms_max);
-    resp_bulk_str(b, "ordered");
-    resp_bulk_str(b, c->ordered ? "key" : "none");
-    resp_bulk_str(b, "kind");
-    resp_bulk_str(b, c->stream ? "stream" : "queue");
+    resp_field_str(b, "ordered", c->ordered ? "key" : "none");
+    resp_field_str(b, "kind", c->stream ? "stream" : "queue");
 }
 enum { CONFIG_FIELDS = 9 };
 
@@ -290,8 +288,7 @@ static void put_members(struct multi *m, struct buf *b, slice_t reply)
         uint32_t parts = reader_u32(&r);
         resp_map(b, 5);
         resp_field_bulk(b, "consumer", row.consumer);
-        resp_bulk_str(b, "node");
-        resp_bulk_str(b, row.node == m->n->opt.self ? node_name_of(m->n, m->n->opt.self) : node_name_of(m->n, (node_id_t)row.node));
+        resp_field_str(b, "node", node_name_of(m->n, (node_id_t)row.node));
         resp_field_u64(b, "ttl_ms", row.ttl_ms);
         resp_field_u64(b, "heard_ms", row.heard_ms);
         resp_bulk_str(b, "partitions");

@@ -3,39 +3,11 @@
 #include "nodes/queue_node/doors/http_queue_view.h"
 
 #include "communication/http_path.h"
+#include "communication/json_fields.h"
 #include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 
 #include <stdio.h>
-
-/* Elements of an array, one after the other. False: no more. */
-struct each { struct reader r; uint32_t left; };
-
-static struct each each_of(slice_t reply)
-{
-    struct each e = {.r = reader_of(reply)};
-    struct resp_value head;
-    e.left = resp_next(&e.r, &head) && head.type == RT_ARRAY ? head.count : 0;
-    return e;
-}
-
-static bool each_next(struct each *e, slice_t *one)
-{
-    const uint8_t *at = e->r.p;
-    if (e->left == 0 || !resp_skip(&e->r)) {
-        return false;
-    }
-    e->left--;
-    *one = slice_of(at, (size_t)(e->r.p - at));
-    return true;
-}
-
-static slice_t text_of(slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    struct resp_value v = {0};
-    resp_next(&r, &v);
-    return v.str;
-}
 
 /* The two last numbers of topic:partition:offset or of partition-generation-offset-delivery. */
 static void put_place(struct buf *b, slice_t id)
@@ -52,19 +24,15 @@ static void put_place(struct buf *b, slice_t id)
     }
     json_key(b, "partition");
     buf_append(b, id.ptr + end, colon - end);
-    json_key(b, "offset");
-    buf_put_u8(b, '"');
-    buf_append(b, id.ptr + colon + 1, id.len - colon - 1);
-    buf_put_u8(b, '"');
+    json_field_string(b, "offset", slice_of(id.ptr + colon + 1, id.len - colon - 1));
 }
 
 void view_published(struct http_answer *a, slice_t reply)
 {
     struct buf *b = &a->body;
-    slice_t id = text_of(reply);
+    slice_t id = resp_first_value(reply).str;
     buf_put_u8(b, '{');
-    json_key(b, "message_id");
-    json_put_string(b, id);
+    json_field_string(b, "message_id", id);
     put_place(b, id);
     buf_put_u8(b, '}');
 }
@@ -72,7 +40,7 @@ void view_published(struct http_answer *a, slice_t reply)
 /* "-WORD text" as the object that errors are everywhere. */
 static enum error_word put_error(struct buf *b, slice_t reply)
 {
-    slice_t line = text_of(reply);
+    slice_t line = resp_first_value(reply).str;
     const uint8_t *space = line.len > 0 ? memchr(line.ptr, ' ', line.len) : NULL;
     size_t n = space != NULL ? (size_t)(space - line.ptr) : line.len;
     char code[32];
@@ -87,18 +55,16 @@ static enum error_word put_error(struct buf *b, slice_t reply)
 /* Each message has its own answer; the status is an error's when none was taken. */
 void view_published_many(struct http_answer *a, slice_t reply)
 {
-    struct each e = each_of(reply);
-    slice_t one;
-    uint32_t count = 0, taken = 0;
+    struct reader r = reader_of(reply);
+    uint32_t count = resp_take_array(&r), taken = 0;
     enum error_word first = ERROR_ERR;
     buf_append_str(&a->body, "{\"messages\":[");
-    while (each_next(&e, &one)) {
-        if (count++ > 0) {
-            buf_put_u8(&a->body, ',');
-        }
+    slice_t one;
+    for (uint32_t i = 0; i < count && (one = resp_take_value(&r)).len > 0; i++) {
+        buf_append_str(&a->body, i > 0 ? "," : "");
         if (one.ptr[0] == '-') {
             enum error_word word = put_error(&a->body, one);
-            first = count == 1 ? word : first;
+            first = i == 0 ? word : first;
         } else {
             view_published(a, one);
             taken++;
@@ -122,8 +88,7 @@ static void put_payload(struct buf *b, slice_t message)
         buf_put_u8(b, '"');
         json_put_base64(b, v.str);
         buf_put_u8(b, '"');
-        json_key(b, "encoding");
-        json_put_str(b, "base64");
+        json_field_str(b, "encoding", "base64");
     }
 }
 
@@ -140,8 +105,7 @@ static void put_message_head(struct buf *b, slice_t message)
 {
     slice_t id = resp_field_text(message, "id");
     buf_put_u8(b, '{');
-    json_key(b, "message_id");
-    json_put_string(b, id);
+    json_field_string(b, "message_id", id);
     put_place(b, id);
     put_rest(b, message, "receipt");
     put_rest(b, message, "key");
@@ -153,15 +117,12 @@ static void put_message_head(struct buf *b, slice_t message)
 
 void view_messages(struct http_answer *a, slice_t reply)
 {
-    struct each e = each_of(reply);
-    slice_t one;
-    bool first = true;
+    struct reader r = reader_of(reply);
+    uint32_t count = resp_take_array(&r);
     buf_append_str(&a->body, "{\"messages\":[");
-    while (each_next(&e, &one)) {
-        if (!first) {
-            buf_put_u8(&a->body, ',');
-        }
-        first = false;
+    slice_t one;
+    for (uint32_t i = 0; i < count && (one = resp_take_value(&r)).len > 0; i++) {
+        buf_append_str(&a->body, i > 0 ? "," : "");
         put_message_head(&a->body, one);
         put_rest(&a->body, one, "reason");
         put_rest(&a->body, one, "died");

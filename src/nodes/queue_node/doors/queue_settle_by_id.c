@@ -5,6 +5,7 @@
  * ends in between, the receipt is stale and nothing is done. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "communication/resp_values.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/settings/units.h"
@@ -78,17 +79,14 @@ static void rerun_with_receipt(struct multi *m, slice_t group, const struct rece
     struct deferred_call *k = m->deferred;
     struct conn *conn = conn_find(m->n, k->call.conn);
     struct buf text = {0};
-    struct resp_value v = {0};
     if (conn == NULL) {
         return;
     }
     put_receipt(&text, receipt);
-    struct reader r = reader_of(buf_slice(&text));
-    resp_next(&r, &v);
     slice_t *argv = xcalloc(k->call.argc, sizeof *argv);
     memcpy(argv, k->call.argv, ARG_ID * sizeof *argv);
     argv[ARG_GROUP] = group;
-    argv[ARG_ID] = v.str;
+    argv[ARG_ID] = resp_first_value(buf_slice(&text)).str;
     memcpy(&argv[ARG_RECEIPT], &k->call.argv[ARGS_MIN], (k->call.argc - ARGS_MIN) * sizeof *argv);
     struct call c = {.n = m->n,
                      .conn = conn,
