@@ -193,8 +193,6 @@ uint64_t services_settled_index(const struct node_group *g)
     return index < g->applied ? index : g->applied;
 }
 
-/* --- Files that a replica keeps beside its log and snapshot */
-
 /* --- Requests */
 
 uint64_t services_query_reveals(const struct node_group *g, slice_t query)

@@ -256,15 +256,6 @@ static void handle_cluster_remove(struct call *c)
     members_call(c, r, META_MEMBER_REMOVE, &copy);
 }
 
-static void transfer(struct call *c, uint32_t group, node_id_t to)
-{
-    struct request *r = call_request(c, group, REQUEST_ADMIN, false);
-    buf_put_u8(&r->payload, SERVICE_ADMIN);
-    buf_put_u8(&r->payload, ADMIN_TRANSFER);
-    buf_put_u32(&r->payload, to);
-    call_submit(c, r);
-}
-
 static void handle_cluster_transfer(struct call *c)
 {
     if (is_fixed(c)) {
@@ -279,7 +270,11 @@ static void handle_cluster_transfer(struct call *c)
         call_error(c, "ERR", NO_SUCH_MEMBER_TEXT);
         return;
     }
-    transfer(c, (uint32_t)group, m->id);
+    struct request *r = call_request(c, (uint32_t)group, REQUEST_ADMIN, false);
+    buf_put_u8(&r->payload, SERVICE_ADMIN);
+    buf_put_u8(&r->payload, ADMIN_TRANSFER);
+    buf_put_u32(&r->payload, m->id);
+    call_submit(c, r);
 }
 
 static void handle_cluster_upgrade(struct call *c)

@@ -145,9 +145,7 @@ static bool overflows_frame(const struct node_group *g, const struct message_rep
 static bool is_stream(const struct node_group *g, uint64_t topic)
 {
     struct topic_config config;
-    slice_t name;
-    uint64_t version;
-    return queue_sm_topic(queue_machine(g)->sm, topic, &config, &name, &version) && config.stream;
+    return queue_sm_topic(queue_machine(g)->sm, topic, &config, NULL, NULL) && config.stream;
 }
 
 /* True: all deliveries are in `out`. Each: the delivery, then its message; a message that is gone has the flags 255 and no body. */

@@ -204,10 +204,7 @@ static void topics_query(struct node_group *g, const struct queue_query *q, uint
 
 static void partition_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
 {
-    struct topic_config config;
-    slice_t name;
-    uint64_t version;
-    if (!queue_sm_topic(queue_machine(g)->sm, q->topic, &config, &name, &version)) {
+    if (!queue_sm_topic(queue_machine(g)->sm, q->topic, NULL, NULL, NULL)) {
         buf_put_u8(reply, QUEUE_NO_TOPIC);
         return;
     }

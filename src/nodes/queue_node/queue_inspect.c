@@ -41,11 +41,8 @@ static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topi
     struct sum s = *(struct sum *)arg;
     s.topic = topic;
     for (uint32_t i = 0; i < s.n->opt.groups; i++) {
-        struct topic_config c;
-        slice_t other;
-        uint64_t version;
         s.sm = node_queue(s.n, i);
-        if (s.sm != NULL && queue_sm_topic(s.sm, topic, &c, &other, &version)) {
+        if (s.sm != NULL && queue_sm_topic(s.sm, topic, NULL, NULL, NULL)) {
             if (i < s.group) {
                 return;
             }

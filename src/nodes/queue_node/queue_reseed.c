@@ -23,9 +23,10 @@ struct reseeding {
     struct buf ops; /* the operations to apply, each with a u32 length prefix */
 };
 
-static void add_op(struct reseeding *r, const struct buf *op)
+static void add_op(struct reseeding *r, struct buf *take_op)
 {
-    buf_put_bytes(&r->ops, buf_slice(op));
+    buf_put_bytes(&r->ops, buf_slice(take_op));
+    buf_fini(take_op);
 }
 
 /* Returns true for a stream that belongs to a key. The directory has no say about it. */
@@ -45,7 +46,6 @@ static void drop_unknown(void *arg, uint64_t topic, slice_t name, const struct t
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_DROP});
         queue_put_drop(&op, topic);
         add_op(r, &op);
-        buf_fini(&op);
     }
 }
 
@@ -66,7 +66,6 @@ static void resubscribe(void *arg, const struct topic_group_info *group)
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_GROUP});
     queue_put_group(&op, &s->op);
     add_op(s->r, &op);
-    buf_fini(&op);
 }
 
 static bool reopen_topic(void *arg, const struct topic_row *row)
@@ -82,7 +81,6 @@ static bool reopen_topic(void *arg, const struct topic_row *row)
     struct buf op = {0};
     queue_put_carried(&op, &(struct queue_head){.kind = QUEUE_OP_OPEN}, row, r->g->id);
     add_op(r, &op);
-    buf_fini(&op);
     struct resubscription s = {r, {.topic = row->id, .partition = first, .action = GROUP_SUBSCRIBE, .as_of = r->index}};
     topics_groups(r->topics, row->id, resubscribe, &s);
     return true;
@@ -110,7 +108,6 @@ static void remove_member(void *arg, const struct topic_member_info *m)
     topic_put_head(&op, &(struct topic_head){.kind = TOPIC_OP_LEAVE});
     topic_put_member(&op, &(struct topic_member){l->topic, l->group, m->consumer});
     add_op(l->r, &op);
-    buf_fini(&op);
 }
 
 static void remove_group_members(void *arg, const struct topic_group_info *g)
@@ -232,7 +229,6 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
     queue_put_erase(&op, &o);
     add_op(l->r, &op);
-    buf_fini(&op);
     buf_fini(&offsets);
 }
 

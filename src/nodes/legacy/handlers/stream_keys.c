@@ -67,7 +67,7 @@ static void query(struct node *n, struct key_call *k, uint32_t group, const stru
 
 static void ask_for_key(struct node *n, struct key_call *k, slice_t name, request_done_fn done)
 {
-    query(n, k, queue_group_of(n, name), &(struct queue_query){.kind = QQ_KEY, .name = name}, done);
+    query(n, k, node_stream_group(n, name), &(struct queue_query){.kind = QQ_KEY, .name = name}, done);
 }
 
 /* --- EXISTS, TYPE, OBJECT, MEMORY */
@@ -119,7 +119,7 @@ static void drop(struct node *n, struct key_call *k)
         answer_int(n, k, 1);
         return;
     }
-    struct request *r = queue_request(n, queue_group_of(n, k->key), QUEUE_OP_DROP, dropped);
+    struct request *r = queue_request(n, node_stream_group(n, k->key), QUEUE_OP_DROP, dropped);
     queue_put_drop(&r->payload, k->priv[TOPIC]);
     submit(n, r, k);
 }

@@ -133,7 +133,7 @@ static void name_known(struct node *n, struct request *r, struct reply a)
 
 void legacy_ask_for_name(struct node *n, struct topic_ref *t, bool makes)
 {
-    struct request *r = request_new(n, queue_group_of(n, topic_name(t)), REQUEST_READ, false, name_known);
+    struct request *r = request_new(n, node_stream_group(n, topic_name(t)), REQUEST_READ, false, name_known);
     topic_hold(t);
     r->arg = (uintptr_t)t;
     r->arg2 = makes;

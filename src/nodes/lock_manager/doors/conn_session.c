@@ -96,14 +96,8 @@ void conn_session_request(struct node *n, struct conn *c)
         return;
     }
     session_of(c)->requested = true;
-    struct request *r = request_new(n, 0, REQUEST_WRITE, false, done_conn_session);
-    r->arg = c->id;
     struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE, .ttl_ms = TTL_MS, .owner = SLICE_LIT("connection")};
-    op.req = request_id_of(n, r);
-    op.low = request_low(n, 0, false);
-    buf_put_u8(&r->payload, SERVICE_LOCKS);
-    lock_op_encode(&r->payload, &op);
-    request_submit(n, r);
+    route_lock_op(n, 0, &op, done_conn_session, c->id, 0);
 }
 
 /* Returns true if a pause has extended the session's deadline. A node that is cut off cannot rely on that. */

@@ -33,11 +33,6 @@ void lock_out_fini(struct lock_out *o)
     *o = (struct lock_out){0};
 }
 
-static struct lock_result *out_add_result(struct lock_out *o)
-{
-    return array_push(o->results, o->n_results, o->cap_results);
-}
-
 struct lock_sm *lock_sm_new(const struct lock_sm_options *o)
 {
     struct lock_sm *sm = xcalloc(1, sizeof *sm);
@@ -140,7 +135,7 @@ struct lock_bytes *lock_bytes_new(slice_t s)
 
 struct buf *reply_begin(struct lock_sm *sm)
 {
-    struct lock_result *r = out_add_result(sm->out);
+    struct lock_result *r = array_push(sm->out->results, sm->out->n_results, sm->out->cap_results);
     r->reply_off = sm->out->replies.len;
     return &sm->out->replies;
 }

@@ -114,7 +114,7 @@ static void send_change(struct multi *m, enum topic_op_kind kind)
  * is told by the leader of group 0 later. */
 static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
 {
-    m->sum += part == queue_group_of(m->n, buf_slice(&m->name));
+    m->sum += part == node_stream_group(m->n, buf_slice(&m->name));
     if (part == PART_OF_KEYS && reply.ptr[0] == TOPIC_DONE) {
         multi_fail(m, SLICE_LIT("-TOPICEXISTS a stream has this name: choose another name for the topic, or delete the stream with DEL\r\n"));
     } else if (part == PART_OF_KEYS) {
@@ -160,7 +160,7 @@ static void change_topic(struct call *c, struct topic_ref *t, enum topic_op_kind
     if (kind == TOPIC_OP_CREATE && !topics_exclude_streams(c->n) && cluster_uses_engine(c->n)) { /* A stream may have the name. */
         struct queue_query q = {.kind = QQ_STREAM, .name = c->argv[1]};
         m->sees_missing = true;
-        request_submit(c->n, multi_query(m, queue_group_of(c->n, q.name), PART_OF_KEYS, &q));
+        request_submit(c->n, multi_query(m, node_stream_group(c->n, q.name), PART_OF_KEYS, &q));
     } else {
         send_change(m, kind);
     }

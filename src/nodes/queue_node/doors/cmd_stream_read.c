@@ -84,7 +84,7 @@ static void refuse_id(struct call *c, const struct read_options *o)
 {
     bool one_group = c->n->doors->use_engine;
     for (uint32_t i = 1; i < o->n_keys; i++) {
-        one_group = one_group && queue_group_of(c->n, c->argv[o->keys_at + i]) == queue_group_of(c->n, c->argv[o->keys_at]);
+        one_group = one_group && node_stream_group(c->n, c->argv[o->keys_at + i]) == node_stream_group(c->n, c->argv[o->keys_at]);
     }
     if (one_group) {
         buf_clear(c->reply);

@@ -24,7 +24,7 @@ static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
         bool is_new;
         suits = stream_read_id(&args, o, i, &after, &is_new) && key.len > 0 && KEY_FITS(doors_limits(c->n), key) &&
                 !(grouped && is_new && call_names_queue(c, key)) &&
-                queue_group_of(c->n, key) == queue_group_of(c->n, c->argv[o->keys_at]);
+                node_stream_group(c->n, key) == node_stream_group(c->n, c->argv[o->keys_at]);
         only_new += is_new;
     }
     buf_clear(c->reply);

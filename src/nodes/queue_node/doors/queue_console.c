@@ -10,6 +10,7 @@
 #include "communication/json.h"
 #include "communication/json_merge.h"
 #include "utils/alloc.h"
+#include "utils/slice_order.h"
 
 #include <stdlib.h>
 
@@ -68,9 +69,7 @@ static void collect_lag(void *arg, const struct group_lag *l)
 static int by_group(const void *a, const void *b)
 {
     const struct partition_lag *x = a, *y = b;
-    size_t least = x->group.len < y->group.len ? x->group.len : y->group.len;
-    int order = memcmp(x->group.ptr, y->group.ptr, least);
-    order = order != 0 ? order : (x->group.len > y->group.len) - (x->group.len < y->group.len);
+    int order = slice_compare(x->group, y->group);
     return order != 0 ? order : (x->partition > y->partition) - (x->partition < y->partition);
 }
 

@@ -22,7 +22,6 @@ void queue_info(struct node *n, struct buf *b);
 void queue_metrics(struct node *n, struct buf *out);
 /* queue_topic_metrics.c; messages: all that this node leads */
 void queue_topic_metrics(struct node *n, uint64_t messages);
-uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX]); /* of all groups that have a replica here */
 
 /* What is kept of clients ... */
 struct queue_doors {
@@ -135,20 +134,17 @@ void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may fr
 bool topic_is_key(const struct node *n, const struct topic_ref *t);
 uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t); /* that group, or the directory's */
 bool topic_has_group(const struct topic_ref *t, uint32_t group);
-uint32_t queue_group_of(const struct node *n, slice_t name); /* where a stream of this name is, or would be */
 void topics_release_txn(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
 /* The groups of a topic hear of it by OPEN and DROP. Else there is one alone, whose partitions come and go with the entry that changes the topic (group_queue.c). */
 bool groups_need_notify(const struct node *n);
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group); /* OPEN for a group of its */
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
-void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row);
 void topic_make(struct node *n, struct topic_ref *t, bool stream); /* asks for its row, and for the topic if there is none */
 void topic_send_create(struct node *n, struct topic_ref *t, bool stream); /* of one that is TOPIC_ASKED, with the default options */
 void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
-struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done); /* asks for it; the caller submits */
 struct topic_config topic_defaults(const struct node *n, bool stream);
 uint32_t topic_partition_by(struct node *n, uint32_t partitions, slice_t what); /* of messages with this key, or this ID: the same on every node */
 uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *key, slice_t dedup);

@@ -87,11 +87,6 @@ static struct publish_batch *batch_new(struct queue_doors *d)
     return b;
 }
 
-static void target_add(struct publish_batch *b, const struct publish_target *t)
-{
-    *array_push(b->targets, b->n, b->cap) = *t;
-}
-
 static struct publish_batch *batch_of(struct node *n, uint32_t group)
 {
     struct queue_doors *d = queue_doors(n);
@@ -137,7 +132,7 @@ static struct publish_batch *batch_target(struct node *n, uint32_t group, size_t
         batch_submit(n, b);
         b = batch_of(n, group);
     }
-    target_add(b, t);
+    *array_push(b->targets, b->n, b->cap) = *t;
     return b;
 }
 
@@ -153,7 +148,7 @@ static void join_transaction(struct call *c, uint32_t group, const struct publis
 {
     struct publish_batch *b = batch_new(queue_doors(c->n));
     b->group = group;
-    target_add(b, t);
+    *array_push(b->targets, b->n, b->cap) = *t;
     queue_put_item(&b->items, it);
     list_push_back(&queue_doors(c->n)->batches_sent, &b->link);
     transaction_add_request(c, batch_request(c->n, b));

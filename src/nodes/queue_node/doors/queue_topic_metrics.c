@@ -8,6 +8,7 @@
 #include "nodes/queue_node/machine/queue_sizes.h"
 
 #include "utils/alloc.h"
+#include "utils/slice_order.h"
 
 #include <stdlib.h>
 
@@ -48,12 +49,7 @@ static int by_size(const void *a, const void *b)
 static int by_name(const void *a, const void *b)
 {
     const struct lag_row *x = a, *y = b;
-    size_t least = x->name.len < y->name.len ? x->name.len : y->name.len;
-    int order = memcmp(x->name.ptr, y->name.ptr, least);
-    return x->topic != y->topic        ? (x->topic < y->topic ? -1 : 1)
-           : order != 0                ? order
-           : x->name.len < y->name.len ? -1
-                                       : x->name.len > y->name.len;
+    return x->topic != y->topic ? (x->topic < y->topic ? -1 : 1) : slice_compare(x->name, y->name);
 }
 
 static int by_lag(const void *a, const void *b)
@@ -93,11 +89,6 @@ static uint32_t rank_topics(const struct node *n,
     return kept;
 }
 
-uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
-{
-    return rank_topics(n, queue_sm_largest, out);
-}
-
 /* Appends a topic to a list of `count` unless it is there, and returns the new length. */
 static uint32_t add_once(struct topic_sizes *topics, uint32_t count, const struct topic_sizes *t)
 {
@@ -113,7 +104,8 @@ static uint32_t add_once(struct topic_sizes *topics, uint32_t count, const struc
 uint32_t queue_notable_topics(const struct node *n, struct topic_sizes out[NOTABLE_TOPICS_MAX])
 {
     struct topic_sizes largest[QUEUE_LARGEST_MAX], readiest[QUEUE_LARGEST_MAX];
-    uint32_t n_largest = queue_largest_topics(n, largest), n_readiest = rank_topics(n, queue_sm_readiest, readiest);
+    uint32_t n_largest = rank_topics(n, queue_sm_largest, largest),
+             n_readiest = rank_topics(n, queue_sm_readiest, readiest);
     uint32_t count = 0;
     for (uint32_t i = 0; i < n_largest; i++) {
         count = add_once(out, count, &largest[i]);
@@ -221,7 +213,7 @@ void queue_topic_metrics(struct node *n, uint64_t messages)
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         metrics_forget_named(&n->metrics, named[i]);
     }
-    uint32_t count = queue_largest_topics(n, topics);
+    uint32_t count = rank_topics(n, queue_sm_largest, topics);
     for (uint32_t i = 0; i < count; i++) {
         uint64_t reported = put_topic(n, &topics[i]);
         messages -= reported < messages ? reported : messages;

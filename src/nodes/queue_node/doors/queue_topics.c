@@ -136,7 +136,7 @@ uint32_t topic_owner_group(const struct node *n, const struct topic_ref *t)
     return topic_is_key(n, t) ? t->groups[0] : topics_group(n);
 }
 
-void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row)
+static void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row)
 {
     if (t->state == TOPIC_KNOWN && t->version > row->version && !topic_is_key(n, t)) {
         return;
@@ -288,11 +288,6 @@ void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
     request_submit(n, r);
 }
 
-uint32_t queue_group_of(const struct node *n, slice_t name)
-{
-    return node_stream_group(n, name);
-}
-
 static void done_row(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
@@ -317,7 +312,7 @@ static void done_row(struct node *n, struct request *r, struct reply a)
 
 static struct request *row_request(struct node *n, struct topic_ref *t, enum queue_query_kind kind, request_done_fn done)
 {
-    uint32_t group = kind == QQ_STREAM ? queue_group_of(n, topic_name(t)) : topics_group(n);
+    uint32_t group = kind == QQ_STREAM ? node_stream_group(n, topic_name(t)) : topics_group(n);
     struct request *r = request_new(n, group, REQUEST_READ, false, done);
     topic_hold(t); /* until done */
     r->arg = (uintptr_t)t;
@@ -391,7 +386,7 @@ static void done_fresh(struct node *n, struct request *r, struct reply a)
     topic_release(queue_doors(n), t);
 }
 
-struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
+static struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
 {
     return row_request(n, t, topic_is_key(n, t) || t->only_stream ? QQ_STREAM : QQ_TOPIC, done);
 }

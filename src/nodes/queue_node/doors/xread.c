@@ -84,7 +84,7 @@ static void execute(struct node *n, struct xread *x, uint32_t i)
     step_put_command(&step, x->db, 0, argv, sizeof argv / sizeof *argv);
     gather_expect(&x->g, 1);
     client_queue_add(n, 0, &(struct unit){.flags = UNIT_RESP3, .steps = buf_slice(&step)},
-                     &(struct unit_route){.group = queue_group_of(n, key_of(x, i)),
+                     &(struct unit_route){.group = node_stream_group(n, key_of(x, i)),
                                           .reads_only = true,
                                           .may_hand_back = true,
                                           .done = on_executed,
@@ -246,7 +246,7 @@ static void take_result(struct node *n, struct xread *x, uint32_t i, slice_t res
     bool is_valid = resp_reply_size(result) == result.len && resp_next(&r, &head);
     if (x->call->topic_gone && slice_eq(result, SLICE_LIT("-" IS_STRING "\r\n"))) {
         /* A reader that has blocked keeps waiting while its key has another type. */
-        s->cursor.group = queue_group_of(n, key_of(x, i));
+        s->cursor.group = node_stream_group(n, key_of(x, i));
     } else if (is_valid && head.type == RT_ERROR) {
         gather_fail(&x->g, result);
     } else if (is_valid && head.type == RT_MAP && resp_next(&r, &key) && resp_next(&r, &entries) && entries.count > 0) {

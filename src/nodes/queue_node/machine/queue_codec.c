@@ -153,10 +153,7 @@ bool queue_get_item(struct reader *r, struct publish_item *it)
     uint8_t m = reader_u8(r);
     it->delay_ms = m & I_DELAY ? reader_u64(r) : 0;
     it->key_hash = m & I_KEY ? reader_u32(r) : 0;
-    it->id = (struct stream_id){0, 0};
-    if (m & I_ID) {
-        it->id = stream_id_read(r);
-    }
+    it->id = m & I_ID ? stream_id_read(r) : (struct stream_id){0};
     it->dedup = m & I_DEDUP ? get_short(r, 1, LIMIT_IDEM_BYTES) : SLICE_NONE;
     it->trim_maxlen = m & I_MAXLEN ? reader_u64(r) : UINT64_MAX;
     it->token = m & I_FENCE ? reader_u64(r) : 0;
@@ -329,8 +326,7 @@ bool queue_get_seek(struct reader *r, uint32_t cluster_version, struct queue_see
     uint8_t to = reader_u8(r);
     o->to = (enum seek_to)to;
     o->offset = reader_u64(r);
-    o->id.ms = to == SEEK_ID ? reader_u64(r) : 0;
-    o->id.seq = to == SEEK_ID ? reader_u64(r) : 0;
+    o->id = to == SEEK_ID ? stream_id_read(r) : (struct stream_id){0};
     o->sets_read = to == SEEK_ID && cluster_version >= FEATURE_REDIS_7_4 && reader_left(r) > 0;
     o->entries_read = o->sets_read ? reader_u64(r) : 0;
     return reader_done(r) && to >= SEEK_BEGIN && to <= (cluster_version >= FEATURE_ENGINE ? SEEK_ID : SEEK_OFFSET);
@@ -405,8 +401,7 @@ bool queue_get_set_id(struct reader *r, struct queue_set_id *o)
     o->id = stream_id_read(r);
     o->added = reader_u64(r);
     o->may_lower = reader_left(r) > 0;
-    o->max_deleted.ms = o->may_lower ? reader_u64(r) : 0;
-    o->max_deleted.seq = o->may_lower ? reader_u64(r) : 0;
+    o->max_deleted = o->may_lower ? stream_id_read(r) : (struct stream_id){0};
     return reader_done(r);
 }
 

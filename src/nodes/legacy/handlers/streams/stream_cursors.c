@@ -31,7 +31,7 @@ static void ask_end(struct multi *m, uint32_t i)
         group = e->topic->groups[0];
     } else if (!e->no_key) { /* The key's own group is asked before the directory. */
         q.kind = QQ_STREAM;
-        group = queue_group_of(m->n, q.name);
+        group = node_stream_group(m->n, q.name);
     }
     request_submit(m->n, multi_query(m, group, i, &q));
 }
@@ -147,7 +147,7 @@ void legacy_find_cursors(struct call *c, const struct read_options *o)
     bool ok = o->n_keys <= STREAMS_IN_FLIGHT || look_up_together(c, o), only_new;
     for (uint32_t i = 0; ok && i < o->n_keys; i++) {
         struct topic_ref *t = NULL;
-        struct stream_cursor at = {.group = queue_group_of(c->n, c->argv[o->keys_at + i])};
+        struct stream_cursor at = {.group = node_stream_group(c->n, c->argv[o->keys_at + i])};
         ok = xread_topic(c, o->keys_at + i, i, o->block, &t) && stream_read_id(&args, o, i, &at.after, &only_new);
         stream_cursor_put(&cursors, t == NULL ? &at : &(struct stream_cursor){t->id, t->groups[0], at.after, true});
     }
