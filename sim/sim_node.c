@@ -104,7 +104,7 @@ void sim_node_make(struct sim *s, uint32_t index)
     *n = (struct sim_node){.sim = s, .index = index, .crash_after_effects = -1, .member = true};
     n->settings = s->operators->now;
     n->disk = sim_storage_new();
-    effects_init(&n->fx);
+    n->fx = (struct effects){0};
     options_fill(s, n);
 }
 

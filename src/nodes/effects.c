@@ -5,11 +5,6 @@
 
 #include <stdlib.h>
 
-void effects_init(struct effects *fx)
-{
-    *fx = (struct effects){0};
-}
-
 void effects_clear(struct effects *fx)
 {
     for (uint32_t i = 0; i < fx->count; i++) {

@@ -150,7 +150,6 @@ struct effects {
     uint32_t count;
     uint32_t cap;
 };
-void effects_init(struct effects *fx);
 void effects_clear(struct effects *fx); /* keeps the memory of items and of their buffers */
 void effects_fini(struct effects *fx);
 /* A new, zeroed effect at the end (its data buffer empty but perhaps with capacity). The pointer is valid only until the next effect is added. */

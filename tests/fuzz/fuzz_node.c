@@ -81,8 +81,7 @@ void fuzz_node_check(struct one_node *o)
     }
     uint64_t hash = node_state_hash(o->node, 0);
     o->snapshot_whole = false;
-    struct effects backlog_writes;
-    effects_init(&backlog_writes);
+    struct effects backlog_writes = {0};
     o->node->fx = &backlog_writes;
     snapshot_request(o->node, g);
     group_touch(o->node, g);

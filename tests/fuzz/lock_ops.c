@@ -27,9 +27,8 @@ enum { KEY = 2 }; /* The bit for a lock key, in the third byte of an operation's
  * node's, because authorisation would reject any other. */
 static void apply(struct lock_sm *sm, struct reader *r)
 {
-    struct lock_out out;
+    struct lock_out out = {0};
     uint64_t index = 0, now_ms = 1;
-    lock_out_init(&out);
     while (reader_left(r) >= 4) {
         uint8_t op[OP_MAX];
         size_t len = reader_u16(r) % OP_MAX;

@@ -86,9 +86,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader r = reader_of(slice_of(data, size));
     uint8_t node_kind = reader_u8(&r);
     bool is_bft = node_kind & NODE_IS_BFT;
-    struct effects dropped;
+    struct effects dropped = {0};
     start(node_kind);
-    effects_init(&dropped);
     struct node *n = o.node;
     uint64_t time_ms = 1;
     for (int i = 0; i < REQUESTS_MAX && !o.stopped && (is_bft || group_leads(&n->groups[0])); i++) {

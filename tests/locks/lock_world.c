@@ -21,7 +21,6 @@ void world_init(struct world *w, uint32_t group, uint32_t rules)
     lock_sm_set_version(w->sm, rules, 0);
     w->time_ms = 1000;
     w->seq = 1;
-    lock_out_init(&w->out);
     w->out.want_events = true;
 }
 

@@ -54,7 +54,6 @@ static void a_deadlock_search_is_linear(void **state)
     struct lock_sm_stats st;
     (void)state;
     lock_sm_set_version(c.sm, CLUSTER_VERSION_NEWEST, 0);
-    lock_out_init(&c.out);
     acquire(&c, "end", LOCK_EXCLUSIVE, -1, 0);
     for (int i = 0; i < HOLDERS; i++) {
         assert_int_equal(acquire(&c, "read", LOCK_SHARED, i, 0), LOCK_DONE);
@@ -96,7 +95,6 @@ static void readers_release_in_any_order(void **state)
     int n = 0, owner = 0;
     (void)state;
     lock_sm_set_version(c.sm, CLUSTER_VERSION_NEWEST, 0);
-    lock_out_init(&c.out);
     prng_init(&p, 3);
     for (int turn = 0; turn < 40000; turn++) {
         bool grows = turn / 10000 % 2 == 0;

@@ -185,7 +185,6 @@ static void run_once(uint64_t seed, uint32_t version, uint32_t group)
     struct buf op = {0}, whole = {0}, sliced = {0}, again = {0};
     prng_init(&r.g, seed);
     r.sm = new_machine(&r, seed % 8 < 4 ? 0 : NAMES);
-    lock_out_init(&r.out);
     for (uint64_t i = 0; i < SESSIONS; i++) {
         r.sessions[i] = 1000000 + i;
     }
@@ -334,7 +333,6 @@ static void no_step_is_long_at_the_limits(void **state)
     struct buf snapshot = {0};
     struct steps writing = {0}, reading = {0};
     r.sm = machine_of(&b);
-    lock_out_init(&r.out);
     fill(&r, &b);
     /* Touch the buffer first, so that page faults are not timed. */
     memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
@@ -409,7 +407,6 @@ static void full_tables_are_read_back(void **state)
         full_draw(&f, BOUND_FREE_LOCKS, 1, 30);
         full_draw(&f, BOUND_LOCKS, 40, 80);
         struct run r = {.time_ms = 1000, .sm = machine_of(&f.bounds)};
-        lock_out_init(&r.out);
         fill(&r, &f.bounds);
         struct lock_sm *copy = machine_of(&f.bounds);
         full_copy(&f, &machine, r.sm, copy);

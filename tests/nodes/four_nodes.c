@@ -214,8 +214,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
 /* Delivers an event to node n, and carries out the resulting effects. */
 static void send_event(struct four *f, int n, struct event *ev)
 {
-    struct effects fx;
-    effects_init(&fx);
+    struct effects fx = {0};
     ev->now_ms = f->now_ms;
     ev->wall_ms = WALL_MS * UINT64_C(1000) + f->now_ms + (uint64_t)f->nodes[n].wall_ahead_ms;
     if (f->now_ms == f->nodes[n].last_busy.until_ms) {

@@ -143,8 +143,7 @@ static void one_read(struct one_node *o, const struct effects *fx)
 
 static void one_event(struct one_node *o, struct event *ev)
 {
-    struct effects fx;
-    effects_init(&fx);
+    struct effects fx = {0};
     ev->now_ms = o->now_ms;
     ev->wall_ms = 1700000000000 + o->now_ms;
     ev->unread_ms = o->unread_ms;

@@ -75,8 +75,7 @@ static void test_a_lock_expires_while_the_disk_is_full(void **state)
     one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE TTL 1000");
     one_send(&o, 2, "LOCK.ACQUIRE a EXCLUSIVE TTL 1000 WAIT 60000\r\n");
     one_run(&o, 10);
-    struct effects fx;
-    effects_init(&fx);
+    struct effects fx = {0};
     struct event ev = {.type = EV_LOG_SPACE, .value = 2, .now_ms = o.now_ms};
     node_step(o.node, &ev, &fx);
     effects_fini(&fx);

@@ -167,8 +167,7 @@ static void a_throttled_request_is_not_starved(void **state)
 /* Hands input to the node without ending the turn, and drops the effects. Returns how many connections it closes. */
 static unsigned deliver(struct one_node *o, conn_id_t id, slice_t data)
 {
-    struct effects fx;
-    effects_init(&fx);
+    struct effects fx = {0};
     node_step(o->node, &(struct event){.type = EV_CONN_DATA, .conn = id, .data = data, .now_ms = o->now_ms}, &fx);
     unsigned closes = 0;
     for (uint32_t i = 0; i < fx.count; i++) {

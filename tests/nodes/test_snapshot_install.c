@@ -42,9 +42,8 @@ static void put_sessions(struct buf *out)
 {
     struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){
         .default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
-    struct lock_out results;
+    struct lock_out results = {0};
     struct buf b = {0};
-    lock_out_init(&results);
     for (uint64_t i = 1; i <= SESSIONS; i++) {
         buf_clear(&b);
         lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_SESSION_CREATE,

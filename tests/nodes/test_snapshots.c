@@ -75,10 +75,9 @@ static void many_sessions(struct buf *out)
 {
     struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){
         .default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
-    struct lock_out results;
+    struct lock_out results = {0};
     struct buf op = {0};
     char name[NAME_BYTES + 1];
-    lock_out_init(&results);
     for (uint64_t i = 1; i <= SESSIONS; i++) {
         snprintf(name, sizeof name, "%0*llu", NAME_BYTES, (unsigned long long)i);
         struct lock_op o = {.kind = LOCK_OP_SESSION_CREATE,

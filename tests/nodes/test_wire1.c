@@ -59,9 +59,8 @@ static int end(void **state)
  * buffer. */
 static struct buf sent_after(struct one_node *o, struct event ev)
 {
-    struct effects fx;
+    struct effects fx = {0};
     struct buf out = {0};
-    effects_init(&fx);
     ev.link = LINK;
     ev.now_ms = o->now_ms;
     ev.wall_ms = 1700000000000 + o->now_ms;

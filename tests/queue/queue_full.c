@@ -33,7 +33,6 @@ struct queue_sm *queue_full_machine(const struct bounds *b)
 void queue_full_init(struct queue_full *q, const struct bounds *b, uint32_t batch)
 {
     *q = (struct queue_full){.time_ms = 1000, .bounds = b, .batch = batch, .sm = queue_full_machine(b)};
-    queue_out_init(&q->out);
 }
 
 void queue_full_fini(struct queue_full *q)

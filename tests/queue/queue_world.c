@@ -11,7 +11,6 @@ void world_init(struct queue_world *w)
     *w = (struct queue_world){.time_ms = 1000, .wall_ms = 1700000000000, .origin = 1};
     w->sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
     queue_sm_set_version(w->sm, test_cluster_version());
-    queue_out_init(&w->out);
 }
 
 void world_fini(struct queue_world *w)

@@ -266,8 +266,6 @@ int main(int argc, char **argv)
     prng_init(&g, seed);
     one = topic_world_table(11);
     two = topic_world_table(12);
-    topics_out_init(&out_one);
-    topics_out_init(&out_two);
     for (long i = 0; i < steps; i++) {
         step();
         snapshot_goes_on();

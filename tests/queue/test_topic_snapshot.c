@@ -119,7 +119,6 @@ static void no_step_is_long_at_the_limits(void **state)
     (void)state;
     struct table x = {.t = empty(5)}, twin = {.t = empty(6)};
     struct buf snapshot = {0}, again = {0};
-    topics_out_init(&x.out);
     uint64_t wide = fill(&x), hash = topics_state_hash(x.t);
     struct topics_stats s;
     topics_stats(x.t, &s);

@@ -15,7 +15,6 @@ struct topics *topic_world_table(uint64_t hash_key)
 void topic_world_init(struct topic_world *w)
 {
     *w = (struct topic_world){.t = topic_world_table(5), .time_ms = 1000, .origin = 1};
-    topics_out_init(&w->out);
 }
 
 void topic_world_fini(struct topic_world *w)

@@ -150,12 +150,6 @@ const struct lock_sm *node_locks(const struct node *n, uint32_t group)
 
 /* --- replica */
 
-static void open_locks(struct node *n)
-{
-    lock_out_init(&locks_of_node(n)->out);
-    batcher_open(n);
-}
-
 static void close_locks(struct node *n)
 {
     lock_out_fini(&locks_of_node(n)->out);
@@ -400,7 +394,7 @@ const struct service LOCK_SERVICE = {
     .txn_ops = &LOCK_TXN_OPS,
     .node_bytes = sizeof(struct node_locks),
     .group_bytes = sizeof(struct group_locks),
-    .open = open_locks,
+    .open = batcher_open,
     .close = close_locks,
     .close_replica = close_replica,
     .collect_stats = locks_collect_stats,

@@ -78,12 +78,6 @@ const struct topics *node_topics(const struct node *n)
 
 /* --- node */
 
-static void open_queue(struct node *n)
-{
-    queue_out_init(&queue_here(n)->out);
-    topics_out_init(&queue_here(n)->topics_out);
-}
-
 static void close_queue(struct node *n)
 {
     queue_out_fini(&queue_here(n)->out);
@@ -369,7 +363,6 @@ const struct service QUEUE_SERVICE = {
     .txn_ops = &QUEUE_TXN_OPS,
     .node_bytes = sizeof(struct node_queue),
     .group_bytes = sizeof(struct group_queue),
-    .open = open_queue,
     .close = close_queue,
     .run_timers = run_timers,
     .next_timer_ms = doors_queue_deadline,

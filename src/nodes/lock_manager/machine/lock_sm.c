@@ -11,11 +11,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void lock_out_init(struct lock_out *o)
-{
-    *o = (struct lock_out){0};
-}
-
 void lock_out_clear(struct lock_out *o)
 {
     buf_clear(&o->replies);

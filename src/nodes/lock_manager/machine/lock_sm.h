@@ -110,7 +110,6 @@ struct lock_out {
     uint32_t n_events, cap_events;
     bool want_events; /* false: events are not collected */
 };
-void lock_out_init(struct lock_out *o);
 void lock_out_clear(struct lock_out *o);
 void lock_out_fini(struct lock_out *o);
 static inline slice_t lock_out_reply(const struct lock_out *o, const struct lock_result *r)

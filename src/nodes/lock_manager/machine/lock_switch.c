@@ -42,8 +42,7 @@ static void replace_holder(struct lock_sm *sm, struct holder *h, const struct lo
 
 void lock_sm_pause(struct lock_sm *sm, const struct lock_pause *pause)
 {
-    struct lock_out out;
-    lock_out_init(&out);
+    struct lock_out out = {0};
     lock_apply_begin(sm, sm->index, sm->term, pause->from_ms, SLICE_LIT("pause"), &out);
     uint64_t until_ms = pause->from_ms + pause->duration_ms;
     sm->paused_until_ms = until_ms > sm->paused_until_ms ? until_ms : sm->paused_until_ms;

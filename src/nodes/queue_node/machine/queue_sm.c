@@ -11,11 +11,6 @@
 #include "utils/array.h"
 #include "utils/hash.h"
 
-void queue_out_init(struct queue_out *o)
-{
-    *o = (struct queue_out){0};
-}
-
 void queue_out_clear(struct queue_out *o)
 {
     buf_clear(&o->replies);

@@ -281,7 +281,6 @@ struct queue_out {
     struct buf keys;  /* buf_put_bytes each: names of streams that have become keys, or are none any more */
     bool want_events; /* false: they are not collected */
 };
-void queue_out_init(struct queue_out *o);
 void queue_out_clear(struct queue_out *o);
 void queue_out_fini(struct queue_out *o);
 

@@ -8,11 +8,6 @@
 #include "utils/array.h"
 #include "utils/hash.h"
 
-void topics_out_init(struct topics_out *o)
-{
-    *o = (struct topics_out){0};
-}
-
 void topics_out_clear(struct topics_out *o)
 {
     buf_clear(&o->replies);

@@ -99,7 +99,6 @@ struct topics_out {
     struct topics_changed *changed;
     uint32_t n_changed, cap_changed;
 };
-void topics_out_init(struct topics_out *o);
 void topics_out_clear(struct topics_out *o);
 void topics_out_fini(struct topics_out *o);
 
