@@ -5,7 +5,6 @@
  *
  * Invariants: effects of one step leave in list order; nothing in them depends on bytes that are not durable (R6: the
  * consensus keeps such messages back until EV_LOG_DONE); log time and clocks never fall inside a node. */
-#include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/recovery/old_copy.h"

@@ -2,9 +2,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 
-#include "utils/hash.h"
-#include "utils/limits.h"
-
 const struct version_limits *doors_limits(const struct node *n)
 {
     return n->doors->use_engine ? version_limits(n->cluster_version) : &LIMITS_OF_VERSION_8;

@@ -12,7 +12,6 @@
 
 #include "utils/config.h"
 #include "utils/hash.h"
-#include "utils/limits.h"
 
 #include <stdio.h>
 

@@ -8,10 +8,7 @@
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/multi.h"
 
-#include "utils/limits.h"
 #include "utils/number.h"
-
-#include <stdio.h>
 
 /* False: there is an answer, or it is asked again. */
 static bool authenticate(struct call *c, slice_t user, slice_t password)

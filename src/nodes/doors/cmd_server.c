@@ -1,12 +1,8 @@
 /* The small server commands that clients and tools ask for. */
-#include "nodes/base_node/membership/node_types.h"
-#include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/metadata/command_metadata.h"
 #include "nodes/service_calls.h"
 #include "utils/number.h"
-
-#include <stdio.h>
 
 static void handle_time(struct call *c)
 {

@@ -11,7 +11,6 @@
 #include "nodes/doors/gateway_doors.h"
 #include "nodes/doors/server/cmd_switch.h"
 #include "utils/database.h"
-#include "utils/hash_ring.h"
 
 /* Returns an upper bound on the total size of the command's names with their prefixes. */
 static size_t names_bytes(const struct command *cmd, const slice_t *argv, uint32_t argc)

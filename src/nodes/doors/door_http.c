@@ -24,7 +24,6 @@
 #include "utils/limits.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 void http_write_error(struct buf *body, const char *code, slice_t text)
 {

@@ -1,7 +1,6 @@
 /* Implements gateway_doors.h, and the functions of service_calls.h by which a gateway looks at its clients. */
 #include "nodes/doors/gateway_doors.h"
 
-#include "nodes/doors/auth/admission.h"
 #include "nodes/doors/door.h"
 #include "nodes/service_calls.h"
 

@@ -10,7 +10,6 @@
 #include "nodes/lock_manager/deadlock_graph.h"
 
 #include "utils/array.h"
-#include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 

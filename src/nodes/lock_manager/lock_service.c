@@ -1,7 +1,6 @@
 /* Connects the lock state machine to the node by implementing the hooks of struct service (service.h). */
 #include "nodes/lock_manager/group_locks.h"
 
-#include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/lock_manager/doors/lock_door.h"

@@ -10,7 +10,6 @@
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/service_calls.h"
 
-#include "communication/resp.h"
 #include "utils/limits.h"
 
 enum { WAITING_LOOK_MS = 1000, ENDS_MAX = 64 };

@@ -15,7 +15,6 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/queue_node/queue_service.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 

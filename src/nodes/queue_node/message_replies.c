@@ -19,7 +19,6 @@
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
-#include "utils/limits.h"
 #include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };

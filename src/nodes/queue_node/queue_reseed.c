@@ -9,7 +9,6 @@
 
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
-#include "nodes/queue_node/queue_sim_probes.h"
 #include "storage/store.h"
 #include "utils/alloc.h"
 

@@ -5,7 +5,6 @@
  * FORGET_PER_APPLY per operation, so that no operation pays for many. */
 #include "nodes/state_machine/dedup.h"
 
-#include "nodes/state_machine/snapshot_records.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/limits.h"

@@ -10,7 +10,6 @@
 
 #include "nodes/doors/auth/access_check.h"
 #include "utils/alloc.h"
-#include "utils/limits.h"
 
 #include <stdlib.h>
 

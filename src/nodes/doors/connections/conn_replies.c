@@ -4,7 +4,6 @@
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/doors.h"
 #include "nodes/doors/connections/drain.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/connections/pipeline_order.h"

@@ -1,7 +1,6 @@
 /* Recognizes requests from the consoles of other members, and answers their preflights (see http_cors.h). */
 #include "nodes/doors/http/http_cors.h"
 
-#include "nodes/base_node/members.h"
 #include "nodes/node_state.h"
 
 #include <stdio.h>

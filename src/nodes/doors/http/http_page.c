@@ -3,9 +3,7 @@
 #include "nodes/doors/http/http_page.h"
 
 #include "nodes/base_node/groups.h"
-#include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/requests.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/node_state.h"

@@ -1,13 +1,10 @@
 /* Implements the SENTINEL command, so that client libraries ("drivers") with Redis Sentinel support can find a working
  * node and fail over to another. */
-#include "nodes/base_node/members.h"
 #include "communication/resp_fields.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
 #include "utils/glob.h"
-
-#include <stdio.h>
 
 #define NOT_SERVING "this node is not ready: see GET /readyz?verbose for the reason"
 

@@ -21,9 +21,6 @@
 #include "utils/glob.h"
 #include "utils/hash.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-
 enum {
     DOWN_AFTER_MIN_MS = 1000,
     DOWN_AFTER_ELECTIONS = 3,

@@ -4,7 +4,6 @@
 #include "communication/archive_codec.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"

@@ -2,7 +2,6 @@
 #include "nodes/doors/views/connections_view.h"
 
 #include "communication/json_fields.h"
-#include "nodes/base_node/members.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/http_door.h"
 

@@ -1,7 +1,6 @@
 /* Builds the console's "nodes" view: each node's own version, readiness, links, disk and memory. */
 #include "nodes/base_node/observability/console_views.h"
 
-#include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/node_state.h"

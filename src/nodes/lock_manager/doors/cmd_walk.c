@@ -6,8 +6,6 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/database.h"
-#include "utils/limits.h"
-
 
 struct walk {
     struct gather g;

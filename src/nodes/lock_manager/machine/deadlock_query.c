@@ -4,7 +4,6 @@
 
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
-#include "utils/hash.h"
 
 /* A page of the reply ends once it exceeds this size. A resource is never split, so the last one can make the page up
  * to three times as large. */

@@ -9,8 +9,6 @@
 #include "utils/array.h"
 #include "utils/heap.h"
 
-#include <stdlib.h>
-
 enum { CAP_MIN = 64 };
 
 static int compare(uint64_t a, uint64_t b)

@@ -7,7 +7,6 @@
 #include "utils/glob.h"
 #include "utils/number.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 /* The most bytes that a grant has besides the names of its resource and owner. */

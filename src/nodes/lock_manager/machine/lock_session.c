@@ -9,8 +9,6 @@
 #include "utils/array.h"
 #include "utils/hash.h"
 
-#include <stdio.h>
-
 static bool session_eq(const struct map_node *n, const void *key)
 {
     return CONTAINER_OF(n, struct session, by_id)->id == *(const uint64_t *)key;

@@ -6,8 +6,6 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/hash.h"
 
-#include <stdlib.h>
-
 bool arg_option(struct call *c, uint32_t i, slice_t *v)
 {
     if (i + 1 >= c->argc) {

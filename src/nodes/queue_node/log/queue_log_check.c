@@ -4,8 +4,6 @@
  * moves, each of which must have its chunk (L5). */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
-#include <stdlib.h>
-
 struct counts { uint64_t young, writing, open, stored; uint32_t n_young, n_moving, n_writing; };
 
 static void check_young(const struct part *p, const struct chunk *c, struct counts *n)

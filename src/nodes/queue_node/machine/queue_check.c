@@ -3,8 +3,6 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 
-#include "utils/hash.h"
-
 static uint32_t check_tree(struct pend *root, uint8_t state)
 {
     const struct pend *r = tree_from(root, 0);

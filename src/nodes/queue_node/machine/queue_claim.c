@@ -8,7 +8,6 @@
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
-#include "utils/hash.h"
 #include "utils/version_limits.h"
 
 /* From FEATURE_SHARED_GROUPS on, a claim at a topic looks at no more new messages than this, so that a million delayed

@@ -11,7 +11,6 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
-#include "utils/alloc.h"
 #include "utils/version_limits.h"
 
 static struct mark *mark_at(const struct partition *p, size_t i)

@@ -8,7 +8,6 @@
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
-#include "utils/array.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {

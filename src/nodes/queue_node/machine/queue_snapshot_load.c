@@ -6,8 +6,6 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
-#include <stdlib.h>
-
 static bool by_delivery(const struct list *a, const struct list *b)
 {
     return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
