@@ -304,7 +304,9 @@ void feed_cron(struct node *n)
     }
     f->wanted_ms = has_subscribers ? n->now_ms : f->wanted_ms;
     f->connected_ms = is_connected(n) ? n->now_ms : f->connected_ms;
-    if (busy_waited_ms(n, silent_since_ms(n)) > feed_timeout_ms(n) || busy_waited_ms(n, f->wanted_ms) > LINGER_MS) {
+    /* A gateway's subscribers outlast a whole timeout, and an idle leader was last heard up to a heartbeat earlier. */
+    uint64_t timeout_ms = feed_timeout_ms(n) + (n->opt.is_gateway ? HEARTBEAT_MS : 0);
+    if (busy_waited_ms(n, silent_since_ms(n)) > timeout_ms || busy_waited_ms(n, f->wanted_ms) > LINGER_MS) {
         stop(n, "this node has lost contact with a majority or with the leader of a group");
     } else {
         request_cursors(n);
@@ -362,7 +364,7 @@ static void send_fetch(struct node *n, const struct node_group *g, struct feed_g
     put_position(out, fg->cursor);
     if (n->opt.is_gateway) {
         buf_put_u64(out, channels);
-        buf_put_u8(out, channels > fg->channels_echoed);
+        buf_put_u8(out, channels > fg->channels_echoed || n->now_ms - fg->heard_ms > FETCH_RETRY_MS);
         buf_put_u8(out, fg->fragments.len > 0);
         fg->channels_sent = channels;
     }

@@ -20,7 +20,7 @@ struct parked_fetch {
     struct message_position scanned; /* there is nothing to send up to here */
     uint64_t skipped_bytes;          /* the size of the messages up to there */
     uint64_t received_ms;
-    /* Only a gateway sends these: the number to echo, whether a SUBSCRIBE awaits it, and message_filter.in_message. */
+    /* Only a gateway sends these: the number to echo, whether to reply at once, and message_filter.in_message. */
     uint64_t channels;
     bool is_urgent, in_message;
 };
