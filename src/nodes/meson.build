@@ -100,6 +100,7 @@ service_files += files(
   'base_node/routing/outbox.c',
   'base_node/routing/reply.c',
   'base_node/routing/reply_transfer.c',
+  'base_node/routing/write_order.c',
   'base_node/routing/write_pacer.c',
   'base_node/snapshots.c',
   'base_node/snapshots/disk_space.c',

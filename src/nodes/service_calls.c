@@ -216,9 +216,15 @@ bool services_write_is_retryable(slice_t payload)
                : belongs_to(payload, SERVICE_OLD_TRANSACTION) && legacy_transaction_is_retryable(payload);
 }
 
-slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload)
+bool services_write_is_ordered(slice_t payload)
 {
-    return belongs_to(payload, SERVICE_ENGINE) ? engine_attach_pops(n, g, payload) : payload;
+    return payload.len > 1 && payload.ptr[0] == SERVICE_QUEUE && payload.ptr[1] == QUEUE_OP_PUBLISH;
+}
+
+slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload, struct buf *scratch)
+{
+    return belongs_to(payload, SERVICE_ENGINE) ? engine_attach_pops(n, g, engine_limit_time(n, payload, scratch))
+                                               : payload;
 }
 
 bool services_register_session(struct node *n, struct request *r)

@@ -178,9 +178,12 @@ bool services_lease_confirms(struct node *n, const struct node_group *g, slice_t
  * nodes to give up cached keys. A timeout is then reported as BUSY and not as a missing leader. */
 bool services_write_is_retryable(slice_t payload);
 
+/* Returns true if a connection may have several such writes in flight, which must take effect in order. */
+bool services_write_is_ordered(slice_t payload);
+
 /* Returns the operation that a leader proposes for a write that it has admitted. That is `payload`, unless the service
- * adds to it. The result must be proposed at once. */
-slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload);
+ * changes it. The result may point into `scratch`, which must be empty, and must be proposed at once. */
+slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload, struct buf *scratch);
 
 /* Handles FORWARD_NEED_ATTACH, a group's answer that it does not know the session that `r` uses. Registers the session
  * with that group, and then sends `r` again. Called on the requesting node. Returns false if `r` uses no session. */

@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/queue_service.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -145,6 +146,17 @@ static void a_resent_request_carries_its_withdrawal(void **state)
     assert_int_equal(info("queue_watches:"), GROUPS - 1);
 }
 
+static void a_resent_claim_is_closed_before_it_fails_at_a_limit(void **state)
+{
+    (void)state;
+    struct request *r = CONTAINER_OF(o.node->groups[1].pending[true].prev, struct request, in_group);
+    slice_t limit = slice_of((const uint8_t[]){QUEUE_LIMIT}, 1);
+    r->payload.ptr[1] = CLAIM_WAITS;
+    r->uncertain = 2;
+    assert_false(claim_result_is_final(r, &limit));
+    assert_true(claim_result_is_final(r, &limit));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +166,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_watches_of_a_consumer_that_has_gone_expire, begin, end),
         cmocka_unit_test_setup_teardown(idle_watches_do_not_delay_a_shutdown, begin, end),
         cmocka_unit_test_setup_teardown(a_resent_request_carries_its_withdrawal, begin, end),
+        cmocka_unit_test_setup_teardown(a_resent_claim_is_closed_before_it_fails_at_a_limit, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

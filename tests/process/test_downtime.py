@@ -10,7 +10,7 @@ import time
 
 from compat_data import make_snapshots, speaker
 from faults import Faults
-from harness import CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
+from harness import CALM, Cluster, acquire, needs_one_program, needs_raft, released, wait_for, wait_raised
 from support.backups import back_up, restore
 
 HOUR_MS = 3600 * 1000
@@ -65,6 +65,28 @@ def test_one_wrong_clock_expires_nothing():
             say('SET', key, 'v', 'EX', 1800)
         restart_with_clocks(cluster, clocks, [0, HOUR_MS, 0, 0])
         assert speaker(cluster.nodes[0])('EXISTS', *keys) == len(keys)
+
+
+def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
+    needs_raft('the time is that of the primary')
+    needs_one_program("it uses the clock of the client's node", since=10)
+    with Cluster(3, env=ONE_GROUP, start=False) as cluster:
+        fast, correct, third = cluster.all
+        clock = Faults(fast)
+
+        def check(ahead_ms):
+            fast.kill()
+            clock.set(wall_ms=ahead_ms)
+            cluster.wait_ready([fast.start()])
+            expires_ms = int(time.time() * 1000) + HOUR_MS // 2
+            speaker(fast)('SET', 'key', 'v', 'PXAT', expires_ms)
+            assert speaker(correct)('PTTL', 'key') + time.time() * 1000 > expires_ms - 1000
+
+        cluster.start()
+        wait_raised(cluster)
+        check(1900)
+        third.kill()
+        check(HOUR_MS)
 
 
 def restored(source, count=1):

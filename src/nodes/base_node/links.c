@@ -487,6 +487,7 @@ void links_down(struct node *n, link_id_t id)
         }
     }
     free(l->cert_names);
+    free(l->refused_writes);
     free(l);
 }
 
@@ -582,6 +583,7 @@ void links_fini(struct node *n)
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         map_remove(&n->links, m);
         free(l->cert_names);
+        free(l->refused_writes);
         free(l);
     }
     map_fini(&n->links);

@@ -118,6 +118,9 @@ struct link {
     /* The names in the peer's certificate, separated by spaces; NULL if no certificate was required. Owned by the
      * link. */
     char *cert_names;
+    /* For each group, the number of the last ordered write if it was refused, or 0 (routing/write_order.h). The link
+     * owns the array, which is NULL before the first refusal. */
+    uint64_t *refused_writes;
 };
 
 /* Returns the peer with this ID, or NULL if the ID is unknown or is this node's own. */

@@ -18,6 +18,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/base_node/routing/leader_admission.h"
+#include "nodes/base_node/routing/write_order.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -144,6 +145,7 @@ static void request_set_state(struct node *n, struct request *r, enum request_st
 {
     if (state == REQUEST_PARKED) {
         n->n_parked++;
+        n->groups[r->group].holds_ordered_writes |= r->is_ordered;
     }
     if (r->kind == REQUEST_WRITE && (state == REQUEST_PARKED || r->tries > 0)) {
         n->rerouted_ms = n->now_ms;
@@ -190,7 +192,7 @@ static node_id_t route_guess(struct node *n, struct node_group *g, struct reques
 /* The leader cannot take it now. "Nothing was done" is an answer only when no earlier attempt may still be done. */
 static void route_not_taken(struct node *n, struct request *r, enum forward_status why)
 {
-    if (r->uncertain > 0) {
+    if (r->uncertain > 0 || r->is_cleanup) {
         request_set_state(n, r, REQUEST_PARKED);
         if (why == FORWARD_SEALED) { /* No retry could find out what became of the earlier attempt. */
             request_expire(n, r);
@@ -251,7 +253,7 @@ static void route_here(struct node *n, struct node_group *g, struct request *r)
 /* It waits for a leader, unless it is new and too many do. */
 static void route_park(struct node *n, struct request *r)
 {
-    if (r->tries > 0 || r->uncertain > 0 || !bound_reached(n->opt.bounds, BOUND_PARKED, n->n_parked)) {
+    if (r->tries > 0 || r->uncertain > 0 || r->is_cleanup || !bound_reached(n->opt.bounds, BOUND_PARKED, n->n_parked)) {
         request_set_state(n, r, REQUEST_PARKED);
         return;
     }
@@ -278,11 +280,15 @@ static void route_try(struct node *n, struct request *r)
         return;
     }
     if (group_leads(g) || (r->kind == REQUEST_READ && group_accepts_reads(g))) {
-        route_here(n, g, r);
+        if (write_order_holds(n, r, n->opt.self)) {
+            route_park(n, r);
+        } else {
+            route_here(n, g, r);
+        }
         return;
     }
     node_id_t to = group_takes_part(n, g) && !g->amnesiac ? g->leader : route_guess(n, g, r);
-    if (to == n->opt.self || to == 0 || !route_forward(n, r, to)) {
+    if (to == n->opt.self || to == 0 || write_order_holds(n, r, to) || !route_forward(n, r, to)) {
         route_park(n, r);
     }
 }
@@ -329,7 +335,8 @@ void request_submit(struct node *n, struct request *r)
     if (r->payload.len > LIMIT_COMMAND_BYTES && is_too_long(n, r)) {
         return;
     }
-    if (!r->waits && r->work == 0) { /* A blocked request may wait for ever, and must not throttle others. */
+    r->is_ordered = r->kind == REQUEST_WRITE && !r->waits && services_write_is_ordered(buf_slice(&r->payload));
+    if (!r->waits && !r->is_cleanup && r->work == 0) { /* A blocked request may wait for ever, and must not throttle others. */
         r->work = REQUEST_WORK + r->items + (uint32_t)(r->payload.len / WORK_UNIT_BYTES);
         n->pending_work += r->work;
     }
@@ -343,12 +350,13 @@ void request_submit(struct node *n, struct request *r)
  * replies are kept is left for that copy's way (is_stale in links.c). */
 static bool may_be_forgotten(const struct node *n, const struct request *r)
 {
-    return r->uncertain > 0 && n->now_ms - r->began_ms >= bound_of(n->opt.bounds, BOUND_IDEM_MS) / 2;
+    return r->uncertain > 0 && !r->is_cleanup && n->now_ms - r->began_ms >= bound_of(n->opt.bounds, BOUND_IDEM_MS) / 2;
 }
 
 void request_expire(struct node *n, struct request *r)
 {
     r->timeout_extensions = 0;
+    r->is_cleanup = false;
     r->paused_ms = UINT64_MAX;
     wheel_set(&n->wheel, &r->timer, n->now_ms);
 }
@@ -375,6 +383,7 @@ void route_leader_changed(struct node *n, struct node_group *g)
     if (!group_leads(g) && g->leader == 0 && group_leader_hint(n, g) == 0) {
         return;
     }
+    g->holds_ordered_writes = false;
     for (int w = 0; w < 2; w++) {
         list_each_safe(it, &g->pending[w]) {
             route_again(n, CONTAINER_OF(it, struct request, in_group));
@@ -435,6 +444,7 @@ static void request_give_up(struct node *n, struct request *r)
 static void route_retry_parked(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
+        n->groups[i].holds_ordered_writes = write_order_awaits_refusals(&n->groups[i]);
         for (int w = 0; w < 2; w++) {
             list_each_safe(it, &n->groups[i].pending[w]) {
                 struct request *r = CONTAINER_OF(it, struct request, in_group);
@@ -448,7 +458,10 @@ static void route_retry_parked(struct node *n)
 
 static bool waits_on(struct node *n, struct request *r)
 {
-    uint64_t extension_ms = reply_transfers_delay(n, r) ? n->opt.request_timeout_ms : busy_request_extension_ms(n, r);
+    if (r->is_cleanup && r->state == REQUEST_SENT) {
+        request_set_state(n, r, REQUEST_PARKED);
+    }
+    uint64_t extension_ms = r->is_cleanup || reply_transfers_delay(n, r) ? n->opt.request_timeout_ms : busy_request_extension_ms(n, r);
     if (extension_ms > 0) {
         request_set_timeout(n, r, extension_ms);
         return true;

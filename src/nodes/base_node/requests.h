@@ -45,7 +45,10 @@ struct request {
      * coming from a separate sender, so that one long wait does not force state machines to remember the replies to all
      * later requests (request_low). */
     bool waits;
-    bool not_ready; /* The leader's last refusal was FORWARD_NOT_READY. */
+    /* The write cleans up after a client and is safe to repeat, so it is resent until the group answers it. */
+    bool is_cleanup;
+    bool is_ordered; /* The write has been submitted, and services_write_is_ordered is true for it. */
+    bool not_ready;  /* The leader's last refusal was FORWARD_NOT_READY. */
     /* The number of times that this write was sent or proposed and not refused. If it is above 0, the write may have
      * taken effect. */
     uint32_t uncertain;

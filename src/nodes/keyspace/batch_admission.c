@@ -160,6 +160,19 @@ static bool attaches_pops(const struct node *n, const struct node_group *g)
     return cluster_version_of(n, g) >= FEATURE_ATTACHED_POPS && !consensus_is_bft(n->opt.protocol);
 }
 
+slice_t engine_limit_time(const struct node *n, slice_t payload, struct buf *scratch)
+{
+    struct batch b;
+    if (!batch_decode_head(batch_operation(payload), &b) || wall_clock_limit(n, b.wall_ms) == b.wall_ms) {
+        return payload;
+    }
+    b.wall_ms = wall_clock_limit(n, b.wall_ms);
+    buf_put_u8(scratch, SERVICE_ENGINE);
+    batch_put_head(scratch, &b);
+    buf_append_slice(scratch, b.units);
+    return buf_slice(scratch);
+}
+
 slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
 {
     struct received_batch in;

@@ -27,6 +27,10 @@ bool engine_batch_is_retryable(slice_t op);
  * clients. */
 slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload);
 
+/* Returns the batch `payload`, or a copy in `scratch` with the agreed time if its sender's clock is ahead of that. Such
+ * a clock would make EXPIREAT expire a key early. */
+slice_t engine_limit_time(const struct node *n, slice_t payload, struct buf *scratch);
+
 /* Registers the sessions that the batch in `r` uses with its group, and sends it again. Returns false if it has none.
  */
 bool engine_register_sessions(struct node *n, struct request *r);

@@ -39,7 +39,11 @@ void route_internal(struct node *n, uint32_t group, struct lock_op *op)
 void route_cancel_waiter(struct node *n, const struct request *r, request_done_fn done)
 {
     struct lock_op op = {.kind = LOCK_OP_CANCEL, .target = request_id_of(n, r)};
-    route_lock_op(n, r->group, &op, done, r->seq, 0);
+    struct request *cancel = request_new(n, r->group, REQUEST_WRITE, false, done);
+    cancel->arg = r->seq;
+    cancel->is_cleanup = r->uncertain > 0;
+    put_op(n, cancel, &op);
+    request_submit(n, cancel);
 }
 
 static void done_adopt(struct node *n, struct request *r, struct reply a)
@@ -113,7 +117,13 @@ void locks_session_duty(struct node *n, struct node_group *g)
 static void say_gone(struct node *n, uint32_t group, uint64_t origin)
 {
     struct lock_op op = {.kind = LOCK_OP_ORIGIN_GONE, .target = {.origin = origin}};
+    uint64_t seq = n->next_seq;
     route_internal(n, group, &op);
+    /* The request must not be resent: this leader may be the node that is cut off, or the origin may return first. Its waiters would then be
+     * removed without its knowledge. locks_waiting_duty() decides again. */
+    if (!consensus_is_bft(n->opt.protocol)) {
+        request_drop(n, seq);
+    }
 }
 
 /* A node instance is gone for good (restarted, or silent for long): the groups led here forget its waiters. */

@@ -89,9 +89,9 @@ void claim_is_late(struct request *r)
     }
 }
 
-/* An empty reply is not remembered, so another copy of the claim could still take messages that nobody would receive.
- * The claim is therefore closed and sent again. Replicas of every release then repeat the other copy's reply, or else
- * refuse the claim and remember that. */
+/* An empty reply or QUEUE_LIMIT is not remembered, so another copy of the claim could still take messages that nobody
+ * would receive. The claim is therefore closed and sent again. Replicas of every release then repeat the other copy's
+ * reply, or else refuse the claim and remember that. */
 bool claim_result_is_final(struct request *r, slice_t *result)
 {
     struct reader op = reader_of(claim_operation(buf_slice(&r->payload)));
@@ -101,7 +101,9 @@ bool claim_result_is_final(struct request *r, slice_t *result)
         !queue_get_claim(&op, CLUSTER_VERSION_NEWEST, &claim)) {
         return true;
     }
-    if (r->uncertain > 1 && slice_eq(*result, slice_of(NOTHING, sizeof NOTHING))) {
+    bool is_closed = le32_get(claim.parts.ptr) == NO_PARTITION;
+    bool is_limited = !is_closed && result->len > 0 && result->ptr[0] == QUEUE_LIMIT;
+    if (r->uncertain > 1 && (is_limited || slice_eq(*result, slice_of(NOTHING, sizeof NOTHING)))) {
         uint8_t *parts = r->payload.ptr + (claim.parts.ptr - r->payload.ptr);
         for (size_t at = 0; at < claim.parts.len; at += claim.parts.len / claim.n_parts) {
             le32_put(parts + at, NO_PARTITION);
@@ -109,7 +111,7 @@ bool claim_result_is_final(struct request *r, slice_t *result)
         r->payload.ptr[1] &= (uint8_t)~CLAIM_WAITS;
         return false;
     }
-    if (le32_get(claim.parts.ptr) == NO_PARTITION && result->len == 1 && result->ptr[0] == QUEUE_NO_TOPIC) {
+    if (is_closed && result->len == 1 && result->ptr[0] == QUEUE_NO_TOPIC) {
         *result = slice_of(NOTHING, sizeof NOTHING);
     }
     return true;

@@ -14,6 +14,7 @@ enum {
     POLL_MS = 2000,
     SAMPLE_TTL_MS = 30000,
     PRECISE_MS = 400,
+    JITTER_MS = 10,  /* Correct clocks can differ by this much. */
     WRONG_MS = 2000, /* A clock is wrong if it is this far outside the agreed interval. */
     /* When all clocks are set at once, each is outvoted by its samples of the others until the next poll. */
     OUTVOTED_MS = POLL_MS + PRECISE_MS,
@@ -93,6 +94,13 @@ void wall_clock_set(struct node *n, uint64_t reading_ms)
     int64_t error_ms = ahead_ms > slack_ms ? ahead_ms : behind_ms > slack_ms ? -behind_ms : 0;
     n->wall.correction_ms = n->wall.clocks > (n->opt.is_gateway ? 0 : 2) ? error_ms : 0;
     n->wall_ms = reading_ms - (uint64_t)n->wall.correction_ms;
+}
+
+uint64_t wall_clock_limit(const struct node *n, uint64_t wall_ms)
+{
+    bool is_tied = n->wall.clocks % 2 == 0 && !wall_clock_is_precise(n);
+    uint64_t agreed_ms = n->now_ms + (uint64_t)(is_tied ? n->wall.agreed.low_ms : n->wall.agreed.high_ms);
+    return n->wall.clocks > 1 && wall_ms > agreed_ms + JITTER_MS ? agreed_ms : wall_ms;
 }
 
 int64_t wall_clock_error_ms(const struct node *n)

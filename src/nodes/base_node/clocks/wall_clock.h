@@ -51,6 +51,10 @@ void wall_clock_update(struct node *n);
  * A wrong time would otherwise reach the clients of other nodes, for example in stream IDs. */
 void wall_clock_set(struct node *n, uint64_t reading_ms);
 
+/* Returns `wall_ms`, or the agreed time if that is earlier. If two halves of the clocks disagree, the earlier counts.
+ */
+uint64_t wall_clock_limit(const struct node *n, uint64_t wall_ms);
+
 /* Returns by how much this node's clock is ahead of the other nodes' clocks, which is negative if it is behind. Returns
  * 0 unless it is known to be wrong. This also works under PBFT. */
 int64_t wall_clock_error_ms(const struct node *n);

@@ -9,6 +9,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/routing/full_disk.h"
+#include "nodes/base_node/routing/write_order.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -40,7 +41,10 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (s != NULL && s->intercept_write != NULL && s->intercept_write(n, g, &a, &st)) {
         return st;
     }
-    switch (group_propose(n, g, services_extend_write(n, g, payload), &index)) {
+    struct buf scratch = {0};
+    enum propose_result result = group_propose(n, g, services_extend_write(n, g, payload, &scratch), &index);
+    buf_fini(&scratch);
+    switch (result) {
     case PROPOSE_OK:
         if (s != NULL && s->write_proposed != NULL) {
             s->write_proposed(n, g, &a);
@@ -94,12 +98,17 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
                 return;
             }
             m.u.forward_reply.status = FORWARD_NOT_READY;
+        } else if (write_order_refuses(n, p, f)) {
+            m.u.forward_reply.status = FORWARD_NOT_READY;
         } else {
             m.u.forward_reply.status = (uint8_t)route_take(n, g, p->member.id, f->req, f->payload);
             if (m.u.forward_reply.status == FORWARD_OK) {
                 return;
             }
         }
+    }
+    if (m.u.forward_reply.status != FORWARD_FULL && m.u.forward_reply.status != FORWARD_SEALED) {
+        write_order_refused(n, p, f);
     }
     links_send(n, p, &m);
     buf_fini(&reply);

@@ -30,6 +30,9 @@ static struct conn *consume_end(struct node *n, struct consume *x)
     x->state = CONSUME_ENDED;
     wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
     list_remove(&x->of_member);
+    if (x->n_checks > 0) { /* The consumer's next claim must find these messages. */
+        prefetch_give_back_list(n, &x->prefetched);
+    }
     x->member->polled_ms = n->now_ms;
     x->member = NULL;
     struct conn *c = x->conn != 0 ? conn_find(n, x->conn) : NULL;

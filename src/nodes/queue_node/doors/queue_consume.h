@@ -102,5 +102,10 @@ void watch_set_active(struct local_member *m, uint32_t group, bool active);
 bool prefetch_store(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count, slice_t reply);
 bool prefetch_deliver(struct node *n, struct consume *x);     /* True: something lay there, and its groups are asked about it */
 void prefetch_free_list(struct queue_doors *d, struct list *hands);
+void prefetch_give_back_list(struct node *n, struct list *prefetched);
+/* Records that messages of Raft group `group` were given back before the member's client saw them. */
+void prefetch_note_give_back(const struct node *n, struct local_member *m, uint32_t group);
+/* Returns true if the messages of `claim` may follow others that the member's client has not seen. */
+bool prefetch_is_overtaken(const struct local_member *m, const struct request *claim);
 
 #endif

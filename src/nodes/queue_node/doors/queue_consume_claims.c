@@ -42,6 +42,7 @@ void consume_replace_claims(struct node *n, struct consume *x)
 void queue_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, uint32_t count, slice_t items)
 {
     struct request *r = queue_request(n, group, QUEUE_OP_SETTLE, request_done_ignore);
+    r->is_cleanup = true;
     queue_put_settle(&r->payload, topic, consumer_group, count);
     buf_append_slice(&r->payload, items);
     request_submit(n, r);
@@ -213,14 +214,19 @@ static bool is_first_of_group(const struct local_member *m, uint32_t i)
     return i == 0 || m->parts[i].group != m->parts[i - 1].group;
 }
 
-void consume_wait_at(struct node *n, struct consume *x, uint32_t group)
+static void send_claim_to(struct node *n, struct consume *x, uint32_t group, bool wait)
 {
     for (uint32_t i = 0; i < x->member->n_parts; i++) {
         if (x->member->parts[i].group == group) {
-            send_claim(n, x, i, true);
+            send_claim(n, x, i, wait);
             return;
         }
     }
+}
+
+void consume_wait_at(struct node *n, struct consume *x, uint32_t group)
+{
+    send_claim_to(n, x, group, true);
 }
 
 void consume_ask_watched(struct node *n, struct consume *x)
@@ -442,15 +448,17 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
 }
 
 /* It was answered, or its client is gone, before these messages came. */
-static void came_late(struct node *n, struct consume *x, uint32_t group, uint32_t count, slice_t reply)
+static void came_late(struct node *n, struct consume *x, const struct request *claim, uint32_t count, slice_t reply)
 {
-    struct local_member *m = x->topic->id == x->topic_id && !x->shared ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer), false) : NULL;
-    if (m != NULL) {
+    uint32_t group = claim->group;
+    struct local_member *m = x->topic->id == x->topic_id ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer), x->shared) : NULL;
+    if (m != NULL && !x->shared) {
         watch_set_active(m, group, true);
     }
-    if (x->gone || m == NULL || !prefetch_store(n, m, &x->o, group, count, reply)) {
+    if (x->gone || m == NULL || x->shared || prefetch_is_overtaken(m, claim) || !prefetch_store(n, m, &x->o, group, count, reply)) {
         consume_give_back(n, group, x->topic_id, buf_slice(&x->group), reply); /* X2 */
         if (m != NULL) {
+            prefetch_note_give_back(n, m, group);
             m->idle = false; /* more than one group has something */
         }
     }
@@ -466,7 +474,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
     uint32_t count = a.kind == REPLY_RESULT && code == QUEUE_DONE ? reader_u32(&rd) : 0;
     if (x->state == CONSUME_ENDED) {
         if (count > 0) {
-            came_late(n, x, group, count, a.bytes);
+            came_late(n, x, r, count, a.bytes);
         }
         if (x->n_sent == 0 && x->busy == 0) {
             consume_free(queue_doors(n), x);
@@ -477,6 +485,15 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
         return;
     }
     x->busy++;
+    if (count > 0 && prefetch_is_overtaken(x->member, r)) {
+        consume_give_back(n, group, x->topic_id, buf_slice(&x->group), a.bytes);
+        prefetch_drop(n, x->member);
+        if (!is_replaced) {
+            send_claim_to(n, x, group, (r->payload.ptr[1] & (CLAIM_WAITS | CLAIM_RENEWS)) != 0);
+        }
+        consume_leave(n, x);
+        return;
+    }
     struct delivery first;
     struct offer *offer = offer_find(x->member, group);
     if (offer != NULL && count > 0 && queue_get_delivery(&rd, &first)) {

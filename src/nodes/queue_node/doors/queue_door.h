@@ -190,7 +190,11 @@ void publish_timers(struct node *n);
 void queue_publish_fini(struct queue_doors *d);
 
 /* local_members.c */
-struct local_member_part { uint32_t partition; uint64_t since; uint32_t group; };
+struct local_member_part {
+    uint32_t partition, group;
+    uint64_t since;
+    uint64_t given_back_seq; /* Claims with a lower number may have passed messages that the member has given back since. */
+};
 struct subscription {
     bool admits;        /* The member's commands may proceed. */
     bool is_required;   /* The consumer group is new, so its commands fail if the subscription does. */

@@ -52,10 +52,60 @@ void prefetch_free_list(struct queue_doors *d, struct list *prefetched)
     }
 }
 
+/* Returns the member's first partition in a Raft group, or NULL. */
+static struct local_member_part *first_part_in(const struct local_member *m, uint32_t group)
+{
+    for (uint32_t i = 0; i < m->n_parts; i++) {
+        if (m->parts[i].group == group) {
+            return &m->parts[i];
+        }
+    }
+    return NULL;
+}
+
+void prefetch_note_give_back(const struct node *n, struct local_member *m, uint32_t group)
+{
+    struct local_member_part *part = first_part_in(m, group);
+    if (part != NULL) {
+        part->given_back_seq = n->next_seq;
+    }
+}
+
+static bool has_group(const struct list *prefetched, uint32_t group)
+{
+    list_each (it, prefetched) {
+        if (CONTAINER_OF(it, struct prefetch, link)->group == group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool prefetch_is_overtaken(const struct local_member *m, const struct request *claim)
+{
+    const struct local_member_part *part = first_part_in(m, claim->group);
+    if (part == NULL || m->stream) { /* Entries that were read with NOACK cannot be given back. */
+        return false;
+    }
+    bool is_overtaken = claim->seq < part->given_back_seq || has_group(&m->prefetched, claim->group);
+    for (struct list *it = m->consumes.next; !m->shared && it != &m->consumes; it = it->next) {
+        is_overtaken |= has_group(&CONTAINER_OF(it, struct consume, of_member)->prefetched, claim->group);
+    }
+    return is_overtaken;
+}
+
 static void prefetch_give_back(struct node *n, struct prefetch *h)
 {
     consume_give_back(n, h->group, h->member->topic_id, local_member_group(h->member), buf_slice(&h->reply));
+    prefetch_note_give_back(n, h->member, h->group);
     prefetch_free(queue_doors(n), h);
+}
+
+void prefetch_give_back_list(struct node *n, struct list *prefetched)
+{
+    while (!list_empty(prefetched)) {
+        prefetch_give_back(n, CONTAINER_OF(prefetched->next, struct prefetch, link));
+    }
 }
 
 /* Returns true if PREFETCH_MS is a small part of the visibility timeout, so that buffering leaves the client nearly all
@@ -72,12 +122,12 @@ static bool reply_prefetched(struct node *n, struct consume *x)
 {
     struct claimed claims[CHECKS_MAX];
     uint32_t count = 0;
-    list_each (it, &x->prefetched) {
-        const struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
-        if (h->held && x->state != CONSUME_ENDED) {
+    list_each_safe (it, &x->prefetched) {
+        struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
+        if (h->held) {
             claims[count++] = (struct claimed){h->group, buf_slice(&h->reply)};
         } else {
-            consume_give_back(n, h->group, x->topic_id, buf_slice(&x->group), buf_slice(&h->reply));
+            prefetch_give_back(n, h);
         }
     }
     if (count > 0) {
@@ -210,9 +260,7 @@ bool prefetch_store(struct node *n, struct local_member *m, const struct consume
 
 void prefetch_drop(struct node *n, struct local_member *m)
 {
-    while (!list_empty(&m->prefetched)) {
-        prefetch_give_back(n, CONTAINER_OF(m->prefetched.next, struct prefetch, link));
-    }
+    prefetch_give_back_list(n, &m->prefetched);
 }
 
 /* Returns expired buffered messages to the queue. Their consumer is too slow to collect them, so `idle` is cleared. It

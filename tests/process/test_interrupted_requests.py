@@ -1,0 +1,140 @@
+"""Tests that waiters, publishes and deliveries keep their order when a link is slow or interrupted."""
+import contextlib
+import signal
+import time
+
+from harness import NO_ELECTIONS, SLOW, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from proxy import ProxiedCluster, Proxy
+from resp import as_map, encode
+from support.disks import send_all
+from support.gateways import Gateway
+
+CONSUME = ('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c')
+WAIT = ('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'WAIT', 'FOREVER')
+HOUR_MS = 3600 * 1000
+NO_LEADER = ('LOADING', 'NOQUORUM', 'UNCERTAIN')
+
+
+@contextlib.contextmanager
+def started(env, **options):
+    """Yields the proxy, the leader of group 0 and its followers."""
+    needs_one_program('it loses or reorders these requests', since=10)
+    with ProxiedCluster(3, {'GROUPS': '1', **env}, **options) as cluster:
+        wait_raised(cluster)
+        leader = cluster.preferred_leader()
+        yield cluster.proxy, leader, *(node for node in cluster.all if node is not leader)
+
+
+def ask(node, *words):
+    with node.client(timeout=60) as client:
+        return retry(client.cmd, *words, words=NO_LEADER)
+
+
+def wait_for_waiters(node, count):
+    wait_for(f'{count} waiters', lambda: as_map(ask(node, 'LOCK.INFO', 'lock'))['queue_length'] == count)
+
+
+def outlast_requests(proxy, node):
+    """Discards what the node has sent, and reconnects it once its requests have timed out."""
+    proxy.isolate(node.name, hold=False, refuse=True)
+    with node.client(timeout=60) as client:
+        client.cmd('PING')
+        expect_error(' '.join(NO_LEADER), client.cmd, 'SET', 'probe', 1)
+    proxy.heal()
+
+
+def test_a_leader_that_was_paused_removes_no_waiters_of_other_nodes():
+    with started({}) as (proxy, leader, node, _), node.client() as waiter, leader.client() as paused:
+        held = acquire(waiter, 'lock', 'TTL', HOUR_MS)
+        for count, client in enumerate((waiter, paused), 1):
+            client.send(encode(*WAIT))
+            wait_for_waiters(node, count)
+        leader.freeze()
+        proxy.isolate(leader.name)
+        wait_for_waiters(node, 1)
+        leader.signal(signal.SIGCONT)
+        wait_for('the leader to step down', lambda: leader.raft()['role'] != 'LEADER')
+        proxy.heal()
+        ask(leader, 'SET', 'probe', 1)
+        ask(leader, 'LOCK.RELEASE', 'lock', held['lock_id'], 'IDEM', 'release')
+        assert as_map(waiter.cmd_reply())['token'] > held['token']
+
+
+def test_a_waiter_leaves_although_its_node_is_cut_off():
+    with started({'REQUEST_TIMEOUT': '1s'}) as (proxy, leader, node, _):
+        ask(leader, 'LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS, 'IDEM', 'holder')
+        with node.client() as waiter:
+            waiter.send(encode(*WAIT))
+            wait_for_waiters(leader, 1)
+            proxy.isolate(node.name)
+        outlast_requests(proxy, node)
+        wait_for_waiters(leader, 0)
+
+
+def test_messages_are_given_back_although_their_node_is_cut_off():
+    with started({**NO_ELECTIONS, 'REQUEST_TIMEOUT': '3s'}) as (proxy, leader, node, _), node.client(timeout=60) as consumer:
+        ask(leader, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
+        assert retry(consumer.cmd, *CONSUME) == []
+        ask(leader, 'QUEUE.PAUSE', 'jobs', 'GROUP', 'g')
+        for number in range(5):  # These do not fit into one reply.
+            ask(leader, 'QUEUE.PUBLISH', 'jobs', 'x' * 800000, 'ID', number)
+        consumer.send(encode(*CONSUME, 'COUNT', 5, 'BLOCK', HOUR_MS))
+        for _ in range(2):  # The claim reaches the leader before the second of these.
+            ask(node, 'SET', 'probe', 1)
+        proxy.set(node.name, leader.name, hold=True)
+        ask(leader, 'QUEUE.RESUME', 'jobs', 'GROUP', 'g')
+        received = len(consumer.cmd_reply())
+        assert received < 5
+        outlast_requests(proxy, node)
+        wait_for('the others to return', lambda: as_map(ask(leader, 'QUEUE.LAG', 'jobs', 'GROUP', 'g'))['in_flight'] == received)
+
+
+def test_publishes_keep_their_order_if_a_new_leader_refuses_the_first():
+    with started(NO_ELECTIONS) as (proxy, former, node, successor), node.client(timeout=60) as producer:
+        ask(node, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+        retry(producer.cmd, 'QUEUE.PUBLISH', 'jobs', 'first')
+        producer.cmd('BLPOP', 'nothing', 1.1)  # For a second after it has resent a write, a node sends one at a time.
+        proxy.set(node.name, former.name, hold=True)
+        # The first messages arrive before the successor is ready, and the last ones afterwards.
+        proxy.set(former.name, successor.name, delay=(0.3, 0.3))
+        proxy.set(node.name, successor.name, bytes_per_s=3000000)
+        producer.send(encode('QUEUE.PUBLISH', 'jobs', 'x' * 300000) * 12)
+        ask(former, 'CLUSTER.TRANSFER', 0, successor.name)
+        wait_for('the successor to lead', lambda: node.raft()['leader'] == successor.name, 60)
+        proxy.set(node.name, former.name, hold=False)
+        assert [producer.cmd_reply() for _ in range(12)] == [f'jobs:0:{i + 1}' for i in range(12)]
+
+
+def test_the_partitions_of_a_slow_leader_are_delivered_in_order():
+    with started({**NO_ELECTIONS, 'GROUPS': '3'}, sharded=True) as (proxy, node, other, slow):
+        with node.client(timeout=60) as consumer, other.client(timeout=60) as producer:
+            ask(node, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 3, 'VISIBILITY', HOUR_MS)
+            proxy.set(slow.name, node.name, delay=(0.02, 0.02))
+            next_offsets = {}
+            for key in range(15):
+                assert retry(consumer.cmd, *CONSUME, 'BLOCK', 100) == []
+                consumer.send(encode(*CONSUME, 'BLOCK', HOUR_MS) * 3)
+                send_all(producer, [('QUEUE.PUBLISH', 'jobs', 'job', 'KEY', each) for each in (key, key + 50, key + 50)])
+                for _ in range(3):
+                    _, partition, offset = as_map(consumer.cmd_reply()[0])['id'].split(':')
+                    assert int(offset) == next_offsets.get(partition, 0), (partition, offset, next_offsets)
+                    next_offsets[partition] = int(offset) + 1
+
+
+def test_a_gateway_keeps_its_subscribers_while_its_link_keeps_breaking():
+    needs_one_program('it has no gateways', since=10)
+    timeout_s = int(5 * SLOW)
+    with ProxiedCluster(3, {'REQUEST_TIMEOUT': f'{timeout_s}s'}, proxy=lambda names: Proxy([*names, 'gateway'])) as cluster:
+        wait_raised(cluster)
+        gateway = Gateway(cluster, 'gateway', {})
+        cluster.all.append(gateway.start())
+        cluster.wait_ready()
+        with gateway.client() as subscriber:
+            subscriber.cmd('SUBSCRIBE', 'news')
+            end = time.monotonic() + timeout_s + 1
+            while time.monotonic() < end:  # No link lasts until an idle leader's heartbeat.
+                cluster.proxy.isolate(gateway.name)
+                cluster.proxy.heal()
+                ask(gateway, 'BLPOP', 'nothing', 0.25)
+            ask(gateway, 'PUBLISH', 'news', 'text')
+            assert subscriber.cmd_reply() == ['message', 'news', 'text']
