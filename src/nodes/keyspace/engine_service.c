@@ -271,7 +271,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     } else {
         x.now_ms = reads_time_ms(n, g, rd);
         x.wall_ms = n->wall_ms - (group_clock_read_ms(n, g) - x.now_ms);
-        x.tentative_wall_ms = b.wall_ms;
+        x.tentative_wall_ms = wall_clock_limit(n, b.wall_ms);
         x.checks_expiry = cache_sm_next_due_ms(cache_machine(g)) <= x.now_ms && reads_may_repeat(g, rd);
     }
     buf_put_u64(reply, g->applied);
