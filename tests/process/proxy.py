@@ -71,6 +71,7 @@ class Proxy:
         self.rules = {(a, b): Rule() for a in names for b in names if a != b}
         self.ports = {name: free_port() for name in names}
         self.targets, self.pids = {}, {}
+        self.gateways = []
         self.open = set()
         self.dice = random.Random(seed)
         self.loop = asyncio.new_event_loop()
@@ -82,6 +83,11 @@ class Proxy:
         self.targets = {n.name: n.peer for n in cluster.nodes}
         self.thread.start()
         asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result(10)
+
+    def admit(self, gateway):
+        """Lets a gateway connect to the members."""
+        self.rules.update({pair: Rule() for name in self.ports for pair in ((name, gateway.name), (gateway.name, name))})
+        self.gateways.append(gateway)
 
     def stop(self):
         self.loop.call_soon_threadsafe(self.loop.stop)
@@ -135,7 +141,7 @@ class Proxy:
         return sum(rule.dropped for rule in self.rules.values())
 
     async def _serve(self, destination, reader, writer):
-        pids = {n.name: n.proc.pid for n in self.cluster.nodes if n.alive()}
+        pids = {n.name: n.proc.pid for n in self.cluster.nodes + self.gateways if n.alive()}
         port = writer.get_extra_info('peername')[1]
         source = await self.loop.run_in_executor(None, owner_of_port, port, self.ports[destination], pids)
         if source is None or source == destination or self.rules[(source, destination)].refuse:

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """Runs a busy cluster with real data through wiped nodes, hanging disks, backups and rolling restarts.
 
-It passes if nothing acknowledged is lost, every repair finishes while the load continues, no node exceeds the memory
-cap, and memory ends flat. The defaults need about 12 GB of memory, and 50 GB of disk in $TMPDIR. A small run is:
+Two thirds of the load go through gateways, and an archiver runs through all faults. The soak passes if nothing
+acknowledged is missing from the cluster or from a restore of the archive, every repair finishes while the load
+continues, no process exceeds its memory cap, and memory ends flat. The defaults need about 12 GB of memory, and 60 GB
+of disk in $TMPDIR. A small run is:
 
     tests/process/soak.py --minutes 2 --keys-mb 40 --backlog-mb 100 --write-mb 2
 """
 import argparse
+import asyncio
+import collections
 import contextlib
 import itertools
 import os
@@ -18,13 +22,15 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from faults import Faults
-from harness import BINARY, CALM, Node, Skip, wait_for, wait_raised
-from proxy import ProxiedCluster
-from soak_loads import ExpiringKeys, Keys, Load, Stream, Topic
+from harness import BINARY, CALM, Cluster, Node, Skip, wait_for, wait_raised
+from proxy import ProxiedCluster, Proxy, Rule
+from soak_archive import SoakArchiver
+from soak_loads import Counter, ExpiringKeys, Keys, Load, Stream, Topic
 from support.disks import leaders
+from support.gateways import GatewayCluster
 from support.programs import Process, javascript, leader_of_database_0
 
 MB = 1000 * 1000
@@ -34,6 +40,8 @@ HANG_SECONDS = 15
 CONSUMED_MB = 4 * 17
 # The share of the run, at its end, in which only the load continues and memory must be flat.
 CALM_SHARE = 0.2
+# The memory cap of a gateway and of the archiver, which hold no data.
+STATELESS_MB = 200
 
 
 def parse_options() -> argparse.Namespace:
@@ -51,10 +59,32 @@ def parse_options() -> argparse.Namespace:
     return options
 
 
-class MemoryWatch:
-    """Samples the nodes' resident memory, and kills a node whose peak exceeds the cap, as a container's limit would."""
+class PacedProxy(Proxy):
+    """Limits only the bandwidth, and makes up for late wake-ups, which would halve that of a fast link."""
 
-    def __init__(self, nodes: list[Node], cap_mb: int) -> None:
+    CREDIT_SECONDS = 0.02
+
+    def __init__(self, names: list[str]) -> None:
+        super().__init__(names)
+        self.free_at: dict[Rule, float] = collections.defaultdict(float)
+
+    async def _harm(self, rule: Rule, chunk: bytes, writer: asyncio.StreamWriter) -> bytes:
+        if rule.bytes_per_s:
+            now = time.monotonic()
+            self.free_at[rule] = max(self.free_at[rule], now - self.CREDIT_SECONDS) + len(chunk) / rule.bytes_per_s
+            if self.free_at[rule] > now:
+                await asyncio.sleep(self.free_at[rule] - now)
+        return chunk
+
+
+class SoakCluster(GatewayCluster, ProxiedCluster):
+    """A cluster with gateways, all of whose links pass through the proxy."""
+
+
+class MemoryWatch:
+    """Samples the resident memory of processes, and kills one whose peak exceeds the cap, as a container's limit would."""
+
+    def __init__(self, nodes: Sequence[Node | SoakArchiver], cap_mb: int) -> None:
         self.nodes, self.cap_mb = nodes, cap_mb
         self.samples: dict[str, list[tuple[float, float]]] = {node.name: [] for node in nodes}
         self.peak_mb = 0.0
@@ -63,12 +93,12 @@ class MemoryWatch:
 
     def _run(self) -> None:
         while True:
-            for node in self.nodes:
+            for node in (each for each in self.nodes if each.proc and each.proc.returncode is None):
                 with contextlib.suppress(OSError, KeyError):  # The node is down.
                     self._sample(node)
             time.sleep(0.5)
 
-    def _sample(self, node: Node) -> None:
+    def _sample(self, node: Node | SoakArchiver) -> None:
         status = pathlib.Path(f'/proc/{node.proc.pid}/status').read_text('ascii')
         sizes = {name: int(kib) * 1024 / MB for name, kib in re.findall(r'(VmHWM|VmRSS):\s+(\d+)', status)}
         self.samples[node.name].append((time.monotonic(), sizes['VmRSS']))
@@ -77,14 +107,15 @@ class MemoryWatch:
             self.violation = f"{node.name} used {sizes['VmHWM']:.0f} MB, and the cap is {self.cap_mb} MB"
             node.kill()
 
-    def median_mb(self, node: Node, since: float, until: float) -> float:
-        return statistics.median(size for at, size in self.samples[node.name] if since <= at <= until)
+    def median_mb(self, since: float, until: float) -> float:
+        """Returns the largest median that a process had in that time."""
+        return max(statistics.median(size for at, size in samples if since <= at <= until) for samples in self.samples.values())
 
 
 class Soak:
     """One run. Each method that injects a fault returns when the cluster has repaired it."""
 
-    def __init__(self, options: argparse.Namespace, cluster: ProxiedCluster) -> None:
+    def __init__(self, options: argparse.Namespace, cluster: SoakCluster) -> None:
         self.options, self.cluster = options, cluster
         self.begun = time.monotonic()
         self.data_mb = options.keys_mb + options.backlog_mb
@@ -95,21 +126,37 @@ class Soak:
         cluster.proxy.everywhere(bytes_per_s=options.link_mb * MB)
         cluster.start()
         wait_raised(cluster)
-        self.memory = MemoryWatch(cluster.all, options.memory_mb)
+        for _ in range(2):
+            cluster.proxy.admit(cluster.start_gateway(REQUEST_TIMEOUT='15s'))
+        cluster.wait_ready(cluster.gateways)
+        self.archiver = SoakArchiver(cluster)
+        self.memory = {'a node': MemoryWatch(cluster.all, options.memory_mb), 'a gateway': MemoryWatch(cluster.gateways, STATELESS_MB),
+                       'the archiver': MemoryWatch([self.archiver], STATELESS_MB)}
         self.victims = itertools.cycle(cluster.all)
         self.expected_down: Node | None = None
         rate, half = options.write_mb * MB, options.backlog_mb * MB // 2
-        self.loads: list[Load] = [Keys(cluster.all, 0.4 * rate, options.keys_mb * MB), Stream(cluster.all, 0.25 * rate, half),
-                                  Topic(cluster.all, 0.25 * rate, half), ExpiringKeys(cluster.all, 0.1 * rate)]
+        first, second = cluster.gateways
+        self.loads: list[Load] = [Keys([first], 0.4 * rate, options.keys_mb * MB), Stream(cluster.all, 0.25 * rate, half),
+                                  Topic([second], 0.25 * rate, half), ExpiringKeys(cluster.all, 0.1 * rate), Counter([second], 50)]
 
     def say(self, text: str) -> None:
         print(f'soak: {time.monotonic() - self.begun:5.0f} s: {text}', flush=True)
 
+    def check_caps(self) -> None:
+        for watch in self.memory.values():
+            assert not watch.violation, watch.violation
+
+    def usage(self) -> str:
+        peaks = ', '.join(f'{watch.peak_mb:.0f} MB in {name}' for name, watch in self.memory.items())
+        return f'peak memory {peaks}; {shutil.disk_usage(self.cluster.base).free / MB / 1000:.0f} GB of disk free'
+
     def wait(self, what: str, condition: Callable[[], object], seconds: float | None = None) -> None:
         """Waits for the condition, and fails at once if a node or a client does."""
         def healthy_and_done() -> object:
-            assert not self.memory.violation, self.memory.violation
-            for node in self.cluster.all:
+            self.check_caps()
+            if self.archiver.proc:
+                self.archiver.check_running()
+            for node in self.cluster.all + self.cluster.gateways:
                 assert node.alive() or node is self.expected_down, f'{node.name} exited with {node.proc.returncode}'
             for load in self.loads:
                 assert load.thread.is_alive(), f'{type(load).__name__} failed: {load.error!r}'
@@ -189,31 +236,53 @@ class Soak:
                 return
             begun = time.monotonic()
             outcome = inject()
-            self.say(f'{outcome} ({time.monotonic() - begun:.0f} s, peak memory {self.memory.peak_mb:.0f} MB)')
+            self.say(f'{outcome} ({time.monotonic() - begun:.0f} s; {self.usage()})')
             self.wait_for_progress()
 
-    def watch_memory(self, seconds: float) -> list[float]:
-        """Lets the load run alone, and returns the largest memory of a node in each half of that time."""
+    def watch_memory(self, seconds: float) -> dict[str, float]:
+        """Lets the load run alone, and returns the memory of each kind of process in that time."""
         begun = time.monotonic()
         self.pause(seconds)
-        return [max(self.memory.median_mb(node, since, since + seconds / 2) for node in self.cluster.all) for since in (begun, begun + seconds / 2)]
+        return {name: watch.median_mb(begun, time.monotonic()) for name, watch in self.memory.items()}
 
-    def run(self, producer: Process, worker: Process) -> None:
-        seconds = 60 * self.options.minutes
+    def run(self, restored: Node) -> None:
+        env = {'NODE_PORTS': ' '.join(str(node.resp) for node in self.cluster.all)}
+        with Process(javascript('bullmq_failover.mjs', 'produce'), env) as producer, Process(javascript('bullmq_failover.mjs', 'work'), env) as worker:
+            for load in self.loads:
+                load.thread.start()
+            self.wait('the data to be loaded', lambda: all(load.filled.is_set() for load in self.loads), 3 * self.repair_seconds)
+            self.say(f'{self.data_mb} MB are loaded')
+            with self.archiver:
+                self.wait('the first base', lambda: self.archiver.files('base-*'))
+                self.say(f'the archive has its first base ({self.usage()})')
+                growing = self.endure(worker)
+                self.stop_clients(producer, worker)
+                self.archiver.catch_up()
+                self.archiver.stop()
+        archived = [load.copy_for(restored) for load in self.loads]
         for load in self.loads:
-            load.thread.start()
-        self.wait('the data to be loaded', lambda: all(load.filled.is_set() for load in self.loads), 3 * self.repair_seconds)
-        self.say(f'{self.data_mb} MB are loaded')
-        _, first = self.watch_memory(seconds * CALM_SHARE / 2)
+            self.say(f'verified {load.verify()}; its client retried {load.retries} times')
+        self.restore(restored)
+        for load in archived:
+            self.say(f'verified {load.verify()} after the restore')
+        self.say(self.usage())
+        self.check_caps()
+        assert not growing, f'memory does not end flat in {" and ".join(growing)}'
+
+    def endure(self, worker: Process) -> list[str]:
+        """Injects the faults between two calm periods. Returns the kinds of process whose memory does not end flat."""
+        seconds = 60 * self.options.minutes
+        self.pause(seconds * CALM_SHARE / 4)
+        first = self.watch_memory(seconds * CALM_SHARE / 4)
         self.inject_faults(seconds * (1 - 1.5 * CALM_SHARE))
         jobs_before = len(worker.jobs('ran'))
-        earlier, last = self.watch_memory(seconds * CALM_SHARE)
-        self.say(f'memory was {first:.0f} MB before the faults, and {earlier:.0f} and then {last:.0f} MB after them')
-        assert last <= 1.05 * earlier + 32 and last <= 1.15 * first + 64, 'memory does not end flat'
+        earlier, last = (self.watch_memory(seconds * CALM_SHARE / 2) for _ in range(2))
+        for name in self.memory:
+            self.say(f'{name} had {first[name]:.0f} MB before the faults, and {earlier[name]:.0f} and then {last[name]:.0f} MB after them')
         assert len(worker.jobs('ran')) > jobs_before, 'BullMQ has stopped running jobs'
-        self.verify(producer, worker)
+        return [name for name in self.memory if last[name] > min(1.05 * earlier[name] + 32, 1.15 * first[name] + 64)]
 
-    def verify(self, producer: Process, worker: Process) -> None:
+    def stop_clients(self, producer: Process, worker: Process) -> None:
         producer.child.stdin.close()
         assert producer.child.wait(120) == 0
         added = producer.jobs('added')
@@ -224,8 +293,23 @@ class Soak:
         for load in self.loads:
             load.thread.join()
             assert load.error is None, f'{type(load).__name__} failed: {load.error!r}'
-            self.say(f'verified {load.verify()}; its client retried {load.retries} times')
-        assert not self.memory.violation, self.memory.violation
+
+    def restore(self, node: Node) -> None:
+        """Deletes the cluster, whose memory and disk are needed, and starts `node` from the archive."""
+        for old in self.cluster.gateways + self.cluster.all:
+            old.kill()
+            shutil.rmtree(old.data, ignore_errors=True)
+        self.say(f'verified {self.archiver.verify()}')
+        self.memory['the restore'] = MemoryWatch([node], self.options.memory_mb)
+        with subprocess.Popen([BINARY, 'restore', self.archiver.path], env={**os.environ, **node.env}, stdout=subprocess.DEVNULL) as node.proc:
+            code = node.proc.wait()
+        self.check_caps()
+        assert code == 0, f'the restore exited with {code}'
+        node.start()
+        wait_for('the restored node to be ready', lambda: node.ready() or not node.alive(), self.repair_seconds)
+        self.check_caps()
+        assert node.alive(), f'the restored node exited with {node.proc.returncode}'
+        self.say('the archive was restored from its first base')
 
 
 def main() -> int:
@@ -233,12 +317,8 @@ def main() -> int:
     # All nodes, the proxy and the clients share one machine, which can hold up a process beyond the default election timeout.
     settings = {**CALM, 'CACHE_MEMORY': f'{options.keys_mb * 5 // 4 + 64}mb'}
     try:
-        with ProxiedCluster(3, settings, start=False) as cluster:
-            soak = Soak(options, cluster)
-            env = {'NODE_PORTS': ' '.join(str(node.resp) for node in cluster.all)}
-            with Process(javascript('bullmq_failover.mjs', 'produce'), env) as producer, \
-                    Process(javascript('bullmq_failover.mjs', 'work'), env) as worker:
-                soak.run(producer, worker)
+        with SoakCluster(3, settings, start=False, proxy=PacedProxy) as cluster, Cluster(1, settings, names=['restored'], start=False) as restored:
+            Soak(options, cluster).run(restored.all[0])
     except Skip as reason:
         print(reason)
         return SKIPPED

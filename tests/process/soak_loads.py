@@ -1,4 +1,5 @@
 """The clients of the soak. Each runs in a thread, moves to another node when its own fails, and remembers what was acknowledged."""
+import copy
 import itertools
 import os
 import random
@@ -54,6 +55,12 @@ class Load:
     def verify(self) -> str:
         """Checks that nothing acknowledged was lost, and returns a summary. The thread must have ended."""
         raise NotImplementedError
+
+    def copy_for(self, node: Node) -> 'Load':
+        """Returns a load that verifies at `node` what has been acknowledged so far. The thread must have ended."""
+        other = copy.copy(self)
+        other.nodes, other.client = itertools.cycle([node]), None
+        return other
 
     def _run(self) -> None:
         try:
@@ -146,6 +153,21 @@ class ExpiringKeys(Load):
         return f'{self.steps * self.BATCH} expiring keys'
 
 
+class Counter(Load):
+    """A counter, which shows if a gateway loses or repeats a command. Each increment counts as one byte."""
+
+    def check(self, value: int, acknowledged: int) -> None:
+        assert acknowledged <= value <= acknowledged + self.retries, f'the counter is {value} after {acknowledged} increments and {self.retries} retries'
+
+    def step(self) -> int:
+        self.check(self.call([('INCR', 'counter')])[0], self.steps + 1)
+        return 1
+
+    def verify(self) -> str:
+        self.check(int(self.call([('GET', 'counter')])[0]), self.steps)
+        return f'{self.steps} increments'
+
+
 class Backlog(Load):
     """Numbered messages, which are consumed only as far as they exceed the size of the backlog."""
 
@@ -187,6 +209,7 @@ class Backlog(Load):
         return BATCH_BYTES
 
     def verify(self) -> str:
+        self.unconsumed = set(self.unconsumed)  # A copy of this load still needs the original.
         last_message = time.monotonic()
         while self.unconsumed:
             last_message = time.monotonic() if self.consume() > 0 else last_message
