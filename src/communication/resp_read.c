@@ -210,7 +210,7 @@ static size_t size_of_unread(slice_t left)
     struct reader head = reader_of(left);
     slice_t line;
     int64_t len;
-    bool bulk = strchr("$=!", left.ptr[0]) != NULL && take_line(&head, &line) && parse_int(slice_of(line.ptr + 1, line.len - 1), &len) && len >= 0;
+    bool bulk = memchr("$=!", left.ptr[0], 3) != NULL && take_line(&head, &line) && parse_int(slice_of(line.ptr + 1, line.len - 1), &len) && len >= 0;
     return bulk && reader_left(&head) < (uint64_t)len + 2 ? 0 : SIZE_MAX;
 }
 
