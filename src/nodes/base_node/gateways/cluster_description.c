@@ -114,6 +114,7 @@ bool cluster_description_get(slice_t message, struct cluster_description *d)
 
 bool gateway_adopt_description(struct node_options *o, slice_t description)
 {
+    enum { VIRTUAL_NODES_MAX = 4096 }; /* The setting has the same bound. */
     struct cluster_description d;
     if (!cluster_description_get(description, &d)) {
         return false;
@@ -129,6 +130,9 @@ bool gateway_adopt_description(struct node_options *o, slice_t description)
     }
     reader_pass(&members, 2 * sizeof(uint64_t)); /* These are the cluster's ID and the version of the list. */
     o->n_members = reader_u32(&members);
-    return r.ok && o->groups > 0 && o->groups <= NODE_GROUPS_MAX && o->virtual_nodes > 0 && o->n_members > 0 &&
-           o->n_members <= NODE_MEMBERS_MAX && member_list_decode(&members, o->members, o->n_members);
+    bool can_place = o->groups > 0 && o->groups <= NODE_GROUPS_MAX && o->virtual_nodes > 0 &&
+                     o->virtual_nodes <= VIRTUAL_NODES_MAX && o->replication_factor > 0 &&
+                     o->replication_factor < CONSENSUS_MEMBERS_MAX;
+    return r.ok && can_place && o->n_members > 0 && o->n_members <= NODE_MEMBERS_MAX &&
+           member_list_decode(&members, o->members, o->n_members);
 }
