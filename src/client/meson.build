@@ -9,6 +9,9 @@ client_deps = [communication_dep, dns_dep, tls_dep, threads_dep]
 client_lib = static_library('client', client_files, include_directories : src_inc, dependencies : client_deps)
 client_dep = declare_dependency(link_with : client_lib, include_directories : src_inc, dependencies : client_deps)
 
+# The calls that only libsynaxis has.
+library_call_files = files('cache.c', 'election.c', 'guarded_write.c', 'lock.c', 'publish.c', 'schedule.c', 'topic.c')
+
 # Clang cannot link a shared library that is instrumented for fuzzing, and a static build has no shared libraries.
 if get_option('fuzz') or static_build
   subdir_done()
@@ -16,8 +19,7 @@ endif
 
 # libsynaxis has its own build of what it needs from other folders: with hidden symbols, and without link-time
 # optimisation, so that any compiler can link the static library.
-libsynaxis_files = client_files + files(
-  'cache.c', 'election.c', 'guarded_write.c', 'lock.c', 'publish.c', 'schedule.c', 'topic.c',
+libsynaxis_files = client_files + library_call_files + files(
   '../communication/resp_read.c', '../communication/resp_write.c',
   '../dns/name_lookup.c',
   '../tls/tls.c', '../tls/tls_chain.c', '../tls/tls_context.c', '../tls/tls_explain.c',

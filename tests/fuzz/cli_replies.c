@@ -4,11 +4,12 @@
  *
  * The first byte selects the command, and the second whether it gets --json. If the command has the placeholder TEXT or
  * INPUT, a record (fuzz_input.h) for it follows. The other bytes are the replies, which are handed out one at a time to
- * whichever connection reads next.
+ * whichever connection reads next. If the first byte is LIBRARY, the second selects a call of the C library instead.
  *
  * Replies can name addresses, so the target must never open a connection. The linker replaces the channel, the clock,
  * threads and fork() with the __wrap_ functions below (meson.build). */
 #include "fuzz_input.h"
+#include "library_calls.h"
 
 #include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
@@ -21,6 +22,7 @@
 #include <fcntl.h>
 #include <jansson.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -28,6 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { LIBRARY = 0xff };
 enum { WORDS_MAX = 24, FDS_MAX = 1024, NODES = 4, NS_PER_SECOND = 1000000000, READ_CLOCK_NS = 100000 };
 
 /* No message may repeat the password in a URL. */
@@ -100,9 +103,20 @@ static const char *const COMMANDS[] = {
     "bench cache get -c 1 -s 1 --warmup 0 --keys 10 --zipf=TEXT",
     "bench lock --server-pids=TEXT,0", /* The last ID is invalid, so no process is examined. */
     "keygen --tls --out DIR nTEXT",
+    "lock observe l",
+    "queue schedule t s --every 1s",
+    "queue schedules",
+    "queue unschedule t s",
+    "queue cancel t t:0:0",
+    "queue discard t --group g --yes",
+    "queue pause t --group g",
+    "backup --follow DIR",
+    "switch",
+    "switch --abandon",
 };
 
 static slice_t replies;
+static volatile sig_atomic_t server_is_gone;
 static uint64_t now_ns;
 static struct sigaction interrupt_before;
 
@@ -119,6 +133,7 @@ static int fds_used;
  * too. */
 static struct threads {
     bool allowed, in_turn;
+    bool run_at_once; /* A consumer of the library's worker runs to its end when it is created. */
     void *(*run)(void *);
     void *args[NODES];
     uint32_t count, turns;
@@ -143,6 +158,8 @@ __typeof__(usleep) __wrap_usleep;
 __typeof__(pthread_create) __wrap_pthread_create, __real_pthread_create;
 __typeof__(pthread_join) __wrap_pthread_join, __real_pthread_join;
 __typeof__(pthread_cond_wait) __wrap_pthread_cond_wait, __real_pthread_cond_wait;
+__typeof__(pthread_tryjoin_np) __wrap_pthread_tryjoin_np;
+__typeof__(poll) __wrap_poll, __real_poll;
 __typeof__(fork) __wrap_fork, __real_fork;
 __typeof__(epoll_ctl) __wrap_epoll_ctl;
 __typeof__(epoll_pwait2) __wrap_epoll_pwait2;
@@ -155,6 +172,7 @@ bool __wrap_channel_open(struct channel *c, const struct endpoint *e, uint64_t d
     (void)deadline_ms;
     *c = (struct channel){.fd = replies.len > 0 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1};
     if (c->fd < 0) {
+        server_is_gone = 1;
         snprintf(why, why_size, "%s", strerror(ECONNREFUSED));
         sigaction(SIGINT, NULL, &interrupt);
         if (interrupt.sa_handler != interrupt_before.sa_handler) {
@@ -237,6 +255,15 @@ int __wrap_usleep(useconds_t us)
     return __wrap_nanosleep(&(struct timespec){.tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000L}, NULL);
 }
 
+/* A pause takes no real time, and an idle connection of the library has nothing to read. */
+int __wrap_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
+{
+    if (in_command && (n == 0 || (threads.run_at_once && timeout_ms == 0))) {
+        return __wrap_usleep((useconds_t)timeout_ms * 1000);
+    }
+    return __real_poll(fds, n, timeout_ms);
+}
+
 int __wrap_getpeername(int fd, struct sockaddr_in *address, socklen_t *size)
 {
     *address = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(connections[fd].port)};
@@ -281,6 +308,10 @@ int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, v
     if (!in_command) {
         return __real_pthread_create(thread, attributes, run, arg);
     }
+    if (threads.run_at_once) {
+        run(arg);
+        return 0;
+    }
     if (!threads.allowed || threads.count == NODES) {
         return EAGAIN;
     }
@@ -292,6 +323,11 @@ int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, v
 int __wrap_pthread_join(pthread_t thread, void **result)
 {
     return in_command ? 0 : __real_pthread_join(thread, result);
+}
+
+int __wrap_pthread_tryjoin_np(pthread_t thread, void **result)
+{
+    return __wrap_pthread_join(thread, result);
 }
 
 int __wrap_pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex)
@@ -403,8 +439,23 @@ static int run_command(struct cli *c, const char *command, slice_t record, bool 
     return code;
 }
 
+static void run_library_call(uint8_t letter)
+{
+    threads = (struct threads){.run_at_once = true};
+    server_is_gone = 0;
+    sigaction(SIGINT, NULL, &interrupt_before);
+    now_ns = 1000 * (uint64_t)NS_PER_SECOND;
+    in_command = true;
+    library_call(letter, &server_is_gone);
+    in_command = false;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    if (size >= 2 && data[0] == LIBRARY) {
+        replies = slice_of(data + 2, size - 2);
+        run_library_call(data[1]);
+    }
     if (size < 2 || data[0] >= COUNT(COMMANDS)) {
         return 0;
     }

@@ -5,9 +5,13 @@
  *
  *   @N                    The following commands use RESP connection N.
  *   ~N                    N tenths of a second pass.
+ *   %A|B|...              The script of schedules runs with these arguments, which include cron rules.
  *   !METHOD TARGET BODY   An HTTP request is sent. */
 #include "fuzz_input.h"
 #include "fuzz_node.h"
+
+#include "client/scheduler.h"
+#include "communication/resp.h"
 
 enum { RESP_CONNS = 3, LINES_MAX = 64 };
 
@@ -35,6 +39,22 @@ static void send_http(conn_id_t conn, slice_t line)
     buf_fini(&request);
 }
 
+static void send_schedule_call(conn_id_t conn, slice_t line)
+{
+    struct scheduler scheduler = {0};
+    struct words w;
+    char *operation = copy_text(take_until(&line, '|'));
+    scheduler_select(&scheduler, SLICE_LIT("t"));
+    scheduler_words(&w, &scheduler, operation, "name");
+    while (line.len > 0 && w.n < WORDS_MAX) {
+        words_bytes(&w, take_until(&line, '|'));
+    }
+    resp_command(&o.conns[conn].in, w.v, w.n);
+    send_bytes(conn, SLICE_LIT(""));
+    scheduler_fini(&scheduler);
+    free(operation);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0) {
@@ -53,6 +73,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             conn = 1 + line.ptr[1] % RESP_CONNS;
         } else if (first == '~') {
             one_run(&o, (uint64_t)(line.ptr[1] % 16) * 100);
+        } else if (first == '%') {
+            send_schedule_call(conn, slice_of(line.ptr + 1, line.len - 1));
         } else if (first == '!') {
             send_http(++last_conn, slice_of(line.ptr + 1, line.len - 1));
         } else {

@@ -1,5 +1,6 @@
 /* libFuzzer: the reply reader (clients, the command line, a hostile server), the conversion to RESP2 and to JSON. A whole reply has a
  * size that its prefixes do not have, skipping it ends there, and its JSON is JSON. */
+#include "client/reply_scan.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 
@@ -12,6 +13,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static const char *const ids[] = {"id", NULL};
     slice_t in = slice_of(data, size);
     size_t whole = resp_reply_size(in);
+    struct reply_scan scan = {0};
+    size_t scanned = reply_scan_size(&scan, slice_of(data, size / 2));
+    scanned = scanned == 0 ? reply_scan_size(&scan, in) : scanned;
+    syn_assert(scanned == whole || (scanned == 0 && whole == SIZE_MAX)); /* It may notice damage only at the end. */
     struct buf out = {0};
     resp_to_json(&out, in, ids);
     json_t *v = json_loadb((const char *)out.ptr, out.len, JSON_DECODE_ANY, NULL);

@@ -1,6 +1,6 @@
 /* Fuzzes the parsers of text that people write: settings, command lines, URLs, ACL files, key files, patterns and
- * numbers, the names of files, systemd's variables, the kernel's cgroup files, and stored jobs. The first byte selects
- * the parser (CASES). */
+ * numbers, the names of files, systemd's variables, the kernel's cgroup files, time zones, and stored jobs. The first
+ * byte selects the parser (CASES). */
 #include "fuzz_input.h"
 
 #include "cli/backup/backup_directory.h"
@@ -8,6 +8,8 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/resp_client.h"
+#include "client/node_url.h"
+#include "client/time_zone.h"
 #include "communication/backup_codec.h"
 #include "communication/cert_name_match.h"
 #include "communication/json_merge.h"
@@ -147,6 +149,10 @@ static void check_addresses(slice_t input)
     for (uint32_t i = 0; i < n; i++) {
         syn_assert(endpoints[i].port != 0 && strstr(text, endpoints[i].host) != NULL);
     }
+    struct url_login login = {0};
+    why[0] = '\0';
+    syn_assert(node_url_parse(text, 7379, endpoints, &login, why, sizeof why) > 0 || why[0] != '\0');
+    url_login_fini(&login);
     struct config_member member;
     buf_clear(&error);
     syn_assert(config_parse_member(input, &member, &error) == (error.len == 0));
@@ -437,6 +443,26 @@ static void check_past_time(slice_t input)
     buf_fini(&text);
 }
 
+/* The input is a TZif file. If it is accepted, offsets and times must alternate in a JSON array. */
+static void check_time_zone(slice_t input)
+{
+    static char assignment[64];
+    char directory[] = "/tmp/synaxis-fuzz-XXXXXX";
+    struct buf offsets = {0};
+    syn_assert(mkdtemp(directory) != NULL);
+    write_file(directory, "Zone", input);
+    snprintf(assignment, sizeof assignment, "TZDIR=%s", directory);
+    putenv(assignment);
+    if (time_zone_put_offsets(&offsets, "Zone", INT64_C(1795446000000))) {
+        json_t *array = json_loadb((const char *)offsets.ptr, offsets.len, 0, NULL);
+        syn_assert(json_array_size(array) % 2 == 1);
+        json_decref(array);
+    }
+    unsetenv("TZDIR");
+    remove_directory(directory);
+    buf_fini(&offsets);
+}
+
 static const struct fuzz_case CASES[] = {
     {'s', check_settings},         {'c', check_command_line},      {'u', check_addresses},
     {'a', check_acl_file},         {'r', check_acl_rules},         {'k', check_key_file},
@@ -444,7 +470,7 @@ static const struct fuzz_case CASES[] = {
     {'v', check_setting_values},   {'i', check_redis_info},        {'j', check_console_parts},
     {'m', check_cgroup_files},     {'w', check_command_search},    {'f', check_data_file_name},
     {'b', check_backup_directory}, {'d', check_systemd_variables}, {'q', check_job_text},
-    {'t', check_past_time},
+    {'t', check_past_time},        {'z', check_time_zone},
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

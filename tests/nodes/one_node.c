@@ -277,6 +277,11 @@ static void one_begin(struct one_node *o)
     struct store_location place = embedded_location(&o->files);
     syn_assert(store_open(&place, &so, &o->store, &o->recovered, &error) == STORE_OK);
     buf_fini(&error);
+    if (n->is_gateway) {
+        o->recovered.node_uuid = n->node_uuid;
+        o->recovered.incarnation = n->incarnation;
+        o->recovered.fresh = false;
+    }
     n->node_uuid = o->recovered.node_uuid;
     n->incarnation = o->recovered.incarnation;
     n->fresh = o->recovered.fresh;
@@ -435,11 +440,16 @@ void one_peer_frame(struct one_node *o, slice_t body)
     one_event(o, &(struct event){.type = EV_LINK_FRAME, .link = o->peer_link, .data = body});
 }
 
-void one_peer_opens(struct one_node *o)
+void one_peer_accepts(struct one_node *o, node_id_t peer)
 {
     static link_id_t next = 1;
     o->peer_link = next++;
-    one_event(o, &(struct event){.type = EV_LINK_UP, .link = o->peer_link});
+    one_event(o, &(struct event){.type = EV_LINK_UP, .link = o->peer_link, .peer = peer});
+}
+
+void one_peer_opens(struct one_node *o)
+{
+    one_peer_accepts(o, 0);
 }
 
 void one_peer_says(struct one_node *o, const struct peer_msg *m)

@@ -93,6 +93,8 @@ const char *one_take(struct one_node *o, conn_id_t id);
 void one_peer_link(struct one_node *o, node_id_t peer);
 void one_peer_says(struct one_node *o, const struct peer_msg *m);
 void one_peer_opens(struct one_node *o);                 /* ... a link, and says nothing yet */
+/* Connects the link that the node has dialled to `peer`. */
+void one_peer_accepts(struct one_node *o, node_id_t peer);
 void one_peer_frame(struct one_node *o, slice_t body);   /* as it is */
 /* Sends a snapshot file with this content and no backlog files, in as many copies of the MSG_SNAPSHOT `m` as it needs. */
 void one_leader_sends_snapshot(struct one_node *o, struct raft_msg m, slice_t content);

@@ -48,7 +48,7 @@ ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
 SEED_PARTS, ADVERSARY_PARTS = 10, 4
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
-FUZZ_SECONDS, FUZZ_PARTS = 600, 7
+FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
@@ -164,7 +164,7 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
     'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
     'kubernetes': ('the Helm chart against a Kubernetes API server (needs root)', [Processes('process-kubernetes', '--tier long --jobs 2')]),
-    'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (12 GB of memory, 50 GB of disk)',
+    'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (12 GB of memory, 60 GB of disk)',
              [ServerScript('soak', ('tests/process/soak.py',), needs=('process', 'drivers'), passes=r'^soak: passed$')]),
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
     'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
