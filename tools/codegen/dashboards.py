@@ -3,6 +3,8 @@
 
 Usage: tools/codegen/dashboards.py [FOLDER]      the default is docker/monitoring/grafana/dashboards
 
+Afterwards, tools/codegen/manifests.py updates the copies in the Helm chart.
+
 dashboards_panels.py defines what the panels show, and this script defines their appearance. In a query, {@} selects the
 clusters and nodes chosen at the top of the dashboard. {#} selects only the clusters; it is for queries that need all
 nodes, such as whether a group has a leader.

@@ -3,6 +3,9 @@
 
   tools/codegen/manifests.py [DIRECTORY]
 
+Without DIRECTORY, it also copies the alert rules and dashboards of docker/monitoring into the chart. Helm reads no files
+outside a chart, and a checkout on Windows has no symbolic links.
+
 It needs helm, which `tools/setup.sh helm` installs.
 """
 import os
@@ -32,7 +35,16 @@ def render(helm: str) -> dict[str, list[str]]:
     return documents
 
 
+def copy_monitoring() -> None:
+    source, files = ROOT / 'docker/monitoring', ROOT / 'deploy/helm/synaxis/files'
+    shutil.copyfile(source / 'rules/synaxis.yml', files / 'rules.yml')
+    shutil.rmtree(files / 'dashboards')
+    shutil.copytree(source / 'grafana/dashboards', files / 'dashboards')
+
+
 def main() -> None:
+    if len(sys.argv) == 1:
+        copy_monitoring()
     helm = shutil.which('helm', path=f"{ROOT}/.run/tools{os.pathsep}{os.environ.get('PATH', '')}")
     if helm is None:
         sys.exit('helm is not installed: run tools/setup.sh helm')
