@@ -14,13 +14,16 @@ COPY . .
 RUN meson setup build --buildtype=release -Dtests=disabled \
     && ninja -C build synaxis \
     && install -D --strip build/synaxis /out/usr/bin/synaxis \
+    && install -D -m 644 LICENSE /out/usr/share/doc/synaxis/LICENSE \
+    && tools/licenses.sh /out/usr/share/doc/synaxis/licenses \
     && ldd build/synaxis | awk '$2 == "=>" { print "*/" $1 }' | xargs dpkg-query -S | cut -d: -f1 | sort -u >/out/packages
 
 FROM ${BASE}
 COPY --from=build /out/packages /tmp/
 # The Helm chart's upgrade job calls Kubernetes with curl and jq. Schedules need tzdata.
+# Import and export verify a hosted Redis with ca-certificates.
 RUN apt-get update \
-    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends curl jq tzdata </tmp/packages \
+    && DEBIAN_FRONTEND=noninteractive xargs apt-get install -y --no-install-recommends ca-certificates curl jq tzdata </tmp/packages \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /tmp/packages \
     && useradd --system --uid 10001 --user-group --no-create-home --home-dir /var/lib/synaxis synaxis \
     && install -d -m 750 -o synaxis -g synaxis /var/lib/synaxis

@@ -35,6 +35,7 @@ x-passed: &passed
 
 x-settings: &settings
   <<: *passed
+  TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
   SYNAXIS_STATE_STORE: # embedded by default
   SYNAXIS_REDIS_URL:
   SYNAXIS_CLUSTER_NODES: n1:7380,n2:7380,n3:7380

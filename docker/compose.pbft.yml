@@ -27,6 +27,7 @@ x-passed: &passed
 
 x-settings: &settings
   <<: *passed
+  TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
   SYNAXIS_GROUPS: "" # PBFT has a single group.
   SYNAXIS_REQUIREPASS: ${SYNAXIS_REQUIREPASS}
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}

@@ -32,6 +32,7 @@ x-passed: &passed
 
 x-settings: &settings
   <<: *passed
+  TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
   SYNAXIS_REQUIREPASS: "${SYNAXIS_REQUIREPASS?it comes from .env. For a first try: cp .env.example .env}"
   SYNAXIS_PEER_SECRET: "${SYNAXIS_PEER_SECRET?it comes from .env. For a first try: cp .env.example .env}"
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}

@@ -23,6 +23,7 @@ services:
     depends_on: [n1, n2, n3]
     stop_grace_period: 30s # This must exceed GATEWAY_GRACE_PERIOD.
     environment:
+      TMPDIR: /var/lib/synaxis
       SYNAXIS_CLUSTER_NODES: n1:7380,n2:7380,n3:7380
       SYNAXIS_GATEWAY_SECRET: ${SYNAXIS_GATEWAY_SECRET:?set it in .env}
       # The image listens on all addresses of its container, so the gateway needs the clients' password.

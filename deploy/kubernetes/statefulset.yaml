@@ -81,6 +81,8 @@ spec:
             - {name: SYNAXIS_CACHE_MEMORY, value: "1gb"}
             - {name: SYNAXIS_CACHE_SIZE, value: "64mb"}
             - {name: SYNAXIS_CLIENT_MEMORY, value: "256mb"}
+            # Import and export need temporary files. An emptyDir would make `kubectl drain` refuse to evict the pod.
+            - {name: TMPDIR, value: /var/lib/synaxis}
           ports:
             - {name: resp, containerPort: 7379}
             - {name: sentinel, containerPort: 26379}

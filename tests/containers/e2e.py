@@ -25,6 +25,7 @@ import traceback
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
+import data_tools  # noqa: E402
 import three_nodes  # noqa: E402
 from harness import Skip, acquire, expect_error, retry, wait_for  # noqa: E402
 from project import Project  # noqa: E402
@@ -83,6 +84,10 @@ def build():
     image = json.loads(run('docker', 'image', 'inspect', '--format', '{{json .Config}}', NAME))
     assert image['User'] not in ('', '0', 'root', '0:0'), image['User']
     assert image['Entrypoint'] == ['synaxis'], f"a shell would keep signals from the server: {image['Entrypoint']}"
+    read = 'docker', 'run', '--rm', '--network', 'none', '--entrypoint', 'cat', NAME
+    assert 'BEGIN CERTIFICATE' in run(*read, '/etc/ssl/certs/ca-certificates.crt')
+    for name in 'LICENSE', 'licenses/liblua5.1-0-dev', 'licenses/lua-cjson-dev', 'licenses/lua-bitop-dev', 'licenses/node-llhttp':
+        assert 'Permission is hereby granted' in run(*read, f'/usr/share/doc/synaxis/{name}'), name
 
 
 def up():
@@ -199,6 +204,7 @@ def pods():
         assert '3 of 3 nodes up' in run('docker', 'exec', made[0], 'synaxis', 'status')
         run('docker', 'exec', made[0], *parts()[2]['lifecycle']['preStop']['exec']['command'])
         run('docker', 'exec', made[0], 'sh', '-c', 'curl --version && jq --version')  # The upgrade job needs both.
+        data_tools.check(PROJECT, made[0])
     finally:
         for number, pod in enumerate(made):
             run('docker', 'rm', '-f', pod)
@@ -222,6 +228,7 @@ def prove():
     step('build', build)
     step(f'{len(PORTS)} nodes and Redis, healthy', up)
     token = step('locks, queues and cache', use)
+    step('export and import in a container', run, 'docker', 'exec', container('cache-1'), 'sh', '-exc', data_tools.EXPORT_AND_IMPORT)
     step('streams as keys, and BullMQ on the cache', use_the_engine)
     step('PBFT without its file is refused', refuse_pbft)
     three_nodes.prove(step, NAME, ENV['SYNAXIS_BASE'])

@@ -4,6 +4,7 @@ import pathlib
 import re
 import tempfile
 
+import data_tools
 from harness import ROOT, expect_error, retry, wait_for
 from manual_examples import PYTHON
 from manual_pages import examples
@@ -77,6 +78,7 @@ def prove(step, name, base):
         project = Project(ROOT, env, empty.name)
         secrets = step('compose.yaml starts three nodes', start, project)
         step('they need a password', check_protection, project, secrets)
+        step('export, import, archive and restore in a container', data_tools.check, project, project.container('n1'))
         step("the README's example and BullMQ", run_applications, project, secrets['password'], 'n1')
         step('both again, without the leader', kill_the_leader, project, secrets['password'])
         step('new containers keep the secrets and the data', recreate, project, secrets)

@@ -84,8 +84,14 @@ def test_it_shares_no_name_with_the_nine_nodes():
         assert not set(three[kind]) & {name for other in others for name in other.get(kind, {})}, kind
 
 
+def test_temporary_files_go_to_a_writable_volume():
+    for document in documents()[:2]:
+        nodes = [service for service in document['services'].values() if 'SYNAXIS_CLUSTER_NODES' in service.get('environment', {})]
+        assert nodes and all(any(volume.endswith(':' + node['environment']['TMPDIR']) for volume in node['volumes']) for node in nodes)
+
+
 def test_every_setting_is_passed_on_or_fixed():
-    fixed = {f'SYNAXIS_{name}' for name in FIXED}
+    fixed = {f'SYNAXIS_{name}' for name in FIXED} | {'TMPDIR'}
     wanted = settings() - fixed
     for document in documents()[:2]:
         passed = {key.removesuffix('_FILE') for key in document['x-settings']} - fixed

@@ -93,7 +93,7 @@ def test_compose_uses_only_existing_settings():
     assert documents[0]['x-passed'] == documents[1]['x-passed'], 'the fourth nodes must agree with the others'
     for document in documents:
         for name, service in document['services'].items():
-            wrong = [key for key in service.get('environment', {}) if key.removesuffix('_FILE') not in known and not key.startswith('GF_')]
+            wrong = [key for key in service.get('environment', {}) if key.removesuffix('_FILE') not in known and not key.startswith(('GF_', 'TMPDIR'))]
             assert not wrong, f'{name}: {wrong}'
 
 

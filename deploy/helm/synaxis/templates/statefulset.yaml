@@ -93,6 +93,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $zones.topologyKey }}']"}}
             {{- end }}
             {{- include "synaxis.nodeEnv" . | nindent 12 }}
+            # Import and export need temporary files. An emptyDir would make `kubectl drain` refuse to evict the pod.
+            - {name: TMPDIR, value: /var/lib/synaxis}
           ports:
             - {name: resp, containerPort: 7379}
             - {name: sentinel, containerPort: 26379}
