@@ -31,7 +31,7 @@ else
 endif
 # Link-time optimisation saves a tenth of the instructions, but would make linking each of the many tests slow.
 lto = get_option('lto').require(cc.get_id() == 'gcc', error_message : 'the option lto needs GCC')
-wants_lto = lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g'])
+wants_lto = lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g', '1'])
 if wants_lto and get_option('b_pgo') != 'generate'
   add_project_arguments('-flto=auto', language : 'c')
   add_project_link_arguments('-flto=auto', language : 'c')

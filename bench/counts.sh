@@ -1,8 +1,8 @@
 #!/bin/bash
 # Counts the work that three nodes together do per operation. Unlike times, counts hardly depend on the machine's load.
 #
-#   bench/counts.sh                                       measures build/synaxis, 3 s for each load, in under 2 minutes
-#   BEFORE=/var/tmp/old/build/synaxis bench/counts.sh     also measures another build, for comparison
+#   bench/counts.sh                                       measures this checkout, 3 s for each load, in under 2 minutes
+#   BEFORE=/var/tmp/old/synaxis bench/counts.sh           also measures another build, for comparison
 #
 # BENCH_ROWS is a regular expression that selects rows: set-1, set-16, lock-1, lock-16, evalsha-16, multi-16. The number
 # is the depth of the pipelines. Each load has 50 connections, which are spread over all nodes.

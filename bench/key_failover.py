@@ -18,6 +18,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import measured
+
+measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'process'))
 harness = importlib.import_module('harness')
 proxy = importlib.import_module('proxy')

@@ -2,7 +2,7 @@
 # Sourced, with bash, from the top of the tree. Everything started is in $pids and dies with the script (trap).
 # shellcheck shell=bash disable=SC2034 # what is set for the scripts
 
-bin=${SYNAXIS:-build/synaxis}
+bin=${SYNAXIS:-build-release/synaxis}
 results=${BENCH_RESULTS:-bench/results}
 pids=()
 work=
@@ -90,7 +90,8 @@ bench_build_driver() {
 }
 
 bench_need_synaxis() {
-    [ -x "$bin" ] || die "$bin is missing: meson setup build -Dtests=disabled && ninja -C build, or set SYNAXIS"
+    python3 bench/measured.py >/dev/null || exit 1
+    [ -x "$bin" ] || die "$bin is not a program: correct SYNAXIS, or unset it to build one"
 }
 
 port_is_open() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }

@@ -10,6 +10,9 @@ import sys
 import time
 from typing import Any
 
+import measured
+
+measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'process'))
 harness, drill, loads, archives, backups = map(
     importlib.import_module, ['harness', 'drill_tools', 'soak_loads', 'support.archiver', 'support.backups'])

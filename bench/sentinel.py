@@ -14,6 +14,9 @@ import sys
 import tempfile
 import time
 
+import measured
+
+measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'process'))
 proxy = importlib.import_module('proxy')
 sentinel_drivers = importlib.import_module('sentinel_drivers')

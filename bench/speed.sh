@@ -21,7 +21,7 @@
 # BENCH_NODE     where the clients of keys and BullMQ connect: leader (default) or follower. The clients of locks and
 #                queues are spread over all nodes, and latencies are measured at both
 # BENCH_KEYS     the number of strings in the cloud profile (default: 1000000)
-# SYNAXIS        the program to measure (default: build/synaxis)
+# SYNAXIS        the program to measure (default: build-release/synaxis)
 # BEFORE         another build of Synaxis, which gets columns of its own
 # REDIS_SERVER   the only Redis or Valkey to compare with. By default both run, and each row shows the better one
 #

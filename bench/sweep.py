@@ -31,7 +31,10 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+import measured
+
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 harness = importlib.import_module('harness')
 resp = importlib.import_module('resp')

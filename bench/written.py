@@ -17,6 +17,8 @@ import tempfile
 import time
 from collections.abc import Iterable, Iterator
 
+import measured
+
 VALUE_BYTES = 100_000
 WINDOW = 16
 OVERWRITE_PASSES = 4
@@ -67,7 +69,7 @@ class Node(Server):
         port = free_ports(3)[0]
         env = dict(os.environ, RESP_PORT=str(port), PEER_PORT=str(port + 1), NODE_PORT=str(port + 2), DATA_DIR=f'{directory}/data')
         with open(f'{directory}/log', 'ab') as log:
-            self.process = subprocess.Popen([os.environ.get('SYNAXIS', 'build/synaxis'), 'server'], env=env, stdout=log, stderr=log)
+            self.process = subprocess.Popen([measured.path(), 'server'], env=env, stdout=log, stderr=log)
         super().__init__(port, [self.process.pid])
 
     def peak_mb(self) -> int:

@@ -10,6 +10,10 @@ msgpackc_dep = dependency('msgpack-c', 'msgpack', required : get_option('tests')
 if not (cmocka_dep.found() and hiredis_test_dep.found() and msgpackc_dep.found())
   subdir_done()
 endif
+# Hundreds of test programs are linked, and gold does that in a third of the time.
+if get_option('b_sanitize') == 'none' and not meson.is_cross_build()
+  cmocka_dep = declare_dependency(dependencies : cmocka_dep, link_args : cc.get_supported_link_arguments('-fuse-ld=gold'))
+endif
 # Meson would have malloc fill what it gives: megabytes for each of thousands of recoveries, and 4 GB of addresses in search of a place for a Lua state.
 unfilled = {'MALLOC_PERTURB_' : '0'}
 foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'rdb', 'scripts', 'nodes', 'io', 'toy', 'cli', 'fuzz']

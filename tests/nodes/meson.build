@@ -39,7 +39,7 @@ foreach t : [
   'write_pacer',
 ]
   test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]),
-    suite : t in ['doors', 'snapshot_install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
+    suite : t in ['audit', 'doors', 'snapshot_install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
 endforeach
 test('recorded_log', executable('test_recorded_log', 'test_recorded_log.c', link_with : one_node_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]),
   args : [meson.project_source_root() / 'tests' / 'transcripts' / 'engine'], suite : 'nodes', env : unfilled)
@@ -59,16 +59,16 @@ test('forged_batches', executable('test_forged_batches', 'test_forged_batches.c'
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('tracking_pipeline', executable('test_tracking_pipeline', 'test_tracking_pipeline.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('mixed_versions', executable('test_mixed_versions', 'test_mixed_versions.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
-test('stream_pipelines', executable('test_stream_pipelines', 'test_stream_pipelines.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('stream_pipelines', executable('test_stream_pipelines', 'test_stream_pipelines.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('read_order', executable('test_read_order', 'test_read_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('lease_reads', executable('test_lease_reads', 'test_lease_reads.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), args : files('../transcripts/engine/commands.txt'), suite : 'nodes')
+test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), args : files('../transcripts/engine/commands.txt'), suite : ['nodes', 'slow'])
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('replaced_disk', executable('test_replaced_disk', 'test_replaced_disk.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('link_health', executable('test_link_health', 'test_link_health.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('new_cluster', executable('test_new_cluster', 'test_new_cluster.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
-test('processors', executable('test_processors', 'test_processors.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('processors', executable('test_processors', 'test_processors.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('replica_moves', executable('test_replica_moves', 'test_replica_moves.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('two_voters', executable('test_two_voters', 'test_two_voters.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('stale_links', executable('test_stale_links', 'test_stale_links.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
@@ -82,7 +82,7 @@ test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmat
 test('edited_strings', executable('test_edited_strings', 'test_edited_strings.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('lying_peer', executable('test_lying_peer', 'test_lying_peer.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('publish_counts', executable('test_publish_counts', 'test_publish_counts.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('pipelined_pops', executable('test_pipelined_pops', 'test_pipelined_pops.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')

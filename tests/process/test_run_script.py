@@ -53,6 +53,34 @@ def test_run_keeps_its_data_and_fresh_forgets_it():
             assert child.wait(20 * SLOW) == 0
 
 
+def test_run_waits_while_a_node_works_and_fails_when_it_stops():
+    """A mock of curl reports the nodes as not ready. While the file `load` exists, it makes n2 read that file."""
+    with place() as env:
+        base, port = env['RUN_DIR'], int(env['RESP_PORT']) + 10
+        with open(f'{base}/load', 'wb') as load:
+            load.truncate(8 << 20)
+        script(base, 'curl', f'while [ -e {base}/load ] && ! redis-cli -p {port} -x ECHO <{base}/load; do sleep 0.1; done >/dev/null 2>&1',
+               'sleep 0.2; exit 22')
+        child = subprocess.Popen(['./run'], cwd=ROOT, env={**env, 'PATH': f"{base}:{env['PATH']}", 'RUN_TIMEOUT': '1'},
+                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        said = ''.join(child.stdout.readline() for _ in range(4))
+        assert said.count('still loading') == 3, said
+        os.remove(f'{base}/load')
+        assert 'n1 is not ready, and has made no progress for 1 s' in child.stdout.read() and child.wait() == 1
+        assert not is_open(port)
+
+
+def test_the_tests_reuse_the_build_of_run():
+    with tempfile.TemporaryDirectory() as base, open(f'{ROOT}/run', encoding='utf-8') as source:
+        def run(*command):
+            return subprocess.check_output(command, cwd=ROOT, env={**os.environ, 'PYTHONPATH': 'tools/testing'}, text=True)
+        run('meson', 'setup', base, *re.search(r'meson setup build (.*?) \|\|', source.read())[1].split())
+        before = run('ninja', '-C', base, '-t', 'commands', 'synaxis')
+        run('python3', '-c', f'import builds; builds.Build({base!r}, builds.RELEASE.options).configure(builds.Shell())')
+        run('ninja', '-C', base, '-t', 'query', 'tests/utils/gen_docs')
+        assert run('ninja', '-C', base, '-t', 'commands', 'synaxis') == before and '-flto' not in before
+
+
 def test_run_names_a_port_in_use_before_it_builds():
     with place() as env, socket.create_server(('127.0.0.1', int(env['RESP_PORT']) + 10)):
         del env['SYNAXIS']

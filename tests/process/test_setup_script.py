@@ -147,6 +147,7 @@ def test_a_system_that_has_everything_builds_without_apt_or_root():
             done = machine.run_script()
             assert [call[:2] for call in machine.calls()][:2] == [['meson', 'setup'], ['ninja', '-C']], done
             check_refusal(done, 'the build failed')  # The mock of Ninja always fails.
+            assert 'the first build takes' in done.stdout, done
 
 
 def test_a_tool_from_another_source_serves_a_build_but_not_a_package():

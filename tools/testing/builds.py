@@ -8,7 +8,7 @@ from typing import Any
 from results import Failure, Result
 from shell import ROOT, Shell, query
 
-TEST_OPTIONS = ('-Dtests=enabled', '-Dwerror=true')
+TEST_OPTIONS = ('-Dtests=enabled',)
 NINJA_PROGRESS = re.compile(r'\[(\d+)/\d+\] ')
 
 
@@ -30,7 +30,7 @@ class Build:
         return json.loads(query(['meson', 'introspect', self.folder, what]))
 
     def configure(self, shell: Shell) -> Result:
-        """Creates the folder or brings it up to date. ./run may have created it without the tests and without -Werror."""
+        """Creates the folder or brings it up to date. An existing folder keeps its compiler flags, so that nothing is compiled twice."""
         command = ['meson', 'setup', self.folder, *self.options, *TEST_OPTIONS]
         if os.path.exists(os.path.join(ROOT, self.folder, 'build.ninja')):
             current = {f"-D{option['name']}={str(option['value']).lower()}" for option in self.introspect('--buildoptions')}
@@ -61,8 +61,9 @@ def is_milestone(line: str) -> bool:
     return progress is not None and int(progress[1]) % 100 == 0
 
 
-RELEASE = Build('build', ('--buildtype=release',))
+# These are the options of ./run. CI creates the folder beforehand, with full optimisation and -Werror (.ci/run).
+RELEASE = Build('build', ('-Doptimization=1',))
 # CI makes this build, so it has little optimisation and only the debug information for stack traces. Any finding ends the program.
 ASAN = Build('build-asan', ('-Doptimization=1', '-Ddebug=false', '-Dc_args=-g1 -fno-sanitize-recover=all', '-Db_sanitize=address,undefined',
-                            '-Db_lundef=false'))
-TSAN = Build('build-tsan', ('--buildtype=debugoptimized', '-Db_sanitize=thread', '-Db_lundef=false'))
+                            '-Db_lundef=false', '-Dwerror=true'))
+TSAN = Build('build-tsan', ('--buildtype=debugoptimized', '-Db_sanitize=thread', '-Db_lundef=false', '-Dwerror=true'))
