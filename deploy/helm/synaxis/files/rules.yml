@@ -218,6 +218,15 @@ groups:
           description: Newer writes cannot be restored, and reach no standby. Check that the archiver runs, its log, and its disk.
           runbook_url: *runbook
 
+      - alert: SynaxisClusterSealed
+        expr: max by (cluster, namespace, job) (synaxis_switch_sealed) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: cluster {{ or $labels.cluster $labels.job }} is sealed and refuses its clients
+          description: Promote the standby and retire this cluster, or reopen it with synaxis switch --abandon.
+          runbook_url: *runbook
+
       - alert: SynaxisArchiveGap
         expr: time() - max by (cluster, namespace, job) (max_over_time(synaxis_archive_last_gap_timestamp_seconds[1d]) > 0) < 86400
         labels: {severity: warning}
