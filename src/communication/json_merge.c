@@ -200,6 +200,21 @@ void json_merge_sort(struct json_merge *j, const char *list, size_t max)
     }
 }
 
+void json_merge_filter(struct json_merge *j, const char *list, const char *member,
+                       bool (*keeps)(const void *arg, slice_t value), const void *arg)
+{
+    json_t *items = list_of(j, list);
+    struct buf value = {0};
+    for (size_t i = json_array_size(items); i-- > 0; buf_clear(&value)) {
+        struct json_in item = {.root = json_array_get(items, i)};
+        if (!json_is_given(&item, member) || !json_value(&item, member, UINT32_MAX, &value) ||
+            !keeps(arg, buf_slice(&value))) {
+            json_array_remove(items, i);
+        }
+    }
+    buf_fini(&value);
+}
+
 bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number)
 {
     json_t *item;

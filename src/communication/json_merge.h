@@ -31,6 +31,10 @@ bool json_merge_add_item(struct json_merge *j, const char *list, const char *nam
  * Among other objects, those whose last member is a non-empty array come first. Items of `list` beyond `max` are
  * dropped, and their count is added to the top-level member "more". */
 void json_merge_sort(struct json_merge *j, const char *list, size_t max);
+/* Removes the objects from the array `list` that lack `member`, or for whose value (see json_value) `keeps` is false.
+ */
+void json_merge_filter(struct json_merge *j, const char *list, const char *member,
+                       bool (*keeps)(const void *arg, slice_t value), const void *arg);
 /* Returns true if the array `list` contains an object whose member `name` equals `number`. */
 bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number);
 /* Returns the largest integer member called `name` at any depth, or 0 if there is none. */

@@ -128,7 +128,7 @@ export function locks({ locks: view }, width) {
   const waits = waitsOf(view.graph);
   const stuck = onCycle(waits);
   const alarm = deadlocks(width);
-  if (!view.resources.length) {
+  if (!view.resources.length && !view.more) {
     return [
       ...alarm,
       view.unseen > 0 ? unseenAll('Locks', view.unseen) : empty('No locks are held', 'Acquire a lock on any node, and it appears here with its holder and waiters:', ['LOCK.ACQUIRE report EXCLUSIVE OWNER alice TTL 60000', 'LOCK.ACQUIRE report EXCLUSIVE OWNER bob WAIT 30000'], [

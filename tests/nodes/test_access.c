@@ -107,7 +107,7 @@ static struct access_rights rights_of(const char *rules)
     return r;
 }
 
-static enum access_verdict check(const struct access_rights *r, const char *command_line)
+static enum access_verdict check_in(const struct access_rights *r, uint32_t database, const char *command_line)
 {
     slice_t argv[16], rest = slice_str(command_line);
     uint32_t argc = 0;
@@ -116,7 +116,68 @@ static enum access_verdict check(const struct access_rights *r, const char *comm
         argc++;
     }
     const struct command *cmd = catalogue->entries[access_command_id(catalogue, argv[0])].cmd;
-    return access_rights_allow(r, catalogue, cmd, argv, argc, &no) ? ACCESS_ALLOWED : no.verdict;
+    return access_rights_allow(r, catalogue, cmd, argv, argc, database, &no) ? ACCESS_ALLOWED : no.verdict;
+}
+
+static enum access_verdict check(const struct access_rights *r, const char *command_line)
+{
+    return check_in(r, 0, command_line);
+}
+
+static void test_database_rules_are_parsed(void **state)
+{
+    (void)state;
+    assert_string_equal(after("db=2 DB=15,0,15"), "off resetchannels db=0,15 -@all");
+    assert_string_equal(after("db=1 alldbs"), "off resetchannels -@all");
+    assert_string_equal(after("db=1 reset"), "off resetchannels -@all");
+    assert_string_equal(after("resetdbs (db=2) ()"),
+                        "off resetchannels resetdbs -@all (resetchannels db=2 -@all) (resetchannels -@all)");
+    static const char *const bad[] = {"db", "db=", "db=1,", "db=,1", "db=a", "db=-1", "db=16", "db=4294967297"};
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        assert_non_null(strstr(after(bad[i]), "Syntax error"));
+    }
+}
+
+static void test_commands_need_their_databases(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *rules;
+        uint32_t selected;
+        const char *allowed, *refused;
+    } rows[] = {
+        {"db=3", 0, "select 3", "select 0"},
+        {"db=3", 0, "client setinfo lib-name x", "get k"},
+        {"db=3", 0, "script load x", "eval x 1 {db#3}k"},
+        {"db=3", 0, "sort {db#3}k", "sort {db#3}k get *"},
+        {"db=3", 0, "set {db#3}k v fence r 1", "rename {db#3}k k"},
+        {"db=3", 3, "get {db#5}k", "move k 5"},
+        {"db=3", 3, "copy 1 2 db 3", "copy a b db 3 replace db 5"},
+        {"db=3", 3, "flushdb", "flushall"},
+        {"db=3", 3, "acl whoami", "acl setuser u alldbs"},
+        {"db=3", 3, "subscribe a __keyspace@3__:k", "subscribe a __keyspace@13__:k"},
+        {"db=3", 3, "psubscribe __keyevent@*", "publish __keyevent@0__:del k"},
+        {"db=0", 0, "mget a {db#16}k", "mget a {db#5}k"},
+        {"db=0", 0, "queue.publish t m", "queue.publish {db#5}t m"},
+        {"db=0", 0, "lock.list", "lock.acquireall shared 2 a {db#5}r"},
+        {"db=0,3", 3, "move k 0", "move {db#5}k 0"},
+        {"db=0,3", 3, "copy {db#5}a b db 0", "copy a {db#5}b db 0"},
+        {"db=3 (db=5 ~* +get)", 5, "get k", "set k v"},
+        {"db=3 (db=5 ~* +@all)", 5, "set k v", "move k 3"},
+        {"db=3 (+session.end)", 3, "session.end 1", "session.list"},
+        {"resetdbs", 0, "ping", "dbsize"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        char rules[64];
+        snprintf(rules, sizeof rules, "~* &* +@all %s", rows[i].rules);
+        struct access_rights r = rights_of(rules);
+        if (check_in(&r, rows[i].selected, rows[i].allowed) != ACCESS_ALLOWED ||
+            check_in(&r, rows[i].selected, rows[i].refused) != ACCESS_NO_DATABASE) {
+            fail_msg("%s must allow %s, and refuse %s", rules, rows[i].allowed, rows[i].refused);
+        }
+        assert_false(access_rights_read_all(&r));
+        access_rights_fini(&r);
+    }
 }
 
 static void test_names_of_all_kinds_need_permission(void **state)
@@ -450,6 +511,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_rules_become_one_line),
                                        cmocka_unit_test(test_bad_rules_are_refused),
+                                       cmocka_unit_test(test_database_rules_are_parsed),
+                                       cmocka_unit_test(test_commands_need_their_databases),
                                        cmocka_unit_test(test_names_of_all_kinds_need_permission),
                                        cmocka_unit_test(test_random_rules_agree_with_the_model),
                                        cmocka_unit_test(test_each_command_has_a_category),

@@ -215,6 +215,7 @@ WHAT = {
     'LUA_CACHED_WORK': 'only replicas that have not cached a script charge for compiling it',
     'ACL_OLD_PASSWORD': 'a removed password still works on a node that has verified it',
     'ACL_FIRST_KEY': "only the first key of a command is checked against the user's patterns",
+    'ACL_DATABASE_PREFIX': 'a user of database 0 reaches another database by writing its prefix',
     'ACL_LEASE': 'a node that is cut off serves a deleted user for ever',
     'COLLECTION_SHARED': 'a write to a large collection also changes its copies',
     'COLLECTION_SCORE': 'a member of a large sorted set is still listed under its old score',

@@ -34,6 +34,7 @@ struct access_change {
     struct access_table puts, drops;
     /* The number of users that ACL DELUSER deletes. */
     uint32_t dropped;
+    bool confines;    /* A user is confined to databases, which needs FEATURE_DATABASE_RULES. */
     struct buf error; /* the text that follows "-ERR "; empty on success */
 };
 

@@ -237,7 +237,25 @@ static void set_channels(struct access_selector *s, bool all)
     buf_clear(&s->channels);
 }
 
-static const char *selector_apply(struct access_selector *s, slice_t token, const struct access_name_checker *checker)
+/* Replaces the selector's databases by those of a list such as 0,3. */
+static const char *set_databases(struct access_selector *s, slice_t list)
+{
+    uint32_t databases = 0, number;
+    for (size_t start = 0, end = 0; end <= list.len; end++) {
+        if (end == list.len || list.ptr[end] == ',') {
+            if (!database_number(slice_of(list.ptr + start, end - start), &number)) {
+                return "Syntax error: db= takes numbers from 0 to 15, separated by commas";
+            }
+            databases |= 1u << number;
+            start = end + 1;
+        }
+    }
+    s->databases = databases;
+    return NULL;
+}
+
+static const char *selector_apply(struct access_user *u, struct access_selector *s, slice_t token,
+                                  const struct access_name_checker *checker)
 {
     static const struct {
         const char *token;
@@ -253,6 +271,15 @@ static const char *selector_apply(struct access_selector *s, slice_t token, cons
             keywords[i].set(s, keywords[i].all);
             return NULL;
         }
+    }
+    if (slice_ieq(token, "alldbs") || slice_ieq(token, "resetdbs")) {
+        u->saw_database_rule = true;
+        s->databases = slice_ieq(token, "alldbs") ? EVERY_DATABASE : 0;
+        return NULL;
+    }
+    if (token.len >= 3 && slice_ieq(slice_of(token.ptr, 3), "db=")) {
+        u->saw_database_rule = true;
+        return set_databases(s, skip_bytes(token, 3));
     }
     switch (token.len > 0 ? token.ptr[0] : 0) {
     case '~':
@@ -273,7 +300,7 @@ static const char *selector_apply(struct access_selector *s, slice_t token, cons
 static struct access_selector *add_selector(struct access_user *u)
 {
     array_reserve(u->selectors, u->cap, u->n + 1);
-    u->selectors[u->n] = (struct access_selector){0};
+    u->selectors[u->n] = (struct access_selector){.databases = EVERY_DATABASE};
     return &u->selectors[u->n++];
 }
 
@@ -307,7 +334,7 @@ static const char *apply_selector(struct access_user *u, slice_t token, const st
     slice_t rest = slice_of(token.ptr + 1, token.len - 2), w;
     struct access_selector *s = add_selector(u);
     while ((w = access_next_token(&rest)).len > 0) {
-        const char *why = selector_apply(s, w, checker);
+        const char *why = selector_apply(u, s, w, checker);
         if (why != NULL) {
             selector_fini(s);
             u->n--;
@@ -345,8 +372,10 @@ static const char *apply_hash(struct access_user *u, slice_t token)
 
 static void reset(struct access_user *u)
 {
+    bool saw_database_rule = u->saw_database_rule;
     access_user_fini(u);
     access_user_init(u);
+    u->saw_database_rule = saw_database_rule;
 }
 
 const char *access_user_apply(struct access_user *u, slice_t token, const struct access_name_checker *checker)
@@ -370,7 +399,7 @@ const char *access_user_apply(struct access_user *u, slice_t token, const struct
     } else if (token.len > 0 && token.ptr[0] == '(') {
         return apply_selector(u, token, checker);
     } else {
-        return selector_apply(&u->selectors[0], token, checker);
+        return selector_apply(u, &u->selectors[0], token, checker);
     }
     return NULL;
 }
@@ -382,6 +411,15 @@ const char *access_user_parse(struct access_user *u, slice_t line, const struct 
         why = access_user_apply(u, w, checker);
     }
     return why;
+}
+
+bool access_user_is_confined(const struct access_user *u)
+{
+    bool is_confined = false;
+    for (uint32_t i = 0; i < u->n; i++) {
+        is_confined |= u->selectors[i].databases != EVERY_DATABASE;
+    }
+    return is_confined;
 }
 
 /* --- Printing */
@@ -408,6 +446,13 @@ void access_put_channels(const struct access_selector *s, struct buf *out)
     s->all_channels ? buf_append_str(out, "&*") : put_list(out, &s->channels);
 }
 
+void access_put_databases(const struct access_selector *s, struct buf *out)
+{
+    for (uint32_t left = s->databases; left != 0; left &= left - 1) {
+        buf_printf(out, "%s%d", left == s->databases ? "db=" : ",", __builtin_ctz(left));
+    }
+}
+
 static void describe_selector(const struct access_selector *s, struct buf *out)
 {
     access_put_keys(s, out);
@@ -415,6 +460,10 @@ static void describe_selector(const struct access_selector *s, struct buf *out)
     buf_append_str(out, s->all_channels ? "" : "resetchannels ");
     access_put_channels(s, out);
     buf_append_str(out, s->all_channels || s->channels.len > 0 ? " " : "");
+    if (s->databases != EVERY_DATABASE) { /* Earlier releases could not parse alldbs. */
+        access_put_databases(s, out);
+        buf_append_str(out, s->databases == 0 ? "resetdbs " : " ");
+    }
     access_put_commands(s, out);
 }
 

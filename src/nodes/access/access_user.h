@@ -1,4 +1,5 @@
-/* Parses the rules of ACL SETUSER, and prints a user as ACL LIST does. The rules and their order are those of Redis 7.
+/* Parses the rules of ACL SETUSER, and prints a user as ACL LIST does. The rules and their order are those of Redis 7,
+ * with the database rules of Valkey 9.1.
  *
  * A user's "line" is the text after "user NAME" in an ACL file: rules separated by spaces, with additional selectors in
  * parentheses. Users are also stored in this form (access_table.h), so a release can read them without knowing all
@@ -7,11 +8,16 @@
 #define SYN_NODES_ACCESS_ACCESS_USER_H
 
 #include "utils/buf.h"
+#include "utils/database.h"
+
+/* A set of databases has one bit for each. This is the set of all. */
+enum { EVERY_DATABASE = (1 << DATABASES) - 1 };
 
 /* A selector, which is Redis' term for one set of permissions on commands, keys and channels. Each buffer is a list of
  * tokens, and every token is followed by a space. */
 struct access_selector {
     bool all_keys, all_channels, all_commands;
+    uint32_t databases;  /* the set of databases in which the selector applies */
     struct buf keys;     /* ~pattern %R~pattern %W~pattern */
     struct buf channels; /* &pattern */
     struct buf rules;    /* such as +get -@dangerous, in the order in which they apply */
@@ -20,7 +26,8 @@ struct access_selector {
 /* A parsed user. It owns its buffers and selectors. */
 struct access_user {
     bool on, nopass;
-    struct buf passwords; /* a list of #hash tokens (password.h) */
+    bool saw_database_rule; /* true even if a later rule has undone it */
+    struct buf passwords;   /* a list of #hash tokens (password.h) */
     /* The number of selectors, and the array's capacity. The first selector holds the rules outside parentheses. */
     uint32_t n, cap;
     struct access_selector *selectors;
@@ -44,10 +51,13 @@ void access_user_fini(struct access_user *u);
 const char *access_user_apply(struct access_user *u, slice_t token, const struct access_name_checker *checker);
 /* Appends the user's line, which does not include its name. */
 void access_user_describe(const struct access_user *u, struct buf *out);
-/* These three functions append one field of a selector, as ACL GETUSER shows it. */
+/* These functions append one field of a selector, as ACL GETUSER shows it. */
 void access_put_commands(const struct access_selector *s, struct buf *out);
 void access_put_keys(const struct access_selector *s, struct buf *out);
 void access_put_channels(const struct access_selector *s, struct buf *out);
+void access_put_databases(const struct access_selector *s, struct buf *out);
+/* Returns true if one of the user's selectors lacks a database. */
+bool access_user_is_confined(const struct access_user *u);
 /* Applies all rules of `line` to the newly initialized user `u`. Returns NULL, or the error of the first invalid
  * rule. */
 const char *access_user_parse(struct access_user *u, slice_t line, const struct access_name_checker *checker);

@@ -109,6 +109,9 @@ static void on_computed(struct node *n, struct acl_update *update)
     const struct access_change *x = &update->change;
     if (x->error.len > 0) {
         fail(n, update, "ERR", buf_slice(&x->error));
+    } else if (x->confines && n->cluster_version < FEATURE_DATABASE_RULES) {
+        fail(n, update, "ERR",
+             SLICE_LIT("db= and resetdbs require cluster version 10: upgrade all nodes, then send CLUSTER.UPGRADE"));
     } else if (x->puts.n + x->drops.n == 0) {
         finish(n, update, SLICE_NONE);
     } else {

@@ -170,6 +170,19 @@ static const struct {
     {"XREADGROUP QUEUE.CONSUME QUEUE.ACK QUEUE.NACK QUEUE.EXTEND QUEUE.JOIN QUEUE.LEAVE CACHE.LEASE", R, R},
 };
 
+/* The commands without names that a user who is confined to databases may run. Their subcommands in @admin still need
+ * every database, unless they are listed themselves. */
+static const struct {
+    const char *names;
+    enum access_scope scope;
+} SCOPES[] = {
+    {"LOCK.LIST LOCK.WAITGRAPH QUEUE.LIST", SCOPE_SELECTED},
+    {"AUTH HELLO PING ECHO QUIT RESET SELECT CLIENT CLIENT|list MULTI EXEC DISCARD UNWATCH WAIT WAITAOF", SCOPE_NONE},
+    {"ACL COMMAND CONFIG CONFIG|get INFO LATENCY MODULE ROLE SLOWLOG TIME SCRIPT FUNCTION", SCOPE_NONE},
+    {"CACHE.STATS CLUSTER CLUSTER.GROUPS CLUSTER.NODES SENTINEL SESSION.CREATE SESSION.KEEPALIVE", SCOPE_NONE},
+    {"PUBLISH SPUBLISH PUBSUB SUBSCRIBE PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE", SCOPE_NONE},
+};
+
 /* Takes the next item from a space-separated list. Returns false at the end. */
 static bool next_item(const char **list, slice_t *item)
 {
@@ -228,6 +241,10 @@ static void add(struct access_catalogue *c, struct access_entry entry, uint32_t 
     syn_assert(c->n < ACCESS_COMMANDS_MAX);
     struct access_entry *e = &c->entries[c->n++];
     *e = entry;
+    e->scope = e->cmd->traits & TRAIT_ALL_DATABASES                          ? SCOPE_ALL
+               : e->cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_RUNS_SCRIPT) ? SCOPE_SELECTED
+               : e->cmd->names[0].kind != 0                                  ? SCOPE_NAMES
+                                                                             : SCOPE_ALL;
     set_categories(e, categories);
 }
 
@@ -272,6 +289,19 @@ static void add_subs(struct access_catalogue *c)
     }
 }
 
+static void set_scope(struct access_catalogue *c, slice_t name, enum access_scope scope)
+{
+    const uint8_t *bar = memchr(name.ptr, '|', name.len);
+    size_t len = bar != NULL ? (size_t)(bar - name.ptr) : name.len;
+    struct access_entry *e = entry_named(c, slice_of(name.ptr, len));
+    e->scope = scope;
+    for (struct access_entry *s = c->entries + e->first_sub, *end = s + e->subs; s < end; s++) {
+        if (bar != NULL ? slice_eq(s->sub, slice_of(bar + 1, name.len - len - 1)) : !(s->categories & C(ADMIN))) {
+            s->scope = scope;
+        }
+    }
+}
+
 struct access_catalogue *access_catalogue_new(void)
 {
     struct access_catalogue *c = xcalloc(1, sizeof *c);
@@ -284,6 +314,12 @@ struct access_catalogue *access_catalogue_new(void)
     }
     apply_exceptions(c);
     add_subs(c);
+    for (size_t i = 0; i < sizeof SCOPES / sizeof SCOPES[0]; i++) {
+        const char *names = SCOPES[i].names;
+        for (slice_t name; next_item(&names, &name);) {
+            set_scope(c, name, SCOPES[i].scope);
+        }
+    }
     return c;
 }
 

@@ -50,6 +50,14 @@ bool access_category_find(slice_t name, enum access_category *out);
  * reveals metadata, such as whether the key exists, so any permission on the key is enough. */
 enum access_need { NEED_READ = 1, NEED_WRITE = 2 };
 
+/* The databases that a command needs, in addition to those that its arguments name. */
+enum access_scope {
+    SCOPE_ALL,      /* every database; the default for a command that takes no name */
+    SCOPE_SELECTED, /* the selected database */
+    SCOPE_NAMES,    /* the selected database, but only if the call has no name */
+    SCOPE_NONE,
+};
+
 /* The maximum number of commands and subcommands together. */
 enum { ACCESS_COMMANDS_MAX = 768 };
 
@@ -63,6 +71,7 @@ struct access_entry {
     uint32_t denied_by;
     uint16_t first_sub, subs;      /* the ID of the first subcommand, and how many there are */
     uint8_t first_need, rest_need; /* access_need bits for the first key, and for the other keys */
+    enum access_scope scope;
 };
 
 /* All commands, followed by all subcommands. It does not change after it has been built. */

@@ -8,6 +8,7 @@
 #include "utils/glob.h"
 #include "utils/mutant.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -26,6 +27,7 @@ struct first_argument {
 struct rights_selector {
     uint64_t commands[RIGHTS_WORDS];
     bool all_keys, all_channels;
+    uint32_t databases;
     uint32_t n_keys, n_channels, n_first_args;
     struct pattern *keys;
     slice_t *channels;
@@ -132,6 +134,7 @@ static slice_t copy_into(struct buf *text, const struct buf *list)
 static void compile_selector(struct access_rights *r, struct rights_selector *to, const struct access_selector *s,
                              const struct access_catalogue *c)
 {
+    to->databases = s->databases;
     to->all_keys = s->all_keys;
     to->all_channels = s->all_channels;
     to->keys = alloc_items(count_tokens(&s->keys), sizeof *to->keys);
@@ -152,11 +155,12 @@ static void compile_selector(struct access_rights *r, struct rights_selector *to
 void access_rights_compile(struct access_rights *r, const struct access_user *u, const struct access_catalogue *c)
 {
     *r = (struct access_rights){.n = u->n, .selectors = alloc_items(u->n, sizeof *r->selectors)};
+    r->is_confined = access_user_is_confined(u);
     size_t bytes = 0;
     for (uint32_t i = 0; i < u->n; i++) {
         bytes += u->selectors[i].keys.len + u->selectors[i].channels.len + u->selectors[i].rules.len;
         r->all = r->all || (u->selectors[i].all_keys && u->selectors[i].all_channels && u->selectors[i].all_commands &&
-                            u->selectors[i].rules.len == 0);
+                            u->selectors[i].rules.len == 0 && u->selectors[i].databases == EVERY_DATABASE);
     }
     buf_reserve(&r->text, bytes + 1); /* The selectors point into this buffer, so it must never move. */
     for (uint32_t i = 0; i < u->n; i++) {
@@ -284,12 +288,13 @@ struct checked_command {
     const struct command *cmd; /* the definition that will be executed */
     const slice_t *argv;
     uint32_t argc;
+    uint32_t databases; /* the set that it needs; left empty for a user who has all */
 };
 
 /* The result of checking a command against one selector. */
 struct selector_result {
     enum access_verdict why;
-    uint32_t at; /* the index of the argument that was denied */
+    uint32_t at; /* the index of the argument that was denied, or the number of the database */
 };
 
 /* Returns true if check `a` got further than check `b`. As in Redis, the selector that got furthest determines the
@@ -324,11 +329,70 @@ static uint32_t count_channels(const struct command *cmd, uint32_t argc)
     return subscribes ? argc - 1 : strstr(cmd->name, "PUBLISH") != NULL;
 }
 
+/* Returns the set with the database of this number. It is empty for other text, which the commands refuse. */
+static uint32_t numbered_database(slice_t text)
+{
+    uint32_t number;
+    return database_number(text, &number) ? 1u << number : 0;
+}
+
+/* Returns the set with the database whose keyspace notifications a channel carries. It is empty for other channels. */
+static uint32_t channel_database(slice_t channel)
+{
+    size_t at = strlen("__keyspace@");
+    if (channel.len <= at ||
+        (memcmp(channel.ptr, "__keyspace@", at) != 0 && memcmp(channel.ptr, "__keyevent@", at) != 0)) {
+        return 0;
+    }
+    const uint8_t *end = memchr(channel.ptr + at, '_', channel.len - at);
+    return end != NULL ? numbered_database(slice_of(channel.ptr + at, (size_t)(end - channel.ptr) - at)) : 0;
+}
+
+/* Returns the set with the database of a name that is used in `database`. In database 0, {db#3}x is in database 3. */
+static uint32_t name_database(uint32_t database, slice_t name)
+{
+    return 1u << (database != 0 || MUTANT("ACL_DATABASE_PREFIX") ? database : database_of(name));
+}
+
+/* Returns the set of databases that SELECT switches to, or that MOVE or COPY writes to. */
+static uint32_t target_databases(const struct checked_command *a)
+{
+    bool moves = strcmp(a->cmd->name, "MOVE") == 0, copies = strcmp(a->cmd->name, "COPY") == 0;
+    uint32_t set = strcmp(a->cmd->name, "SELECT") == 0 && a->argc > 1 ? numbered_database(a->argv[1]) : 0, number;
+    for (uint32_t i = moves ? 2 : 4; i < a->argc && (moves || copies); i++) {
+        set |= database_number(a->argv[i], &number) ? name_database(number, a->argv[moves ? 1 : 2]) : 0;
+    }
+    return set;
+}
+
+/* Returns the set of databases that the command needs if the client has selected `database`. */
+static uint32_t needed_databases(const struct checked_command *a, uint32_t database)
+{
+    enum access_scope scope = a->entry->scope;
+    uint32_t set = scope == SCOPE_ALL ? EVERY_DATABASE : 0;
+    for (struct name_range run = {0}; command_next_names(a->cmd, a->argv, a->argc, &run);) {
+        for (uint32_t i = 0; i < run.n && !run.no_db_prefix; i++) {
+            set |= name_database(database, a->argv[run.at + i * run.step]);
+        }
+    }
+    if (scope == SCOPE_SELECTED || (scope == SCOPE_NAMES && set == 0) ||
+        is_sort_with_pattern(a->cmd, a->argv, a->argc)) {
+        set |= 1u << database;
+    }
+    for (uint32_t i = count_channels(a->cmd, a->argc); i > 0; i--) {
+        set |= channel_database(a->argv[i]);
+    }
+    return set | target_databases(a);
+}
+
 static struct selector_result check_selector(const struct rights_selector *s, const struct checked_command *a)
 {
     if (!has_bit(s, a->number) && !(a->cmd->flags & CMD_NO_AUTH) &&
         !allows_first_arg(s, a->command, a->argv, a->argc)) {
         return (struct selector_result){ACCESS_NO_COMMAND, 0};
+    }
+    if (a->databases & ~s->databases) {
+        return (struct selector_result){ACCESS_NO_DATABASE, (uint32_t)__builtin_ctz(a->databases & ~s->databases)};
     }
     if (!reads_every_name(s) && reveals_all_data(a)) {
         return (struct selector_result){ACCESS_NO_KEY, 0};
@@ -353,7 +417,7 @@ static struct selector_result check_selector(const struct rights_selector *s, co
 }
 
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
-                         const slice_t *argv, uint32_t argc, struct access_refusal *out)
+                         const slice_t *argv, uint32_t argc, uint32_t database, struct access_refusal *out)
 {
     out->verdict = ACCESS_ALLOWED;
     if (r->all) {
@@ -364,6 +428,7 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
     syn_assert(a.command != UINT32_MAX);
     a.number = c->entries[a.command].subs > 0 && argc > 1 ? access_subcommand_id(c, a.command, argv[1]) : a.command;
     a.entry = &c->entries[a.number];
+    a.databases = r->is_confined ? needed_databases(&a, database) : 0;
     struct selector_result furthest = {ACCESS_ALLOWED, 0};
     for (uint32_t i = 0; i < r->n; i++) {
         struct selector_result v = check_selector(&r->selectors[i], &a);
@@ -373,28 +438,40 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
         furthest = got_further(v, furthest) ? v : furthest;
     }
     out->verdict = furthest.why;
-    out->object = argv[furthest.at];
     if (out->verdict == ACCESS_NO_COMMAND) {
         access_entry_name(a.entry, out->name);
-        out->object = slice_str(out->name);
+    } else if (out->verdict == ACCESS_NO_DATABASE) {
+        snprintf(out->name, sizeof out->name, "%u", furthest.at);
     }
+    out->object = out->verdict <= ACCESS_NO_DATABASE ? slice_str(out->name) : argv[furthest.at];
+    out->needs_every_database = a.databases == EVERY_DATABASE;
     return false;
 }
 
-bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bool pattern)
+bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bool pattern, slice_t source)
 {
     bool allowed = r->all;
     for (uint32_t i = 0; i < r->n && !allowed; i++) {
-        allowed = r->selectors[i].all_channels || allows_channel(&r->selectors[i], name, pattern);
+        const struct rights_selector *s = &r->selectors[i];
+        allowed = !(channel_database(source) & ~s->databases) && (s->all_channels || allows_channel(s, name, pattern));
     }
     return allowed;
+}
+
+uint32_t access_rights_databases(const struct access_rights *r, uint32_t command)
+{
+    uint32_t set = r->is_confined ? 0 : EVERY_DATABASE;
+    for (uint32_t i = 0; i < r->n; i++) {
+        set |= has_bit(&r->selectors[i], command) ? r->selectors[i].databases : 0;
+    }
+    return set;
 }
 
 bool access_rights_read_all(const struct access_rights *r)
 {
     bool all = r->all;
     for (uint32_t i = 0; i < r->n; i++) {
-        all = all || reads_every_name(&r->selectors[i]);
+        all = all || (reads_every_name(&r->selectors[i]) && r->selectors[i].databases == EVERY_DATABASE);
     }
     return all;
 }

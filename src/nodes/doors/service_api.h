@@ -76,8 +76,8 @@ struct service_api {
     void (*counters)(struct node *n);
     /* Appends lines to the "memory" section of INFO. */
     void (*memory)(struct node *n, struct buf *out);
-    /* Appends lines to the "keyspace" section of INFO. */
-    void (*keyspace)(struct node *n, struct buf *out);
+    /* Appends lines to the "keyspace" section of INFO, for the databases whose bits are set. */
+    void (*keyspace)(struct node *n, uint32_t databases, struct buf *out);
     /* Called before the metrics are rendered, to update gauges that are computed on demand. Metrics without a row in
      * metrics_table.h are appended to `out` in the text format. */
     void (*metrics)(struct node *n, struct buf *out);

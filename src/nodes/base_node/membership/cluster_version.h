@@ -123,6 +123,7 @@ enum {
     FEATURE_SWITCH = 10,         /* A cluster can be sealed for a switch, and a promoted one can pause lock grants. */
     FEATURE_RESHARDING = 10,     /* The creation settings may assign the slots of database 0 to groups. */
     FEATURE_SCRIPT_CONTROL = 10, /* Scripts can be denied, and the work ceiling can be set at run time. */
+    FEATURE_DATABASE_RULES = 10, /* Access rules can confine a user to databases. */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

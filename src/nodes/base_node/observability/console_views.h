@@ -41,6 +41,11 @@ struct view {
     /* Appends what one client may see of the merged view, whose `version` is that of struct views. If this is NULL,
      * every client that may see the view receives it unchanged. */
     void (*put_for)(struct node *n, const struct conn *c, slice_t merged, uint64_t version, struct buf *json);
+    /* The lists whose rows belong to a database. A user receives only the rows of the databases in which it may run
+     * `command`. A row's `member` is a stored name, or, if it is called "db", the database's number. */
+    struct {
+        const char *list, *member;
+    } by_database[2];
 };
 
 /* The maximum number of views, the maximum rows of a list in one part, and the byte budget of one part. */

@@ -82,7 +82,7 @@ void cache_info(struct node *n, struct buf *b);
 void cache_info_stats(struct node *n, struct buf *b);
 void cache_info_counters(struct node *n);
 void cache_info_memory(struct node *n, struct buf *b);
-void cache_info_keyspace(struct node *n, struct buf *b); /* the keys of the groups that are replicated here */
+void cache_info_keyspace(struct node *n, uint32_t databases, struct buf *b); /* the keys of the groups that are replicated here */
 void cache_metrics(struct node *n, struct buf *out);
 
 struct cache_doors {

@@ -161,7 +161,7 @@ static void put_coverage(const struct node *n, struct buf *b)
     }
 }
 
-void cache_info_keyspace(struct node *n, struct buf *b)
+void cache_info_keyspace(struct node *n, uint32_t databases, struct buf *b)
 {
     for (uint32_t database = 0; database < DATABASES; database++) {
         struct cache_database sum = {0}, in_group;
@@ -178,7 +178,7 @@ void cache_info_keyspace(struct node *n, struct buf *b)
             }
             sum.keys += services_directory_streams(&n->groups[i], database);
         }
-        if (sum.keys > 0) {
+        if (sum.keys > 0 && databases >> database & 1) {
             buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f", database, (unsigned long long)sum.keys,
                        (unsigned long long)sum.with_expiry, sum.with_expiry > 0 ? ttl_ms / (double)sum.with_expiry : 0);
             if (hashes > 0) { /* Tools that predate Redis 7.4 may expect exactly three fields. */

@@ -73,7 +73,7 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie)
     list_each(it, &d->bcast) {
         struct conn *c = CONTAINER_OF(it, struct cache_conn, of_bcast)->conn;
         const slice_t name = all ? key : name_strip_db_prefix(c, key);
-        if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &name))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
+        if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &key))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
             all ? track_push(n, c, NULL) : (void)track_notify(n, c, key);
         }
     }

@@ -8,6 +8,7 @@
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/server/cmd_waitaof.h"
+#include "nodes/doors/transactions/multi.h"
 #include "nodes/state_machine/idem.h"
 
 bool access_is_open(const struct node *n)
@@ -46,6 +47,12 @@ bool access_path_has_public_part(const struct http_request *r)
 
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name)
 {
+    return access_may_in(n, c, c->db, command, name);
+}
+
+bool access_may_in(const struct node *n, const struct conn *c, uint32_t database, const char *command,
+                   const slice_t *name)
+{
     if (!c->authenticated || c->account->rights.all) {
         return c->authenticated;
     }
@@ -53,17 +60,30 @@ bool access_may(const struct node *n, const struct conn *c, const char *command,
     const struct access_catalogue *k = access_node(n)->catalogue;
     struct access_refusal refusal;
     return access_rights_allow(&c->account->rights, k, k->entries[access_command_id(k, argv[0])].cmd, argv,
-                               name != NULL ? 2 : 1, &refusal);
+                               name != NULL ? 2 : 1, database, &refusal);
 }
 
-bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name)
+bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *stored)
 {
-    return admission_allows_push(n, c) && access_may(n, c, command, name);
+    slice_t whole = stored != NULL ? *stored : SLICE_LIT(""), name = name_strip_db_prefix(c, whole);
+    return admission_allows_push(n, c) &&
+           access_may_in(n, c, database_of(whole), command, stored != NULL ? &name : NULL);
+}
+
+uint32_t access_databases(const struct node *n, const struct conn *c, const char *command)
+{
+    uint32_t id = access_command_id(access_node(n)->catalogue, slice_str(command));
+    return c->authenticated ? access_rights_databases(&c->account->rights, id) : 0;
 }
 
 bool access_is_unrestricted(const struct conn *c)
 {
     return c->authenticated && c->account->rights.all;
+}
+
+bool access_is_confined(const struct conn *c)
+{
+    return c->authenticated && c->account->rights.is_confined;
 }
 
 bool access_reads_all(const struct conn *c)
@@ -97,14 +117,15 @@ static bool refuse_unauthenticated(struct call *c)
 }
 
 /* Returns true, with a NOPERM error in Redis' wording, if the user's rights do not allow the command. */
-static bool refuse_by_rights(struct call *c)
+static bool refuse_by_rights(struct call *c, uint32_t database)
 {
     static const enum acl_reason reasons[] = {[ACCESS_NO_COMMAND] = ACL_REASON_COMMAND,
+                                              [ACCESS_NO_DATABASE] = ACL_REASON_DATABASE,
                                               [ACCESS_NO_KEY] = ACL_REASON_KEY,
                                               [ACCESS_NO_CHANNEL] = ACL_REASON_CHANNEL};
     const struct access_account *a = c->conn->account;
     struct access_refusal refusal;
-    if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, &refusal)) {
+    if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, database, &refusal)) {
         return false;
     }
     c->conn->multi_refused = true;
@@ -112,6 +133,9 @@ static bool refuse_by_rights(struct call *c)
     if (refusal.verdict == ACCESS_NO_COMMAND) {
         call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)refusal.object.len,
                    (const char *)refusal.object.ptr);
+    } else if (refusal.verdict == ACCESS_NO_DATABASE) {
+        call_error(c, "NOPERM", "No permissions to access database %s%s", refusal.name,
+                   refusal.needs_every_database ? ": this command needs the ACL rule alldbs" : "");
     } else if (refusal.verdict == ACCESS_NO_KEY && refusal.object.ptr == c->argv[0].ptr) {
         call_error(c, "NOPERM",
                    "this user has no permissions to read every name, which %s requires: add the ACL rule %%R~*",
@@ -133,6 +157,12 @@ static bool refuse_too_new(struct call *c)
 
 bool access_refuses(struct call *c)
 {
+    bool is_queued = c->conn->multi && c->transaction == NULL;
+    return access_refuses_in(c, is_queued ? multi_database(c->conn, c->conn->multi_state) : c->conn->db);
+}
+
+bool access_refuses_in(struct call *c, uint32_t database)
+{
     const struct conn *conn = c->conn;
     if (admission_refuses(c)) {
         return true;
@@ -144,6 +174,6 @@ bool access_refuses(struct call *c)
         call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, retry on another node");
         return true;
     }
-    return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||
+    return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c, database)) ||
            (conn_is_subscriber(conn) && refuse_subscribed(c)) || (c->cmd->cluster_version != 0 && refuse_too_new(c));
 }

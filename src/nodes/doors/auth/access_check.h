@@ -29,9 +29,16 @@ bool access_path_has_public_part(const struct http_request *r);
  * which may be NULL. Use it for web pages and push messages that reveal the same data as that command. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
 
-/* Like access_may, for a push message. If this node has failed for too long to confirm its access rules with the
- * cluster, it closes the connection and returns false (admission.h). */
-bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name);
+/* Like access_may, in `database` instead of the selected one. */
+bool access_may_in(const struct node *n, const struct conn *c, uint32_t database, const char *command,
+                   const slice_t *name);
+
+/* Returns the set of databases whose data `command` may show to the connection's user. */
+uint32_t access_databases(const struct node *n, const struct conn *c, const char *command);
+
+/* Like access_may, for a push message about a name with its database prefix. If this node has failed for too long to
+ * confirm its access rules with the cluster, it closes the connection and returns false (admission.h). */
+bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *stored);
 
 /* Returns true if the connection's user may read every key, topic and resource. */
 bool access_reads_all(const struct conn *c);
@@ -39,10 +46,16 @@ bool access_reads_all(const struct conn *c);
 /* Returns true if the connection's user may run every command on every name. */
 bool access_is_unrestricted(const struct conn *c);
 
+/* Returns true if the connection's user has a rule that excludes a database. */
+bool access_is_confined(const struct conn *c);
+
 /* Checks whether the client may run c->cmd with these arguments in the connection's current state, and at the cluster's
  * version. Returns true, with an error in c->reply, if it may not. It is called before every command, over RESP and
  * HTTP. */
 bool access_refuses(struct call *c);
+
+/* Like access_refuses, for a command that runs in `database` instead of the selected one. */
+bool access_refuses_in(struct call *c, uint32_t database);
 
 /* The result of login_try(). */
 enum login {
@@ -74,9 +87,9 @@ bool login_overdue(struct node *n, struct conn *c);
 struct acl_log;
 
 /* What was refused: the "reason" field of ACL LOG. */
-enum acl_reason { ACL_REASON_COMMAND, ACL_REASON_KEY, ACL_REASON_CHANNEL, ACL_REASON_AUTH };
+enum acl_reason { ACL_REASON_COMMAND, ACL_REASON_KEY, ACL_REASON_CHANNEL, ACL_REASON_AUTH, ACL_REASON_DATABASE };
 
-/* Records a refusal. `object` is the command, key or channel that was refused. The slices are copied. */
+/* Records a refusal. `object` is the command, key, channel or database that was refused. The slices are copied. */
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object);
 
 /* Writes the reply of ACL LOG, with up to max_entries entries. */

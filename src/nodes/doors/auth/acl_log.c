@@ -75,7 +75,8 @@ void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slic
     static const enum server_counter counters[] = {[ACL_REASON_COMMAND] = COUNTER_DENIED_COMMAND,
                                                    [ACL_REASON_KEY] = COUNTER_DENIED_KEY,
                                                    [ACL_REASON_CHANNEL] = COUNTER_DENIED_CHANNEL,
-                                                   [ACL_REASON_AUTH] = COUNTER_DENIED_AUTH};
+                                                   [ACL_REASON_AUTH] = COUNTER_DENIED_AUTH,
+                                                   [ACL_REASON_DATABASE] = COUNTER_DENIED_KEY};
     n->counters.total[counters[why]]++;
     struct acl_entry *e = entry_for(log_of(n->doors), n->wall_ms, why, truncated(user), truncated(object));
     e->count++;
@@ -86,7 +87,7 @@ void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slic
 
 static void put_entry(struct buf *out, const struct acl_entry *e, uint64_t now_ms)
 {
-    static const char *const reasons[] = {"command", "key", "channel", "auth"};
+    static const char *const reasons[] = {"command", "key", "channel", "auth", "database"};
     resp_map(out, 10);
     resp_bulk_str(out, "count");
     resp_u64(out, e->count);

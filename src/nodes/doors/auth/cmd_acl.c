@@ -27,13 +27,22 @@ static void put_tokens(struct buf *out, slice_t list, size_t skip)
     }
 }
 
+/* The last field, "databases", is shown only if the selector lacks one. */
+static uint32_t count_fields(const struct access_selector *s)
+{
+    return s->databases == EVERY_DATABASE ? 3 : 4;
+}
+
 static void put_selector(struct buf *out, const struct access_selector *s)
 {
     static const struct {
         const char *name;
         void (*put)(const struct access_selector *s, struct buf *out);
-    } fields[] = {{"commands", access_put_commands}, {"keys", access_put_keys}, {"channels", access_put_channels}};
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+    } fields[] = {{"commands", access_put_commands},
+                  {"keys", access_put_keys},
+                  {"channels", access_put_channels},
+                  {"databases", access_put_databases}};
+    for (size_t i = 0; i < count_fields(s); i++) {
         struct buf text = {0};
         fields[i].put(s, &text);
         resp_bulk_str(out, fields[i].name);
@@ -44,7 +53,7 @@ static void put_selector(struct buf *out, const struct access_selector *s)
 
 static void put_user(struct buf *out, const struct access_user *u)
 {
-    resp_map(out, 6);
+    resp_map(out, 3 + count_fields(&u->selectors[0]));
     resp_bulk_str(out, "flags");
     resp_set(out, 1 + u->nopass);
     resp_bulk_str(out, u->on ? "on" : "off");
@@ -57,7 +66,7 @@ static void put_user(struct buf *out, const struct access_user *u)
     resp_bulk_str(out, "selectors");
     resp_array(out, u->n - 1);
     for (uint32_t i = 1; i < u->n; i++) {
-        resp_map(out, 3);
+        resp_map(out, count_fields(&u->selectors[i]));
         put_selector(out, &u->selectors[i]);
     }
 }
@@ -351,7 +360,8 @@ static void acl_genpass(struct call *c)
 
 static void refuse_dryrun(struct call *c, const struct access_refusal *refusal)
 {
-    static const char *const object_kinds[] = {[ACCESS_NO_KEY] = "key", [ACCESS_NO_CHANNEL] = "channel"};
+    static const char *const object_kinds[] = {
+        [ACCESS_NO_DATABASE] = "database", [ACCESS_NO_KEY] = "key", [ACCESS_NO_CHANNEL] = "channel"};
     struct buf text = {0};
     slice_t o = refusal->object;
     if (refusal->verdict == ACCESS_NO_COMMAND) {
@@ -382,7 +392,8 @@ static void acl_dryrun(struct call *c)
         char name[COMMAND_NAME_MAX + 1];
         command_lower_name(k->entries[number].cmd, name);
         call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
-    } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, &refusal)) {
+    } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, c->conn->db,
+                                   &refusal)) {
         resp_simple(c->reply, "OK");
     } else {
         refuse_dryrun(c, &refusal);

@@ -10,6 +10,7 @@
  *
  * The end of the response is marked by closing the connection, which works in both HTTP/1.0 and HTTP/1.1. */
 #include "nodes/base_node/observability/console_views.h"
+#include "communication/json_merge.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/views/connections_view.h"
 #include "nodes/doors/service_api.h"
@@ -63,28 +64,58 @@ void watcher_end(struct node *n, struct conn *c)
     conn_answer(n, c, slot, SLICE_NONE);
 }
 
-/* A view as one user may see it. Building that can take milliseconds, so each round over the watchers does it only
- * once, and shares the result among the watchers of that user. */
+/* The views as one user may see them. Building them can take milliseconds, so each round over the watchers does it for
+ * only one user, and shares the result among the watchers of that user. */
 struct user_view {
-    const struct access_account *account; /* NULL until it is built */
-    const struct view *view;
-    struct buf json;
+    const struct access_account *account; /* NULL until one is built */
+    struct buf json[VIEWS_MAX];
 };
+
+static bool has_name(const void *databases, slice_t stored)
+{
+    return *(const uint32_t *)databases >> database_of(stored) & 1;
+}
+
+static bool has_number(const void *databases, slice_t text)
+{
+    uint32_t number;
+    return database_number(text, &number) && *(const uint32_t *)databases >> number & 1;
+}
+
+/* Appends a view with only those rows that belong to a set of databases. */
+static void put_confined(const struct view *v, slice_t merged, uint32_t databases, struct buf *out)
+{
+    struct json_merge all = {0};
+    if (!json_merge_add(&all, merged)) {
+        return;
+    }
+    for (size_t i = 0; i < sizeof v->by_database / sizeof *v->by_database && v->by_database[i].list != NULL; i++) {
+        const char *member = v->by_database[i].member;
+        json_merge_filter(&all, v->by_database[i].list, member, strcmp(member, "db") == 0 ? has_number : has_name,
+                          &databases);
+    }
+    json_merge_finish(&all, out);
+}
 
 /* Returns view number `i` for a watcher, or an empty slice if it has to wait for a later round. `round` may be NULL. */
 static slice_t view_for(struct node *n, struct watcher *w, uint32_t i, struct user_view *round)
 {
     const struct view *v = view_at(i);
     slice_t merged = buf_slice(&n->views.shown[i]);
-    if (v->put_for == NULL || merged.len == 0) {
+    bool is_confined = v->by_database[0].list != NULL && access_is_confined(w->conn);
+    if ((v->put_for == NULL && !is_confined) || merged.len == 0) {
         return merged;
     }
-    if (round != NULL && round->account == NULL) {
-        *round = (struct user_view){.account = w->conn->account, .view = v};
-        v->put_for(n, w->conn, merged, n->views.version[i], &round->json);
+    if (round == NULL || (round->account != NULL && round->account != w->conn->account)) {
+        return SLICE_NONE;
     }
-    bool is_shared = round != NULL && round->view == v && round->account == w->conn->account;
-    return is_shared ? buf_slice(&round->json) : SLICE_NONE;
+    round->account = w->conn->account;
+    if (round->json[i].len == 0 && is_confined) {
+        put_confined(v, merged, access_databases(n, w->conn, v->command), &round->json[i]);
+    } else if (round->json[i].len == 0) {
+        v->put_for(n, w->conn, merged, n->views.version[i], &round->json[i]);
+    }
+    return buf_slice(&round->json[i]);
 }
 
 static void put_views(struct node *n, struct watcher *w, struct user_view *round, struct buf *b)
@@ -209,7 +240,9 @@ void doors_update_watchers(struct node *n)
     if (round.account != NULL) {
         move_to_back(n, round.account);
     }
-    buf_fini(&round.json);
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        buf_fini(&round.json[i]);
+    }
 }
 
 static void put_known_names(struct buf *b)
@@ -267,14 +300,19 @@ static uint32_t all_views(void)
     return ((1u << count) - 1) | VIEW_PROTOCOL_BIT;
 }
 
-/* Returns true if the client may run the view's command, which may be followed by a space and a subcommand. */
+/* Returns true if the client may run the view's command, which may be followed by a space and a subcommand. One
+ * database is enough if the view is filtered for each user. */
 static bool may_see(const struct node *n, const struct conn *c, const struct view *v)
 {
     char name[COMMAND_NAME_MAX + 1];
     size_t len = strcspn(v->command, " ");
     snprintf(name, sizeof name, "%.*s", (int)len, v->command);
     slice_t subcommand = v->command[len] != '\0' ? slice_str(v->command + len + 1) : SLICE_NONE;
-    return access_may(n, c, name, subcommand.len > 0 ? &subcommand : NULL);
+    uint32_t allowed = 0;
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        allowed += access_may_in(n, c, database, name, subcommand.len > 0 ? &subcommand : NULL);
+    }
+    return allowed >= (v->put_for != NULL || v->by_database[0].list != NULL ? 1 : DATABASES);
 }
 
 /* Returns the subset of `views` that the client may see. Protocol events can mention any key, topic or lock, so they

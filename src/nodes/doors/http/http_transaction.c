@@ -26,7 +26,8 @@ static bool add_command(struct http_call *h, struct multi_state *m, slice_t args
     c.argv = argv;
     c.large = n > LIMIT_COMMAND_ARGS;
     buf_clear(c.reply);
-    bool ok = command_resolve(&c) && !access_refuses(&c) && !client_pause_refuses(&c) && multi_state_add(&c, m);
+    bool ok = command_resolve(&c) && !access_refuses_in(&c, multi_database(c.conn, m)) && !client_pause_refuses(&c) &&
+              multi_state_add(&c, m);
     free(argv);
     return ok;
 }

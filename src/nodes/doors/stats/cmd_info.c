@@ -3,6 +3,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/stats/info_stats.h"
 #include "nodes/doors/transactions/multi.h"
@@ -211,12 +212,13 @@ static void info_cluster(struct node *n, struct buf *b)
     buf_append_str(b, "# Cluster\r\ncluster_enabled:0\r\n");
 }
 
-static void info_keyspace(struct node *n, struct buf *b)
+static void info_keyspace(const struct call *c, struct buf *b)
 {
+    buf_append_str(b, b->len > 0 ? "\r\n" : "");
     buf_append_str(b, "# Keyspace\r\n");
     apis_each (k) {
         if (k->keyspace != NULL) {
-            k->keyspace(n, b);
+            k->keyspace(c->n, access_databases(c->n, c->conn, "INFO"), b);
         }
     }
 }
@@ -239,8 +241,7 @@ static void put_info(struct call *c)
     static const struct info_section after[] = {{"synaxis", info_synaxis},           {"persistence", info_persistence},
                                                 {"replication", info_replication},   {"cpu", info_cpu},
                                                 {"commandstats", info_commandstats}, {"errorstats", info_errorstats},
-                                                {"latencystats", info_latencystats}, {"cluster", info_cluster},
-                                                {"keyspace", info_keyspace}};
+                                                {"latencystats", info_latencystats}, {"cluster", info_cluster}};
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
     if (is_section_requested(c, "memory")) { /* This last line of the section depends on the connection. */
@@ -251,6 +252,9 @@ static void put_info(struct call *c)
         put_sections(c, &k->info, 1, &b);
     }
     put_sections(c, after, sizeof after / sizeof after[0], &b);
+    if (is_section_requested(c, "keyspace")) {
+        info_keyspace(c, &b);
+    }
     resp_verbatim(c->reply, "txt", buf_slice(&b));
     buf_fini(&b);
 }

@@ -63,8 +63,9 @@ static bool add_names(struct node *n, struct conn *conn, const slice_t *argv, ui
     struct access_refusal refusal;
     struct call c = {
         .n = n, .conn = conn, .cmd = command_find(n->doors, argv[0]), .argc = argc, .argv = argv, .reply = &error};
-    bool accepted = c.cmd != NULL && subscription_names_are_valid(&c, kind) &&
-                    access_rights_allow(&conn->account->rights, access_node(n)->catalogue, c.cmd, argv, argc, &refusal);
+    bool accepted =
+        c.cmd != NULL && subscription_names_are_valid(&c, kind) &&
+        access_rights_allow(&conn->account->rights, access_node(n)->catalogue, c.cmd, argv, argc, conn->db, &refusal);
     buf_fini(&error);
     for (uint32_t i = 1; i < argc && accepted; i++) {
         if (!channel_is_reserved(kind, argv[i])) {

@@ -373,7 +373,8 @@ bool subscriptions_are_allowed(const struct conn *c)
     for (int kind = 0; c->subscriber != NULL && c->account != NULL && kind < SUBSCRIPTION_KINDS; kind++) {
         list_each (it, &c->subscriber->subscriptions[kind]) {
             slice_t name = channel_name(CONTAINER_OF(it, struct subscription, of_conn)->channel);
-            allowed = allowed && access_rights_allow_channel(&c->account->rights, name, kind == SUBSCRIPTION_PATTERN);
+            allowed =
+                allowed && access_rights_allow_channel(&c->account->rights, name, kind == SUBSCRIPTION_PATTERN, name);
         }
     }
     return allowed;
@@ -468,6 +469,13 @@ static bool hold_message(struct node *n, struct subscriber *s, slice_t message)
     return true;
 }
 
+/* A pattern can match the keyspace notifications of databases that the subscriber may not use. */
+static bool is_of_other_database(const struct conn *c, const struct channel *ch, const struct message *m)
+{
+    return ch->kind == SUBSCRIPTION_PATTERN && c->account != NULL && c->account->rights.is_confined &&
+           !access_rights_allow_channel(&c->account->rights, channel_name(ch), true, m->channel);
+}
+
 static void deliver_to_channel(struct node *n, const struct channel *ch, struct delivery *d)
 {
     struct buf *encoded = &table_of(n)->encoded;
@@ -476,7 +484,7 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
         const struct subscription *s = CONTAINER_OF(it, struct subscription, of_channel);
         struct conn *c = s->conn;
         d->steps++;
-        if (c->close_ms != 0 || !is_in_audience(c, d->audience)) {
+        if (c->close_ms != 0 || !is_in_audience(c, d->audience) || is_of_other_database(c, ch, d->message)) {
             continue;
         }
         if (s->is_pending) {

@@ -351,6 +351,8 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
      * command then fails, and the others still run. */
     if (!access_refuses(&c)) {
         (c.cmd->flags & CMD_TXN_OK || !after_commit_accepts(&c) ? call_run : after_commit_add)(&c);
+    } else if (strcmp(c.cmd->name, "SELECT") == 0 && access_is_confined(c.conn)) {
+        transaction_abort(t, buf_slice(c.reply)); /* The commands after it would run in the wrong database. */
     }
     t->selects |= c.conn->db != t->db;
     /* A handler that sets `later` may have filled its slot already. */

@@ -12,6 +12,7 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/database.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 
@@ -178,6 +179,11 @@ static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
     return true;
 }
 
+uint32_t multi_database(const struct conn *c, const struct multi_state *m)
+{
+    return m != NULL && m->selects ? m->database : c->db;
+}
+
 bool multi_state_add(struct call *c, struct multi_state *m)
 {
     size_t bytes = 0;
@@ -190,6 +196,11 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     buf_put_u32(&m->commands, c->argc);
     for (uint32_t i = 0; i < c->argc; i++) {
         buf_put_bytes(&m->commands, c->argv[i]);
+    }
+    uint32_t database;
+    if (c->argc == 2 && database_number(c->argv[1], &database) && strcmp(c->cmd->name, "SELECT") == 0) {
+        m->selects = true;
+        m->database = (uint8_t)database;
     }
     m->n++;
     m->args_bytes += bytes;

@@ -21,6 +21,8 @@ struct multi_state {
     bool pipelined;      /* with STRICT_REDIS, the client did not wait for each QUEUED */
     bool runs_alone;     /* a command does not use the engine, so EXEC may not overlap with other commands */
     bool has_waited;     /* the reply to a queued command has waited for this node's replica */
+    bool selects;        /* a valid SELECT is queued */
+    uint8_t database;    /* the argument of the last one */
     uint64_t exec_ms;    /* when the current attempt of EXEC began, or 0 */
     uint64_t until_ms;   /* the deadline for retries; 0 until all handlers have run once */
     /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
@@ -28,6 +30,9 @@ struct multi_state {
     struct buf watched;
     uint64_t watched_keys; /* the number of different keys among them, or 0 if they have not been counted */
 };
+
+/* Returns the database in which the next command that is added to `m` will run. `m` may be NULL. */
+uint32_t multi_database(const struct conn *c, const struct multi_state *m);
 
 /* One operation that a service adds to a transaction. Its result goes to `request` if that is set, otherwise to the
  * scatter-gather operation `join` (gather.h) if that is set, and otherwise to the reply slot `slot`. */

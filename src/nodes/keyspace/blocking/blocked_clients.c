@@ -226,13 +226,14 @@ static bool rights_refuse(struct node *n, const struct blocked_client *b, struct
     for (uint32_t i = 1; i < command.argc && command.db != 0; i++) {
         args.argv[i] = database_name(args.argv[i]);
     }
-    bool refused = access_refuses(&(struct call){.n = n,
-                                                 .conn = c,
-                                                 .cmd = command.cmd,
-                                                 .slot = b->slot,
-                                                 .argc = command.argc,
-                                                 .argv = args.argv,
-                                                 .reply = error});
+    bool refused = access_refuses_in(&(struct call){.n = n,
+                                                    .conn = c,
+                                                    .cmd = command.cmd,
+                                                    .slot = b->slot,
+                                                    .argc = command.argc,
+                                                    .argv = args.argv,
+                                                    .reply = error},
+                                     command.db);
     step_arguments_fini(&args);
     return refused;
 }

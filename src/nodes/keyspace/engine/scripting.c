@@ -81,7 +81,8 @@ static bool compile_rules(struct execution *x, slice_t rules)
 {
     struct access_user user;
     access_user_init(&user);
-    bool valid = access_user_parse(&user, rules, NULL) == NULL;
+    bool valid = access_user_parse(&user, rules, NULL) == NULL &&
+                 (x->version >= FEATURE_DATABASE_RULES || !user.saw_database_rule);
     x->current.caller.rights = xmalloc(sizeof *x->current.caller.rights);
     access_rights_compile(x->current.caller.rights, &user, access_catalogue_of(x->n));
     access_user_fini(&user);
@@ -253,7 +254,7 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
         resp_bool(reply,
                   caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
                                              access_rights_allow(caller->rights, access_catalogue_of(x->n), e->cmd,
-                                                                 argv, is_too_new ? 1 : argc, &refusal)));
+                                                                 argv, is_too_new ? 1 : argc, v->eval->db, &refusal)));
     }
 }
 
@@ -285,9 +286,10 @@ static bool may_call(const struct invocation *v, struct command_context *c)
         return false;
     }
     if (caller->rights != NULL &&
-        !access_rights_allow(caller->rights, access_catalogue_of(c->run->n), cmd, c->argv, c->argc, &refusal)) {
+        !access_rights_allow(caller->rights, access_catalogue_of(c->run->n), cmd, c->argv, c->argc, c->db, &refusal)) {
         return command_error(c, "ERR", "The user executing the script can't %s",
-                             refusal.verdict == ACCESS_NO_COMMAND ? "run this command or subcommand"
+                             refusal.verdict == ACCESS_NO_COMMAND    ? "run this command or subcommand"
+                             : refusal.verdict == ACCESS_NO_DATABASE ? "access a database that the command needs"
                              : refusal.verdict == ACCESS_NO_CHANNEL
                                  ? "publish to the channel mentioned in the command"
                                  : "access at least one of the keys mentioned in the command arguments");

@@ -68,4 +68,5 @@ const struct view DATABASES_VIEW = {.name = "databases",
                                     .command = "INFO",
                                     .kind = VIEW_JOINED,
                                     .put = put_databases,
-                                    .put_local = put_expected_groups};
+                                    .put_local = put_expected_groups,
+                                    .by_database = {{"databases", "db"}}};

@@ -254,8 +254,9 @@ static bool may_select(const struct node *n, const struct conn *c, uint32_t data
 static bool may_read(const struct user_view *u, const struct job_layout *layout, slice_t stored)
 {
     slice_t name = database_name(stored);
-    return (u->may_select[database_of(stored)] && access_may(u->n, u->conn, layout->command, &name)) ||
-           (name.len < stored.len && access_may(u->n, u->conn, layout->command, &stored));
+    return (u->may_select[database_of(stored)] &&
+            access_may_in(u->n, u->conn, database_of(stored), layout->command, &name)) ||
+           (name.len < stored.len && access_may_in(u->n, u->conn, 0, layout->command, &stored));
 }
 
 /* Marks the states whose keys the user may not read. It goes by the names that the keys would have, so that the answer

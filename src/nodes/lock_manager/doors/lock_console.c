@@ -31,8 +31,12 @@ static void after_join(struct node *n, struct json_merge *all)
     views_put_unreported(n, &LOCK_VIEW, all, SERVICE_LOCKS);
 }
 
-const struct view LOCK_VIEW = {
-    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .after_join = after_join};
+const struct view LOCK_VIEW = {.name = "locks",
+                               .command = "LOCK.LIST",
+                               .kind = VIEW_JOINED,
+                               .put = put_locks,
+                               .after_join = after_join,
+                               .by_database = {{"resources", "resource"}, {"graph", "resource"}}};
 
 /* Returns the part of *text before the first `separator`, and advances *text past the separator. If there is none,
  * returns all of *text and leaves it empty. */

@@ -108,7 +108,7 @@ static void read_by(struct node *n, struct observation *o, uint64_t at_ms)
 static void send_holder(struct node *n, struct observer *take_w, slice_t reply)
 {
     struct conn *c = conn_find(n, take_w->call.conn);
-    slice_t name = name_strip_db_prefix(c, name_of(take_w->observation));
+    slice_t name = name_of(take_w->observation);
     bool allowed = access_may_push(n, c, take_w->call.cmd->name, &name);
     parked_call_reply(n, &take_w->call, allowed ? reply : SLICE_LIT("-NOPERM No permissions to access a key\r\n"));
 }

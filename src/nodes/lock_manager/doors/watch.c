@@ -118,11 +118,11 @@ static void put_push(struct buf *push, slice_t name, const char *event, uint64_t
 static void watch_tell(struct node *n, struct watch *w, enum lock_event_kind kind, uint64_t token, slice_t owner)
 {
     struct conn *c = conn_find(n, w->conn);
-    const slice_t name = c != NULL ? name_strip_db_prefix(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
-    w->missed = w->missed || c == NULL || c->proto != 3 || !access_may_push(n, c, "LOCK.WATCH", &name);
+    const slice_t stored = slice_of(w->name, w->name_len);
+    w->missed = w->missed || c == NULL || c->proto != 3 || !access_may_push(n, c, "LOCK.WATCH", &stored);
     if (!w->missed) {
         struct buf push = {0};
-        put_push(&push, name, lock_event_name(kind), token, owner);
+        put_push(&push, name_strip_db_prefix(c, stored), lock_event_name(kind), token, owner);
         conn_push(n, c, buf_slice(&push));
         buf_fini(&push);
     }

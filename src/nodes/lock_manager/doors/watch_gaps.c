@@ -48,8 +48,8 @@ static void check_watches(struct node *n, struct conn *c)
 {
     list_each_safe (it, &lock_conn(c)->watches) {
         struct watch *w = CONTAINER_OF(it, struct watch, of_conn);
-        slice_t stored = slice_of(w->name, w->name_len), name = name_strip_db_prefix(c, stored);
-        if (w->missed && c->proto == 3 && access_may_push(n, c, "LOCK.WATCH", &name)) {
+        slice_t stored = slice_of(w->name, w->name_len);
+        if (w->missed && c->proto == 3 && access_may_push(n, c, "LOCK.WATCH", &stored)) {
             watch_report_gap(n, c, w);
         } else {
             group_locks(&n->groups[lock_home(n, stored)])->watched = true;

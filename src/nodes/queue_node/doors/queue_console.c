@@ -207,8 +207,12 @@ static void after_join(struct node *n, struct json_merge *all)
     views_put_unreported(n, &QUEUE_VIEW, all, SERVICE_QUEUE);
 }
 
-const struct view QUEUE_VIEW = {
-    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .after_join = after_join};
+const struct view QUEUE_VIEW = {.name = "queues",
+                                .command = "QUEUE.LIST",
+                                .kind = VIEW_JOINED,
+                                .put = put_queues,
+                                .after_join = after_join,
+                                .by_database = {{"topics", "topic"}}};
 
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out)
 {
