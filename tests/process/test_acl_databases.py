@@ -7,7 +7,7 @@ import tempfile
 
 from command_table import all_calls
 from events import Events
-from harness import BINARY, SLOW, Cluster, blocked, expect_error, needs_one_program, released, retry, wait_for, wait_raised
+from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import as_map, encode
 from scenarios.stage import play
 from support.api_stories import story
@@ -118,12 +118,12 @@ def test_notifications_omit_other_databases():
     with confined() as (node, admin, app), log_in(node, 'app') as subscriber:
         run(admin, 'CONFIG SET notify-keyspace-events KA')
         run(subscriber, 'PSUBSCRIBE __key*; PSUBSCRIBE new?')
-        run(app, 'SELECT 3; CLIENT TRACKING ON BCAST')
+        run(app, 'SELECT 3' if PBFT else 'SELECT 3; CLIENT TRACKING ON BCAST')
         run(admin, 'SET secret 1; PUBLISH news after')
         assert subscriber.cmd_reply()[2] == 'news'
         run(admin, 'SELECT 3; SET own 1')
         assert subscriber.cmd_reply()[2] == '__keyspace@3__:own'
-        assert app.read_push(60) == ['invalidate', ['own']]
+        assert PBFT or app.read_push(60) == ['invalidate', ['own']]
         assert 'db5:' in run(admin, 'INFO') and run(app, 'INFO keyspace').split()[2:] == ['db3:keys=1,expires=0,avg_ttl=0']
 
 
@@ -194,6 +194,7 @@ def test_the_command_line_works_with_a_url():
 
 
 def test_a_gateway_confines_a_user_from_the_acl_file():
+    needs_raft('PBFT has no gateways')
     needs_one_program('the rule is new', since=10)
     secret = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
     with tempfile.TemporaryDirectory() as folder:
@@ -207,6 +208,7 @@ def test_a_gateway_confines_a_user_from_the_acl_file():
 
 
 def test_the_rule_waits_for_cluster_version_10():
+    needs_raft('the version is checked before consensus is involved')
     with Cluster(3, env=ENV, start=False) as cluster:
         for node in cluster.all:
             node.start(BINARY if node is cluster.all[0] else released('f38ca02'))
