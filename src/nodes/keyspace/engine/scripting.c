@@ -108,7 +108,9 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
         caller->lock_ttl_ms = reader_u64(&r);
         r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
     }
-    if (flags & SCRIPT_INFO_SEED && x->version >= FEATURE_SCRIPT_SEEDS) {
+    /* The sender may learn of an upgrade before the leader does. Unless it can lie, its seed proves that every replica
+     * can read one. */
+    if (flags & SCRIPT_INFO_SEED && (x->version >= FEATURE_SCRIPT_SEEDS || !consensus_is_bft(x->n->opt.protocol))) {
         caller->seed = reader_u64(&r);
     }
     if (flags & SCRIPT_INFO_RECEIVERS && x->version >= FEATURE_REDIS_7_4) {
