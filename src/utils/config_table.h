@@ -58,7 +58,7 @@
       "The port at ANNOUNCE_HOST that leads to SENTINEL_PORT. 0 means the same number.")                               \
     X(ANNOUNCE_TO, CHOICE, "all", 0, 0, "all|outside",                                                                 \
       "Which clients are given the announced addresses. With outside, clients in the node's own IPv4 subnets, such "   \
-      "as other containers, get the hosts in CLUSTER_NODES and the real ports instead. The gateway, through which "    \
+      "as other containers, get the hosts in CLUSTER_NODES and the real ports instead. The router, through which "     \
       "a container's host connects, counts as outside.")                                                               \
     X(DATA_DIR, PATH, "data", 0, 1023, "",                                                                             \
       "The directory for this node's log and snapshots. Each node needs its own.")                                     \
@@ -84,7 +84,8 @@
       "How long a request waits for a leader before it fails with LOADING or NOQUORUM.")                               \
     X(STRICT_REDIS, CHOICE, "no", 0, 0, "no|yes",                                                                      \
       "With yes, Redis' commands fail in the ways that Redis' drivers expect: with NOREPLICAS instead of NOQUORUM, "   \
-      "and CLUSTER INFO is an error. PHP applications and JuiceFS need it. Give every node the same value.")           \
+      "and CLUSTER INFO is an error. PHP applications and JuiceFS need it. Give every node the same value. A "         \
+      "gateway's default is yes.")                                                                                     \
     X(MAX_RETRIES, NUMBER, "3", 0, 100, "",                                                                            \
       "This setting is accepted but has no effect. A node retries a request until REQUEST_TIMEOUT has passed.")        \
     X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "",                                                                      \
