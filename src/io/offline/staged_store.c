@@ -68,6 +68,10 @@ static int staged_truncate(void *ctx, int fd, uint64_t size)
 {
     return backend_files(ctx)->truncate(backend_files(ctx)->ctx, fd, size);
 }
+static int staged_allocate(void *ctx, int fd, uint64_t from, uint64_t to)
+{
+    return backend_files(ctx)->allocate(backend_files(ctx)->ctx, fd, from, to);
+}
 
 static int staged_rename(void *ctx, const char *from, const char *to)
 {
@@ -172,6 +176,7 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
     p->files.room = staged_room;
     p->files.why = backend_files(p)->why != NULL ? staged_why : NULL;
     p->files.direct = backend_files(p)->direct != NULL ? staged_direct : NULL;
+    p->files.allocate = backend_files(p)->allocate != NULL ? staged_allocate : NULL;
     p->location = (struct store_location){p->backend.location.table, &p->files};
     int err = backend_files(p)->list(backend_files(p)->ctx, find_data, &data);
     if (err < 0 || data) {
