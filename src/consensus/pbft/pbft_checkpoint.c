@@ -16,12 +16,12 @@ void pbft_exec_state_put(const struct pbft *r, const struct pbft_exec_state *b, 
 bool pbft_exec_state_get(const struct pbft *r, struct reader *in, struct pbft_exec_state *out)
 {
     memset(out, 0, sizeof *out);
-    *out = (struct pbft_exec_state){.seq = reader_u64(in),
-                                    .index = reader_u64(in),
-                                    .log_ms = reader_u64(in),
-                                    .time_ms = reader_u64(in),
-                                    .batch_view = reader_u64(in),
-                                    .term = reader_u64(in)};
+    *out = (struct pbft_exec_state){.seq = reader_u64(in)};
+    out->index = reader_u64(in);
+    out->log_ms = reader_u64(in);
+    out->time_ms = reader_u64(in);
+    out->batch_view = reader_u64(in);
+    out->term = reader_u64(in);
     for (uint32_t i = 0; i < r->o.n; i++) {
         out->last_request[i] = reader_u64(in);
     }

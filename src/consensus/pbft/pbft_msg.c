@@ -72,7 +72,9 @@ bool pbft_request_next(struct reader *requests, slice_t *out)
 bool pbft_run_get(slice_t bytes, struct pbft_run *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_run){.origin = reader_u8(&r), .first = reader_u64(&r), .count = reader_u32(&r)};
+    *out = (struct pbft_run){.origin = reader_u8(&r)};
+    out->first = reader_u64(&r);
+    out->count = reader_u32(&r);
     sig_get(&r, &out->sig);
     if (!r.ok || bytes.len > PBFT_RUN_BYTES_MAX || out->origin >= PBFT_MEMBERS_MAX || out->count == 0 ||
         out->count > PBFT_RUN_REQUESTS_MAX || (uint32_t)out->first == 0 ||
@@ -106,7 +108,9 @@ bool pbft_batch_next(struct reader *runs, struct pbft_run *out)
 bool pbft_batch_get(slice_t bytes, struct pbft_batch *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_batch){.batch_view = reader_u64(&r), .time_ms = reader_u64(&r), .n_runs = reader_u16(&r)};
+    *out = (struct pbft_batch){.batch_view = reader_u64(&r)};
+    out->time_ms = reader_u64(&r);
+    out->n_runs = reader_u16(&r);
     if (!r.ok || bytes.len > PBFT_BATCH_BYTES_MAX || !number_ok(out->batch_view) || !number_ok(out->time_ms) ||
         out->n_runs > PBFT_BATCH_RUNS_MAX) {
         return false;
@@ -146,7 +150,8 @@ void pbft_vote_put(struct buf *out, enum pbft_type type, const struct pbft_vote_
 bool pbft_vote_get(slice_t bytes, enum pbft_type type, struct pbft_vote_msg *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_vote_msg){.view = reader_u64(&r), .seq = reader_u64(&r)};
+    *out = (struct pbft_vote_msg){.view = reader_u64(&r)};
+    out->seq = reader_u64(&r);
     if (is_signed(type)) {
         sig_get(&r, &out->sig);
     }
@@ -231,11 +236,11 @@ void pbft_status_put(struct buf *out, const struct pbft_status_msg *m)
 bool pbft_status_get(slice_t bytes, struct pbft_status_msg *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_status_msg){.view = reader_u64(&r),
-                                    .low_watermark = reader_u64(&r),
-                                    .executed = reader_u64(&r),
-                                    .nonce = reader_u64(&r),
-                                    .echo = reader_u64(&r)};
+    *out = (struct pbft_status_msg){.view = reader_u64(&r)};
+    out->low_watermark = reader_u64(&r);
+    out->executed = reader_u64(&r);
+    out->nonce = reader_u64(&r);
+    out->echo = reader_u64(&r);
     uint8_t flags = reader_u8(&r);
     out->active = (flags & 1) != 0;
     out->lost = (flags & 2) != 0;
@@ -255,7 +260,8 @@ void pbft_part_put(struct buf *out, const struct pbft_part *m, bool with_bytes)
 bool pbft_part_get(slice_t bytes, bool with_bytes, struct pbft_part *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_part){.seq = reader_u64(&r), .part = reader_u32(&r)};
+    *out = (struct pbft_part){.seq = reader_u64(&r)};
+    out->part = reader_u32(&r);
     out->bytes = slice_of(r.p, reader_left(&r));
     return r.ok && number_ok(out->seq) && out->bytes.len <= PBFT_PART_BYTES_MAX && (with_bytes || out->bytes.len == 0);
 }

@@ -218,8 +218,8 @@ static void add_waiter(struct deadlock_graph *g, struct resource_report *t, stru
 
 static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader *r)
 {
-    struct resource_report t = {
-        .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .hub = NO_NODE};
+    struct resource_report t = {.group = group, .exclusive = reader_u8(r) != 0, .hub = NO_NODE};
+    t.n_holders = reader_u32(r);
     t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
     for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
         uint32_t owner = owner_get(g, holder_key(&t, i)); /* may reallocate g->nodes */

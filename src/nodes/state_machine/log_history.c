@@ -266,7 +266,8 @@ bool history_load(struct history *h, uint64_t index, slice_t bytes)
     uint32_t n = reader_u32(&r);
     bool ok = r.ok && n <= h->o.members;
     for (uint32_t i = 0; i < n && ok; i++) {
-        struct history_member m = {.node = reader_u32(&r), .version = reader_u32(&r)};
+        struct history_member m = {.node = reader_u32(&r)};
+        m.version = reader_u32(&r);
         ok = r.ok && m.node != 0 && (i == 0 || h->member[i - 1].node < m.node);
         h->member[i] = m;
         h->n_members = i + 1;

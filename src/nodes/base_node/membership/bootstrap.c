@@ -443,8 +443,8 @@ static bool decode_initial_members(struct reader *r, struct initial_member out[N
     *count = reader_u32(r);
     r->ok = r->ok && *count <= NODE_MEMBERS_MAX;
     for (uint32_t i = 0; r->ok && i < *count; i++) {
-        out[i] =
-            (struct initial_member){.node = reader_u32(r), .disk = reader_u64(r), .services = layout_all_services()};
+        out[i] = (struct initial_member){.node = reader_u32(r), .services = layout_all_services()};
+        out[i].disk = reader_u64(r);
     }
     for (uint32_t i = 0, typed = reader_left(r) > 0; r->ok && typed && i < *count; i++) {
         out[i].services = reader_u32(r) & layout_all_services();

@@ -192,7 +192,8 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
         return false;
     }
     n->cluster_version = cluster_version;
-    struct replication_factor factor = {.current = reader_u32(&r), .epoch = reader_u64(&r)};
+    struct replication_factor factor = {.current = reader_u32(&r)};
+    factor.epoch = reader_u64(&r);
     n->meta.disk = reader_u64(&r);
     n->meta.first_index = version == META_FORMAT_RESTORED ? reader_u64(&r) : 0;
     uint8_t flags = reader_u8(&r);

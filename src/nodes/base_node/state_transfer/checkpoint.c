@@ -115,11 +115,11 @@ void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifes
 bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out)
 {
     struct reader r = reader_of(manifest);
-    *out = (struct checkpoint_manifest){.index = reader_u64(&r),
-                                        .term = reader_u64(&r),
-                                        .upto = reader_u64(&r),
-                                        .chunks = reader_u32(&r),
-                                        .pieces = reader_u32(&r)};
+    *out = (struct checkpoint_manifest){.index = reader_u64(&r)};
+    out->term = reader_u64(&r);
+    out->upto = reader_u64(&r);
+    out->chunks = reader_u32(&r);
+    out->pieces = reader_u32(&r);
     return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES &&
            (out->index != 0) == (out->pieces != 0) && (out->index != 0) == (out->term != 0) &&
            (out->index != 0 || out->chunks == 0) && out->upto >= out->index && out->upto < UINT64_MAX / 2;

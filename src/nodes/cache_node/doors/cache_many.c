@@ -112,7 +112,8 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     m->busy = true;
     struct reader r = reader_of(slice_of(m->args.ptr + m->at, m->args.len - m->at));
     for (uint32_t i = 0; i < keys; i++) {
-        slice_t argv[] = {slice_str(m->each), reader_bytes(&r), m->values ? reader_bytes(&r) : SLICE_NONE};
+        slice_t key = reader_bytes(&r);
+        slice_t argv[] = {slice_str(m->each), key, m->values ? reader_bytes(&r) : SLICE_NONE};
         cache_submit(&call, argv, m->values ? 3 : 2, j, i);
     }
     m->at = (size_t)(r.p - m->args.ptr);
