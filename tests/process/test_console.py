@@ -18,7 +18,8 @@ def test_keyboard_alone():
 
 
 def test_the_protocol_step_by_step():
-    browse('protocol.mjs')
+    """The script counts events, so a busy machine must not cause an election."""
+    browse('protocol.mjs', env=CALM)
 
 
 def test_accessibility_and_phone_layout():
