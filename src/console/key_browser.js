@@ -20,11 +20,19 @@ Object.assign(fields, { db: '0', type: '' });
 /** The search that is under way: about how many keys it has examined, and whether the user has stopped it. */
 let search = { examined: 0, stopped: false };
 
+/** @param {unknown} result */
+const isForbidden = (result) => result instanceof ReadError && result.code === 'NOPERM';
+
 /** The number of keys in each database, or null where it is unknown. */
 const sizes = new Pager('sizes', async () => {
   const results = await readEach(0, DATABASES.flatMap((db) => (db === 0 ? [['DBSIZE']] : [['SELECT', db], ['DBSIZE']])));
-  const forbidden = results.some((result) => result instanceof ReadError && result.code === 'NOPERM');
+  const forbidden = results.some(isForbidden);
   const counts = DATABASES.map((db) => ((db === 0 || results[2 * db - 1] === 'OK') && typeof results[2 * db] === 'number' ? Number(results[2 * db]) : null));
+  const first = counts.findIndex((keys) => keys !== null);
+  if (isForbidden(results[0]) && first > 0 && fields.db === '0') {
+    fields.db = String(first); // The user may not use database 0.
+    queueMicrotask(startSearch);
+  }
   return { content: { counts, forbidden }, next: null };
 });
 

@@ -2,12 +2,14 @@
  * Searches locks by name on the server. The event stream carries only 100 locks, so the search field finds the others
  * through GET /locks.
  */
+import { views } from './event_stream.js';
 import { inPath, send } from './request.js';
 
 /** @typedef {import('./types').Resource} Resource */
 
 const REFRESH_MS = 2000; // the search is repeated at this interval, because locks change
 const MOST = 100;
+const DATABASES = 16;
 
 let searchText = '';
 let searchedAt = 0;
@@ -30,14 +32,27 @@ function resourceOf({ resource, state, token, owner, holders, waiters }) {
 }
 
 /**
+ * Returns the matching locks of a database, with the prefix that they have in the event stream.
+ * @param {number} db
+ * @param {string} text
+ */
+async function searchIn(db, text) {
+  const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}&db=${db}` });
+  const locks = ok ? /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf) : [];
+  return db === 0 ? locks : locks.flatMap((lock) => (typeof lock.resource === 'string' ? [{ ...lock, resource: `{db#${db}}${lock.resource}` }] : []));
+}
+
+/**
  * Runs the search, and stores the result unless the search text has changed in the meantime. A failed search
  * discards the previous result, whose holders may have changed.
  * @param {string} text
  */
 async function search(text) {
-  const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}` });
+  const allowed = views.databases?.databases.map(({ db }) => db) ?? [0];
+  // Only a confined user searches beyond database 0, because each database takes a request.
+  const results = await Promise.all((allowed.length < DATABASES ? allowed : [0]).map((db) => searchIn(db, text)));
   if (text === searchText) {
-    found = ok ? /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf) : [];
+    found = results.flat();
   }
 }
 

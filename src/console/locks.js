@@ -146,7 +146,7 @@ export function locks({ locks: view }, width) {
     stuck.size > 0 && h('p', { class: 'bad' }, `${[...stuck].join(', ')} are waiting for each other. The cluster will refuse one of their requests shortly.`),
     waits.length > 0 && graph(waits, width),
     h('h2', null, 'Locks'),
-    searchField('a lock or an owner', view.resources.length),
+    searchField('a lock or an owner', view.resources.length + view.more),
     table(wantedOf(view)),
     view.more > 0 && h('p', { class: 'hint' }, `${count(view.more)} more locks are held. Search for them by name above, or list all with GET /locks.`),
     h('h2', null, 'Recent activity'),

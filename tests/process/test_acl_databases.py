@@ -11,6 +11,8 @@ from harness import BINARY, PBFT, SLOW, Cluster, blocked, expect_error, needs_on
 from resp import as_map, encode
 from scenarios.stage import play
 from support.api_stories import story
+from support.backups import back_up, restore
+from support.console import browse
 from support.gateways import behind_gateways
 from test_acl import basic
 from test_acl_matrix import ENV, NAMELESS, NAMELESS_ROUTES, NO_LOGIN, OPEN_ROUTES, PASSWORD, among, first_word, log_in
@@ -20,10 +22,10 @@ LOGIN = basic('app', 'pw')
 
 
 @contextlib.contextmanager
-def confined(rule='db=3'):
+def confined(rule='db=3', **env):
     """Yields a node, an administrator's connection to database 5, and a new connection of the confined user app."""
     needs_one_program('the rule is new', since=10)
-    with Cluster(1, env=ENV) as cluster:
+    with Cluster(1, env={**ENV, **env}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
         with node.client(timeout=60) as admin, node.client(3, timeout=60) as app:
@@ -127,6 +129,43 @@ def test_notifications_omit_other_databases():
         assert 'db5:' in run(admin, 'INFO') and run(app, 'INFO keyspace').split()[2:] == ['db3:keys=1,expires=0,avg_ttl=0']
 
 
+def test_the_list_of_channels_omits_keys_of_other_databases():
+    with confined() as (node, admin, app), log_in(node, None) as subscriber:
+        run(subscriber, 'SUBSCRIBE __keyspace@3__:own; SUBSCRIBE __keyspace@5__:secret; SUBSCRIBE news')
+        assert sorted(run(app, 'PUBSUB CHANNELS')) == ['__keyspace@3__:own', 'news']
+        assert len(run(admin, 'PUBSUB CHANNELS')) == 3
+
+
+def test_a_deadlock_names_no_lock_of_another_database():
+    with confined(GROUPS='1') as (node, admin, app):  # Within one Raft group, the last request is the one that fails.
+        app.cmd('SELECT', 3)
+        for database in 0, 3, 5:
+            ann, bob = (f'EXCLUSIVE OWNER {name}{database} TTL 600000 WAIT 600000' for name in ('ann', 'bob'))
+            with log_in(node, None) as waiter:
+                run(app, f'LOCK.ACQUIRE own{database} {ann}')
+                run(admin, f'SELECT {database}; LOCK.ACQUIRE payroll {bob}')
+                waiter.send(encode('SELECT', database) + encode('LOCK.ACQUIRE', 'payroll', *ann.split()))
+                wait_for('a request to wait', lambda: run(admin, 'LOCK.WAITGRAPH'))
+                error = expect_error('DEADLOCK', run, app, f'LOCK.ACQUIRE own{database} {bob}')
+                assert ('payroll' in error) == (database == 3), error
+
+
+def test_a_restored_user_stays_confined():
+    needs_raft('test_backup_pbft covers PBFT')
+    needs_one_program('the rule is new', since=10)
+    with Cluster(1, env=ENV) as old, Cluster(1, env=ENV, start=False) as new, old.nodes[0].client(timeout=60) as admin:
+        wait_raised(old)
+        admin.cmd('ACL', 'SETUSER', 'app', *RULES, 'db=3')
+        path = os.path.join(old.base, 'backup')
+        back_up(old, path)
+        restore(path, new)
+        new.start()
+        with log_in(new.nodes[0], 'app') as app:
+            expect_error('NOPERM', run, app, 'GET k')
+            app.cmd('SELECT', 3)
+            assert retry(app.cmd, 'EVAL', 'return redis.call("INCR", "k")', 0) == 1
+
+
 def test_a_revocation_reaches_waiting_clients():
     with confined('db=3,5') as (node, admin, app), log_in(node, 'app') as popper, log_in(node, 'app') as subscriber:
         run(app, 'SELECT 5; LOCK.WATCH secret; SELECT 3; LOCK.WATCH own')
@@ -157,6 +196,17 @@ def test_the_console_shows_only_the_users_databases():
             run(admin, 'ACL SETUSER app db=5')
             for name in 'locks', 'queues', 'jobs':
                 assert "own'" not in str(seen.view(name, lambda view: 'secret' in str(view)))
+
+
+def test_the_console_searches_the_users_databases():
+    @contextlib.contextmanager
+    def raised_cluster(count, **options):
+        with Cluster(count, **options) as cluster:
+            wait_raised(cluster)
+            yield cluster
+
+    needs_one_program('the rule is new', since=10)
+    browse('confined.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 
 
 def test_the_libraries_work_with_a_url():

@@ -88,6 +88,7 @@ static const struct ignored {
      "the command has no JSON output"},
     {"healthcheck", "nodes", NULL, "the command checks the node on this machine, or the one that --http names"},
     {"healthcheck", "user password db", NULL, "the readiness check needs no login"},
+    {"user add", "db", NULL, "only --rules db=N confines the user to a database"},
     {"status,cluster,session,user,cache stats", "db", NULL, "the command concerns no particular database"},
     {"status,cluster status", "watch interval json", with_can_stop, "--can-stop answers once, with its exit code"},
     {"status,cluster status", "interval", without_watch, "it applies only to --watch"},

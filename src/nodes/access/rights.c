@@ -336,8 +336,7 @@ static uint32_t numbered_database(slice_t text)
     return database_number(text, &number) ? 1u << number : 0;
 }
 
-/* Returns the set with the database whose keyspace notifications a channel carries. It is empty for other channels. */
-static uint32_t channel_database(slice_t channel)
+uint32_t access_channel_database(slice_t channel)
 {
     size_t at = strlen("__keyspace@");
     if (channel.len <= at ||
@@ -380,7 +379,7 @@ static uint32_t needed_databases(const struct checked_command *a, uint32_t datab
         set |= 1u << database;
     }
     for (uint32_t i = count_channels(a->cmd, a->argc); i > 0; i--) {
-        set |= channel_database(a->argv[i]);
+        set |= access_channel_database(a->argv[i]);
     }
     return set | target_databases(a);
 }
@@ -453,7 +452,8 @@ bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bo
     bool allowed = r->all;
     for (uint32_t i = 0; i < r->n && !allowed; i++) {
         const struct rights_selector *s = &r->selectors[i];
-        allowed = !(channel_database(source) & ~s->databases) && (s->all_channels || allows_channel(s, name, pattern));
+        allowed =
+            !(access_channel_database(source) & ~s->databases) && (s->all_channels || allows_channel(s, name, pattern));
     }
     return allowed;
 }

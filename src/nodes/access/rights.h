@@ -45,6 +45,8 @@ bool access_rights_are_dangerous(const struct access_rights *r, const struct acc
 /* Returns true if some selector allows this channel, or this pattern of PSUBSCRIBE. If `source` is a channel of
  * keyspace notifications, that selector must also have their database. */
 bool access_rights_allow_channel(const struct access_rights *r, slice_t name, bool pattern, slice_t source);
+/* Returns the set with the database whose keyspace notifications a channel carries. It is empty for other channels. */
+uint32_t access_channel_database(slice_t channel);
 /* Returns the set of databases whose data the command with this ID may show, provided that it is allowed at all. */
 uint32_t access_rights_databases(const struct access_rights *r, uint32_t command);
 /* Returns true if some selector may read every key, whatever its name and database. */

@@ -1,6 +1,7 @@
 /* Manages a connection's reply slots. Each command reserves a slot, and the slots may be filled in any order.
  *
  * Invariant: replies are sent in the order of their commands. pipeline_order.c decides when a command may begin. */
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
@@ -11,6 +12,7 @@
 #include "nodes/doors/connections/strict_redis.h"
 
 #include "utils/alloc.h"
+#include "utils/database.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -121,6 +123,25 @@ static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t e
     buf_fini(&translated);
 }
 
+/* Returns the error that the client may see. Owners belong to the whole cluster, so the cycle in a DEADLOCK error can
+ * pass through any database. Each lock's stored name follows the word "waits". */
+static slice_t hide_foreign_cycle(const struct node *n, const struct conn *c, slice_t error)
+{
+    enum error_word word;
+    if (!access_is_confined(c) || !error_find(error, &word) || word != ERROR_DEADLOCK) {
+        return error;
+    }
+    const slice_t verb = SLICE_LIT(" waits ");
+    const uint8_t *end = error.ptr + error.len;
+    uint32_t named = 0;
+    for (const uint8_t *at = error.ptr; (at = memmem(at, (size_t)(end - at), verb.ptr, verb.len)) != NULL; at++) {
+        named |= 1u << database_of(slice_of(at + verb.len, (size_t)(end - at) - verb.len));
+    }
+    return named & ~access_databases(n, c, "LOCK.ACQUIRE")
+               ? SLICE_LIT("-DEADLOCK the cycle includes a lock of another database: all databases share owners\r\n")
+               : error;
+}
+
 void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
     const struct door_slot *s = conn_slot(c, slot);
@@ -136,6 +157,7 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
     }
     resp3 = switch_refuses_clients(n) && slice_eq(resp3, UNBLOCKED_REPLY) ? SEALED_REPLY : resp3;
     resp3 = n->shutdown.draining || c->by_sentinel ? drain_filter_reply(c, slot, resp3) : resp3;
+    resp3 = resp3.len > 0 && resp3.ptr[0] == '-' ? hide_foreign_cycle(n, c, resp3) : resp3;
     resp3 = s->db != 0 ? reply_strip_db_prefix(n, s, resp3) : resp3;
     if (resp3.len > 0 && resp3.ptr[0] == '-') {
         reply_error(n, c, slot, resp3);

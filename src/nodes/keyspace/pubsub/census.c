@@ -5,9 +5,11 @@
  * uses the highest. A member that has just started may lack some of them, but the leaders have every confirmed one. */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
+#include "nodes/access/rights.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/doors/auth/access_check.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/slice_order.h"
@@ -294,7 +296,8 @@ static int compare_names(const void *left, const void *right)
     return slice_compare(*(const slice_t *)left, *(const slice_t *)right);
 }
 
-static void reply_names(const struct census *s, struct buf *reply)
+/* The channels of keyspace notifications contain keys, so only those of `databases` are listed. */
+static void reply_names(const struct census *s, uint32_t databases, struct buf *reply)
 {
     slice_t *names = NULL;
     uint32_t count = 0, cap = 0, distinct = 0;
@@ -305,7 +308,8 @@ static void reply_names(const struct census *s, struct buf *reply)
         qsort(names, count, sizeof *names, compare_names);
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (distinct == 0 || !slice_eq(names[i], names[distinct - 1])) {
+        bool is_hidden = access_channel_database(names[i]) & ~databases;
+        if (!is_hidden && (distinct == 0 || !slice_eq(names[i], names[distinct - 1]))) {
             names[distinct++] = names[i];
         }
     }
@@ -324,7 +328,8 @@ static void census_end(struct node *n, struct gather *g, struct buf *reply)
 {
     const struct census *s = (const struct census *)g;
     if (asks_for_names(s->question)) {
-        reply_names(s, reply);
+        const struct conn *c = conn_find(n, g->conn);
+        reply_names(s, c != NULL ? access_databases(n, c, "SUBSCRIBE") : 0, reply);
     } else if (s->question == CENSUS_RECEIVERS) {
         for (struct publication *p = s->first, *next; p != NULL; p = next) {
             next = p->next;
