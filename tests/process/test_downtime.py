@@ -80,13 +80,18 @@ def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
             cluster.wait_ready([fast.start()])
             expires_ms = int(time.time() * 1000) + HOUR_MS // 2
             speaker(fast)('SET', 'key', 'v', 'PXAT', expires_ms)
-            assert speaker(correct)('PTTL', 'key') + time.time() * 1000 > expires_ms - 1000
+            assert speaker(correct)('PTTL', 'key') + time.time() * 1000 > expires_ms - min(1000, ahead_ms - 50)
 
         cluster.start()
         wait_raised(cluster)
         check(1900)
         third.kill()
+        correct.kill()  # It forgets the third clock.
+        correct.start()
+        check(380)
         check(HOUR_MS)
+        speaker(fast)('SET', 'key', 'v', 'PX', HOUR_MS)  # The leader's limit does not affect a relative TTL.
+        assert HOUR_MS // 2 < speaker(correct)('PTTL', 'key') <= HOUR_MS
 
 
 def restored(source, count=1):

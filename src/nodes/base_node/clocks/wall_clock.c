@@ -96,11 +96,33 @@ void wall_clock_set(struct node *n, uint64_t reading_ms)
     n->wall_ms = reading_ms - (uint64_t)n->wall.correction_ms;
 }
 
+/* Stores the ends of all current samples, each in ascending order, and returns their number. */
+static uint32_t sort_samples(const struct node *n, int64_t *low, int64_t *high)
+{
+    uint32_t count = !n->opt.is_gateway;
+    low[0] = high[0] = (int64_t)(own_reading_ms(n) - n->now_ms);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_TTL_MS) {
+            low[count] = p->wall.offsets.low_ms;
+            high[count++] = p->wall.offsets.high_ms;
+        }
+    }
+    qsort(low, count, sizeof low[0], compare_offsets);
+    qsort(high, count, sizeof high[0], compare_offsets);
+    return count;
+}
+
 uint64_t wall_clock_limit(const struct node *n, uint64_t wall_ms)
 {
-    bool is_tied = n->wall.clocks % 2 == 0 && !wall_clock_is_precise(n);
-    uint64_t agreed_ms = n->now_ms + (uint64_t)(is_tied ? n->wall.agreed.low_ms : n->wall.agreed.high_ms);
-    return n->wall.clocks > 1 && wall_ms > agreed_ms + JITTER_MS ? agreed_ms : wall_ms;
+    if (n->wall.clocks < 2 || wall_ms <= n->now_ms + (uint64_t)n->wall.agreed.low_ms + JITTER_MS) {
+        return wall_ms;
+    }
+    /* Half of the clocks have not passed this time. A low end would count a link's delay as an error of the clock. */
+    int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
+    uint32_t count = sort_samples(n, low, high);
+    uint64_t limit_ms = count > 1 ? n->now_ms + (uint64_t)high[(count - 1) / 2] : wall_ms;
+    return wall_ms > limit_ms + JITTER_MS ? limit_ms : wall_ms;
 }
 
 int64_t wall_clock_error_ms(const struct node *n)
@@ -118,25 +140,16 @@ int64_t wall_clock_error_ms(const struct node *n)
 void wall_clock_update(struct node *n)
 {
     int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
-    uint32_t count = !n->opt.is_gateway;
-    bool poll = n->now_ms >= n->wall.poll_ms || (count > 0 && n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
+    bool poll =
+        n->now_ms >= n->wall.poll_ms || (!n->opt.is_gateway && n->wall.correction_ms != 0 && n->wall.outvoted_ms == 0);
     n->wall.poll_ms = poll ? n->now_ms + POLL_MS : n->wall.poll_ms;
-    low[0] = high[0] = (int64_t)(own_reading_ms(n) - n->now_ms);
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        struct node_peer *p = &n->peers[i];
-        if (poll) {
-            wall_clock_poll(n, p);
-        }
-        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_TTL_MS) {
-            low[count] = p->wall.offsets.low_ms;
-            high[count++] = p->wall.offsets.high_ms;
-        }
+    for (uint32_t i = 0; poll && i < n->n_peers; i++) {
+        wall_clock_poll(n, &n->peers[i]);
     }
+    uint32_t count = sort_samples(n, low, high);
     if (count == 0) {
         return;
     }
-    qsort(low, count, sizeof low[0], compare_offsets);
-    qsort(high, count, sizeof high[0], compare_offsets);
     uint32_t majority = count / 2 + 1;
     n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
     n->wall.clocks = count;
