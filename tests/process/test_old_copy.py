@@ -67,3 +67,17 @@ def test_a_rolled_back_node_is_detected_and_rejoins():
             with node.client(timeout=20) as client:
                 assert [retry(client.cmd, 'GET', f'key{i}') for i in range(KEYS)] == [f'new{i}' for i in range(KEYS)]
                 expect_error('LOCKED', retry, client.cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
+
+
+def test_pbft_peers_name_the_remedy_for_an_old_copy():
+    needs_one_program('it says that the node will rejoin', since=10)
+    with Cluster(4, pbft=True) as cluster:
+        first, *_, last = cluster.all
+        copy = copy_of(last)
+        write(first.client(), 'new')
+        put_back(last, copy)
+        wait_for('the advice', lambda: any('start it with an empty data directory' in node.log() for node in cluster.all))
+        last.kill()
+        shutil.rmtree(last.data)
+        cluster.wait_ready([last.start()])
+        assert retry(last.client(timeout=20).cmd, 'GET', 'key0') == 'new0'

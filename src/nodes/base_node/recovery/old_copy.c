@@ -87,12 +87,13 @@ static void encode_notice(uint64_t disk, struct buf *op)
     buf_put_u64(op, disk);
 }
 
+/* Under PBFT a node ignores the notice, because a faulty peer could use it to take away the votes of correct nodes. */
 static void log_old_copy(struct node *n, const struct node_peer *p)
 {
     node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id),
-             "%s runs on an old copy of its data directory, or a second process uses a copy of it: telling it to "
-             "rejoin as if it had lost its disk",
-             p->member.name);
+             "%s runs on an old copy of its data directory, or a second process uses a copy of it: %s", p->member.name,
+             consensus_is_bft(n->opt.protocol) ? "stop it, and start it with an empty data directory"
+                                               : "telling it to rejoin as if it had lost its disk");
 }
 
 void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p, uint64_t disk)
