@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/routing/leader_admission.h"
+#include "nodes/base_node/routing/write_order.h"
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking/handover.h"
@@ -218,6 +219,7 @@ static bool on_request(struct node *n, struct gateway *w, const struct peer_forw
         verdict = ADMITTED_BATCH; /* A script that only reads may count subscribers too. */
     }
     if (verdict == POSTPONED) {
+        write_order_refused(n, &w->peer, f);
         redirect(n, w, g, f->req);
     } else if (verdict != REFUSED) {
         struct peer_forward admitted = *f;

@@ -216,9 +216,13 @@ bool services_write_is_retryable(slice_t payload)
                : belongs_to(payload, SERVICE_OLD_TRANSACTION) && legacy_transaction_is_retryable(payload);
 }
 
-bool services_write_is_ordered(slice_t payload)
+enum write_chain services_write_chain(slice_t payload)
 {
-    return payload.len > 1 && payload.ptr[0] == SERVICE_QUEUE && payload.ptr[1] == QUEUE_OP_PUBLISH;
+    if (belongs_to(payload, SERVICE_LOCKS)) {
+        return locks_write_chain(payload);
+    }
+    uint8_t kind = payload.len > 1 && payload.ptr[0] == SERVICE_QUEUE ? payload.ptr[1] : 0;
+    return kind == QUEUE_OP_PUBLISH ? CHAIN_PUBLISH : kind == QUEUE_OP_SETTLE ? CHAIN_SETTLE : CHAIN_NONE;
 }
 
 slice_t services_extend_write(struct node *n, const struct node_group *g, slice_t payload, struct buf *scratch)

@@ -178,8 +178,11 @@ bool services_lease_confirms(struct node *n, const struct node_group *g, slice_t
  * nodes to give up cached keys. A timeout is then reported as BUSY and not as a missing leader. */
 bool services_write_is_retryable(slice_t payload);
 
-/* Returns true if a connection may have several such writes in flight, which must take effect in order. */
-bool services_write_is_ordered(slice_t payload);
+/* A connection may have several writes of one chain in flight, which must take effect in order. The chains are separate
+ * so that a write for which the leader has no room delays no renewal, release or acknowledgement. */
+enum write_chain { CHAIN_NONE, CHAIN_PUBLISH, CHAIN_SETTLE, CHAIN_ACQUIRE, CHAIN_RENEW, CHAIN_RELEASE, CHAIN_COUNT };
+enum write_chain services_write_chain(slice_t payload);
+enum write_chain locks_write_chain(slice_t payload);
 
 /* Returns the operation that a leader proposes for a write that it has admitted. That is `payload`, unless the service
  * changes it. The result may point into `scratch`, which must be empty, and must be proposed at once. */

@@ -71,38 +71,80 @@ def test_a_waiter_leaves_although_its_node_is_cut_off():
         wait_for_waiters(leader, 0)
 
 
+def hold_a_give_back(proxy, leader, node, consumer):
+    """Makes the node give back messages over a link that is held. Returns how many the consumer has received."""
+    ask(leader, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
+    assert retry(consumer.cmd, *CONSUME) == []
+    ask(leader, 'QUEUE.PAUSE', 'jobs', 'GROUP', 'g')
+    for number in range(5):  # These do not fit into one reply.
+        ask(leader, 'QUEUE.PUBLISH', 'jobs', 'x' * 800000, 'ID', number)
+    consumer.send(encode(*CONSUME, 'COUNT', 5, 'BLOCK', HOUR_MS))
+    for _ in range(2):  # The claim reaches the leader before the second of these.
+        ask(node, 'SET', 'probe', 1)
+    proxy.set(node.name, leader.name, hold=True)
+    ask(leader, 'QUEUE.RESUME', 'jobs', 'GROUP', 'g')
+    received = len(consumer.cmd_reply())
+    assert received < 5
+    return received
+
+
 def test_messages_are_given_back_although_their_node_is_cut_off():
     with started({**NO_ELECTIONS, 'REQUEST_TIMEOUT': '3s'}) as (proxy, leader, node, _), node.client(timeout=60) as consumer:
-        ask(leader, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
-        assert retry(consumer.cmd, *CONSUME) == []
-        ask(leader, 'QUEUE.PAUSE', 'jobs', 'GROUP', 'g')
-        for number in range(5):  # These do not fit into one reply.
-            ask(leader, 'QUEUE.PUBLISH', 'jobs', 'x' * 800000, 'ID', number)
-        consumer.send(encode(*CONSUME, 'COUNT', 5, 'BLOCK', HOUR_MS))
-        for _ in range(2):  # The claim reaches the leader before the second of these.
-            ask(node, 'SET', 'probe', 1)
-        proxy.set(node.name, leader.name, hold=True)
-        ask(leader, 'QUEUE.RESUME', 'jobs', 'GROUP', 'g')
-        received = len(consumer.cmd_reply())
-        assert received < 5
+        received = hold_a_give_back(proxy, leader, node, consumer)
         outlast_requests(proxy, node)
         wait_for('the others to return', lambda: as_map(ask(leader, 'QUEUE.LAG', 'jobs', 'GROUP', 'g'))['in_flight'] == received)
 
 
-def test_publishes_keep_their_order_if_a_new_leader_refuses_the_first():
+def send_ballast(producer):
+    """Sends publishes that keep a slow link busy. The pauses only place them between the requests of other clients."""
+    time.sleep(0.1)
+    producer.send(encode('QUEUE.PUBLISH', 'jobs', 'x' * 300000) * 12)
+    time.sleep(0.2)
+
+
+def change_leader(proxy, former, node, successor):
+    """Lets the node's first requests arrive before the successor is ready, and those behind the ballast afterwards."""
+    proxy.set(former.name, successor.name, delay=(0.3, 0.3))
+    proxy.set(node.name, successor.name, bytes_per_s=3000000)
+    ask(former, 'CLUSTER.TRANSFER', 0, successor.name)
+    wait_for('the successor to lead', lambda: former.raft()['leader'] == successor.name, 60)
+    proxy.set(node.name, former.name, hold=False)
+
+
+def test_pipelines_keep_their_order_if_a_new_leader_refuses_the_first():
     with started(NO_ELECTIONS) as (proxy, former, node, successor), node.client(timeout=60) as producer:
-        ask(node, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
-        retry(producer.cmd, 'QUEUE.PUBLISH', 'jobs', 'first')
-        producer.cmd('BLPOP', 'nothing', 1.1)  # For a second after it has resent a write, a node sends one at a time.
-        proxy.set(node.name, former.name, hold=True)
-        # The first messages arrive before the successor is ready, and the last ones afterwards.
-        proxy.set(former.name, successor.name, delay=(0.3, 0.3))
-        proxy.set(node.name, successor.name, bytes_per_s=3000000)
-        producer.send(encode('QUEUE.PUBLISH', 'jobs', 'x' * 300000) * 12)
-        ask(former, 'CLUSTER.TRANSFER', 0, successor.name)
-        wait_for('the successor to lead', lambda: node.raft()['leader'] == successor.name, 60)
-        proxy.set(node.name, former.name, hold=False)
-        assert [producer.cmd_reply() for _ in range(12)] == [f'jobs:0:{i + 1}' for i in range(12)]
+        with node.client(timeout=60) as locker, node.client(timeout=60) as consumer:
+            ask(node, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
+            retry(producer.cmd, 'QUEUE.PUBLISH', 'jobs', 'first')
+            receipt = as_map(retry(consumer.cmd, *CONSUME, 'BLOCK', HOUR_MS)[0])['receipt']
+
+            def send_rivals():
+                locker.send(encode('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS))
+                consumer.send(encode('QUEUE.NACK', 'jobs', 'GROUP', 'g', receipt))
+
+            producer.cmd('BLPOP', 'nothing', 1.1)  # For a second after it has resent a write, a node sends one at a time.
+            proxy.set(node.name, former.name, hold=True)
+            send_rivals()
+            send_ballast(producer)
+            send_rivals()
+            change_leader(proxy, former, node, successor)
+            assert [producer.cmd_reply() for _ in range(12)] == [f'jobs:0:{i + 1}' for i in range(12)]
+            for client, refusal in ((locker, 'LOCKED'), (consumer, 'STALERECEIPT')):
+                client.cmd_reply()
+                expect_error(refusal, client.cmd_reply)
+
+
+def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():
+    with started(NO_ELECTIONS) as (proxy, former, node, successor):
+        with node.client(timeout=60) as consumer, node.client(timeout=60) as producer:
+            received = hold_a_give_back(proxy, former, node, consumer)
+            ask(former, 'QUEUE.PUBLISH', 'jobs', 'later')
+            time.sleep(1.1)  # For a second after it has resent a write, a node sends one at a time.
+            send_ballast(producer)
+            consumer.send(encode(*CONSUME, 'BLOCK', HOUR_MS))
+            change_leader(proxy, former, node, successor)
+            delivered = as_map(consumer.cmd_reply()[0])['id']
+            assert delivered == f'jobs:0:{received}', delivered
 
 
 def test_the_partitions_of_a_slow_leader_are_delivered_in_order():
@@ -138,3 +180,23 @@ def test_a_gateway_keeps_its_subscribers_while_its_link_keeps_breaking():
                 ask(gateway, 'BLPOP', 'nothing', 0.25)
             ask(gateway, 'PUBLISH', 'news', 'text')
             assert subscriber.cmd_reply() == ['message', 'news', 'text']
+
+
+def test_publishes_through_a_gateway_keep_their_order():
+    needs_one_program('it has no gateways', since=10)
+    with ProxiedCluster(3, {'GROUPS': '1', **NO_ELECTIONS}, proxy=lambda names: Proxy([*names, 'gateway'])) as cluster:
+        wait_raised(cluster)
+        former = cluster.preferred_leader()
+        successor, third = (node for node in cluster.all if node is not former)
+        gateway = Gateway(cluster, 'gateway', {})
+        cluster.all.append(gateway.start())
+        cluster.wait_ready()
+        with gateway.client(timeout=60) as producer:
+            ask(gateway, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+            retry(producer.cmd, 'QUEUE.PUBLISH', 'jobs', 'first')
+            producer.cmd('BLPOP', 'nothing', 1.1)
+            cluster.proxy.set(gateway.name, former.name, hold=True)
+            cluster.proxy.set(third.name, successor.name, delay=(0.3, 0.3))
+            send_ballast(producer)
+            change_leader(cluster.proxy, former, gateway, successor)
+            assert [producer.cmd_reply() for _ in range(12)] == [f'jobs:0:{i + 1}' for i in range(12)]

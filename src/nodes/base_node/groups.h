@@ -62,8 +62,8 @@ struct node_group {
     /* This node's unanswered requests to the group: [0] ordinary ones, and [1] those that may wait long for their reply
      * (request.waits). */
     struct list pending[2];
-    bool holds_ordered_writes; /* One of them is parked, so the others wait too (routing/write_order.h). */
-    uint64_t awake_until_ms;   /* The leader does not let the group quiesce before this time. */
+    uint8_t held_chains;     /* A bit for each chain that waits for a parked write (routing/write_order.h). */
+    uint64_t awake_until_ms; /* The leader does not let the group quiesce before this time. */
 
     /* The replica's role as last observed. Comparing it with the current role reveals changes. */
     bool leads;      /* The replica accepts proposals. Under PBFT every replica does. */

@@ -118,7 +118,7 @@ struct link {
     /* The names in the peer's certificate, separated by spaces; NULL if no certificate was required. Owned by the
      * link. */
     char *cert_names;
-    /* For each group, the number of the last ordered write if it was refused, or 0 (routing/write_order.h). The link
+    /* For each group and chain, the number of the last write if it was refused, or 0 (routing/write_order.h). The link
      * owns the array, which is NULL before the first refusal. */
     uint64_t *refused_writes;
 };

@@ -145,7 +145,7 @@ static void request_set_state(struct node *n, struct request *r, enum request_st
 {
     if (state == REQUEST_PARKED) {
         n->n_parked++;
-        n->groups[r->group].holds_ordered_writes |= r->is_ordered;
+        n->groups[r->group].held_chains |= (uint8_t)(1u << r->chain);
     }
     if (r->kind == REQUEST_WRITE && (state == REQUEST_PARKED || r->tries > 0)) {
         n->rerouted_ms = n->now_ms;
@@ -335,7 +335,7 @@ void request_submit(struct node *n, struct request *r)
     if (r->payload.len > LIMIT_COMMAND_BYTES && is_too_long(n, r)) {
         return;
     }
-    r->is_ordered = r->kind == REQUEST_WRITE && !r->waits && services_write_is_ordered(buf_slice(&r->payload));
+    r->chain = (uint8_t)(r->kind == REQUEST_WRITE && !r->waits ? services_write_chain(buf_slice(&r->payload)) : CHAIN_NONE);
     if (!r->waits && !r->is_cleanup && r->work == 0) { /* A blocked request may wait for ever, and must not throttle others. */
         r->work = REQUEST_WORK + r->items + (uint32_t)(r->payload.len / WORK_UNIT_BYTES);
         n->pending_work += r->work;
@@ -383,7 +383,7 @@ void route_leader_changed(struct node *n, struct node_group *g)
     if (!group_leads(g) && g->leader == 0 && group_leader_hint(n, g) == 0) {
         return;
     }
-    g->holds_ordered_writes = false;
+    g->held_chains = 0;
     for (int w = 0; w < 2; w++) {
         list_each_safe(it, &g->pending[w]) {
             route_again(n, CONTAINER_OF(it, struct request, in_group));
@@ -444,7 +444,7 @@ static void request_give_up(struct node *n, struct request *r)
 static void route_retry_parked(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        n->groups[i].holds_ordered_writes = write_order_awaits_refusals(&n->groups[i]);
+        n->groups[i].held_chains = write_order_waiting_chains(&n->groups[i]);
         for (int w = 0; w < 2; w++) {
             list_each_safe(it, &n->groups[i].pending[w]) {
                 struct request *r = CONTAINER_OF(it, struct request, in_group);

@@ -47,8 +47,8 @@ struct request {
     bool waits;
     /* The write cleans up after a client and is safe to repeat, so it is resent until the group answers it. */
     bool is_cleanup;
-    bool is_ordered; /* The write has been submitted, and services_write_is_ordered is true for it. */
-    bool not_ready;  /* The leader's last refusal was FORWARD_NOT_READY. */
+    uint8_t chain;  /* The enum write_chain of a write that has been submitted. */
+    bool not_ready; /* The leader's last refusal was FORWARD_NOT_READY. */
     /* The number of times that this write was sent or proposed and not refused. If it is above 0, the write may have
      * taken effect. */
     uint32_t uncertain;

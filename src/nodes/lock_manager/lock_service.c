@@ -292,6 +292,22 @@ static uint8_t first_kind_of(slice_t items)
     return lock_batch_next(&r, &op, &resource) ? (uint8_t)op.kind : 0;
 }
 
+/* A request that waits is in no chain, because its sender cannot tell whether a refusal is still to come. */
+enum write_chain locks_write_chain(slice_t payload)
+{
+    slice_t names[LIMIT_ACQUIREALL_NAMES];
+    struct lock_op op;
+    if (!lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) ||
+        op.wait_ms != 0) {
+        return CHAIN_NONE;
+    }
+    uint8_t kind = op.kind == LOCK_OP_BATCH ? first_kind_of(op.items) : (uint8_t)op.kind;
+    if (kind == LOCK_OP_RENEW || kind == LOCK_OP_RELEASE) {
+        return kind == LOCK_OP_RENEW ? CHAIN_RENEW : CHAIN_RELEASE;
+    }
+    return kind == LOCK_OP_ACQUIRE || op.kind == LOCK_OP_BATCH ? CHAIN_ACQUIRE : CHAIN_NONE;
+}
+
 static bool has_permits(slice_t payload)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];

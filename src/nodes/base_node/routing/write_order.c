@@ -5,58 +5,74 @@
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
-bool write_order_holds(const struct node *n, const struct request *r, node_id_t to)
+/* Returns true if messages that were given back before the claim was made still have to be sent. */
+static bool follows_parked_give_back(const struct node_group *g, const struct request *claim)
 {
-    const struct node_group *g = &n->groups[r->group];
-    for (struct list *it = r->in_group.prev; r->is_ordered && it != &g->pending[false]; it = it->prev) {
-        const struct request *earlier = CONTAINER_OF(it, struct request, in_group);
-        if (earlier->is_ordered) {
-            return g->holds_ordered_writes || earlier->state == REQUEST_PARKED ||
-                   to != (earlier->state == REQUEST_SENT ? earlier->sent_to : n->opt.self);
-        }
-    }
-    return r->is_ordered && r->tries > 0 && g->holds_ordered_writes;
-}
-
-bool write_order_awaits_refusals(const struct node_group *g)
-{
-    bool follows_parked = false;
     list_each (it, &g->pending[false]) {
         const struct request *r = CONTAINER_OF(it, struct request, in_group);
-        if (r->is_ordered && r->state == REQUEST_SENT && follows_parked) {
-            return true;
+        if (r->chain == CHAIN_SETTLE && r->is_cleanup && r->state == REQUEST_PARKED) {
+            return r->seq < claim->seq;
         }
-        follows_parked |= r->is_ordered && r->state == REQUEST_PARKED;
     }
     return false;
 }
 
-/* Returns the link on which `f` has arrived, or NULL if `f` is not an ordered write. */
-static struct link *link_of_ordered(struct node *n, const struct node_peer *p, const struct peer_forward *f)
+bool write_order_holds(const struct node *n, const struct request *r, node_id_t to)
 {
-    return f->kind == FORWARD_WRITE && services_write_is_ordered(f->payload) ? link_find(n, p->link) : NULL;
+    const struct node_group *g = &n->groups[r->group];
+    if (r->chain == CHAIN_NONE) {
+        return n->n_parked > 0 && g->held_chains & 1u << CHAIN_SETTLE && r->kind == REQUEST_WRITE &&
+               r->payload.ptr[0] == SERVICE_CLAIM && follows_parked_give_back(g, r);
+    }
+    bool is_held = g->held_chains & 1u << r->chain;
+    for (struct list *it = r->in_group.prev; it != &g->pending[false]; it = it->prev) {
+        const struct request *earlier = CONTAINER_OF(it, struct request, in_group);
+        if (earlier->chain == r->chain) {
+            return is_held || earlier->state == REQUEST_PARKED ||
+                   to != (earlier->state == REQUEST_SENT ? earlier->sent_to : n->opt.self);
+        }
+    }
+    return r->tries > 0 && is_held;
+}
+
+uint8_t write_order_waiting_chains(const struct node_group *g)
+{
+    unsigned parked = 0, waiting = 0;
+    list_each (it, &g->pending[false]) {
+        const struct request *r = CONTAINER_OF(it, struct request, in_group);
+        waiting |= r->state == REQUEST_SENT ? parked & 1u << r->chain : 0;
+        parked |= r->state == REQUEST_PARKED ? 1u << r->chain : 0;
+    }
+    return (uint8_t)waiting;
+}
+
+static enum write_chain chain_of(const struct peer_forward *f)
+{
+    return f->kind == FORWARD_WRITE ? services_write_chain(f->payload) : CHAIN_NONE;
 }
 
 bool write_order_refuses(struct node *n, const struct node_peer *p, const struct peer_forward *f)
 {
-    struct link *l = link_of_ordered(n, p, f);
+    struct link *l = link_find(n, p->link);
     if (l == NULL || l->refused_writes == NULL) {
         return false;
     }
-    if (f->req <= l->refused_writes[f->group]) { /* The sender has gone back to its oldest write. */
-        l->refused_writes[f->group] = 0;
+    uint64_t *refused = &l->refused_writes[f->group * CHAIN_COUNT + chain_of(f)];
+    if (f->req <= *refused) { /* The sender has gone back to its oldest write. */
+        *refused = 0;
     }
-    return l->refused_writes[f->group] != 0;
+    return *refused != 0;
 }
 
 void write_order_refused(struct node *n, const struct node_peer *p, const struct peer_forward *f)
 {
-    struct link *l = link_of_ordered(n, p, f);
-    if (l == NULL) {
+    struct link *l = link_find(n, p->link);
+    enum write_chain chain = chain_of(f);
+    if (l == NULL || chain == CHAIN_NONE) {
         return;
     }
     if (l->refused_writes == NULL) {
-        l->refused_writes = xcalloc(n->opt.groups, sizeof *l->refused_writes);
+        l->refused_writes = xcalloc((size_t)n->opt.groups * CHAIN_COUNT, sizeof *l->refused_writes);
     }
-    l->refused_writes[f->group] = f->req;
+    l->refused_writes[f->group * CHAIN_COUNT + chain] = f->req;
 }

@@ -106,6 +106,6 @@ void prefetch_give_back_list(struct node *n, struct list *prefetched);
 /* Records that messages of Raft group `group` were given back before the member's client saw them. */
 void prefetch_note_give_back(const struct node *n, struct local_member *m, uint32_t group);
 /* Returns true if the messages of `claim` may follow others that the member's client has not seen. */
-bool prefetch_is_overtaken(const struct local_member *m, const struct request *claim);
+bool prefetch_is_overtaken(const struct node *n, const struct local_member *m, const struct request *claim);
 
 #endif

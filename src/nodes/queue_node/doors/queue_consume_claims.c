@@ -455,7 +455,7 @@ static void came_late(struct node *n, struct consume *x, const struct request *c
     if (m != NULL && !x->shared) {
         watch_set_active(m, group, true);
     }
-    if (x->gone || m == NULL || x->shared || prefetch_is_overtaken(m, claim) || !prefetch_store(n, m, &x->o, group, count, reply)) {
+    if (x->gone || m == NULL || x->shared || prefetch_is_overtaken(n, m, claim) || !prefetch_store(n, m, &x->o, group, count, reply)) {
         consume_give_back(n, group, x->topic_id, buf_slice(&x->group), reply); /* X2 */
         if (m != NULL) {
             prefetch_note_give_back(n, m, group);
@@ -485,7 +485,7 @@ static void claim_done(struct node *n, struct request *r, struct reply a)
         return;
     }
     x->busy++;
-    if (count > 0 && prefetch_is_overtaken(x->member, r)) {
+    if (count > 0 && prefetch_is_overtaken(n, x->member, r)) {
         consume_give_back(n, group, x->topic_id, buf_slice(&x->group), a.bytes);
         prefetch_drop(n, x->member);
         if (!is_replaced) {

@@ -81,7 +81,29 @@ static bool has_group(const struct list *prefetched, uint32_t group)
     return false;
 }
 
-bool prefetch_is_overtaken(const struct local_member *m, const struct request *claim)
+/* Returns true if the leader may have run the claim after refusing an earlier give-back of the same consumer group. */
+static bool passed_give_back(const struct node *n, const struct local_member *m, const struct request *claim)
+{
+    list_each (it, &n->groups[claim->group].pending[false]) {
+        const struct request *r = CONTAINER_OF(it, struct request, in_group);
+        if (r->seq >= claim->seq) {
+            break;
+        }
+        if (!r->is_cleanup || r->payload.ptr[0] != SERVICE_QUEUE || (r->tries == 0 && r->state != REQUEST_PARKED)) {
+            continue;
+        }
+        struct reader op = reader_of(slice_of(r->payload.ptr + 1, r->payload.len - 1));
+        struct queue_head head;
+        struct queue_settle settle;
+        if (queue_get_head(&op, &head) && queue_get_settle(&op, CLUSTER_VERSION_NEWEST, &settle) &&
+            settle.topic == m->topic_id && slice_eq(settle.group, local_member_group(m))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool prefetch_is_overtaken(const struct node *n, const struct local_member *m, const struct request *claim)
 {
     const struct local_member_part *part = first_part_in(m, claim->group);
     if (part == NULL || m->stream) { /* Entries that were read with NOACK cannot be given back. */
@@ -91,7 +113,7 @@ bool prefetch_is_overtaken(const struct local_member *m, const struct request *c
     for (struct list *it = m->consumes.next; !m->shared && it != &m->consumes; it = it->next) {
         is_overtaken |= has_group(&CONTAINER_OF(it, struct consume, of_member)->prefetched, claim->group);
     }
-    return is_overtaken;
+    return is_overtaken || passed_give_back(n, m, claim);
 }
 
 static void prefetch_give_back(struct node *n, struct prefetch *h)
