@@ -186,11 +186,11 @@ static int server_restore(struct server *sv)
     struct buf error = {0};
     enum store_status st = node_restore(sv->shell->node, sv->store, &sv->recovered, &error);
     if (st != STORE_OK) {
-        const char *advice = st == STORE_MISMATCH ? "" : "; move DATA_DIR away and let the node rejoin";
+        const char *advice = st == STORE_CORRUPT ? "; move DATA_DIR away and let the node rejoin" : "";
         fprintf(stderr, "synaxis: %.*s%s\n", (int)error.len, (const char *)error.ptr, advice);
     }
     buf_fini(&error);
-    return st == STORE_OK ? 0 : EXIT_DATA;
+    return store_exit(st);
 }
 
 static int listen_one(struct server *sv, uint16_t port, int what, const char *setting)

@@ -9,7 +9,7 @@ from harness import BINARY, Skip, wait_for
 
 FIELDS = {'sync_errno': (0, '<i'), 'write_errno': (4, '<i'), 'sync_delay_ms': (8, '<i'), 'limit': (12, '<i'),
           'wall_ms': (16, '<q'), 'monotonic_ms': (24, '<q'), 'asleep_ms': (40, '<q'), 'socket_bytes': (48, '<i'),
-          'sync_hangs': (52, '<i'), 'reads_hang': (56, '<i')}
+          'sync_hangs': (52, '<i'), 'reads_hang': (56, '<i'), 'failing_read': (60, '<i')}
 
 
 class Faults:

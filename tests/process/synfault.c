@@ -10,7 +10,8 @@
  *                                                                             stand still meanwhile are behind by them
  *          48  i32  bytes that a socket takes at a time, 0: as many as it can; then it is full for a moment
  *          52  i32  not 0: fsync and fdatasync hang until it is 0 again
- *          56  i32  the same for pread */
+ *          56  i32  the same for pread
+ *          60  i32  n: the nth pread from now and all later ones fail with EIO, 0: none */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -30,7 +31,7 @@
 struct control {
     volatile int32_t sync_errno, write_errno, sync_delay_ms, limit;
     volatile int64_t wall_ms, monotonic_ms, played, asleep_ms;
-    volatile int32_t socket_bytes, sync_hangs, reads_hang;
+    volatile int32_t socket_bytes, sync_hangs, reads_hang, failing_read;
 };
 
 static struct control none;
@@ -88,6 +89,16 @@ static int sync_fault(int fd)
     return play(fd, control->sync_errno);
 }
 
+static int read_fault(int fd)
+{
+    hang(fd, &control->reads_hang);
+    if (control->failing_read > 1 && is_target(fd)) {
+        control->failing_read--;
+        return 0;
+    }
+    return play(fd, control->failing_read == 1 ? EIO : 0);
+}
+
 /* How much of n bytes a socket takes; -1: it is full, as after each short write until the reader has caught up. One thread writes to sockets. */
 static ssize_t socket_takes(int fd, size_t n)
 {
@@ -136,8 +147,8 @@ ssize_t send(int fd, const void *p, size_t n, int flags)
     return takes < 0 ? -1 : NEXT(send)(fd, p, (size_t)takes, flags);
 }
 
-ssize_t pread(int fd, void *p, size_t n, off_t at) { hang(fd, &control->reads_hang); return NEXT(pread)(fd, p, n, at); }
-ssize_t pread64(int fd, void *p, size_t n, off64_t at) { hang(fd, &control->reads_hang); return NEXT(pread64)(fd, p, n, at); }
+ssize_t pread(int fd, void *p, size_t n, off_t at) { FAIL(read_fault(fd), pread, fd, p, n, at); }
+ssize_t pread64(int fd, void *p, size_t n, off64_t at) { FAIL(read_fault(fd), pread64, fd, p, n, at); }
 
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at) { FAIL(play(fd, control->write_errno), pwrite, fd, p, n, at); }
 ssize_t pwrite64(int fd, const void *p, size_t n, off64_t at) { FAIL(play(fd, control->write_errno), pwrite64, fd, p, n, at); }

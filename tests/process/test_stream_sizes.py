@@ -4,6 +4,7 @@ import random
 import shutil
 
 from compat_data import make_snapshots, restart, speaker
+from faults import Faults
 from harness import SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.backups import back_up, files_of, flip, rescue, restore
@@ -126,6 +127,35 @@ def test_a_replica_that_cannot_read_an_entry_stops():
         assert 'could not be read' in rescue(damaged.data, rescued, '--yes')
         rescued.start()
         assert speaker(rescued.nodes[0])('EVAL', CALL, 0, 'XRANGE', 's', '-', '+') == entries[1:]
+
+
+def test_a_failed_read_is_not_reported_as_damage():
+    needs_raft('a PBFT node applies these entries only after its start')
+    with started(1) as cluster:
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        say = speaker(node)
+        add_entries(say, [300_000, 300_002])
+        make_snapshots(say, [node], ['a'])
+        digest = say('EVAL', STORE_DIGEST, 2, 's', 'stored')
+        for _ in range(8):  # A start leaves the last megabyte of the log to consensus, and replays the rest.
+            say('SET', 'later', 'x' * 300_000)
+        node.terminate()
+        faults = Faults(node)
+        for files, last_error in (('back-', 'cannot be replayed: cannot read'), ('snap-', 'cannot be restored: cannot read')):
+            node.env['SYNFAULT_UNDER'] = os.path.join(os.path.realpath(node.data), files)
+            nth = 0
+            while last_error not in node.log():
+                nth += 1
+                faults.set(failing_read=nth)
+                assert node.start().wait(30) == 74, node.log()[-300:]
+        assert 'DATA_DIR away' not in node.log()
+        faults.set(failing_read=0)
+        cluster.start()
+        assert speaker(node)('GET', 'stored') == digest
+        node.terminate()
+        flip(files_of(node, 'back-')[0], 1000)
+        assert node.start().wait(30) == 65 and 'DATA_DIR away' in node.log()
 
 
 def test_a_page_of_entries_fits_a_frame_before_the_upgrade():

@@ -74,13 +74,34 @@ static enum store_status run_effects(struct restoring *r)
     return st == STORE_FAILED ? st : STORE_OK;
 }
 
+static void run_replay_job(void *arg, struct store_job *job)
+{
+    struct restoring *r = arg;
+    store_job_run(r->s, job);
+    if (job->status != STORE_OK && job->status != STORE_CORRUPT && !r->n->opt.salvages) {
+        r->st = job->status;
+    }
+}
+
+/* Applies entries, and sets r->st if the store fails while they read messages. Such a failure must not be reported as
+ * damage, because the data may be intact. */
+static void apply_run(struct restoring *r, uint64_t first, slice_t run)
+{
+    struct blocking_disk disk = r->n->blocking_disk;
+    node_set_blocking_disk(r->n, (struct blocking_disk){run_replay_job, r});
+    group_replay(r->n, r->g, first, run);
+    node_set_blocking_disk(r->n, disk);
+}
+
 static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run)
 {
     struct restoring *r = arg;
     (void)n_entries;
     r->g = &r->n->groups[group];
-    group_replay(r->n, r->g, first, run);
-    r->st = r->n->unreadable != NULL ? STORE_CORRUPT : run_effects(r);
+    apply_run(r, first, run);
+    if (r->st == STORE_OK) {
+        r->st = r->n->unreadable != NULL ? STORE_CORRUPT : run_effects(r);
+    }
     while (r->g->checkpoints != NULL && r->st == STORE_OK && checkpoint_snapshot_step_now(r->n, r->g)) {
         r->st = run_effects(r);
     }
@@ -104,8 +125,9 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     free(upto);
     if (r->st != STORE_OK && !r->n->version_too_old) {
         buf_printf(r->error, "the log entries after the snapshots cannot be replayed: %s",
-                   r->n->unreadable != NULL ? "messages or stream entries that they need are missing or damaged"
-                                            : store_error(r->s, STORE_UPKEEP));
+                   r->n->unreadable != NULL && r->st == STORE_CORRUPT
+                       ? "messages or stream entries that they need are missing or damaged"
+                       : store_error(r->s, STORE_UPKEEP));
     }
 }
 
@@ -217,7 +239,10 @@ static void replay_archived(struct restoring *r, uint64_t index, slice_t run)
         bool valid =
             entry_decode(&entries, &e) && (e.type != ENTRY_CONFIG || consensus_config_decode(e.payload, &config));
         if (valid && index == r->g->applied + 1) {
-            group_replay(r->n, r->g, index, slice_of(start, (size_t)(entries.p - start)));
+            apply_run(r, index, slice_of(start, (size_t)(entries.p - start)));
+            if (r->st != STORE_OK) {
+                buf_append_str(r->error, store_error(r->s, STORE_UPKEEP));
+            }
             run_backlog_effects(r);
         }
         if (r->n->version_too_old) {
