@@ -39,17 +39,19 @@ static void faults_before_open(struct sim *s, struct sim_node *n)
         fire(s, FAULT_DISK_FLIP);
         TRACE(s, "n%u a bit of its disk flips", n->index + 1);
     }
-    if (n->life > 0 && chance(s, FAULT_DISK_READ_FAIL)) {
+    /* If the opening needs fewer reads, as on an empty disk, the error strikes the running node, even after the heal. */
+    n->has_read_fault = n->life > 0 && chance(s, FAULT_DISK_READ_FAIL);
+    n->has_failed_read = false;
+    if (n->has_read_fault) {
         fire(s, FAULT_DISK_READ_FAIL);
         sim_storage_fail(n->disk, SIM_STORAGE_READ, prng_range(&s->prng, 1, 8));
-        n->read_fails++;
     }
 }
 
 void sim_disk_corrupt(struct sim *s, struct sim_node *n, const char *why)
 {
     TRACE(s, "n%u does not start: %s", n->index + 1, why);
-    if (n->has_misread) {
+    if (n->has_misread || n->has_failed_read) {
         return; /* The next start shows whether the disk itself is damaged. */
     }
     if (n->flips == 0) {

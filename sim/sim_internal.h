@@ -155,7 +155,8 @@ struct sim_node {
     int64_t crash_after_effects; /* -1: no */
     uint32_t crash_loop;
     uint64_t flips, wipes;
-    uint64_t read_fails;
+    bool has_read_fault;  /* disk_read_fail has armed an I/O error for one read of this life. */
+    bool has_failed_read; /* The store has reported that error to the restore or to a blocking read. */
     bool has_misread; /* A read of this life may have returned wrong bytes, although the disk has the right ones. */
     uint64_t turns;
     struct long_step long_step;

@@ -18,6 +18,7 @@
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/queue_sim_probes.h"
+#include "storage/store_job.h"
 #include "nodes/service.h"
 #include "utils/hash.h"
 
@@ -169,9 +170,9 @@ static void on_logline(struct sim *s, struct sim_node *n, struct effect *e)
 /* A bit that flipped in a backlog file is noticed only when its chunk is read, which may be many starts later. */
 static void replace_unreadable_disk(struct sim *s, struct sim_node *n)
 {
-    n->flips += s->r->fired[FAULT_DISK_FLIP] > 0 && s->wiped_node == n->index + 1;
+    n->flips += !n->has_failed_read && s->r->fired[FAULT_DISK_FLIP] > 0 && s->wiped_node == n->index + 1;
     sim_node_die(s, n, DEATH_PROCESS);
-    sim_disk_corrupt(s, n, "a script needs stream entries that cannot be read");
+    sim_disk_corrupt(s, n, "a log entry needs messages that cannot be read");
 }
 
 static void effect_carry(struct sim *s, struct sim_node *n, struct effect *e)
@@ -448,12 +449,21 @@ void sim_node_pause(struct sim *s, struct sim_node *n, uint64_t us)
     n->busy_until_us = until > n->busy_until_us ? until : n->busy_until_us;
 }
 
+static void read_now(void *arg, struct store_job *job)
+{
+    struct sim_node *n = arg;
+    store_job_run(n->store, job);
+    n->has_failed_read |= n->has_read_fault && job->status == STORE_FAILED;
+}
+
 static enum store_status restore_groups(struct sim *s, struct sim_node *n)
 {
     struct buf error = {0};
     s->applying = n;
     enum store_status st = node_restore(n->node, n->store, &n->recovered, &error);
     s->applying = NULL;
+    n->has_failed_read = n->has_read_fault && st == STORE_FAILED;
+    node_set_blocking_disk(n->node, (struct blocking_disk){read_now, n});
     buf_fini(&error);
     return st;
 }

@@ -40,7 +40,7 @@ enum sim_storage_fault {
 void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth);
 /* Limits the disk's capacity to `bytes`. 0 removes the limit. */
 void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
-/* Cancels any pending failure and removes the capacity limit. */
+/* Cancels a pending SIM_STORAGE_ANY and removes the capacity limit. The other kinds of failure stay armed. */
 void sim_storage_heal(struct sim_storage *m);
 /* Flips a random bit of synced data in a random file. Returns false if there was nothing to flip. */
 bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g);
