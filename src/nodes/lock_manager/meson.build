@@ -17,6 +17,7 @@ locks_files = legacy_replay_files['locks'] + files(
   'machine/lock_reentry.c',
   'machine/lock_repeat.c',
   'machine/lock_restore.c',
+  'machine/lock_return.c',
   'machine/lock_session.c',
   'machine/lock_signature.c',
   'machine/lock_sm.c',

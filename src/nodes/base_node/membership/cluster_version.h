@@ -124,6 +124,7 @@ enum {
     FEATURE_RESHARDING = 10,     /* The creation settings may assign the slots of database 0 to groups. */
     FEATURE_SCRIPT_CONTROL = 10, /* Scripts can be denied, and the work ceiling can be set at run time. */
     FEATURE_DATABASE_RULES = 10, /* Access rules can confine a user to databases. */
+    FEATURE_KEPT_PLACES = 10,    /* A lock's waiter regains its place when its node returns from a silence. */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

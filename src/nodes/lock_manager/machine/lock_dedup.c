@@ -3,15 +3,19 @@
 
 #include "communication/resp.h"
 
-/* This code is stored in place of a reply if the request's waiter was removed without being served. */
+/* This code is stored in place of a reply if the request's waiter was removed without being served. From
+ * FEATURE_KEPT_PLACES on, the record holds the log time at which the wait began. */
 enum { UNSERVED = 0xff };
 
-/* Forgets that a request's waiter was removed without being served. Returns false if that was not remembered. */
+/* Forgets that a request's waiter was removed without being served. Returns false if that was not remembered.
+ * Sets sm->waited_ms if the record says when the wait began. */
 static bool take_unserved(struct lock_sm *sm, struct request_id req)
 {
     struct record *r = dedup_find(&sm->dedup, req);
     bool unserved = r != NULL && r->code == UNSERVED;
     if (unserved) {
+        uint64_t began_ms = r->len == sizeof began_ms ? le64_get(r->reply) : sm->time_ms;
+        sm->waited_ms = began_ms < sm->time_ms ? sm->time_ms - began_ms : 0;
         dedup_remove(&sm->dedup, r);
     }
     return unserved;
@@ -140,7 +144,9 @@ void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key id
 static void drop_unserved(struct lock_sm *sm, struct waiter *w)
 {
     if (sm->cluster_version >= FEATURE_LATE_REQUESTS && dedup_find(&sm->dedup, w->req) == NULL) {
-        dedup_add(&sm->dedup, w->req, sm->time_ms, UNSERVED, SLICE_NONE);
+        uint8_t began[sizeof w->began_ms];
+        le64_put(began, w->began_ms);
+        dedup_add(&sm->dedup, w->req, sm->time_ms, UNSERVED, slice_of(began, sm->cluster_version >= FEATURE_KEPT_PLACES ? sizeof began : 0));
     }
     waiter_free(sm, w);
 }

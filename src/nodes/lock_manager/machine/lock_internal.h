@@ -201,6 +201,7 @@ struct lock_sm {
     struct resource *regrants;
     struct owner *rechecks;
     struct lock_out *out;    /* during an apply */
+    uint64_t waited_ms;      /* During an apply: the age of a request that returns after ORIGIN_GONE, or else 0. */
     struct buf *answers;     /* during a step of a transaction or batch: where its reply goes; else NULL */
     struct buf batch_replies; /* the result of the batch that is being applied */
     struct snap_writer snap_writer;
@@ -219,6 +220,12 @@ static inline struct idem_key waiter_idem(const struct waiter *w)
 }
 static inline uint64_t index_token(const struct lock_sm *sm) { return sm->opt.epoch << 48 | sm->index; }
 static inline const char *mode_name(uint8_t mode) { return mode == LOCK_SHARED ? "SHARED" : "EXCLUSIVE"; }
+
+/* lock_return.c */
+/* Returns true if `a` belongs before `b`, which is not ahead, in their queue. */
+bool place_precedes(const struct lock_sm *sm, const struct place *a, const struct place *b);
+/* Moves a waiter that has just joined its queues again to its former places. Returns true if that may close a cycle through the waiters behind it. */
+bool waiter_regain_places(struct lock_sm *sm, struct waiter *w);
 
 /* lock_sm.c */
 void lock_apply_begin(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t bytes, struct lock_out *out);

@@ -241,6 +241,7 @@ void lock_apply_begin(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_
     sm->term = term;
     sm->time_ms = time_ms;
     sm->out = out;
+    sm->waited_ms = 0;
     sm->digest = hash_u64(sm->digest ^ hash_bytes(index, bytes));
     if (MUTANT("S21")) {
         sm->digest ^= (uint64_t)(uintptr_t)sm;

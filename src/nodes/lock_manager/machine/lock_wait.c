@@ -122,7 +122,7 @@ static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, s
         .session = s,
         .converts = converts,
         .req = op->req,
-        .began_ms = sm->time_ms,
+        .began_ms = sm->time_ms - sm->waited_ms,
         .until_ms = op->wait_ms == LOCK_WAIT_FOREVER ? UINT64_MAX : sm->time_ms + op->wait_ms,
         .ttl_ms = (uint32_t)op->ttl_ms,
         .maxhold_ms = (uint32_t)op->maxhold_ms,
@@ -199,20 +199,21 @@ void lock_wait(struct lock_sm *sm, const struct lock_op *op, struct owner *o, st
 {
     struct waiter *w = waiter_new(sm, op, o, s, converts);
     waiter_enter(sm, w, rs);
-    if (!refuse_cycle(sm, w, true) && w->until_ms != UINT64_MAX) {
+    bool may_close_cycle = sm->waited_ms != 0 && waiter_regain_places(sm, w);
+    if (!refuse_cycle(sm, w, !may_close_cycle) && w->until_ms != UINT64_MAX) {
         due_set(sm, &w->due, w->until_ms);
     }
 }
 
 /* Where it would stand had its owner not held the resource on arrival. */
-static void place_in_turn(struct resource *r, struct place *p)
+static void place_in_turn(const struct lock_sm *sm, struct resource *r, struct place *p)
 {
     p->ahead = false;
     list_remove(&p->in_resource);
     struct list *at = &r->places;
     while (at->prev != &r->places) {
         const struct place *before = CONTAINER_OF(at->prev, struct place, in_resource);
-        if (before->ahead || before->waiter->serial < p->waiter->serial) {
+        if (place_precedes(sm, before, p)) {
             break;
         }
         at = at->prev;
@@ -238,7 +239,7 @@ void waiters_of_holder_gone(struct lock_sm *sm, struct holder *h)
             struct place *p = &w->places[i];
             if (p->resource == h->resource && p->ahead) {
                 snap_resource(sm, p->resource);
-                place_in_turn(p->resource, p);
+                place_in_turn(sm, p->resource, p);
                 waits_changed(sm);
                 recheck_mark(sm, h->owner);
             }
