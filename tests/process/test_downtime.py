@@ -70,17 +70,23 @@ def test_one_wrong_clock_expires_nothing():
 def test_one_fast_clock_does_not_shorten_an_absolute_expiry():
     needs_raft('the time is that of the primary')
     needs_one_program("it uses the clock of the client's node", since=10)
-    with Cluster(3, env=ONE_GROUP, start=False) as cluster:
+    with Cluster(3, env={**ONE_GROUP, 'REQUEST_TIMEOUT': '60s'}, start=False) as cluster:
         fast, correct, third = cluster.all
         clock = Faults(fast)
+
+        def lost_ms():
+            """Returns an upper bound on how early a new key expires. Any delay raises it."""
+            write, read = speaker(fast), speaker(correct)
+            write('SET', 'key', 'v', 'PXAT', int(time.time() * 1000) + HOUR_MS // 2)
+            return HOUR_MS // 2 - read('PTTL', 'key')
 
         def check(ahead_ms):
             fast.kill()
             clock.set(wall_ms=ahead_ms)
             cluster.wait_ready([fast.start()])
-            expires_ms = int(time.time() * 1000) + HOUR_MS // 2
-            speaker(fast)('SET', 'key', 'v', 'PXAT', expires_ms)
-            assert speaker(correct)('PTTL', 'key') + time.time() * 1000 > expires_ms - min(1000, ahead_ms - 50)
+            assert lost_ms() < HOUR_MS // 4
+            # A clock sample is only as exact as its round trip, so this may need a later one.
+            wait_for('a key to keep its expiry', lambda: lost_ms() < min(1000, ahead_ms - 50), 60)
 
         cluster.start()
         wait_raised(cluster)

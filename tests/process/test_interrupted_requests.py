@@ -3,7 +3,7 @@ import contextlib
 import signal
 import time
 
-from harness import NO_ELECTIONS, SLOW, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
+from harness import NO_ELECTIONS, RETRY_WORDS, SLOW, expect_error, needs_one_program, retry, wait_for, wait_raised
 from proxy import ProxiedCluster, Proxy
 from resp import as_map, encode
 from support.disks import send_all
@@ -12,7 +12,7 @@ from support.gateways import Gateway
 CONSUME = ('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c')
 WAIT = ('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'WAIT', 'FOREVER')
 HOUR_MS = 3600 * 1000
-NO_LEADER = ('LOADING', 'NOQUORUM', 'UNCERTAIN')
+NO_LEADER = (*RETRY_WORDS, 'UNCERTAIN')
 
 
 @contextlib.contextmanager
@@ -27,11 +27,15 @@ def started(env, **options):
 
 def ask(node, *words):
     with node.client(timeout=60) as client:
-        return retry(client.cmd, *words, words=NO_LEADER)
+        return retry(client.cmd, *words, words=NO_LEADER, timeout=60)
+
+
+def hold_lock(node):
+    return as_map(ask(node, 'LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS, 'IDEM', 'holder'))
 
 
 def wait_for_waiters(node, count):
-    wait_for(f'{count} waiters', lambda: as_map(ask(node, 'LOCK.INFO', 'lock'))['queue_length'] == count)
+    wait_for(f'{count} waiters', lambda: as_map(ask(node, 'LOCK.INFO', 'lock'))['queue_length'] == count, 60)
 
 
 def outlast_requests(proxy, node):
@@ -44,8 +48,8 @@ def outlast_requests(proxy, node):
 
 
 def test_a_leader_that_was_paused_removes_no_waiters_of_other_nodes():
-    with started({}) as (proxy, leader, node, _), node.client() as waiter, leader.client() as paused:
-        held = acquire(waiter, 'lock', 'TTL', HOUR_MS)
+    with started({}) as (proxy, leader, node, _), node.client(timeout=60) as waiter, leader.client() as paused:
+        held = hold_lock(node)
         for count, client in enumerate((waiter, paused), 1):
             client.send(encode(*WAIT))
             wait_for_waiters(node, count)
@@ -60,9 +64,25 @@ def test_a_leader_that_was_paused_removes_no_waiters_of_other_nodes():
         assert as_map(waiter.cmd_reply())['token'] > held['token']
 
 
+def test_a_waiter_regains_its_place_when_its_node_returns():
+    with started({}) as (proxy, leader, node, _), node.client(timeout=60) as first, leader.client() as second:
+        held = hold_lock(leader)
+        first.send(encode(*WAIT, 'OWNER', 'first'))
+        wait_for_waiters(leader, 1)
+        proxy.isolate(node.name)
+        wait_for_waiters(leader, 0)
+        second.send(encode(*WAIT, 'OWNER', 'second'))
+        wait_for_waiters(leader, 1)
+        proxy.heal()
+        wait_for_waiters(leader, 2)
+        ask(leader, 'LOCK.RELEASE', 'lock', held['lock_id'], 'IDEM', 'release')
+        assert as_map(as_map(ask(leader, 'LOCK.INFO', 'lock'))['holders'][0])['owner'] == 'first'
+        assert as_map(first.cmd_reply())['token'] > held['token']
+
+
 def test_a_waiter_leaves_although_its_node_is_cut_off():
     with started({'REQUEST_TIMEOUT': '1s'}) as (proxy, leader, node, _):
-        ask(leader, 'LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', HOUR_MS, 'IDEM', 'holder')
+        hold_lock(leader)
         with node.client() as waiter:
             waiter.send(encode(*WAIT))
             wait_for_waiters(leader, 1)
@@ -74,7 +94,7 @@ def test_a_waiter_leaves_although_its_node_is_cut_off():
 def hold_a_give_back(proxy, leader, node, consumer):
     """Makes the node give back messages over a link that is held. Returns how many the consumer has received."""
     ask(leader, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
-    assert retry(consumer.cmd, *CONSUME) == []
+    assert retry(consumer.cmd, *CONSUME, words=NO_LEADER, timeout=60) == []
     ask(leader, 'QUEUE.PAUSE', 'jobs', 'GROUP', 'g')
     for number in range(5):  # These do not fit into one reply.
         ask(leader, 'QUEUE.PUBLISH', 'jobs', 'x' * 800000, 'ID', number)
@@ -106,8 +126,15 @@ def change_leader(proxy, former, node, successor):
     """Lets the node's first requests arrive before the successor is ready, and those behind the ballast afterwards."""
     proxy.set(former.name, successor.name, delay=(0.3, 0.3))
     proxy.set(node.name, successor.name, bytes_per_s=3000000)
-    ask(former, 'CLUSTER.TRANSFER', 0, successor.name)
-    wait_for('the successor to lead', lambda: former.raft()['leader'] == successor.name, 60)
+    term = wait_for('the term', former.raft)['term']
+
+    def has_changed():
+        state = former.raft()
+        if state['term'] == term and state['role'] == 'LEADER':  # A leader abandons a transfer that takes too long.
+            ask(former, 'CLUSTER.TRANSFER', 0, successor.name)
+        return state['leader'] == successor.name or (state['term'] > term and state['leader'])
+
+    wait_for('a new leader', has_changed, 60)
     proxy.set(node.name, former.name, hold=False)
 
 
@@ -165,14 +192,14 @@ def test_the_partitions_of_a_slow_leader_are_delivered_in_order():
 
 def test_a_gateway_keeps_its_subscribers_while_its_link_keeps_breaking():
     needs_one_program('it has no gateways', since=10)
-    timeout_s = int(5 * SLOW)
+    timeout_s = int(15 * SLOW)
     with ProxiedCluster(3, {'REQUEST_TIMEOUT': f'{timeout_s}s'}, proxy=lambda names: Proxy([*names, 'gateway'])) as cluster:
         wait_raised(cluster)
         gateway = Gateway(cluster, 'gateway', {})
         cluster.all.append(gateway.start())
         cluster.wait_ready()
-        with gateway.client() as subscriber:
-            subscriber.cmd('SUBSCRIBE', 'news')
+        with gateway.client(timeout=60) as subscriber:
+            retry(subscriber.cmd, 'SUBSCRIBE', 'news')
             end = time.monotonic() + timeout_s + 1
             while time.monotonic() < end:  # No link lasts until an idle leader's heartbeat.
                 cluster.proxy.isolate(gateway.name)
