@@ -9,7 +9,6 @@ import { inPath, send } from './request.js';
 
 const REFRESH_MS = 2000; // the search is repeated at this interval, because locks change
 const MOST = 100;
-const DATABASES = 16;
 
 let searchText = '';
 let searchedAt = 0;
@@ -48,12 +47,14 @@ async function searchIn(db, text) {
  * @param {string} text
  */
 async function search(text) {
-  const allowed = views.databases?.databases.map(({ db }) => db) ?? [0];
-  // Only a confined user searches beyond database 0, because each database takes a request.
-  const results = await Promise.all((allowed.length < DATABASES ? allowed : [0]).map((db) => searchIn(db, text)));
-  if (text === searchText) {
-    found = results.flat();
+  const results = [];
+  for (const { db } of views.databases?.databases ?? [{ db: 0 }]) {
+    results.push(...(await searchIn(db, text)));
+    if (text !== searchText) {
+      return;
+    }
   }
+  [found, searchedAt] = [results, Date.now()];
 }
 
 /**
@@ -66,7 +67,7 @@ export function searchLocks(text) {
     [searchText, searchedAt, found] = [text, 0, []];
   }
   if (text && Date.now() - searchedAt > REFRESH_MS) {
-    searchedAt = Date.now();
+    searchedAt = Infinity; // No refresh begins until this search has ended.
     search(text);
   }
   return found;

@@ -91,6 +91,8 @@ async function searchFurther() {
   const absent = names.find((name) => !listed.includes(name));
   await page.keyboard.type(absent);
   await page.getByRole('button', { name: `Force release ${absent}`, exact: true }).waitFor();
+  await redisLines(one, ['SELECT 3', ...names.map((name) => `LOCK.ACQUIRE ${name} EXCLUSIVE OWNER carol TTL 600000`)]);
+  await page.getByRole('button', { name: `Force release {db#3}${absent}`, exact: true }).waitFor();
   await press('Tab');
 }
 
