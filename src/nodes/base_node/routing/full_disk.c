@@ -44,7 +44,7 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
     if (need == SPACE_NONE || (need == SPACE_DEPENDS && !n->space_full)) {
         return FORWARD_OK;
     }
-    bool is_used_up = need != SPACE_BULK_DELETION &&
+    bool is_used_up = !n->space_full && need != SPACE_BULK_DELETION &&
                       (n->ration.log_bytes + (need == SPACE_FREES ? 0 : bytes) >= LOG_BYTES_MAX[need] || n->log_ends ||
                        blocks_quorum(n, g, CONDITION_LOG_ENDS));
     if (n->space_full || is_used_up) {
