@@ -50,7 +50,7 @@ class Applications:
         self.tokens, self.published, self.handled = [], [], []
         self.critical_section = threading.Lock()
         self.seen, self.pauses = {}, {}
-        clients = [stack.enter_context(synaxis.connect(addresses(node), timeout=PATIENCE)) for node in nodes]
+        clients = [stack.enter_context(synaxis.connect(addresses(node), timeout=min(PATIENCE, 100))) for node in nodes]
         clients[0].command('QUEUE.CREATE', 'mail')
         clients[0].command('QUEUE.CONSUME', 'mail', 'GROUP', 'workers', 'CONSUMER', 'first', 'SHARED')
         clients[0].command('QUEUE.LEAVE', 'mail', 'GROUP', 'workers', 'CONSUMER', 'first')

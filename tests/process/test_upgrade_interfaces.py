@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 
 from compat_data import FOLDER
-from harness import BINARY, CALM, SLOW, Cluster, released
+from harness import BINARY, CALM, SANITIZER, SLOW, Cluster, released
 from support.upgrades import offered
 
 WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
@@ -66,6 +66,8 @@ def takes_as_many(old, new):
 
 def check_is_kept(old):
     new = offered(BINARY)
+    if SANITIZER:  # These fields come from jemalloc, which a sanitizer replaces.
+        old['INFO'] = [field for field in old['INFO'] if field not in ('allocator_allocated', 'mem_fragmentation_ratio')]
     arguments = new.pop('arguments')
     places = [f'{name} takes other numbers of arguments' for name, count in old.pop('arguments').items()
               if name in arguments and not takes_as_many(count, arguments[name])]
