@@ -316,6 +316,11 @@ static bool fetch_is_wasted(const struct node *n, const struct engine_call *e, s
     return edited_ms != 0 && n->now_ms < edited_ms + RECENT_EDIT_MS;
 }
 
+bool route_avoids_copies(const struct call *c)
+{
+    return c->n->link_health.avoids_copies && !cache_conn(c->conn)->tracking;
+}
+
 /* Returns true if a command on one string goes through the line of its key. */
 static bool uses_line(const struct call *c, const struct engine_call *e, struct cache_place at, slice_t key)
 {
@@ -344,7 +349,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     if (!engine_may_use_line(c) || (e->join != NULL && e->join->kind == JOIN_ENTRY)) {
         return engine_may_use_line(c);
     }
-    if (c->n->link_health.avoids_copies && !cache_conn(c->conn)->tracking) {
+    if (route_avoids_copies(c)) {
         return false;
     }
     /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */

@@ -18,7 +18,7 @@ static bool all_keys_are_cached(const struct call *c)
     const struct doors *d = c->n->doors;
     struct cache_item item;
     uint64_t large_bytes = 0;
-    if (!engine_may_use_line(c)) {
+    if (!engine_may_use_line(c) || route_avoids_copies(c)) {
         return false;
     }
     for (uint32_t i = 1; i < c->argc; i++) {
