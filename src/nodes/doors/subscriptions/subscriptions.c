@@ -404,7 +404,8 @@ static bool is_in_audience(const struct conn *c, enum audience audience)
 struct delivery {
     const struct message *message;
     enum audience audience;
-    uint64_t bytes; /* that were added to the output of connections */
+    uint64_t covered; /* see subscriptions_deliver() */
+    uint64_t bytes;   /* that were added to the output of connections */
     uint64_t steps;
     struct shared_output *shared; /* the payload and its line end, once a connection shares them */
 };
@@ -488,6 +489,9 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
             continue;
         }
         if (s->is_pending) {
+            if (n->opt.is_gateway && ch->kind == SUBSCRIPTION_PATTERN && ch->number > d->covered) {
+                continue; /* The leader may have left out later messages that only this pattern matches. */
+            }
             /* A SUBSCRIBE that still waits for earlier commands must not receive what they publish. */
             c->subscriber->holds_early |= c->subscriber->wait_until_ms != 0;
             if (!c->subscriber->holds_early) {
@@ -511,9 +515,9 @@ static void deliver_to_channel(struct node *n, const struct channel *ch, struct 
     door_buf_used(encoded);
 }
 
-static uint64_t deliver(struct node *n, const struct message *m, enum audience audience)
+static uint64_t deliver(struct node *n, const struct message *m, enum audience audience, uint64_t covered)
 {
-    struct delivery d = {.message = m, .audience = audience, .steps = 1};
+    struct delivery d = {.message = m, .audience = audience, .covered = covered, .steps = 1};
     const struct channel *named = channel_find(n, m->kind, m->channel);
     uint64_t matching_work = 0;
     if (named != NULL) {
@@ -531,15 +535,15 @@ static uint64_t deliver(struct node *n, const struct message *m, enum audience a
     return d.bytes + d.steps * STEP_WORK + matching_work;
 }
 
-uint64_t subscriptions_deliver(struct node *n, const struct message *m)
+uint64_t subscriptions_deliver(struct node *n, const struct message *m, uint64_t covered)
 {
-    return deliver(n, m, AUDIENCE_FEED);
+    return deliver(n, m, AUDIENCE_FEED, covered);
 }
 
 void subscriptions_publish_here(struct node *n, const char *channel, const char *payload, bool direct)
 {
     deliver(n, &(struct message){SUBSCRIPTION_CHANNEL, slice_str(channel), slice_str(payload), false},
-            direct ? AUDIENCE_DIRECT : AUDIENCE_ANNOUNCED);
+            direct ? AUDIENCE_DIRECT : AUDIENCE_ANNOUNCED, UINT64_MAX);
 }
 
 void subscriptions_info_clients(const struct node *n, struct buf *out)

@@ -93,8 +93,9 @@ bool subscriptions_wait(struct call *c, uint64_t timeout_ms);
 /* Resumes all calls that subscriptions_wait() has paused. */
 void subscriptions_resume_waiting(struct node *n);
 
-/* Sends a message from the feed to its subscribers. Returns the work that this took, in units of a copied byte. */
-uint64_t subscriptions_deliver(struct node *n, const struct message *m);
+/* Sends a message from the feed to its subscribers. Returns the work that this took, in units of a copied byte. On a
+ * gateway, `covered` is the number of the newest channel that the leader certainly knew when it sent the message. */
+uint64_t subscriptions_deliver(struct node *n, const struct message *m, uint64_t covered);
 
 /* Notes that a call may publish. If its own connection is a subscriber, it gets the reply before the messages, as in
  * Redis. */

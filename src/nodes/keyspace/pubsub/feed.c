@@ -377,13 +377,13 @@ static void send_fetch(struct node *n, const struct node_group *g, struct feed_g
 static uint64_t deliver_or_collect(struct node *n, struct feed_group *fg, struct message m)
 {
     if (!m.continues && fg->fragments.len == 0) {
-        return subscriptions_deliver(n, &m);
+        return subscriptions_deliver(n, &m, fg->channels_echoed);
     }
     uint64_t work = m.payload.len;
     buf_append_slice(&fg->fragments, m.payload);
     if (!m.continues) {
         m.payload = buf_slice(&fg->fragments);
-        work += subscriptions_deliver(n, &m);
+        work += subscriptions_deliver(n, &m, fg->channels_echoed);
         buf_fini(&fg->fragments);
     }
     return work;
