@@ -182,6 +182,7 @@ static void node_timers(struct node *n)
         peers_duty(n);
         gateways_duty(n);
         wall_clock_update(n);
+        busy_duty(n); /* The ranking below needs its finding now, because a starved node's next turn comes late. */
         link_health_duty(n, HOUSEKEEPING_MS);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             struct node_group *g = &n->groups[i];
@@ -213,7 +214,6 @@ static void node_timers(struct node *n)
         doors_update_watchers(n);
         doors_failover(n);
         disk_health_duty(n);
-        busy_duty(n);
         peer_condition_announce(n);
     }
     shutdown_timers(n);
