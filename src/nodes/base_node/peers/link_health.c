@@ -369,11 +369,13 @@ static bool step_down(struct node *n, struct node_group *g)
     }
     struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
     uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX), voters = 1, better = 0;
+    /* An older release does not report its bad links, so its rank may be too high. */
+    bool all_report = cluster_version_of(n, g) >= FEATURE_FAULT_REPORTS;
     for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
         const struct node_peer *p = node_peer_of(n, r->id);
         voters += r->voter;
         better += r->voter && !r->amnesiac && p != NULL && p->health.outranks_ms != 0 &&
-                  !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+                  (all_report || p->health.report_ms != 0) && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
     }
     if (2 * better <= voters || !group_transfer(n, g, CONSENSUS_STEP_DOWN)) {
         return false;
