@@ -14,7 +14,7 @@
 enum { /* of key_call.priv */
        TOPIC,
        BYTES,
-       INSTEAD, /* RENAMENX: a stream of the new name that is no key yet */
+       INSTEAD, /* the stream that a rename may replace */
 };
 
 /* The bits of key_command.variant. */
@@ -254,24 +254,39 @@ static void opened(struct node *n, struct request *r, struct reply a)
     }
 }
 
-static void refuse_rename(struct node *n, struct key_call *k, uint8_t code)
+/* The new name belongs either to a topic, or to a stream that its group did not yet know by that name. */
+static void obstacle_known(struct node *n, struct request *r, struct reply a)
 {
-    struct buf b = {0};
-    if (code == TOPIC_UNKNOWN) {
-        k->retry(n, k);
+    struct key_call *k = call_of(r);
+    if (!heard(n, k, a)) {
         return;
     }
-    if (code == TOPIC_EXISTS && k->command->variant == ONLY_NEW) {
-        resp_int(&b, 0);
-    } else if (code == TOPIC_EXISTS) {
-        resp_error(&b, "ERR",
-                   "the new name belongs to a topic, which RENAME cannot replace: nothing was done. Delete the topic "
-                   "with QUEUE.DELETE first");
+    struct reader in = reader_of(a.bytes);
+    uint32_t groups[LIMIT_PARTITIONS];
+    struct topic_row row;
+    if (reader_u8(&in) == TOPIC_DONE && topic_get_row(&in, &row, groups) && !row.config.stream) {
+        k->done(n, k,
+                SLICE_LIT("-ERR the new name belongs to a topic, which RENAME cannot replace: nothing was done. Delete "
+                          "the topic with QUEUE.DELETE first\r\n"));
     } else {
-        resp_error(&b, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_HINT);
+        k->retry(n, k);
     }
-    k->done(n, k, buf_slice(&b));
-    buf_fini(&b);
+}
+
+static void refuse_rename(struct node *n, struct key_call *k, uint8_t code)
+{
+    if (code == TOPIC_UNKNOWN) {
+        k->retry(n, k);
+    } else if (code == TOPIC_EXISTS && k->command->variant == ONLY_NEW) {
+        answer_int(n, k, 0);
+    } else if (code == TOPIC_EXISTS) {
+        query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_TOPIC, .name = k->argv[2]}, obstacle_known);
+    } else {
+        struct buf b = {0};
+        resp_error(&b, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_HINT);
+        k->done(n, k, buf_slice(&b));
+        buf_fini(&b);
+    }
 }
 
 /* Its group must know it by its new id. */
@@ -311,10 +326,13 @@ static void renamed(struct node *n, struct request *r, struct reply a)
     }
 }
 
+/* A rename may replace only the stream that the group already knows by the new name. Otherwise the OPEN of an earlier
+ * rename to that name could arrive after this one's, and would drop this stream (queue_keys_rename). */
 static void rename_it(struct node *n, struct key_call *k)
 {
     struct request *r = topics_request(n, TOPIC_OP_RENAME, renamed);
-    topic_put_rename(&r->payload, k->priv[TOPIC], k->argv[2], k->command->variant == ONLY_NEW, k->priv[INSTEAD]);
+    bool is_conditional = k->command->variant == ONLY_NEW || groups_need_notify(n);
+    topic_put_rename(&r->payload, k->priv[TOPIC], k->argv[2], is_conditional, k->priv[INSTEAD]);
     submit(n, r, k);
 }
 
@@ -328,14 +346,14 @@ static void new_name_known(struct node *n, struct request *r, struct reply a)
     reader_u8(&in);
     bool there = reader_u8(&in) != NAMED_NONE;
     k->priv[INSTEAD] = reader_u64(&in);
-    if (there) {
+    if (there && k->command->variant == ONLY_NEW) {
         answer_int(n, k, 0);
     } else {
         rename_it(n, k);
     }
 }
 
-static void renamenx(struct node *n, struct key_call *k)
+static void begin_rename(struct node *n, struct key_call *k)
 {
     if (k->new_is_string) {
         answer_int(n, k, 0);
@@ -368,9 +386,9 @@ static const struct key_command COMMANDS[] = {
     {"EXPIREAT", true, expire, IN_UNIX_TIME},
     {"PEXPIREAT", true, expire, IN_UNIX_TIME | IN_MS},
     {"PERSIST", true, persist, 0},
-    {"RENAME", false, rename_it, 0},
-    {"RENAMENX", false, renamenx, ONLY_NEW},
-    {"MOVE", false, renamenx, ONLY_NEW},
+    {"RENAME", false, begin_rename, 0},
+    {"RENAMENX", false, begin_rename, ONLY_NEW},
+    {"MOVE", false, begin_rename, ONLY_NEW},
     {"COPY", false, copy, 0},
 };
 
