@@ -5,21 +5,17 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_readiness.h"
 
-enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80, RAFT_HANDOVER_DELAYS = 40, RAFT_HANDOVER_FLUSHES = 10 };
+enum { HANDOVER_US = 1000000, PBFT_HANDOVER_DELAYS = 80 };
 
 /* A position holds this many times BOUND_DELAYED delayed messages (position_full in queue_claimable.c). */
 enum { POSITION_DELAYED_FACTOR = 3 * LIMIT_DELAYED_FACTOR };
 
 /* Returns a time that, without faults, is enough for a consumer to join and for a message to reach it. The first
  * command of a consumer group makes five requests in sequence. Under PBFT each takes up to two rounds of four messages,
- * and under Raft four messages and two flushes. A message on an ordered link takes up to twice the mean delay.
- * That exceeds a second on the slowest networks. */
+ * and a message on an ordered link takes up to twice the mean delay. That exceeds a second on the slowest networks. */
 static uint64_t handover_us(const struct sim *s)
 {
-    uint64_t raft_us =
-        (uint64_t)RAFT_HANDOVER_DELAYS * s->latency_us_mean + (uint64_t)RAFT_HANDOVER_FLUSHES * s->disk_us_mean;
-    uint64_t rounds_us =
-        consensus_is_bft(s->o.protocol) ? (uint64_t)PBFT_HANDOVER_DELAYS * s->latency_us_mean : raft_us;
+    uint64_t rounds_us = consensus_is_bft(s->o.protocol) ? (uint64_t)PBFT_HANDOVER_DELAYS * s->latency_us_mean : 0;
     return rounds_us > HANDOVER_US ? rounds_us : HANDOVER_US;
 }
 
