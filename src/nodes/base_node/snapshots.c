@@ -455,7 +455,7 @@ static void halt_if_too_old(struct node *n, const struct node_group *g)
 
 static bool take_part(struct node *n, struct node_group *g, slice_t bytes)
 {
-    uint32_t part, stage = g->install.stage++;
+    uint32_t part = 0, stage = g->install.stage++;
     if (stage == 0) {
         bool ok = n->faults->restore_head(n, g, bytes);
         halt_if_too_old(n, g);
