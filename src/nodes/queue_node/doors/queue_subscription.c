@@ -5,7 +5,7 @@
  * Raft group of the topic, and reports success with its next renewal. No command of a new consumer group succeeds
  * before the directory has that report. */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/queue_offers.h"
 
 #include "utils/alloc.h"
 #include "utils/errors.h"
@@ -32,6 +32,9 @@ static void end_attempt(struct node *n, struct local_member *m)
     s->is_missing &= !s->is_confirmed;
     uint64_t waited_ms = busy_waited_ms(n, s->began_ms);
     if (s->is_confirmed && s->as_of != 0) {
+        if (!list_empty(&m->consumes)) {
+            offers_of(n, m); /* The Raft groups are surveyed while the directory records the subscription. */
+        }
         local_member_join(n, m);
     } else if (s->admits) {
         /* No command waits. If the attempt has failed, the next renewal repeats it. */
