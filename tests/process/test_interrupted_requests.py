@@ -161,6 +161,21 @@ def test_pipelines_keep_their_order_if_a_new_leader_refuses_the_first():
                 expect_error(refusal, client.cmd_reply)
 
 
+def test_lock_commands_do_not_pass_a_waiter_that_is_resent():
+    with started(NO_ELECTIONS) as (proxy, former, node, successor), node.client(timeout=60) as rival, node.client(timeout=60) as holder:
+        reenter = ('LOCK.ACQUIRE', 'held', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', HOUR_MS)
+        lock_id = as_map(ask(node, *reenter, 'IDEM', 'first'))['lock_id']
+        acquire = ('LOCK.ACQUIRE', 'free', 'EXCLUSIVE', 'TTL', HOUR_MS)
+        proxy.set(node.name, former.name, hold=True)
+        rival.send(encode('PING') + encode(*acquire, 'WAIT', 30000) + encode(*acquire))
+        holder.send(encode('PING') + encode(*reenter, 'WAIT', 30000) + encode('LOCK.RELEASE', 'held', lock_id))
+        assert rival.cmd_reply() == holder.cmd_reply() == 'PONG'
+        change_leader(proxy, former, node, successor)
+        assert as_map(holder.cmd_reply())['lock_id'] == lock_id
+        assert as_map(rival.cmd_reply())['resource'] == 'free'
+        expect_error('LOCKED', rival.cmd_reply)
+
+
 def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():
     with started(NO_ELECTIONS) as (proxy, former, node, successor):
         with node.client(timeout=60) as consumer, node.client(timeout=60) as producer:

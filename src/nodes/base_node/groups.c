@@ -372,12 +372,14 @@ void group_send_result(struct node *n, struct node_group *g, struct request_id r
     group_send_reply(n, g, req, reply_result(result));
 }
 
-void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
+void group_send_status(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
 {
     struct node_peer *p = is_ours(n, req) ? NULL : asker(n, g, req);
-    if (is_ours(n, req)) {
+    if (is_ours(n, req) && status == FORWARD_WAITING) {
+        request_is_waiting(n, req.seq);
+    } else if (is_ours(n, req)) {
         request_refused(n, req.seq, status, 0, n->opt.self);
-    } else if (p != NULL) {
+    } else if (p != NULL && (status != FORWARD_WAITING || p->version_max >= FEATURE_REPORTED_WAITS)) {
         struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
         m.u.forward_reply.req = req.seq;
         m.u.forward_reply.status = (uint8_t)status;
@@ -387,7 +389,7 @@ void group_send_refusal(struct node *n, struct node_group *g, struct request_id 
 
 void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req)
 {
-    group_send_refusal(n, g, req, FORWARD_NEED_ATTACH);
+    group_send_status(n, g, req, FORWARD_NEED_ATTACH);
 }
 
 uint64_t group_digest(const struct node_group *g)

@@ -255,8 +255,9 @@ void group_send_reply(struct node *n, struct node_group *g, struct request_id re
  * registered with other groups on demand. The requesting node registers it (services_register_session) and retries. */
 void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req);
 
-/* Answers request `req` with a status alone, which tells the requesting node why it was not executed. */
-void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status);
+/* Answers request `req` with a status alone, which tells the requesting node why it was not executed, or
+ * with FORWARD_WAITING that its reply follows later. */
+void group_send_status(struct node *n, struct node_group *g, struct request_id req, enum forward_status status);
 
 /* Returns the monotonic time at which the group next needs processing, or UINT64_MAX if it has no deadline. */
 uint64_t group_deadline(const struct node *n, const struct node_group *g);

@@ -68,7 +68,7 @@ struct door_slot {
      * suppressed by CLIENT REPLY. */
     bool silent;
     bool blocks; /* the command has WAIT or BLOCK (pipeline_order.c) */
-    /* The command may block on keys, and has not yet taken its place among their waiters (blocked_status.h). */
+    /* The command may block on keys or a lock, and has not yet taken its place among the waiters (blocked_status.h). */
     bool lacks_place;
     /* If true, the request may have to be resent even without a failure, because its session may not be registered with
      * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */

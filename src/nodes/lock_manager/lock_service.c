@@ -234,6 +234,9 @@ static void send_results(struct node *n, struct node_group *g)
                 (struct reply){r->code == LOCK_ERROR ? REPLY_REFUSED : REPLY_RESULT, lock_out_reply(out, r)});
         }
     }
+    for (uint32_t i = 0; i < out->n_queued; i++) {
+        group_send_status(n, g, out->queued[i], FORWARD_WAITING);
+    }
     if (out->n_events > 0 && n->trace.on) {
         locks_trace(n, g, out);
     }
@@ -292,7 +295,8 @@ static uint8_t first_kind_of(slice_t items)
     return lock_batch_next(&r, &op, &resource) ? (uint8_t)op.kind : 0;
 }
 
-/* A request that waits is in no chain, because its sender cannot tell whether a refusal is still to come. */
+/* A request that waits is in no chain. Its connection keeps it in order instead (doors/connections/pipeline_order.c).
+ */
 enum write_chain locks_write_chain(slice_t payload)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];

@@ -125,6 +125,7 @@ enum {
     FEATURE_SCRIPT_CONTROL = 10, /* Scripts can be denied, and the work ceiling can be set at run time. */
     FEATURE_DATABASE_RULES = 10, /* Access rules can confine a user to databases. */
     FEATURE_KEPT_PLACES = 10,    /* A lock's waiter regains its place when its node returns from a silence. */
+    FEATURE_REPORTED_WAITS = 10, /* A lock's waiter is notified when it has its place (FORWARD_WAITING). */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

@@ -4,8 +4,10 @@
  * connection is paused until all of them are answered. This file lists the cases that may proceed. */
 #include "nodes/doors/connections/pipeline_order.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/transactions/multi.h"
 
+#include "nodes/doors/stats/blocked_status.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/door.h"
 
@@ -96,12 +98,27 @@ static bool awaits_shared_message(const struct call *c)
     return blocks && shared && lane_of(c) == LANE_MESSAGES;
 }
 
+/* Returns true for a lock command with WAIT. Such a request is not resent in order with others, so it overlaps with
+ * commands on the same lock only once it has its place in the wait queue. */
+static bool joins_wait_queue(const struct call *c)
+{
+    return c->cmd->names[0].kind == NAME_RESOURCE && c->cmd->flags & CMD_WRITE &&
+           c->n->cluster_version >= FEATURE_REPORTED_WAITS && asks_to_block(c);
+}
+
+/* Returns true if the command, which has CMD_SKIPS_BLOCKED, need not wait for `earlier`. A renewal must not wait for
+ * another group's leader, so it waits only for a command on exactly its own lock. */
+static bool may_skip(struct footprint names, const struct door_slot *earlier)
+{
+    return earlier->blocks && (!earlier->lacks_place || names.all || earlier->name_hash != names.hash);
+}
+
 static bool depends_on(const struct call *c, struct footprint names, const struct door_slot *earlier)
 {
     if (earlier->done || !(earlier->writes || (earlier->reads && c->cmd->flags & CMD_WRITE))) {
         return false;
     }
-    if (earlier->blocks && c->cmd->flags & CMD_SKIPS_BLOCKED) {
+    if (c->cmd->flags & CMD_SKIPS_BLOCKED && may_skip(names, earlier)) {
         return false;
     }
     bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
@@ -111,7 +128,8 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
         return false;
     }
     bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
-    return same_names && (!repeats || earlier->may_retry);
+    return same_names &&
+           (!repeats || earlier->may_retry || earlier->lacks_place || (!earlier->blocks && joins_wait_queue(c)));
 }
 
 static bool is_independent(const struct call *c)
@@ -149,7 +167,7 @@ static bool may_overlap(const struct call *c, enum lane lane)
         return true;
     }
     bool repeats = o->same_command == c->cmd && (c->cmd->flags & CMD_SELF_ORDERED || !(c->cmd->flags & CMD_WRITE));
-    return repeats || is_independent(c);
+    return (repeats && !joins_wait_queue(c)) || is_independent(c);
 }
 
 /* Returns true if the command is a release, renewal or acknowledgement, and all unanswered commands before it are
@@ -159,7 +177,7 @@ static bool passes_blocked_commands(const struct call *c)
     bool passes = c->cmd->flags & CMD_SKIPS_BLOCKED;
     for (uint64_t slot = c->conn->first_slot; passes && slot < c->slot; slot++) {
         const struct door_slot *earlier = conn_slot(c->conn, slot);
-        passes = earlier->done || earlier->blocks;
+        passes = earlier->done || may_skip(footprint_of(c), earlier);
     }
     return passes;
 }
@@ -206,6 +224,23 @@ void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c
     mark_held_commands(c, true);
 }
 
+static void recheck_next_command(struct node *n, struct conn *c)
+{
+    if (c->order.recheck) {
+        c->order.recheck = c->alone = false;
+        conn_resume(n, c);
+    }
+}
+
+void pipeline_on_waiting(struct node *n, struct request *r)
+{
+    struct conn *c = conn_find(n, r->conn);
+    if (c != NULL) {
+        blocked_status_confirm(n, r->conn, r->slot);
+        recheck_next_command(n, c);
+    }
+}
+
 void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot)
 {
     void (*release)(struct conn * c) = c->order.release;
@@ -214,10 +249,7 @@ void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot)
         mark_held_commands(c, false);
         release(c);
     }
-    if (c->order.recheck) {
-        c->order.recheck = c->alone = false;
-        conn_resume(n, c);
-    }
+    recheck_next_command(n, c);
 }
 
 void pipeline_begun(const struct call *c)
@@ -233,7 +265,9 @@ void pipeline_begun(const struct call *c)
         *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
     }
     struct door_slot *s = conn_slot(conn, c->slot);
-    o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
+    bool is_waiter = joins_wait_queue(c);
+    s->lacks_place |= is_waiter;
+    o->same_command = o->same_command == c->cmd && !s->may_retry && !is_waiter ? c->cmd : NULL;
     o->end = conn->next_slot;
     s->blocks = asks_to_block(c);
     o->blocking_end = s->blocks ? o->end : o->blocking_end;

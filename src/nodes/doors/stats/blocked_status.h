@@ -1,5 +1,5 @@
-/* Decides which clients INFO and CLIENT LIST report as blocked. A command that blocks on keys counts only once it has
- * taken its place, so it misses no later write, and precedes the clients that block later at any node. */
+/* Decides which clients INFO and CLIENT LIST report as blocked. A command that blocks on keys or a lock counts only
+ * once it has taken its place, so it misses no later write, and precedes the clients that block later at any node. */
 #ifndef SYN_NODES_DOORS_STATS_BLOCKED_STATUS_H
 #define SYN_NODES_DOORS_STATS_BLOCKED_STATUS_H
 

@@ -268,6 +268,6 @@ bool transaction_register_session(struct node *n, struct request *r)
 void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req)
 {
     if (g->may.keeps_proposals || (g->leads && e->term == g->term)) {
-        group_send_refusal(n, g, req, FORWARD_NOT_READY);
+        group_send_status(n, g, req, FORWARD_NOT_READY);
     }
 }

@@ -4,6 +4,7 @@
  * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/doors/stats/slot_span.h"
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -225,6 +226,7 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
     op->low = request_low(c->n, r->group, r->waits);
     op->user = op->idem.len > 0 ? access_id_user(c) : 0;
     r->wait_ms = op->wait_ms;
+    r->on_waiting = pipeline_on_waiting;
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_op_encode_signed(&r->payload, op, key);
     call_submit(c, r);

@@ -17,6 +17,7 @@ void lock_out_clear(struct lock_out *o)
     buf_clear(&o->names);
     o->n_results = 0;
     o->n_events = 0;
+    o->n_queued = 0;
 }
 
 void lock_out_fini(struct lock_out *o)
@@ -25,6 +26,7 @@ void lock_out_fini(struct lock_out *o)
     buf_fini(&o->names);
     free(o->results);
     free(o->events);
+    free(o->queued);
     *o = (struct lock_out){0};
 }
 
@@ -273,6 +275,9 @@ void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t t
         lock_dispatch(sm, &op);
     }
     lock_apply_end(sm);
+    if (op.wait_ms != 0 && waiter_find(sm, op.req) != NULL) {
+        *array_push(out->queued, out->n_queued, out->cap_queued) = op.req;
+    }
 }
 
 void lock_sm_stats(const struct lock_sm *sm, struct lock_sm_stats *out)

@@ -108,6 +108,8 @@ struct lock_out {
     uint32_t n_results, cap_results;
     struct lock_event *events;
     uint32_t n_events, cap_events;
+    struct request_id *queued; /* The requests that have a place in a wait queue after their entry. */
+    uint32_t n_queued, cap_queued;
     bool want_events; /* false: events are not collected */
 };
 void lock_out_clear(struct lock_out *o);
