@@ -73,7 +73,7 @@
       "(Byzantine) faults in fewer than a third of them.")                                                             \
     X(CLOCK_SLACK, MS, "1000", 10, 60000, "",                                                                          \
       "Under PBFT, the largest allowed difference between the nodes' clocks. A node does not vote for a proposal "     \
-      "whose timestamp is further than this from its own clock.")                                                      \
+      "whose timestamp is further than this from its current time.")                                                   \
     X(ELECTION_TIMEOUT_MIN, MS, "150", 10, 60000, "",                                                                  \
       "The lower bound of the random election timeout. A follower starts an election if its leader is silent for "     \
       "that long.")                                                                                                    \

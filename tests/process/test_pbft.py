@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
+from harness import BINARY, CALM, HEAVY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, needs_one_program, released, retry, wait_for, wait_raised
 from resp import as_map
 from support.pbft import LIAR
 
@@ -271,6 +271,43 @@ def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
         first.kill()
         first.start()
         wait_for('all four to vote', lambda: status().stdout.startswith('OK'))
+
+
+def test_a_primary_with_a_fast_clock_expires_no_key_early():
+    needs_one_program('it does not sample the clocks', since=10)
+    ahead_ms, ttl_ms = 40000, 600000
+    with Cluster(4, pbft=True, env={'CLOCK_SLACK': '60s'}, start=False) as cluster:
+        clocks = {node: Faults(node) for node in cluster.all}
+        cluster.start()
+        wait_raised(cluster)
+        keep_busy(cluster, 1)
+        fast = primary(cluster)
+        with next(node for node in cluster.all if node is not fast).client() as client:
+            deadline_ms = int(time.time() * 1000) + ttl_ms
+            retry(client.cmd, 'SET', 'key', 'v', 'PXAT', deadline_ms)
+            clocks[fast].set(wall_ms=ahead_ms)
+            keep_busy(cluster, 1)
+            left_ms = retry(client.cmd, 'PTTL', 'key')
+            assert deadline_ms - time.time() * 1000 - left_ms < ahead_ms / 2, left_ms
+
+
+def test_correcting_a_primary_that_is_outvoted_shortens_no_lock():
+    needs_one_program('it does not sample the clocks', since=10)
+    with Cluster(4, pbft=True, env={**CALM, 'CLOCK_SLACK': '60s'}, start=False) as cluster:
+        clocks = {node: Faults(node) for node in cluster.all}
+        cluster.start()
+        wait_raised(cluster)
+        keep_busy(cluster, 1)
+        slow = primary(cluster)
+        with slow.client() as client:
+            began = time.monotonic()
+            acquire(client, 'lock', 'OWNER', 'a', 'TTL', 600000)
+            for node in set(cluster.all) - {slow}:
+                clocks[node].set(wall_ms=900)
+            retry(client.cmd, 'BLPOP', 'nothing', 2.5)  # The nodes sample each other's clocks every 2 s.
+            keep_busy(cluster, 1)
+            holder = as_map(as_map(retry(client.cmd, 'LOCK.INFO', 'lock'))['holders'][0])
+            assert holder['ttl_ms'] > 600000 - 1000 * (time.monotonic() - began) - 100, holder
 
 
 def test_only_the_node_with_a_wrong_clock_logs_it():

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 
 #include <stdlib.h>
@@ -41,7 +42,8 @@ static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64
 
 void wall_clock_poll(struct node *n, struct node_peer *p)
 {
-    if (n->opt.version_max >= FEATURE_CLOCK && !consensus_is_bft(n->opt.protocol)) {
+    bool is_bft = consensus_is_bft(n->opt.protocol);
+    if (is_bft ? p->version_max >= FEATURE_PBFT_CLOCKS : n->opt.version_max >= FEATURE_CLOCK) {
         send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
     }
 }
@@ -73,8 +75,12 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
     } else if (code == ADMIN_CLOCK_REQUEST) {
         send_times(n, p, ADMIN_CLOCK_REPLY, requested_ms);
     } else if (accept_reply(n, p, requested_ms)) {
+        bool is_first = p->wall.taken_ms == 0;
         p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - requested_ms)};
         p->wall.taken_ms = n->now_ms;
+        if (is_first && consensus_is_bft(n->opt.protocol)) {
+            wall_clock_update(n); /* A primary that has just started is about to stamp its first batch. */
+        }
     }
     return true;
 }
@@ -85,14 +91,41 @@ static int compare_offsets(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Returns true if this node replaces its clock, which is `distance_ms` outside the agreed interval, by that interval.
+ */
+static bool follows_peers(const struct node *n, int64_t distance_ms)
+{
+    if (n->opt.is_gateway) { /* A gateway's clock has no vote. */
+        return n->wall.clocks > 0;
+    }
+    if (!consensus_is_bft(n->opt.protocol)) {
+        return n->wall.clocks > 2 && distance_ms > WRONG_MS;
+    }
+    /* Among a quorum of samples, f liars cannot move the interval beyond the other clocks. The upper limit bounds
+     * what they achieve if one of those is wrong too. The backups refuse the time of a clock that is further off. */
+    return n->wall.clocks >= members_quorum(n) && distance_ms > JITTER_MS &&
+           distance_ms <= 2 * (int64_t)n->opt.clock_slack_ms;
+}
+
+/* Returns the part of a correction that may be made now. Log time follows a PBFT primary's timestamps, so a change of
+ * its correction must not move them forward, or locks would expire early. `own` is the offset of its clock. */
+static int64_t limit_correction(const struct node *n, int64_t own, int64_t correction_ms)
+{
+    bool stamps = consensus_is_bft(n->opt.protocol) && n->groups[0].is_primary && n->groups[0].ready;
+    if (!stamps || (correction_ms == 0 && n->wall.correction_ms == 0)) {
+        return correction_ms;
+    }
+    int64_t steady_ms = own - n->wall.offset_ms;
+    return steady_ms > correction_ms && steady_ms <= 2 * (int64_t)n->opt.clock_slack_ms ? steady_ms : correction_ms;
+}
+
 void wall_clock_set(struct node *n, uint64_t reading_ms)
 {
     int64_t own = (int64_t)(reading_ms - n->now_ms);
     int64_t ahead_ms = own - n->wall.agreed.high_ms, behind_ms = n->wall.agreed.low_ms - own;
-    /* A gateway's clock has no vote, and counts only within the members' interval. */
-    int64_t slack_ms = n->opt.is_gateway ? 0 : WRONG_MS;
-    int64_t error_ms = ahead_ms > slack_ms ? ahead_ms : behind_ms > slack_ms ? -behind_ms : 0;
-    n->wall.correction_ms = n->wall.clocks > (n->opt.is_gateway ? 0 : 2) ? error_ms : 0;
+    int64_t error_ms = ahead_ms > 0 ? ahead_ms : behind_ms > 0 ? -behind_ms : 0;
+    n->wall.correction_ms = limit_correction(n, own, follows_peers(n, llabs(error_ms)) ? error_ms : 0);
+    n->wall.offset_ms = own - n->wall.correction_ms;
     n->wall_ms = reading_ms - (uint64_t)n->wall.correction_ms;
 }
 
@@ -115,7 +148,8 @@ static uint32_t sort_samples(const struct node *n, int64_t *low, int64_t *high)
 
 uint64_t wall_clock_limit(const struct node *n, uint64_t wall_ms)
 {
-    if (n->wall.clocks < 2 || wall_ms <= n->now_ms + (uint64_t)n->wall.agreed.low_ms + JITTER_MS) {
+    if (n->wall.clocks < 2 || consensus_is_bft(n->opt.protocol) ||
+        wall_ms <= n->now_ms + (uint64_t)n->wall.agreed.low_ms + JITTER_MS) {
         return wall_ms;
     }
     /* Half of the clocks have not passed this time. A low end would count a link's delay as an error of the clock. */
@@ -130,7 +164,9 @@ int64_t wall_clock_error_ms(const struct node *n)
     if (consensus_is_bft(n->opt.protocol) && n->groups[0].consensus != NULL) {
         struct consensus_status status;
         consensus_status(n->groups[0].consensus, &status);
-        return status.clock_off_ms;
+        if (status.clock_off_ms != 0 || llabs(n->wall.correction_ms) <= (int64_t)n->opt.clock_slack_ms) {
+            return status.clock_off_ms;
+        }
     }
     return !n->opt.is_gateway && n->wall.outvoted_ms != 0 && n->now_ms >= n->wall.outvoted_ms + OUTVOTED_MS
                ? n->wall.correction_ms

@@ -1,4 +1,4 @@
-/* The Unix time that a majority of the nodes agrees on, under Raft (docs/internals/time.md, "Agreed wall time").
+/* The Unix time that a majority of the nodes agrees on (docs/internals/time.md, "Agreed wall time").
  *
  * Each node polls its peers' wall clocks and derives an interval from them and its own. The true time is in that
  * interval as long as only a minority of the sampled clocks is wrong. */
@@ -34,11 +34,12 @@ struct wall_clock {
     /* When the peers are polled next. */
     uint64_t poll_ms;
     int64_t correction_ms; /* The reading of this node's clock minus node.wall_ms. */
+    int64_t offset_ms;     /* node.wall_ms minus node.now_ms. */
     uint64_t outvoted_ms;  /* Since when this node's clock has been far outside `agreed`; 0 if it is not. */
 };
 
-/* Asks a connected peer for its wall clock. Does nothing under PBFT, or if either node runs a release without
- * FEATURE_CLOCK. */
+/* Asks a connected peer for its wall clock. Does nothing if either node runs a release without FEATURE_CLOCK, or under
+ * PBFT without FEATURE_PBFT_CLOCKS. */
 void wall_clock_poll(struct node *n, struct node_peer *p);
 
 /* Handles the payload of a FORWARD_ADMIN message. Returns false if it is neither a clock request nor a clock reply. */
@@ -47,12 +48,12 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload);
 /* Derives the agreed interval from the current samples, and polls the peers when that is due. */
 void wall_clock_update(struct node *n);
 
-/* Sets node.wall_ms to `reading_ms`, the time on this node's clock, or to the agreed time if that clock is far from it.
+/* Sets node.wall_ms to `reading_ms`, the time on this node's clock, or to the agreed time if that clock is wrong.
  * A wrong time would otherwise reach the clients of other nodes, for example in stream IDs. */
 void wall_clock_set(struct node *n, uint64_t reading_ms);
 
 /* Returns `wall_ms`, or the agreed time if that is earlier. If two halves of the clocks disagree, the earlier counts.
- */
+ * Under PBFT it always returns `wall_ms`, because the primary's time applies. */
 uint64_t wall_clock_limit(const struct node *n, uint64_t wall_ms);
 
 /* Returns by how much this node's clock is ahead of the other nodes' clocks, which is negative if it is behind. Returns

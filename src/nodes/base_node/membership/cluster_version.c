@@ -197,15 +197,15 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
         p->boot_id = boot_id;
         cluster_meta_mark_dirty(n);
     }
+    /* Poll at once, so that the peer's wall clock is known before its vote can make this node a leader, which needs
+     * that clock to measure downtime. */
+    wall_clock_poll(n, p);
     if (consensus_is_bft(n->opt.protocol)) {
         return; /* Under PBFT one peer is not trusted. The remaining facts come from the log. */
     }
     if (cluster <= n->opt.version_max) {
         cluster_version_raise(n, cluster);
     }
-    /* Poll at once, so that the peer's wall clock is known before its vote can make this node a leader, which needs
-     * that clock to measure downtime. */
-    wall_clock_poll(n, p);
     replication_factor_receive(n, p, configured_factor, factor, factor_epoch);
     cluster_version_note_acl(n, acl_version);
 }

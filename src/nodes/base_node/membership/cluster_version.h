@@ -126,6 +126,7 @@ enum {
     FEATURE_DATABASE_RULES = 10, /* Access rules can confine a user to databases. */
     FEATURE_KEPT_PLACES = 10,    /* A lock's waiter regains its place when its node returns from a silence. */
     FEATURE_REPORTED_WAITS = 10, /* A lock's waiter is notified when it has its place (FORWARD_WAITING). */
+    FEATURE_PBFT_CLOCKS = 10,    /* PBFT nodes sample each other's wall clocks (wall_clock.h). */
     CLUSTER_VERSION_NEWEST = 10,
 };
 

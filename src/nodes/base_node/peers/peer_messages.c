@@ -88,7 +88,8 @@ static bool is_own_report(const struct peer_forward *f)
     return f->kind == FORWARD_ADMIN && op.len > 1 && op.ptr[0] == SERVICE_ADMIN &&
            (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_BACKUP_DONE ||
             op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
-            op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK);
+            op.ptr[1] == ADMIN_LINKS || op.ptr[1] == ADMIN_REPLACED_DISK || op.ptr[1] == ADMIN_CLOCK_REQUEST ||
+            op.ptr[1] == ADMIN_CLOCK_REPLY);
 }
 
 void peer_receive_untrusted(struct node *n, struct node_peer *p, const struct peer_msg *m)
