@@ -35,8 +35,8 @@ RELEASES = ('3d04532', 'a027c02', '68e3423', 'f38ca02')  # oldest first
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 # A test waits for most of its time, so a core is busy only with several of them.
 JOBS_PER_CORE, JOBS_MAX = 4, 16
-# Chromium keeps a core busy by itself, so only this many of the jobs may be tests that use it.
-BROWSERS_MAX = 3
+# Chromium keeps a core busy by itself, so a test that uses it counts as this many jobs.
+BROWSER_JOBS = 3
 # A test that has timed out gets this long to print its traceback and the logs of its nodes.
 REPORT_SECONDS = 20
 LONG_FACTOR = 5  # multiplies the time limit of the tests in suites.LONG
@@ -97,9 +97,10 @@ def select(chosen):
 
 @functools.cache
 def functions_of(module):
-    """Maps the names of a module's functions to their syntax trees. It is empty for a module that runs no earlier release."""
+    """Maps the names of a module's functions and classes to their syntax trees. It is empty for a module that runs no earlier release."""
     source = pathlib.Path(HERE, module + '.py').read_text(encoding='utf-8')
-    return {node.name: node for node in ast.parse(source).body if isinstance(node, ast.FunctionDef)} if 'released(' in source else {}
+    body = ast.parse(source).body if 'released(' in source else []
+    return {node.name: node for node in body if isinstance(node, (ast.FunctionDef, ast.ClassDef))}
 
 
 def releases_of(name):
@@ -183,15 +184,19 @@ def time_limit(name, timeout):
     return timeout * (LONG_FACTOR if listed(name, suites.LONG) else 1)
 
 
+def jobs_of(name, jobs):
+    return jobs if listed(name, suites.COMPILES_ALL) else BROWSER_JOBS if listed(name, suites.BROWSER) else 1
+
+
 def startable(ready, running, jobs):
-    """Returns the first of the ready tests for which there is room beside the running ones."""
-    chosen = list(running)
+    """Returns the first of the ready tests, until they and the running ones count as at least `jobs` jobs."""
+    chosen, used = [], sum(jobs_of(name, jobs) for name in running)
     for name in ready:
-        if len(chosen) >= jobs:
+        if used >= jobs:
             break
-        if not listed(name, suites.BROWSER) or sum(listed(other, suites.BROWSER) for other in chosen) < BROWSERS_MAX:
-            chosen.append(name)
-    return chosen[len(running):]
+        chosen.append(name)
+        used += jobs_of(name, jobs)
+    return chosen
 
 
 def results(names, jobs, timeout, scratch):

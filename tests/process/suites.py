@@ -49,6 +49,9 @@ BY_TLS = """
 # Only ./test --browser and --full run these, because they need Chromium.
 BROWSER = ['test_console', 'test_console_browser']
 
+# These build the whole server, which keeps all cores busy, so no other test starts while one of them runs.
+COMPILES_ALL = ['test_install.test_a_clone_is_installed_and_works_without_its_sources']
+
 EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').read_text('utf-8').splitlines() if not line.startswith('#')]
 
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
