@@ -118,11 +118,15 @@ static int server_open_files(struct server *sv)
 static int take_created(struct server *sv)
 {
     struct buf known = {0}, lines = {0}, error = {0};
-    uint32_t groups = store_peek(&sv->at.location, &known);
+    int64_t groups = store_peek(&sv->at.location, &known);
+    if (groups < 0) {
+        fprintf(stderr, "synaxis: cannot read IDENTITY or KNOWN, which hold the cluster's settings: %s\n", files_why(&sv->at.files, (int)groups));
+        return EXIT_IO;
+    }
     slice_t created = cluster_meta_creation_settings(buf_slice(&known));
     sv->has_users = cluster_meta_has_users(buf_slice(&known));
     if (groups > 0 && created.len == 0) { /* a directory of 3d04532 */
-        buf_printf(&lines, "GROUPS=%u\n", groups);
+        buf_printf(&lines, "GROUPS=%u\n", (uint32_t)groups);
         config_typed_lines(&sv->config, &lines);
         created = buf_slice(&lines);
     }

@@ -110,8 +110,9 @@ struct store { const struct store_table *table; }; /* the head of each store's o
 struct store_location { const struct store_table *table; const void *at; };
 
 struct store_table {
-    /* Before store_open: the number of groups that the place was made for, 0 for a new one, and the node's bytes of store_cluster_meta_write. */
-    uint32_t (*peek)(const void *at, struct buf *known);
+    /* Before store_open: the number of groups that the place was made for, 0 for a new one, and the node's bytes of store_cluster_meta_write.
+     * Returns -errno if a file cannot be read. */
+    int64_t (*peek)(const void *at, struct buf *known);
     /* Of a place in which nothing was ever promised (the node belongs to no cluster yet): the next store_open makes it anew with these. 0 or -errno. */
     int (*reinit)(const void *at, uint64_t cluster_key, uint32_t groups);
     /* Counts this start. A store that others reach, too, lets nobody write from now on who opened it before: LOCKED is their answer. */
@@ -180,7 +181,7 @@ struct store_table {
 enum { BACKLOG_ALIGN = 512, STORE_HOLDS_MAX = 24 };
 
 /* Each function of the table under its name, for those who use a store. */
-static inline uint32_t store_peek(const struct store_location *p, struct buf *known) { return p->table->peek(p->at, known); }
+static inline int64_t store_peek(const struct store_location *p, struct buf *known) { return p->table->peek(p->at, known); }
 static inline int store_reinit(const struct store_location *p, uint64_t cluster_key, uint32_t groups) { return p->table->reinit(p->at, cluster_key, groups); }
 static inline enum store_status store_open(const struct store_location *p, const struct store_options *o, struct store **out, struct store_recovery *recovered,
                                            struct buf *error)

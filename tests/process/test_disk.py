@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from faults import Faults
-from harness import Cluster, Skip, acquire, expect_error, retry, wait_for
+from harness import Cluster, Skip, acquire, expect_error, needs_one_program, retry, wait_for
 from history import Load
 from resp import RespError
 
@@ -308,3 +308,17 @@ def test_a_monotonic_leap_on_one_node_harms_nothing():
         for name, lock in held.items():
             assert retry(client.cmd, 'LOCK.CHECK', name, lock['token']) == 1
             assert retry(client.cmd, 'LOCK.RELEASE', name, lock['lock_id']) == 1
+
+
+def test_a_start_does_not_guess_the_settings_after_one_failed_read():
+    needs_one_program('it ignores the error', since=10)
+    with Cluster(1, env={'GROUPS': '3', 'KEYSPACE': 'sharded'}) as cluster:
+        node = cluster.nodes[0]
+        node.terminate()
+        del node.env['GROUPS'], node.env['KEYSPACE']
+        for name in ('IDENTITY', 'KNOWN'):
+            faults = Faults(node)
+            node.env['SYNFAULT_UNDER'] = os.path.join(os.path.realpath(node.data), name)
+            faults.set(failing_read=1, limit=1)
+            refuses_to_start(node, 'cannot read IDENTITY or KNOWN', code=74)
+        cluster.start()

@@ -129,15 +129,18 @@ enum store_status offline_node_open(struct offline_node *o, const char *dir, int
         return st;
     }
     o->location = embedded_location(&o->files);
-    uint32_t groups = store_peek(&o->location, &cluster_meta);
-    if (groups == 0) {
+    int64_t groups = store_peek(&o->location, &cluster_meta);
+    if (groups < 0) {
+        buf_printf(error, "%s: cannot read IDENTITY or KNOWN: %s", dir, files_why(&o->files, (int)groups));
+        st = STORE_FAILED;
+    } else if (groups == 0) {
         buf_printf(error,
                    "%s: its IDENTITY file is damaged, was written by a newer version, or belongs to a node that never "
                    "finished its first start",
                    dir);
         st = STORE_CORRUPT;
-    } else if (!load_fixed_settings(o, groups, buf_slice(&cluster_meta), reseed != NULL ? reseed->config : NULL,
-                                    error)) {
+    } else if (!load_fixed_settings(o, (uint32_t)groups, buf_slice(&cluster_meta),
+                                    reseed != NULL ? reseed->config : NULL, error)) {
         st = STORE_MISMATCH;
     }
     buf_fini(&cluster_meta);

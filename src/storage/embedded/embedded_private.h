@@ -214,7 +214,7 @@ enum store_status embedded_open(const void *at, const struct store_options *o, s
 void embedded_close(struct store *base, bool clean);
 
 /* probe_directory.c */
-uint32_t embedded_peek(const void *at, struct buf *known);
+int64_t embedded_peek(const void *at, struct buf *known);
 int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups);
 
 /* segments.c */

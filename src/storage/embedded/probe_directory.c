@@ -3,16 +3,18 @@
 #include "storage/embedded/embedded_private.h"
 #include "storage/embedded/cluster_meta_file.h"
 
-uint32_t embedded_peek(const void *at, struct buf *cluster_meta)
+#include <errno.h>
+
+int64_t embedded_peek(const void *at, struct buf *cluster_meta)
 {
     const struct files *f = at;
     struct identity id;
     int err;
-    bool created = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
-    uint32_t groups = created ? id.groups : 0;
-    if (created) {
-        /* An error is ignored here, because store_open reads the file again and reports it. */
-        cluster_meta_read(f, cluster_meta);
+    enum identity_result result = identity_read(f, &id, &err);
+    int64_t groups = result == IDENTITY_IO ? err : 0;
+    if (result == IDENTITY_OK && id.floor > 0) {
+        err = cluster_meta_read(f, cluster_meta);
+        groups = err == 0 || err == -EBADMSG ? (int64_t)id.groups : err; /* store_open reports a wrong checksum. */
     }
     identity_fini(&id);
     return groups;
