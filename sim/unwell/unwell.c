@@ -359,11 +359,12 @@ uint64_t unwell_slack_us(const struct sim *s)
 void unwell_on_applied(struct sim_node *n, uint32_t group, slice_t payload)
 {
     const struct unwell *u = n->sim->unwell;
-    if (u == NULL || u->load_us == 0 || n->sim->healed || payload.len == 0 ||
+    if (u == NULL || u->load_us == 0 || payload.len == 0 ||
         memmem(payload.ptr, payload.len, UNWELL_LOAD_KEY, strlen(UNWELL_LOAD_KEY)) == NULL) {
         return;
     }
-    n->long_step.left_us += u->load_us;
+    n->long_step.left_us += n->sim->healed ? 0 : u->load_us;
+    /* This changes replicated state, so it must not depend on whether a replica applies the entry before the heal. */
     if (u->load_us * 1000 >= BUSY_LONG_WORK) { /* A unit of work takes about a nanosecond. */
         group_clock_on_long_entry(&n->node->groups[group], &(struct applied_op){.requester = 1}, u->load_us * 1000);
     }
