@@ -12,6 +12,7 @@ enum { WIRE_TYPE_RUN = 1 }; /* The type that the wire format gives to a message 
 /* A protocol's functions receive no context of the simulator, so the lies are switched on in its table. */
 static struct protocol protocol;
 static const struct protocol *forger;
+static const struct sim *lying_run;
 
 const struct protocol *liar_protocol(uint64_t seed)
 {
@@ -27,17 +28,24 @@ static bool step_without_requests(struct replica *r, const struct consensus_msg 
     return msg->type == WIRE_TYPE_RUN || PBFT.step(r, msg, short_of_memory, now_ms);
 }
 
+/* The lie is applied to the protocol's clock, because the node would correct a wrong wall clock. */
+static void set_false_clock(struct replica *r, uint64_t wall_ms)
+{
+    PBFT.set_wall_clock(r, wall_ms - (lying_run->healed ? 0 : (uint64_t)lying_run->unwell->saved_ms));
+}
+
 /* Holds the clock back while the replicas are busy, and releases the saved time when a distant deadline has been set.
  */
 static void save_up_time(struct sim *s, struct unwell *u)
 {
-    struct sim_node *n = u->node;
+    lying_run = s;
+    protocol.set_wall_clock = set_false_clock;
     if (u->spends_time) {
-        n->wall_offset_ms += SPENDING_MS_PER_PERIOD;
-        u->spends_time = n->wall_offset_ms < 0;
+        u->saved_ms -= SPENDING_MS_PER_PERIOD;
+        u->spends_time = u->saved_ms > 0;
     } else {
-        n->wall_offset_ms -= n->long_step.running ? PERIOD_MS : 0;
-        u->spends_time = n->wall_offset_ms <= -SAVED_MS && probes_wait_until(s, s->now_us + SAVED_MS * 1000);
+        u->saved_ms += u->node->long_step.running ? PERIOD_MS : 0;
+        u->spends_time = u->saved_ms >= SAVED_MS && probes_wait_until(s, s->now_us + SAVED_MS * 1000);
     }
 }
 

@@ -26,6 +26,7 @@ struct unwell {
     uint64_t load_us;                 /* How long an entry with UNWELL_LOAD_KEY takes, or 0 if the run has none. */
     uint32_t loss_ppm[SIM_NODES_MAX]; /* On the link to each peer, in both directions. */
     uint64_t measured_us, working_us; /* When the node last measured its loop, and how long that has worked since. */
+    int64_t saved_ms;                 /* How far the liar's timestamps are behind its clock. */
     bool spends_time;                 /* The liar is releasing the time that it has saved. */
     struct sim_storage *former_disk;
     struct probes *probes;
