@@ -11,7 +11,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 # These include the package's dependencies, because a machine has no network from which to fetch them.
-PACKAGES = ('systemd-sysv,dbus,adduser,iproute2,procps,curl,openssh-server,redis-tools,'
+PACKAGES = ('systemd-sysv,dbus,adduser,ca-certificates,iproute2,procps,curl,openssh-server,redis-tools,'
             'libhiredis0.14,libjansson4,libjemalloc2,liblzf1,libmpack0,libsodium23,libssl3,libuv1,libzstd1,zlib1g')
 BOOT = r'''
 set -e
