@@ -6,7 +6,7 @@
   ./test --lint          the structure check and the linters: under 5 minutes
   ./test --browser       the web console in Chromium: under 2 minutes
   ./test --extended      slower tests, more seeds and drivers, and upgrades from earlier releases: under 15 minutes
-  ./test --full          all of these, the remaining process tests and seeds, containers and the package: about an hour
+  ./test --full          all of these, the remaining process tests and seeds, containers and the package: up to three hours
   ./test --sanitized     fast unit tests and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 20 minutes
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all
   ./test --asan          unit tests, more seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
