@@ -305,9 +305,11 @@ def test_correcting_a_primary_that_is_outvoted_shortens_no_lock():
             for node in set(cluster.all) - {slow}:
                 clocks[node].set(wall_ms=900)
             retry(client.cmd, 'BLPOP', 'nothing', 2.5)  # The nodes sample each other's clocks every 2 s.
-            keep_busy(cluster, 1)
-            holder = as_map(as_map(retry(client.cmd, 'LOCK.INFO', 'lock'))['holders'][0])
-            assert holder['ttl_ms'] > 600000 - 1000 * (time.monotonic() - began) - 100, holder
+            for own_ms in (0, 900):  # The primary is outvoted first, and then its own clock is set too.
+                clocks[slow].set(wall_ms=own_ms)
+                keep_busy(cluster, 1)
+                holder = as_map(as_map(retry(client.cmd, 'LOCK.INFO', 'lock'))['holders'][0])
+                assert holder['ttl_ms'] > 600000 - 1000 * (time.monotonic() - began) - 100, (own_ms, holder)
 
 
 def test_only_the_node_with_a_wrong_clock_logs_it():

@@ -107,15 +107,16 @@ static bool follows_peers(const struct node *n, int64_t distance_ms)
            distance_ms <= 2 * (int64_t)n->opt.clock_slack_ms;
 }
 
-/* Returns the part of a correction that may be made now. Log time follows a PBFT primary's timestamps, so a change of
- * its correction must not move them forward, or locks would expire early. `own` is the offset of its clock. */
+/* Returns the part of a correction that may be made now. Log time follows a PBFT primary's timestamps, so neither a
+ * change of its correction nor a step of its clock may move them forward, or locks would expire early. `own` is the
+ * offset of its clock. */
 static int64_t limit_correction(const struct node *n, int64_t own, int64_t correction_ms)
 {
     bool stamps = consensus_is_bft(n->opt.protocol) && n->groups[0].is_primary && n->groups[0].ready;
-    if (!stamps || (correction_ms == 0 && n->wall.correction_ms == 0)) {
+    int64_t steady_ms = own - n->wall.offset_ms;
+    if (!stamps || (correction_ms == 0 && n->wall.correction_ms == 0 && steady_ms <= JITTER_MS)) {
         return correction_ms;
     }
-    int64_t steady_ms = own - n->wall.offset_ms;
     return steady_ms > correction_ms && steady_ms <= 2 * (int64_t)n->opt.clock_slack_ms ? steady_ms : correction_ms;
 }
 
