@@ -176,6 +176,25 @@ def test_lock_commands_do_not_pass_a_waiter_that_is_resent():
         expect_error('LOCKED', rival.cmd_reply)
 
 
+def test_pipelined_waiters_for_one_lock_share_a_commit_and_keep_their_order():
+    with started(NO_ELECTIONS) as (proxy, former, node, successor), node.client(timeout=60) as client:
+        held = hold_lock(node)
+        session = ask(node, 'SESSION.CREATE', 'TTL', HOUR_MS)
+        owners = [f'waiter{i}' for i in range(30)]
+        index = former.raft()['groups'][0]['last_index']
+        for follower in (node, successor):
+            proxy.set(former.name, follower.name, hold=True)
+        client.send(b''.join(encode(*WAIT, 'OWNER', owner, *(('SESSION', session) if i % 2 else ())) for i, owner in enumerate(owners)))
+        wait_for('all waiters to be proposed', lambda: former.raft()['groups'][0]['last_index'] >= index + len(owners))
+        former.kill()
+        proxy.heal()
+        former.start()
+        wait_for_waiters(node, len(owners))
+        assert [as_map(waiter)['owner'] for waiter in as_map(ask(node, 'LOCK.INFO', 'lock'))['waiters']] == owners
+        ask(node, 'LOCK.RELEASE', 'lock', held['lock_id'], 'IDEM', 'release')
+        assert as_map(client.cmd_reply())['owner'] == owners[0]
+
+
 def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():
     with started(NO_ELECTIONS) as (proxy, former, node, successor):
         with node.client(timeout=60) as consumer, node.client(timeout=60) as producer:

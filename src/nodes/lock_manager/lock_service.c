@@ -295,15 +295,15 @@ static uint8_t first_kind_of(slice_t items)
     return lock_batch_next(&r, &op, &resource) ? (uint8_t)op.kind : 0;
 }
 
-/* A request that waits is in no chain. Its connection keeps it in order instead (doors/connections/pipeline_order.c).
- */
 enum write_chain locks_write_chain(slice_t payload)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];
     struct lock_op op;
-    if (!lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) ||
-        op.wait_ms != 0) {
+    if (!lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES)) {
         return CHAIN_NONE;
+    }
+    if (op.wait_ms != 0) {
+        return CHAIN_WAIT;
     }
     uint8_t kind = op.kind == LOCK_OP_BATCH ? first_kind_of(op.items) : (uint8_t)op.kind;
     if (kind == LOCK_OP_RENEW || kind == LOCK_OP_RELEASE) {

@@ -296,7 +296,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
     }
     struct request *r = own_request(c, group, o.wait_ms > 0);
     /* A group that does not know the session yet refuses the request, which is then sent again. */
-    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0 && !r->waits;
+    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0;
     op.owner = default_owner(c, &o, r->seq, &locks_of_node(c->n)->owner);
     submit(c, r, &op, o.key);
 }
