@@ -99,8 +99,8 @@ class Stage(Driver):
 def happens(condition, duration):
     """Returns whether the condition becomes true within that many milliseconds."""
     deadline = time.monotonic() + duration / 1000
-    wait_for('the end of an attempt', lambda: condition() or time.monotonic() > deadline, 60)
-    return condition()
+    outcome = wait_for('the end of an attempt', lambda: 'true' if condition() else time.monotonic() > deadline and 'expired', 60)
+    return outcome == 'true'
 
 
 def play(scenario, node, connect=True, env=None):
