@@ -185,7 +185,7 @@ def time_limit(name, timeout):
 
 
 def jobs_of(name, jobs):
-    return jobs if listed(name, suites.COMPILES_ALL) else BROWSER_JOBS if listed(name, suites.BROWSER) else 1
+    return jobs if listed(name, suites.USES_ALL_CORES) else BROWSER_JOBS if listed(name, suites.BROWSER) else 1
 
 
 def startable(ready, running, jobs):

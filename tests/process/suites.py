@@ -49,8 +49,20 @@ BY_TLS = """
 # Only ./test --browser and --full run these, because they need Chromium.
 BROWSER = ['test_console', 'test_console_browser']
 
-# These build the whole server, which keeps all cores busy, so no other test starts while one of them runs.
-COMPILES_ALL = ['test_install.test_a_clone_is_installed_and_works_without_its_sources']
+# These keep all cores busy, so no other test starts while one of them runs. The first builds the whole server. The others move
+# so much data that four PBFT nodes would miss their own timeouts on a share of one core.
+USES_ALL_CORES = """
+    test_install.test_a_clone_is_installed_and_works_without_its_sources
+    test_catch_up.test_a_transfer_outlasts_newer_snapshots_and_a_broken_link
+    test_catch_up.test_an_empty_node_catches_up_while_the_log_outgrows_the_state
+    test_catch_up.test_catching_up_needs_memory_for_one_copy_of_the_keys
+    test_dump.test_payloads_around_the_longest_argument
+    test_huge_arguments.test_every_command_with_larger_arguments
+    test_import.test_large_keys_are_copied_in_bounded_memory
+    test_import_follow.test_strings_around_the_limit_of_a_transaction_are_followed
+    test_large_collections.test_a_million_elements_are_changed_copied_restarted_and_deleted
+    test_large_units.test_the_largest_unit_survives_a_restart_and_a_larger_one_changes_nothing
+""".split()
 
 EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').read_text('utf-8').splitlines() if not line.startswith('#')]
 
