@@ -208,6 +208,7 @@ struct node {
     /* Each keepalive tells the peers of one group that this node leads, in round-robin order. This is the current
      * one. */
     uint32_t gossip_at;
+    bool gossip_is_due; /* That group is reported with this round of keepalives, which is true for every second one. */
     uint32_t announce_at; /* The slot in `peers` that members_announce_next served last. */
     uint64_t broadcasts;  /* counts the messages that go to several peers, but only once to each */
     struct buf scratch;

@@ -551,15 +551,20 @@ void links_timers(struct node *n)
     if (keepalive) {
         n->keepalive_ms = n->now_ms + (n->opt.election_ms_max < KEEPALIVE_MS_MAX ? n->opt.election_ms_max : KEEPALIVE_MS_MAX);
         links_drop_mute(n);
-        members_keepalive_next(n);
+        n->gossip_is_due = !n->gossip_is_due;
+        if (n->gossip_is_due) {
+            members_keepalive_next(n);
+        }
         members_announce_next(n);
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         link_timers(n, p);
         if (keepalive && peer_linked(p) && !n->opt.is_gateway) {
-            members_keepalive(n, p); /* quiesced groups say nothing; the link must still be heard */
-            link_health_send(n, p);
+            /* Idle groups send nothing, so one of these messages must keep the link from falling silent. */
+            if (!link_health_send(n, p) || n->gossip_is_due) {
+                members_keepalive(n, p);
+            }
         }
     }
 }

@@ -132,10 +132,10 @@ static void make_report(const struct node *n, struct link_report *out)
     }
 }
 
-void link_health_send(struct node *n, struct node_peer *p)
+bool link_health_send(struct node *n, struct node_peer *p)
 {
     if (n->opt.version_max < FEATURE_FAULT_REPORTS) {
-        return;
+        return false;
     }
     struct link_report report;
     struct buf op = {0};
@@ -150,10 +150,12 @@ void link_health_send(struct node *n, struct node_peer *p)
         buf_put_u32(&op, report.peers[i]);
         buf_put_u8(&op, report.faults[i]);
     }
-    if (admin_notify(n, p, 0, buf_slice(&op))) {
+    bool sent = admin_notify(n, p, 0, buf_slice(&op));
+    if (sent) {
         p->health.gaps.send_gap_ms = 0;
     }
     buf_fini(&op);
+    return sent;
 }
 
 /* --- Ranking */
