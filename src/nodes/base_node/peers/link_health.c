@@ -322,10 +322,12 @@ static bool may_crash_again(const struct node *n, const struct node_peer *p)
     return p->health.standing.keeps_restarting || has_restarted(n, p, SERIES_MIN - 1);
 }
 
+/* An unreliable link counts even if this node has one too. A new leader must hear from every holder of a cache lease,
+ * or wait for that lease to expire, so a transfer could stall all keys. */
 bool link_health_distrusts(const struct node *n, const struct node_peer *p)
 {
-    return p != NULL &&
-           (p->health.standing.rank < n->link_health.standing.rank || may_crash_again(n, p) || is_on_probation(n, p));
+    return p != NULL && (p->health.standing.rank < n->link_health.standing.rank ||
+                         p->health.standing.unreliable_links > 0 || may_crash_again(n, p) || is_on_probation(n, p));
 }
 
 static bool is_better_leader(const struct node *n, const struct node_peer *p)
