@@ -180,18 +180,7 @@ bool services_write_is_retryable(slice_t payload);
 
 /* A connection may have several writes of one chain in flight, which must take effect in order. The chains are separate
  * so that a write for which the leader has no room delays no renewal, release or acknowledgement. */
-enum write_chain {
-    CHAIN_NONE,
-    CHAIN_PUBLISH,
-    CHAIN_SETTLE,
-    CHAIN_ACQUIRE,
-    CHAIN_RENEW,
-    CHAIN_RELEASE,
-    /* Only the leader keeps this chain of lock waiters in order. The sender needs no more, because it has only those of
-     * one turn in flight for a connection's lock (doors/connections/pipeline_order.c). */
-    CHAIN_WAIT,
-    CHAIN_COUNT
-};
+enum write_chain { CHAIN_NONE, CHAIN_PUBLISH, CHAIN_SETTLE, CHAIN_ACQUIRE, CHAIN_RENEW, CHAIN_RELEASE, CHAIN_COUNT };
 enum write_chain services_write_chain(slice_t payload);
 enum write_chain locks_write_chain(slice_t payload);
 

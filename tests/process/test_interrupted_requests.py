@@ -3,7 +3,8 @@ import contextlib
 import signal
 import time
 
-from harness import NO_ELECTIONS, RETRY_WORDS, SLOW, expect_error, needs_one_program, retry, wait_for, wait_raised
+from faults import Faults
+from harness import NO_ELECTIONS, RETRY_WORDS, SLOW, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from proxy import ProxiedCluster, Proxy
 from resp import as_map, encode
 from support.disks import send_all
@@ -36,6 +37,10 @@ def hold_lock(node):
 
 def wait_for_waiters(node, count):
     wait_for(f'{count} waiters', lambda: as_map(ask(node, 'LOCK.INFO', 'lock'))['queue_length'] == count, 60)
+
+
+def log_entries(node):
+    return sum(group['last_index'] for group in node.raft()['groups'])
 
 
 def outlast_requests(proxy, node):
@@ -179,13 +184,12 @@ def test_lock_commands_do_not_pass_a_waiter_that_is_resent():
 def test_pipelined_waiters_for_one_lock_share_a_commit_and_keep_their_order():
     with started(NO_ELECTIONS) as (proxy, former, node, successor), node.client(timeout=60) as client:
         held = hold_lock(node)
-        session = ask(node, 'SESSION.CREATE', 'TTL', HOUR_MS)
         owners = [f'waiter{i}' for i in range(30)]
-        index = former.raft()['groups'][0]['last_index']
+        index = log_entries(former)
         for follower in (node, successor):
             proxy.set(former.name, follower.name, hold=True)
-        client.send(b''.join(encode(*WAIT, 'OWNER', owner, *(('SESSION', session) if i % 2 else ())) for i, owner in enumerate(owners)))
-        wait_for('all waiters to be proposed', lambda: former.raft()['groups'][0]['last_index'] >= index + len(owners))
+        client.send(b''.join(encode(*WAIT, 'OWNER', owner) + encode(*WAIT[:-1], 0) for owner in owners))
+        wait_for('all requests to be proposed', lambda: log_entries(former) >= index + 2 * len(owners))
         former.kill()
         proxy.heal()
         former.start()
@@ -193,6 +197,28 @@ def test_pipelined_waiters_for_one_lock_share_a_commit_and_keep_their_order():
         assert [as_map(waiter)['owner'] for waiter in as_map(ask(node, 'LOCK.INFO', 'lock'))['waiters']] == owners
         ask(node, 'LOCK.RELEASE', 'lock', held['lock_id'], 'IDEM', 'release')
         assert as_map(client.cmd_reply())['owner'] == owners[0]
+        expect_error('LOCKED', client.cmd_reply)
+
+
+def test_waiters_of_sessions_that_their_group_knows_share_a_commit():
+    needs_one_program('it does not report the places of waiters', since=10)
+    with Cluster(1, env={'GROUPS': '4', 'REQUEST_TIMEOUT': '60s'}, sharded=True, start=False) as cluster:
+        node = cluster.nodes[0]
+        disk = Faults(node)
+        cluster.start()
+        wait_raised(cluster)
+        sessions = [ask(node, 'SESSION.CREATE', 'TTL', HOUR_MS) for _ in range(2)]
+        for name in '{a}', '{b}', '{c}', '{d}':
+            with node.client(timeout=60) as client:
+                ask(node, 'LOCK.ACQUIRE', name, 'EXCLUSIVE', 'TTL', HOUR_MS)
+                waiters = [encode('LOCK.ACQUIRE', name, 'EXCLUSIVE', 'WAIT', 'FOREVER', 'SESSION', sessions[i % 2], 'OWNER', i) for i in range(32)]
+                client.send(b''.join(waiters[:2]))
+                wait_for('the first waiters', lambda name=name: as_map(ask(node, 'LOCK.INFO', name))['queue_length'] == 2)
+                index = log_entries(node)
+                disk.set(sync_hangs=1)
+                client.send(b''.join(waiters[2:]))
+                wait_for('the others to be proposed', lambda index=index: log_entries(node) >= index + 30)
+                disk.set(sync_hangs=0)
 
 
 def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():

@@ -42,6 +42,7 @@ void group_init(struct node *n, uint32_t id)
     memcpy(g->priv, kept, sizeof kept);
     list_init(&g->pending[0]);
     list_init(&g->pending[1]);
+    list_init(&g->chained);
     list_init(&g->reads);
     settled_init(&g->settled, n->faults->first_settled_index);
 }

@@ -62,6 +62,7 @@ struct node_group {
     /* This node's unanswered requests to the group: [0] ordinary ones, and [1] those that may wait long for their reply
      * (request.waits). */
     struct list pending[2];
+    struct list chained;     /* Those that must stay in order, by sequence number (routing/write_order.h). */
     uint8_t held_chains;     /* A bit for each chain that waits for a parked write (routing/write_order.h). */
     uint64_t awake_until_ms; /* The leader does not let the group quiesce before this time. */
 

@@ -61,6 +61,7 @@ struct request *request_new(struct node *n, uint32_t group, enum request_kind ki
     *r = (struct request){.seq = n->next_seq++, .group = group, .kind = kind, .waits = waits, .done = done, .began_ms = n->now_ms};
     r->payload = payload;
     timer_init(&r->timer);
+    list_init(&r->in_chain);
     map_insert(&n->requests, &r->by_seq, hash_u64(r->seq));
     list_push_back(&n->groups[group].pending[waits], &r->in_group);
     n->n_requests++;
@@ -71,6 +72,7 @@ void request_detach(struct node *n, struct request *r)
 {
     map_remove(&n->requests, &r->by_seq);
     list_remove(&r->in_group);
+    list_remove(&r->in_chain);
     wheel_cancel(&n->wheel, &r->timer);
     syn_assert(n->n_requests > 0);
     n->n_requests--;
@@ -335,7 +337,7 @@ void request_submit(struct node *n, struct request *r)
     if (r->payload.len > LIMIT_COMMAND_BYTES && is_too_long(n, r)) {
         return;
     }
-    r->chain = (uint8_t)(r->kind == REQUEST_WRITE && !r->waits ? services_write_chain(buf_slice(&r->payload)) : CHAIN_NONE);
+    write_order_enter(n, r);
     if (!r->waits && !r->is_cleanup && r->work == 0) { /* A blocked request may wait for ever, and must not throttle others. */
         r->work = REQUEST_WORK + r->items + (uint32_t)(r->payload.len / WORK_UNIT_BYTES);
         n->pending_work += r->work;
@@ -384,11 +386,7 @@ void route_leader_changed(struct node *n, struct node_group *g)
         return;
     }
     g->held_chains = 0;
-    for (int w = 0; w < 2; w++) {
-        list_each_safe(it, &g->pending[w]) {
-            route_again(n, CONTAINER_OF(it, struct request, in_group));
-        }
-    }
+    write_order_resend(n, g, false, route_again);
 }
 
 void route_peer_lost(struct node *n, node_id_t peer)
@@ -445,14 +443,7 @@ static void route_retry_parked(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         n->groups[i].held_chains = write_order_waiting_chains(&n->groups[i]);
-        for (int w = 0; w < 2; w++) {
-            list_each_safe(it, &n->groups[i].pending[w]) {
-                struct request *r = CONTAINER_OF(it, struct request, in_group);
-                if (r->state == REQUEST_PARKED) {
-                    route_again(n, r);
-                }
-            }
-        }
+        write_order_resend(n, &n->groups[i], true, route_again);
     }
 }
 

@@ -36,6 +36,7 @@ typedef void (*request_done_fn)(struct node *n, struct request *r, struct reply 
 struct request {
     struct map_node by_seq;
     struct list in_group; /* Links it into node_group.pending[waits], in ascending order of seq. */
+    struct list in_chain; /* Links it into node_group.chained, or is empty. */
     struct timer timer;   /* Fires when the request times out. */
     uint64_t seq;
     uint32_t group;

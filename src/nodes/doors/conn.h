@@ -57,8 +57,6 @@ struct door_slot {
      * of the pipeline can be ordered after it. name_hash is the hash of the one name, unless writes_many or reads_many
      * says that there are several. */
     uint32_t name_hash;
-    /* For a lock command with WAIT: the turn in which it began, and a hash of its session (pipeline_order.c). */
-    uint32_t turn, session_hash;
     bool writes, writes_many;
     bool reads, reads_many;
     uint8_t db;         /* the connection's database when the slot was reserved */

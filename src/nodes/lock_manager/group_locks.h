@@ -31,6 +31,9 @@ struct group_locks {
     struct lock_sm_stats seen;
 };
 
+/* A prime, so that the keys of one group spread over all entries. */
+enum { ADOPTED_SESSIONS_MAX = 4093 };
+
 /* The lock service's unreplicated state for the whole node. */
 struct node_locks {
     /* The results and events of applied entries that have not been sent yet. */
@@ -46,6 +49,7 @@ struct node_locks {
     /* Sessions live in group 0. This resends the end of each session to the other groups in which it is registered,
      * until they confirm it. */
     struct outbox_state ends;
+    uint64_t adopted_sessions[ADOPTED_SESSIONS_MAX]; /* A direct-mapped cache (doors/adopted_sessions.c). */
 };
 
 /* The web console's view of the locks (doors/lock_console.c). */

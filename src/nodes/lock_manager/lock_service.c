@@ -302,9 +302,6 @@ enum write_chain locks_write_chain(slice_t payload)
     if (!lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES)) {
         return CHAIN_NONE;
     }
-    if (op.wait_ms != 0) {
-        return CHAIN_WAIT;
-    }
     uint8_t kind = op.kind == LOCK_OP_BATCH ? first_kind_of(op.items) : (uint8_t)op.kind;
     if (kind == LOCK_OP_RENEW || kind == LOCK_OP_RELEASE) {
         return kind == LOCK_OP_RENEW ? CHAIN_RENEW : CHAIN_RELEASE;

@@ -36,6 +36,7 @@ locks_dep = declare_dependency(link_with : locks_lib, include_directories : src_
 service_files += files(
   'batcher.c',
   'deadlock_search.c',
+  'doors/adopted_sessions.c',
   'doors/cmd_lock.c',
   'doors/cmd_lock_query.c',
   'doors/cmd_walk.c',

@@ -87,7 +87,8 @@ static void forget_replica(struct node *n, struct node_group *g)
     struct consensus_config placement = g->placement;
     struct replica_retirement retirement = g->retirement;
     uint64_t leader_msgs = g->leader_msgs;
-    struct list pending[2];
+    struct list pending[2], chained;
+    move_list(&chained, &g->chained);
     for (int w = 0; w < 2; w++) {
         move_list(&pending[w], &g->pending[w]);
     }
@@ -101,6 +102,7 @@ static void forget_replica(struct node *n, struct node_group *g)
     g->term = retirement.removed_term;
     g->retirement = retirement;
     g->leader_msgs = leader_msgs;
+    move_list(&g->chained, &chained);
     for (int w = 0; w < 2; w++) {
         move_list(&g->pending[w], &pending[w]);
     }

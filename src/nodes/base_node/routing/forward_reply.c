@@ -45,7 +45,11 @@ void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f
 void request_is_waiting(struct node *n, uint64_t seq)
 {
     struct request *r = request_find(n, seq);
-    if (r != NULL && r->on_waiting != NULL) {
+    if (r == NULL) {
+        return;
+    }
+    list_remove(&r->in_chain); /* Nothing can overtake it any more. */
+    if (r->on_waiting != NULL) {
         r->on_waiting(n, r);
     }
 }

@@ -104,33 +104,10 @@ static bool awaits_shared_message(const struct call *c)
     return blocks && shared && lane_of(c) == LANE_MESSAGES;
 }
 
-/* Returns true for a lock command with WAIT. Such a request is resent in order only with the waiters of its own turn,
- * so it overlaps with other commands on the same lock only once it has its place in the wait queue. */
+/* Returns true for a lock command with WAIT, whose leader reports when it has its place in the wait queue. */
 static bool joins_wait_queue(const struct call *c)
 {
     return writes_lock(c) && c->n->cluster_version >= FEATURE_REPORTED_WAITS && asks_to_block(c);
-}
-
-/* Returns a hash of the session that a lock command names, or 0 if it names none. */
-static uint32_t session_hash(const struct call *c)
-{
-    for (uint32_t i = 2; i < c->argc; i++) {
-        if (slice_ieq(c->argv[i], "CONNECTION")) {
-            return 1;
-        }
-        if (slice_ieq(c->argv[i], "SESSION") && i + 1 < c->argc) {
-            return name_hash(c->n, c->argv[i + 1]);
-        }
-    }
-    return 0;
-}
-
-/* Returns true if this command and the waiter `earlier` are accepted or refused together. Without this case, each of
- * many waiters for one lock would delay the rest of its connection, including renewals, by one commit. */
-static bool travels_with(const struct call *c, const struct door_slot *earlier)
-{
-    return earlier->turn == (uint32_t)c->n->turn_no && joins_wait_queue(c) &&
-           (!earlier->may_retry || earlier->session_hash == session_hash(c));
 }
 
 /* Returns true if the command, which has CMD_SKIPS_BLOCKED, need not wait for `earlier`. A renewal must not wait for
@@ -155,13 +132,7 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
         return false;
     }
     bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
-    if (!same_names || !repeats) {
-        return same_names;
-    }
-    if (earlier->blocks) {
-        return earlier->lacks_place && !travels_with(c, earlier);
-    }
-    return earlier->may_retry || joins_wait_queue(c);
+    return same_names && (!repeats || (earlier->may_retry && (!earlier->blocks || earlier->lacks_place)));
 }
 
 static bool is_independent(const struct call *c)
@@ -199,7 +170,7 @@ static bool may_overlap(const struct call *c, enum lane lane)
         return true;
     }
     bool repeats = o->same_command == c->cmd && (c->cmd->flags & CMD_SELF_ORDERED || !(c->cmd->flags & CMD_WRITE));
-    return (repeats && !joins_wait_queue(c)) || is_independent(c);
+    return repeats || is_independent(c);
 }
 
 /* Returns true if the command is a release, renewal or acknowledgement, and all unanswered commands before it are
@@ -297,13 +268,8 @@ void pipeline_begun(const struct call *c)
         *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
     }
     struct door_slot *s = conn_slot(conn, c->slot);
-    bool is_waiter = joins_wait_queue(c);
-    if (is_waiter) {
-        s->lacks_place = true;
-        s->turn = (uint32_t)c->n->turn_no;
-        s->session_hash = session_hash(c);
-    }
-    o->same_command = o->same_command == c->cmd && !s->may_retry && !is_waiter ? c->cmd : NULL;
+    s->lacks_place |= joins_wait_queue(c);
+    o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
     o->end = conn->next_slot;
     s->blocks = asks_to_block(c);
     o->blocking_end = s->blocks ? o->end : o->blocking_end;

@@ -26,7 +26,7 @@ void pipeline_allow_repeat(const struct call *c, slice_t input, size_t size);
 /* Call it when a slot has been filled. If another command is blocked in WAIT or BLOCK, this rechecks the connection's
  * next command, which may have depended only on this reply. */
 void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot);
-/* The on_waiting callback of a lock request. It lets the connection's next command on that lock begin. */
+/* Call it when a lock request has its place. It lets the connection's next command on that lock begin. */
 void pipeline_on_waiting(struct node *n, struct request *r);
 /* Records that the engine holds the connection's later commands back until the one in `slot` is answered. `release` is
  * called then, unless the connection closes first. */

@@ -4,7 +4,6 @@
  * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
-#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/doors/stats/slot_span.h"
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -226,7 +225,7 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
     op->low = request_low(c->n, r->group, r->waits);
     op->user = op->idem.len > 0 ? access_id_user(c) : 0;
     r->wait_ms = op->wait_ms;
-    r->on_waiting = pipeline_on_waiting;
+    r->on_waiting = lock_on_waiting;
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_op_encode_signed(&r->payload, op, key);
     call_submit(c, r);
@@ -296,7 +295,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
     }
     struct request *r = own_request(c, group, o.wait_ms > 0);
     /* A group that does not know the session yet refuses the request, which is then sent again. */
-    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0;
+    conn_slot(c->conn, c->slot)->may_retry = session_may_need_adoption(c->n, o.session, r->group);
     op.owner = default_owner(c, &o, r->seq, &locks_of_node(c->n)->owner);
     submit(c, r, &op, o.key);
 }

@@ -67,6 +67,12 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
     return node_name_group(n, SERVICE_LOCKS, resource);
 }
 
+/* adopted_sessions.c */
+/* Returns true if `group` may refuse a request of `session`, which may be 0, because it has not adopted it yet. */
+bool session_may_need_adoption(const struct node *n, uint64_t session, uint32_t group);
+/* The on_waiting callback of a lock request. Its place in a wait queue shows that its session has been adopted. */
+void lock_on_waiting(struct node *n, struct request *r);
+
 /* cmd_lock.c */
 /* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
