@@ -147,7 +147,7 @@ static void request_set_state(struct node *n, struct request *r, enum request_st
 {
     if (state == REQUEST_PARKED) {
         n->n_parked++;
-        n->groups[r->group].held_chains |= (uint8_t)(1u << r->chain);
+        n->groups[r->group].held_chains |= (uint8_t)(list_empty(&r->in_chain) ? 0 : 1u << r->chain);
     }
     if (r->kind == REQUEST_WRITE && (state == REQUEST_PARKED || r->tries > 0)) {
         n->rerouted_ms = n->now_ms;

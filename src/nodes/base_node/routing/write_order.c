@@ -11,11 +11,10 @@
 
 void write_order_enter(struct node *n, struct request *r)
 {
-    /* An older leader reports no places, so a waiter would hold up its chain for as long as it waits. */
-    bool may_enter = r->kind == REQUEST_WRITE && (!r->waits || n->cluster_version >= FEATURE_REPORTED_WAITS);
-    r->chain = (uint8_t)(may_enter ? services_write_chain(buf_slice(&r->payload)) : CHAIN_NONE);
+    r->chain = (uint8_t)(r->kind == REQUEST_WRITE ? services_write_chain(buf_slice(&r->payload)) : CHAIN_NONE);
     list_remove(&r->in_chain);
-    if (r->chain == CHAIN_NONE) {
+    /* An older leader reports no places, so its waiters count as having one from the start. */
+    if (r->chain == CHAIN_NONE || (r->waits && n->cluster_version < FEATURE_REPORTED_WAITS)) {
         return;
     }
     struct list *chained = &n->groups[r->group].chained, *next = chained;
