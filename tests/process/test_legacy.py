@@ -264,4 +264,6 @@ def test_old_data_is_served_after_the_upgrade_without_the_handlers():
             start(cluster, NO_HANDLERS)
             check_clients_are_refused(cluster.all[0])
             upgrade(cluster)
-            agree(cluster, {**upgraded(stage), 'do': []}, path)
+            # The stored waiter's node process is gone, so the leader removes it after 5 s, which may have passed by now.
+            lasting = [(command, reply) for command, reply in upgraded(stage)['ask'] if command != ['LOCK.INFO', 'busy']]
+            agree(cluster, {'ask': lasting, 'do': []}, path)
