@@ -218,13 +218,14 @@ struct pbft_extension {
     uint64_t since_ms, ms, longest_ms;
 };
 
-/* A backup's measure of how promptly the primary of `view` orders requests (pbft.md, P1). */
+/* A replica's measure of how promptly the primary of `view` orders requests (pbft.md, P1 and P3). */
 struct pbft_pace {
     uint64_t view, wasted_ms;
     uint64_t paused_ms;    /* When the last pause ended. */
     uint64_t suspected_ms; /* When this replica last found a primary too slow. */
     uint32_t doublings;    /* How often that has doubled the delay that it allows. */
     bool too_slow;         /* The next turn suspects the view. */
+    uint64_t holds_up_ms;  /* Since when the group has waited for this primary's checkpoint; 0 if it does not. */
 };
 
 /* An encoded run that waits to be executed. */

@@ -230,7 +230,7 @@ void pbft_detour_begin(struct pbft *r, uint32_t origin);
 bool pbft_takes_detour(const struct pbft *r, uint32_t origin, size_t bytes);
 /* Times the slot's batch, which has just been executed. Call it before progress_ms and the queues are updated. */
 void pbft_pace_on_executed(struct pbft *r, const struct pbft_slot *s);
-/* Suspects the view if its primary has been found too slow. */
+/* Suspects the view if its primary has been found too slow, or resigns if this primary holds up the group. */
 void pbft_pace_turn(struct pbft *r);
 
 #endif

@@ -1,8 +1,8 @@
 /* Keeps a primary that is slow, or that one backup cannot reach, from setting the pace (docs/internals/pbft.md, "A slow
  * primary"). The view change timer does not notice either, as long as each request is executed within the timeout.
  *
- * This file only decides when a replica suspects its view and when it sends messages that it would otherwise
- * retransmit later. Safety depends on neither. */
+ * This file only decides when a replica suspects its view or resigns, and when it sends messages that it would
+ * otherwise retransmit later. Safety depends on none of these. */
 #include "consensus/pbft/pbft_internal.h"
 
 enum {
@@ -98,8 +98,38 @@ void pbft_pace_on_executed(struct pbft *r, const struct pbft_slot *s)
     }
 }
 
+/* Returns true if this primary has used up its window, although a quorum of the others has moved theirs on. */
+static bool holds_up_group(const struct pbft *r)
+{
+    if (!pbft_is_primary(r) || r->next_seq <= r->low_watermark + r->window) {
+        return false;
+    }
+    uint32_t ahead = 0;
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        ahead += i != r->o.self && r->peers[i].status.low_watermark > r->low_watermark;
+    }
+    return ahead >= pbft_quorum(r);
+}
+
+/* A primary's slow disk delays no batch until its checkpoint is late, and then stalls the group. That can be too rare
+ * for the backups to object. */
+static void judge_own_disk(struct pbft *r)
+{
+    struct pbft_pace *pace = &r->pace;
+    if (!holds_up_group(r)) {
+        pace->holds_up_ms = 0;
+    } else if (pace->holds_up_ms == 0) {
+        pace->holds_up_ms = r->now_ms;
+    } else if (r->now_ms - pace->holds_up_ms >= ((uint64_t)r->o.view_ms << pace->doublings) / 2) {
+        pace->doublings += pace->doublings < DOUBLINGS_MAX;
+        pace->suspected_ms = r->now_ms;
+        pbft_resign(r);
+    }
+}
+
 void pbft_pace_turn(struct pbft *r)
 {
+    judge_own_disk(r);
     if (r->pace.too_slow) {
         r->pace.too_slow = false;
         pbft_suspect(r, r->pace.view + 1, false);
