@@ -205,10 +205,10 @@ struct node {
     uint64_t read_ctx_next;
     /* The times at which periodic work and the keepalives to peers are next due. */
     uint64_t housekeeping_ms, keepalive_ms;
-    /* Each keepalive tells the peers of one group that this node leads, in round-robin order. This is the current
-     * one. */
+    /* Every second keepalive tells the peers of one group that this node leads, in round-robin order. This is the
+     * current one. */
     uint32_t gossip_at;
-    bool gossip_is_due; /* That group is reported with this round of keepalives, which is true for every second one. */
+    bool gossip_is_due;   /* The current round of keepalives reports that group. */
     uint32_t announce_at; /* The slot in `peers` that members_announce_next served last. */
     uint64_t broadcasts;  /* counts the messages that go to several peers, but only once to each */
     struct buf scratch;

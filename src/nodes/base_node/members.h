@@ -68,8 +68,8 @@ void members_announce(struct node *n, struct node_peer *to);
 void members_announce_next(struct node *n);
 
 /* Selects which group the next keepalives report on. A keepalive names the leader of only one group, so this rotates
- * through the groups that this node leads. Call it once per round of keepalives, so that every peer learns about all of
- * them. */
+ * through the groups that this node leads. Call it once for all peers, and only in a round in which every peer gets
+ * the report, so that each learns about all of those groups. */
 void members_keepalive_next(struct node *n);
 
 /* Sends a keepalive to a linked peer. It reports the leader of the group that members_keepalive_next selected. */
