@@ -224,6 +224,11 @@ static void short_grant(uint64_t number, uint64_t asked_ms)
     cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_GRANT, .epoch = EPOCH, .txn = asked_ms, .version = SHORT_MS, .dirty = true, .low = number});
 }
 
+static void doubled_grant(uint64_t asked_ms)
+{
+    cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_GRANT, .epoch = EPOCH, .txn = asked_ms, .version = 2 * SHORT_MS, .dirty = true, .low = 1});
+}
+
 static bool hits(void)
 {
     struct cache_item item;
@@ -288,6 +293,12 @@ static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **stat
         assert_int_equal(last(CACHE_MSG_LEASE)->version, SHORT_MS);
         short_grant(1, now_ms - SHORT_MS / 2);
     }
+    for (int late = 0; late < 3; late++) {
+        pass_time(3 * SHORT_MS / 2);
+        run("GET", NULL);
+        assert_int_equal(last(CACHE_MSG_LEASE)->version, 2 * SHORT_MS);
+        doubled_grant(now_ms - 3 * SHORT_MS / 2);
+    }
     pass_time(SHORT_MS / 2);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
     pass_time(3 * LEASE_MS);
@@ -306,6 +317,45 @@ static void test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease(voi
     short_grant(1, now_ms - SHORT_MS);
     pass_time(SHORT_MS / 4);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
+}
+
+static void test_a_stall_doubles_the_lease_until_a_short_one_is_tried_again(void **state)
+{
+    (void)state;
+    read_under_a_short_lease();
+    for (int stays_slow = 0; stays_slow < 2; stays_slow++) {
+        pass_time(SHORT_MS);
+        short_grant(1, now_ms - SHORT_MS);
+        for (uint64_t ms = SHORT_MS; ms < 3 * LEASE_MS; ms += SHORT_MS) {
+            pass_time(SHORT_MS);
+            assert_int_equal(last(CACHE_MSG_LEASE)->version, 2 * SHORT_MS);
+            doubled_grant(now_ms);
+            assert_true(hits());
+        }
+        pass_time(SHORT_MS);
+        assert_int_equal(last(CACHE_MSG_LEASE)->version, SHORT_MS);
+        uint64_t asked_ms = now_ms;
+        pass_time(stays_slow ? SHORT_MS / 2 : 0);
+        short_grant(1, asked_ms);
+        pass_time(SHORT_MS / 4);
+        assert_int_equal(last(CACHE_MSG_LEASE)->version, stays_slow ? LEASE_MS : SHORT_MS);
+    }
+}
+
+static void test_a_copy_that_nobody_awaits_is_not_requested_again(void **state)
+{
+    (void)state;
+    short_grant(1, now_ms);
+    run("GET", NULL);
+    assert_true(cacher_cancel(cacher, 1));
+    assert_true(cacher_quiet(cacher));
+    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
+    assert_false(hits());
+    n_sent = 0;
+    pass_time(SHORT_MS);
+    short_grant(1, now_ms);
+    assert_null(last(CACHE_MSG_GETS));
+    cacher_check(cacher);
 }
 
 static void note(void)
@@ -583,6 +633,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease, begin_short, end),
         cmocka_unit_test_setup_teardown(test_tracked_keys_get_a_full_lease_and_are_dropped_when_it_expires, begin_short, end),
         cmocka_unit_test_setup_teardown(test_a_slow_link_gets_full_leases_but_one_pause_does_not, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_stall_doubles_the_lease_until_a_short_one_is_tried_again, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_copy_that_nobody_awaits_is_not_requested_again, begin_short, end),
         cmocka_unit_test_setup_teardown(test_who_listens_hears_under_a_lease, begin, end),
         cmocka_unit_test_setup_teardown(test_a_late_grant_does_not_put_off_listening, begin, end),
         cmocka_unit_test_setup_teardown(test_another_home_ends_what_is_heard, begin, end),

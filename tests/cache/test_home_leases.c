@@ -171,6 +171,10 @@ static void test_no_lease_is_longer_than_the_recorded_limit(void **state)
     pass_time(LEASE_MS);
     home_limit_idle_holders(home, SHORT_MS);
     assert_true(holds == 3 && hold_lease_ms == SHORT_MS);
+
+    home_held(home, ONE, SHORT_MS);
+    ask_for(ONE, SHORT_MS + 1);
+    assert_true(holds == 4 && hold_lease_ms == SHORT_MS + 1); /* The limit rises only as far as necessary. */
 }
 
 static void test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders(void **state)

@@ -17,6 +17,8 @@ struct cacher *cacher_new(const struct cacher_options *o, const struct cacher_io
     syn_assert(o->groups > 0 && o->groups <= UINT16_MAX + 1u);
     c->o = *o;
     c->io = *io;
+    /* The grant of a full lease has more than half of its time left, which tells it from that of a doubled one. */
+    c->doubled_lease_ms = 2 * o->short_lease_ms <= o->lease_ms / 2 ? 2 * o->short_lease_ms : 0;
     c->groups = xcalloc(o->groups, sizeof *c->groups);
     for (uint32_t i = 0; i < o->groups; i++) {
         list_init(&c->groups[i].dirty);
@@ -195,6 +197,7 @@ static bool take_change(struct cacher *c, struct line *l)
 static void waiter_add(struct cacher *c, struct line *l, slice_t op, enum cache_access access, uint64_t cookie)
 {
     struct waiter *w = xmalloc(sizeof *w + op.len);
+    w->line = l;
     w->cookie = cookie;
     w->op_len = (uint32_t)op.len;
     w->access = (uint8_t)access;
@@ -496,10 +499,15 @@ bool cacher_cancel(struct cacher *c, uint64_t cookie)
         return false;
     }
     struct waiter *w = CONTAINER_OF(m, struct waiter, by_cookie);
+    struct line *l = w->line;
     map_remove(&c->waiters, m);
     list_remove(&w->link);
     free(w);
-    return true; /* the transaction goes on: its end is the line's */
+    if ((l->state == MESI_IS || l->state == MESI_ISI) && !has_waiters(l)) {
+        /* Nobody waits for this copy. On a bad link its request could repeat for ever, and delay a writer each time. */
+        cacher_step(c, l, MESI_DATA_OLD, &(struct cache_msg){.kind = CACHE_MSG_DATA});
+    }
+    return true;
 }
 
 /* The value that our own copy has once this write of ours is in memory, if that can be known here. */

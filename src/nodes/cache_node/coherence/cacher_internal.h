@@ -17,13 +17,15 @@ enum {
     LEASE_MARGIN = 8,    /* a lease ends 1/8 early here: the bound on clock drift is half of that on each side (MC6) */
     LEASE_RENEWALS = 3,  /* asked for so often in a lease */
     SHORT_LEASE_RENEWALS = 4,
-    LATE_GRANTS_MAX = 3, /* After this many late grants in a row, the cacher asks for full leases. */
+    LATE_GRANTS_MAX = 3, /* After this many late grants in a row, the cacher asks for longer leases. */
+    LATE_GRANTS_FULL = 2 * LATE_GRANTS_MAX, /* After this many, it asks for full leases instead of doubled ones. */
     SLOW_LEASES = 3,     /* It tries short leases again after this many times CACHE_LEASE. */
 };
 
 struct waiter {          /* an op that waits at a line */
     struct list link;
     struct map_node by_cookie; /* in cacher.waiters */
+    struct line *line;
     uint64_t cookie;
     uint32_t op_len;
     uint8_t access;
@@ -93,6 +95,7 @@ struct cacher_group {
 struct cacher {
     struct cacher_options o;
     struct cacher_io io;
+    uint64_t doubled_lease_ms; /* It is 0 if the cacher asks for no such leases. */
     uint64_t now_ms, wall_ms;
     uint32_t now_s;          /* for line_use */
     struct cacher_group *groups;

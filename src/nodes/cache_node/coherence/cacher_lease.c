@@ -38,8 +38,9 @@ static void lease_ask(struct cacher *c, uint32_t group)
     if (c->o.short_lease_ms != 0) {
         bool may_retry = c->now_ms >= g->slow_until_ms && lease_lives(c, g); /* The full lease covers a failed attempt. */
         bool is_short = !has_tracking_clients(c, g) && (g->late_grants < LATE_GRANTS_MAX || may_retry);
-        m.version = is_short ? c->o.short_lease_ms : c->o.lease_ms;
-        g->ask_again_ms = is_short && lease_lives(c, g) ? next_short_renewal_ms(c, g) : g->ask_again_ms;
+        bool may_double = c->doubled_lease_ms != 0 && !has_tracking_clients(c, g) && g->late_grants < LATE_GRANTS_FULL;
+        m.version = is_short ? c->o.short_lease_ms : may_double ? c->doubled_lease_ms : c->o.lease_ms;
+        g->ask_again_ms = (is_short || may_double) && lease_lives(c, g) ? next_short_renewal_ms(c, g) : g->ask_again_ms;
     }
     c->io.send(c->io.arg, &m);
 }
@@ -122,18 +123,25 @@ static void send_unsent(struct cacher *c, uint32_t group)
     }
 }
 
-/* Falls back to full leases when a short one has expired on arrival, or when they keep arriving with less than half of
- * their time left. Grants that were delayed together count once. */
-static void measure_grant(struct cacher *c, struct cacher_group *g, uint64_t asked_ms, uint64_t end_ms)
+/* Chooses the length of the next leases from the delay of a short or doubled one (docs/internals/cache.md, "Short
+ * leases"). Grants that were delayed together count once. */
+static void measure_grant(struct cacher *c, struct cacher_group *g, const struct cache_msg *m, uint64_t end_ms)
 {
-    if (asked_ms < g->measured_ms) {
+    if (m->txn < g->measured_ms) {
         return;
     }
+    bool is_first = g->measured_ms == 0, is_late = end_ms < c->now_ms + c->o.short_lease_ms / 2;
+    bool has_fallen_back = g->late_grants >= LATE_GRANTS_MAX;
+    bool is_doubled = has_fallen_back && (m->version > c->o.short_lease_ms || m->txn < g->slow_until_ms);
     g->measured_ms = c->now_ms;
-    if (end_ms >= c->now_ms + c->o.short_lease_ms / 2) {
+    if (is_doubled) {
+        if (g->late_grants < LATE_GRANTS_FULL) {
+            g->late_grants = is_late ? g->late_grants + 1 : LATE_GRANTS_MAX;
+        }
+    } else if (!is_late) {
         g->late_grants = 0;
     } else if (++g->late_grants >= LATE_GRANTS_MAX || end_ms <= c->now_ms) {
-        g->late_grants = LATE_GRANTS_MAX;
+        g->late_grants = is_first || has_fallen_back ? LATE_GRANTS_FULL : LATE_GRANTS_MAX;
         g->slow_until_ms = c->now_ms + SLOW_LEASES * c->o.lease_ms;
     }
 }
@@ -143,9 +151,9 @@ static void take_grant(struct cacher *c, const struct cache_msg *m)
     struct cacher_group *g = &c->groups[m->group];
     uint64_t end = m->txn + m->version - m->version / LEASE_MARGIN;
     bool other = m->dirty && m->low != g->lease_no && !MUTANT("MC6"); /* the home took the one before for over, whatever our clock says: a paused virtual machine's stands still */
-    bool is_short = c->o.short_lease_ms != 0 && m->version <= c->o.short_lease_ms;
+    bool is_short = c->o.short_lease_ms != 0 && (m->version <= c->o.short_lease_ms || m->version <= c->doubled_lease_ms);
     if (is_short) {
-        measure_grant(c, g, m->txn, end);
+        measure_grant(c, g, m, end);
     }
     if (m->txn > c->now_ms || m->version > c->o.lease_ms * 2 || end <= c->now_ms || (!other && end <= g->lease_end_ms) || (m->dirty && m->low < g->lease_no)) {
         return;

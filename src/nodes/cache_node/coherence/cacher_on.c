@@ -38,11 +38,6 @@ static bool on_data(struct cacher *c, const struct cache_msg *m)
     struct cacher_group *g = &c->groups[m->group];
     struct line *l = line_find(c, m->group, m->key);
     struct flight *f = l != NULL ? line_flight(l) : NULL;
-    if (f != NULL && is_reading(l) && list_empty(&f->waiters) && (f->txn != m->txn || !lease_lives(c, g))) {
-        /* Nobody waits for this read any more. On a slow link it could repeat for ever, and delay a writer each time. */
-        cacher_step(c, l, MESI_DATA_OLD, m);
-        return true;
-    }
     if (f == NULL || f->txn != m->txn || !asks(l, f)) {
         return true; /* a copy, or an answer to what was given up */
     }

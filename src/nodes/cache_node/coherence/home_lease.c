@@ -119,7 +119,7 @@ static void try_grant(struct home *h, struct holder *o)
     }
     uint64_t lease_ms = o->asked_lease_ms != 0 && o->asked_lease_ms < h->o.lease_ms ? o->asked_lease_ms : h->o.lease_ms;
     if (!o->held || lease_ms > o->limit_ms) {
-        propose_limit(h, o, h->o.lease_ms);
+        propose_limit(h, o, o->held ? lease_ms : h->o.lease_ms);
     } else if (is_vouched(h, o, lease_ms)) {
         grant_lease(h, o, lease_ms);
     } else {
