@@ -360,6 +360,25 @@ static void a_read_sees_no_expiry_that_a_write_in_flight_prevents(void **state)
     }
 }
 
+static void small_steps_of_all_clocks_shorten_no_lock(void **state)
+{
+    struct four *f = *state;
+    four_run(f, 5000); /* A transfer to the preferred leader would restart the TTL. */
+    uint64_t began_ms = now_ms(f);
+    assert_true(reply_has(f, "LOCK.ACQUIRE lock EXCLUSIVE OWNER first TTL 25000", "token"));
+    for (int64_t ahead_ms = 8; ahead_ms <= 64; ahead_ms += 8) {
+        for (int n = 0; n < FOUR; n++) {
+            four_set_clock(f, n, ahead_ms);
+        }
+        four_run(f, 2500); /* The nodes sample each other's clocks every 2 s. */
+    }
+    four_send(f, 0, 1, "LOCK.ACQUIRE lock EXCLUSIVE OWNER second WAIT 60000");
+    run_until(f, began_ms + 25000 - 1);
+    assert_string_equal(four_take(f, 0, 1), "");
+    four_run(f, ADDED_MS_MAX);
+    assert_non_null(strstr(four_take(f, 0, 1), "token"));
+}
+
 /* clang-format off */
 #define ON(setup, test) {#test " " #setup, test, setup, stop, NULL}
 /* clang-format on */
@@ -375,6 +394,7 @@ int main(void)
         ON_BOTH(maxhold_ends_on_time),
         ON_BOTH(a_pending_entry_keeps_its_idle_time),
         ON_BOTH(a_lock_gets_its_whole_ttl_again),
+        ON_BOTH(small_steps_of_all_clocks_shorten_no_lock),
         ON_BOTH(downtime_counts_for_keys_only),
         ON_BOTH(repeated_downtime_deletes_no_message),
         ON_BOTH(idle_keys_cost_nothing_and_a_lock_one_entry_a_second),

@@ -16,6 +16,7 @@ enum {
     SAMPLE_TTL_MS = 30000,
     PRECISE_MS = 400,
     JITTER_MS = 10,  /* Correct clocks can differ by this much. */
+    DRIFT_MS = 5,    /* A larger change of this node's clock is a step. The shell passes on no smaller ones. */
     WRONG_MS = 2000, /* A clock is wrong if it is this far outside the agreed interval. */
     /* When all clocks are set at once, each is outvoted by its samples of the others until the next poll. */
     OUTVOTED_MS = POLL_MS + PRECISE_MS,
@@ -114,7 +115,7 @@ static int64_t limit_correction(const struct node *n, int64_t own, int64_t corre
 {
     bool stamps = consensus_is_bft(n->opt.protocol) && n->groups[0].is_primary && n->groups[0].ready;
     int64_t steady_ms = own - n->wall.offset_ms;
-    if (!stamps || (correction_ms == 0 && n->wall.correction_ms == 0 && steady_ms <= JITTER_MS)) {
+    if (!stamps || (correction_ms == 0 && n->wall.correction_ms == 0 && steady_ms <= DRIFT_MS)) {
         return correction_ms;
     }
     return steady_ms > correction_ms && steady_ms <= 2 * (int64_t)n->opt.clock_slack_ms ? steady_ms : correction_ms;
