@@ -69,9 +69,6 @@ static uint64_t wasted_ms(const struct pbft *r, const struct pbft_slot *s, size_
 static void judge_primary(struct pbft *r, const struct pbft_slot *s, size_t bytes)
 {
     struct pbft_pace *pace = &r->pace;
-    if (r->now_ms > pace->suspected_ms + DOUBLINGS_KEPT_MS) {
-        pace->doublings = 0;
-    }
     uint64_t forgiven_ms = r->now_ms / TOLERATED_SHARE - r->progress_ms / TOLERATED_SHARE, ms = wasted_ms(r, s, bytes);
     pace->wasted_ms = minus((pace->view == r->view ? pace->wasted_ms : 0) + ms, forgiven_ms);
     pace->view = r->view;
@@ -129,6 +126,9 @@ static void judge_own_disk(struct pbft *r)
 
 void pbft_pace_turn(struct pbft *r)
 {
+    if (r->now_ms > r->pace.suspected_ms + DOUBLINGS_KEPT_MS) {
+        r->pace.doublings = 0;
+    }
     judge_own_disk(r);
     if (r->pace.too_slow) {
         r->pace.too_slow = false;
