@@ -16,7 +16,7 @@ enum {
     SAMPLE_TTL_MS = 30000,
     PRECISE_MS = 400,
     JITTER_MS = 10,  /* Correct clocks can differ by this much. */
-    DRIFT_MS = 5,    /* A larger change of this node's clock is a step. The shell passes on no smaller ones. */
+    DRIFT_MS = 5,    /* A larger change of this node's clock is a step (WALL_SLACK_MS in io/shell.c). */
     WRONG_MS = 2000, /* A clock is wrong if it is this far outside the agreed interval. */
     /* When all clocks are set at once, each is outvoted by its samples of the others until the next poll. */
     OUTVOTED_MS = POLL_MS + PRECISE_MS,
