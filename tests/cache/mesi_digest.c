@@ -132,8 +132,9 @@ static uint64_t cacher_of(struct view *v, uint32_t node)
     uint64_t h = mix(g->epoch | g->report_epoch << 8 | g->reported_epoch << 16 | (uint64_t)v->w->held[node] << 24 | (uint64_t)v->w->lives[node] << 25, g->lease_end_ms);
     h = mix(mix(h, g->ask_again_ms), g->wanted_ms);
     if (v->w->o.short_leases) {
-        h = mix(mix(mix(h, g->keep_until_ms), g->measured_ms), g->slow_until_ms);
-        h = mix(mix(mix(h, g->late_grants), g->asked_ms), g->lease_no);
+        h = mix(mix(mix(h, g->keep_until_ms), g->length.measured_ms), g->length.retry_ms);
+        h = mix(mix(h, g->length.kind), g->length.kind != LEASE_SHORT ? g->length.delay_ms : 0);
+        h = mix(mix(mix(h, g->length.late_grants), g->asked_ms), g->lease_no);
         h = mix(mix(h, v->w->held_lease_ms[node]), v->w->tracks[node]);
     }
     for (uint8_t key = 0; key < v->w->o.keys; key++) {

@@ -298,6 +298,7 @@ static void test_a_slow_link_gets_full_leases_but_one_pause_does_not(void **stat
         run("GET", NULL);
         assert_int_equal(last(CACHE_MSG_LEASE)->version, 2 * SHORT_MS);
         doubled_grant(now_ms - 3 * SHORT_MS / 2);
+        doubled_grant(now_ms - SHORT_MS);
     }
     pass_time(SHORT_MS / 2);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
@@ -313,10 +314,18 @@ static void test_a_grant_that_expired_on_its_way_is_followed_by_a_full_lease(voi
 {
     (void)state;
     run("GET", NULL);
-    pass_time(SHORT_MS);
-    short_grant(1, now_ms - SHORT_MS);
+    pass_time(SHORT_MS + 1);
+    short_grant(1, now_ms - SHORT_MS - 1);
     pass_time(SHORT_MS / 4);
     assert_int_equal(last(CACHE_MSG_LEASE)->version, LEASE_MS);
+
+    /* The next grant will be delayed as long, so it must be requested before the usual third of a lease has passed. */
+    uint64_t asked_ms = now_ms;
+    now_ms += SHORT_MS;
+    cacher_clock(cacher, now_ms, now_ms);
+    cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_GRANT, .epoch = EPOCH, .txn = asked_ms, .version = LEASE_MS / 2 + 1});
+    pass_time(1);
+    assert_int_equal(last(CACHE_MSG_LEASE)->txn, now_ms);
 }
 
 static void test_a_stall_doubles_the_lease_until_a_short_one_is_tried_again(void **state)

@@ -3,6 +3,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'coherence/cache_msg.c',
   'coherence/cacher.c',
   'coherence/cacher_lease.c',
+  'coherence/lease_length.c',
   'coherence/cacher_lines.c',
   'coherence/cacher_listen.c',
   'coherence/cacher_on.c',

@@ -17,8 +17,6 @@ struct cacher *cacher_new(const struct cacher_options *o, const struct cacher_io
     syn_assert(o->groups > 0 && o->groups <= UINT16_MAX + 1u);
     c->o = *o;
     c->io = *io;
-    /* The grant of a full lease has more than half of its time left, which tells it from that of a doubled one. */
-    c->doubled_lease_ms = 2 * o->short_lease_ms <= o->lease_ms / 2 ? 2 * o->short_lease_ms : 0;
     c->groups = xcalloc(o->groups, sizeof *c->groups);
     for (uint32_t i = 0; i < o->groups; i++) {
         list_init(&c->groups[i].dirty);
@@ -504,7 +502,8 @@ bool cacher_cancel(struct cacher *c, uint64_t cookie)
     list_remove(&w->link);
     free(w);
     if ((l->state == MESI_IS || l->state == MESI_ISI) && !has_waiters(l)) {
-        /* Nobody waits for this copy. On a bad link its request could repeat for ever, and delay a writer each time. */
+        /* Nobody waits for this copy, so this step ends its request and frees the line. On a bad link the request
+         * could otherwise repeat for ever, and delay a writer each time. */
         cacher_step(c, l, MESI_DATA_OLD, &(struct cache_msg){.kind = CACHE_MSG_DATA});
     }
     return true;

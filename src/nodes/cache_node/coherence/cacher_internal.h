@@ -6,6 +6,7 @@
 #define SYN_NODES_CACHE_CACHER_INTERNAL_H
 
 #include "nodes/cache_node/coherence/cacher.h"
+#include "nodes/cache_node/coherence/lease_length.h"
 #include "nodes/cache_node/coherence/lines.h"
 #include "utils/assert.h"
 #include "utils/list.h"
@@ -17,9 +18,6 @@ enum {
     LEASE_MARGIN = 8,    /* a lease ends 1/8 early here: the bound on clock drift is half of that on each side (MC6) */
     LEASE_RENEWALS = 3,  /* asked for so often in a lease */
     SHORT_LEASE_RENEWALS = 4,
-    LATE_GRANTS_MAX = 3, /* After this many late grants in a row, the cacher asks for longer leases. */
-    LATE_GRANTS_FULL = 2 * LATE_GRANTS_MAX, /* After this many, it asks for full leases instead of doubled ones. */
-    SLOW_LEASES = 3,     /* It tries short leases again after this many times CACHE_LEASE. */
 };
 
 struct waiter {          /* an op that waits at a line */
@@ -76,9 +74,7 @@ struct cacher_group {
     uint64_t lease_end_ms;   /* lines may be used before this; 0: no lease */
     uint64_t lease_no;       /* the home's number of it */
     uint64_t keep_until_ms;  /* The lease has expired, and its lines are kept unread until this time; 0: none are kept. */
-    uint64_t measured_ms;    /* When the last grant arrived that was checked for lateness. */
-    uint64_t slow_until_ms;  /* Until this time short leases are not asked for, because they arrive too late. */
-    uint32_t late_grants;    /* in a row */
+    struct lease_length length;
     uint64_t asked_ms, ask_again_ms; /* LEASE sent; when next */
     uint64_t wanted_ms;      /* when a line was last wanted: leases nobody needs are not renewed */
     uint32_t life;
@@ -95,7 +91,6 @@ struct cacher_group {
 struct cacher {
     struct cacher_options o;
     struct cacher_io io;
-    uint64_t doubled_lease_ms; /* It is 0 if the cacher asks for no such leases. */
     uint64_t now_ms, wall_ms;
     uint32_t now_s;          /* for line_use */
     struct cacher_group *groups;

@@ -36,11 +36,10 @@ static void lease_ask(struct cacher *c, uint32_t group)
     g->asked_ms = c->now_ms;
     g->ask_again_ms = c->now_ms + (lease_lives(c, g) ? c->o.lease_ms / (2 * LEASE_RENEWALS) : RETRY_MS_MIN) + 1;
     if (c->o.short_lease_ms != 0) {
-        bool may_retry = c->now_ms >= g->slow_until_ms && lease_lives(c, g); /* The full lease covers a failed attempt. */
-        bool is_short = !has_tracking_clients(c, g) && (g->late_grants < LATE_GRANTS_MAX || may_retry);
-        bool may_double = c->doubled_lease_ms != 0 && !has_tracking_clients(c, g) && g->late_grants < LATE_GRANTS_FULL;
-        m.version = is_short ? c->o.short_lease_ms : may_double ? c->doubled_lease_ms : c->o.lease_ms;
-        g->ask_again_ms = (is_short || may_double) && lease_lives(c, g) ? next_short_renewal_ms(c, g) : g->ask_again_ms;
+        m.version = has_tracking_clients(c, g) ? c->o.lease_ms : lease_length_next_ms(c, group);
+        if (lease_length_is_below_full(c, m.version) && lease_lives(c, g)) {
+            g->ask_again_ms = next_short_renewal_ms(c, g);
+        }
     }
     c->io.send(c->io.arg, &m);
 }
@@ -123,37 +122,13 @@ static void send_unsent(struct cacher *c, uint32_t group)
     }
 }
 
-/* Chooses the length of the next leases from the delay of a short or doubled one (docs/internals/cache.md, "Short
- * leases"). Grants that were delayed together count once. */
-static void measure_grant(struct cacher *c, struct cacher_group *g, const struct cache_msg *m, uint64_t end_ms)
-{
-    if (m->txn < g->measured_ms) {
-        return;
-    }
-    bool is_first = g->measured_ms == 0, is_late = end_ms < c->now_ms + c->o.short_lease_ms / 2;
-    bool has_fallen_back = g->late_grants >= LATE_GRANTS_MAX;
-    bool is_doubled = has_fallen_back && (m->version > c->o.short_lease_ms || m->txn < g->slow_until_ms);
-    g->measured_ms = c->now_ms;
-    if (is_doubled) {
-        if (g->late_grants < LATE_GRANTS_FULL) {
-            g->late_grants = is_late ? g->late_grants + 1 : LATE_GRANTS_MAX;
-        }
-    } else if (!is_late) {
-        g->late_grants = 0;
-    } else if (++g->late_grants >= LATE_GRANTS_MAX || end_ms <= c->now_ms) {
-        g->late_grants = is_first || has_fallen_back ? LATE_GRANTS_FULL : LATE_GRANTS_MAX;
-        g->slow_until_ms = c->now_ms + SLOW_LEASES * c->o.lease_ms;
-    }
-}
-
 static void take_grant(struct cacher *c, const struct cache_msg *m)
 {
     struct cacher_group *g = &c->groups[m->group];
     uint64_t end = m->txn + m->version - m->version / LEASE_MARGIN;
     bool other = m->dirty && m->low != g->lease_no && !MUTANT("MC6"); /* the home took the one before for over, whatever our clock says: a paused virtual machine's stands still */
-    bool is_short = c->o.short_lease_ms != 0 && (m->version <= c->o.short_lease_ms || m->version <= c->doubled_lease_ms);
-    if (is_short) {
-        measure_grant(c, g, m, end);
+    if (m->txn <= c->now_ms) {
+        lease_length_on_grant(c, m, end);
     }
     if (m->txn > c->now_ms || m->version > c->o.lease_ms * 2 || end <= c->now_ms || (!other && end <= g->lease_end_ms) || (m->dirty && m->low < g->lease_no)) {
         return;
@@ -166,7 +141,12 @@ static void take_grant(struct cacher *c, const struct cache_msg *m)
     g->lease_end_ms = end;
     g->keep_until_ms = 0;
     g->lease_no = m->dirty ? m->low : g->lease_no;
-    g->ask_again_ms = is_short ? next_short_renewal_ms(c, g) : c->now_ms + c->o.lease_ms / LEASE_RENEWALS;
+    g->ask_again_ms = c->now_ms + c->o.lease_ms / LEASE_RENEWALS;
+    if (lease_length_is_below_full(c, m->version)) {
+        g->ask_again_ms = next_short_renewal_ms(c, g);
+    } else if (g->ask_again_ms + 2 * g->length.delay_ms > end) { /* On a slow link, that renewal could arrive too late. */
+        g->ask_again_ms = g->asked_ms + c->o.lease_ms / (2 * LEASE_RENEWALS);
+    }
     if (!lived) {
         send_unsent(c, m->group);
     }
