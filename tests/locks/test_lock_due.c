@@ -140,6 +140,28 @@ static void version_1_ignores_restart_ttls(void **state)
     world_fini(&w);
 }
 
+/* At cluster version 1, the leader lists what is due while renewals may be in its log but not yet applied. */
+static void version_1_spares_what_was_renewed_after_it_was_listed(void **state)
+{
+    struct world w;
+    struct buf listed = {0};
+    (void)state;
+    world_init(&w, 0, CLUSTER_VERSION_FIRST);
+    world_do(&w, "a acquire r1 X ttl 1000");
+    world_do(&w, "session s ttl 1000");
+    world_do(&w, "b acquire r2 X session s");
+    world_do(&w, "c acquire r3 X ttl 1000");
+    w.time_ms += 999;
+    assert_true(lock_sm_due(w.sm, w.time_ms + 1, 10, &listed));
+    world_do(&w, "a renew r1 ttl 1000");
+    world_do(&w, "keepalive s");
+    w.time_ms += 1;
+    world_apply(&w, buf_slice(&listed));
+    assert_true(held(&w) == 2 && world_lock_id(&w, "r3", "c") == 0);
+    world_fini(&w);
+    buf_fini(&listed);
+}
+
 /* Nodes write the default TTL into each entry, except at cluster version 1. An entry without a TTL must mean the same
  * on all replicas, whatever default they are configured with. */
 static void the_default_ttl_setting_changes_no_state(void **state)
@@ -166,6 +188,7 @@ int main(void)
         cmocka_unit_test(restart_ttls_restarts_every_ttl),
         cmocka_unit_test(replicas_agree_after_an_upgrade),
         cmocka_unit_test(version_1_ignores_restart_ttls),
+        cmocka_unit_test(version_1_spares_what_was_renewed_after_it_was_listed),
         cmocka_unit_test(the_default_ttl_setting_changes_no_state),
     };
     return cmocka_run_group_tests_name("lock_due", tests, NULL, NULL);
