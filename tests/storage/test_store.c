@@ -191,6 +191,11 @@ static void test_unsynced_hole_is_cut_for_good(void **state)
     s = fixture_open(disk, &r);
     assert_true(model_equals(&m, &r) && r.torn_bytes > 0);
     store_recovered_free(&r);
+    /* Recovery itself must erase the tail. The zeros that follow the next append would cover only a short one. */
+    store_abandon(s);
+    s = fixture_open(disk, &r);
+    assert_true(model_equals(&m, &r) && r.torn_bytes == 0);
+    store_recovered_free(&r);
     model_hard_state(&m, &b, 1, 60, 1, 0);
     append_sync(s, &b);
     store_abandon(s);
