@@ -339,7 +339,7 @@ static bool follow_offers(struct node *n, struct consume *x)
         shared_wait(n, x);
         return true;
     }
-    struct offer *best = offers_best(offers, false);
+    struct offer *best = offers_best(offers, OFFER_OLDEST);
     if (best != NULL) {
         offer_asked(n, best);
         watch_set_active(x->member, best->group, true);

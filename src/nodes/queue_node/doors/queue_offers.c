@@ -53,6 +53,8 @@ static struct offers *offers_new(struct node *n, const struct local_member *m)
             list_init(&offer->claims);
         }
     }
+    /* Nodes that all broke ties alike would compete for the same messages, while others wait. */
+    offers->first_choice = m->shared ? (uint32_t)hash_u64(n->opt.self) : 0;
     list_push_back(&queue_doors(n)->offers_all, &offers->all);
     offers_changed(n, offers);
     return offers;
@@ -120,19 +122,27 @@ bool offers_await_survey(struct offers *offers, struct consume *x)
 
 /* --- Choosing a Raft group */
 
-struct offer *offers_best(struct offers *offers, bool unclaimed)
+static uint64_t unclaimed_messages(const struct offer *offer)
 {
-    bool by_age = offers->n_asked % ROUND_ROBIN_INTERVAL != 0;
-    uint32_t first = by_age ? offers->n_asked : offers->n_asked / ROUND_ROBIN_INTERVAL;
+    return offer->known.messages > offer->requested ? offer->known.messages - offer->requested : 0;
+}
+
+struct offer *offers_best(struct offers *offers, enum offer_choice choice)
+{
+    bool in_turn = offers->n_asked % ROUND_ROBIN_INTERVAL == 0;
+    uint32_t first = offers->first_choice + (in_turn ? offers->n_asked / ROUND_ROBIN_INTERVAL : offers->n_asked);
     struct offer *best = NULL;
     for (uint32_t i = 0; i < offers->n_groups; i++) {
         struct offer *offer = &offers->groups[(first % offers->n_groups + i) % offers->n_groups];
-        if (offer->known.level == 0 || (unclaimed && offer->requested >= offer->known.messages)) {
+        if (offer->known.level == 0 || (choice != OFFER_OLDEST && unclaimed_messages(offer) == 0)) {
             continue;
         }
-        if (best == NULL || offer->known.level > best->known.level ||
-            (offer->known.level == best->known.level && by_age && offer->last_timestamp_ms < best->last_timestamp_ms)) {
+        if (best == NULL || offer->known.level > best->known.level) {
             best = offer;
+        } else if (offer->known.level == best->known.level && !in_turn) {
+            bool is_better = choice == OFFER_MOST_UNCLAIMED ? unclaimed_messages(offer) > unclaimed_messages(best)
+                                                            : offer->last_timestamp_ms < best->last_timestamp_ms;
+            best = is_better ? offer : best;
         }
     }
     return best;

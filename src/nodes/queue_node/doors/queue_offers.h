@@ -38,6 +38,7 @@ struct offers {
     struct list surveying; /* the commands in CONSUME_SURVEYING */
     struct list idle;      /* the commands in CONSUME_SHARING that have no claim, oldest first */
     uint32_t n_asked;      /* counts the calls of offer_asked() */
+    uint32_t first_choice; /* where the rotation among equal offers begins */
     uint32_t n_groups;
     struct offer groups[];
 };
@@ -50,9 +51,11 @@ struct offers *offers_of(struct node *n, struct local_member *m);
 /* Returns true if x must wait for the first offers. It is then started again when they are known. */
 bool offers_await_survey(struct offers *offers, struct consume *x);
 
-/* Returns the Raft group with the most urgent messages, or NULL if none offers any. With `unclaimed`, it skips those
- * whose messages are covered by the claims of waiting commands. */
-struct offer *offers_best(struct offers *offers, bool unclaimed);
+/* How to choose among equally urgent offers. A message is unclaimed if no claim of a waiting command covers it. */
+enum offer_choice { OFFER_OLDEST, OFFER_OLDEST_UNCLAIMED, OFFER_MOST_UNCLAIMED };
+
+/* Returns the Raft group with the most urgent messages, or NULL if none offers any that `choice` accepts. */
+struct offer *offers_best(struct offers *offers, enum offer_choice choice);
 
 /* Notes that a claim is about to be sent for offered messages, or has failed. The offer is doubted unless messages
  * arrive soon. */

@@ -64,6 +64,13 @@ static struct offer *find_unattended(struct offers *offers)
     return found;
 }
 
+/* All nodes compete for the oldest messages, and the slowest could lose every time. A claim that has got nothing
+ * therefore moves to where it is most likely to succeed. */
+static struct offer *choose(struct offers *offers, const struct consume *x)
+{
+    return offers_best(offers, x->offer != NULL ? OFFER_MOST_UNCLAIMED : OFFER_OLDEST_UNCLAIMED);
+}
+
 /* Moves the command's claim to another Raft group. It does not wait for the withdrawal, because the former Raft group
  * may be unavailable. If both deliver, the later messages are given back. */
 static void claim_at(struct node *n, struct consume *x, struct offer *offer)
@@ -86,7 +93,7 @@ void shared_dispatch(struct node *n, struct offers *offers)
 {
     struct consume *x;
     struct offer *offer;
-    while (!MUTANT("Q16") && (x = find_spare(offers)) != NULL && (offer = offers_best(offers, true)) != NULL) {
+    while (!MUTANT("Q16") && (x = find_spare(offers)) != NULL && (offer = choose(offers, x)) != NULL) {
         claim_at(n, x, offer);
     }
     while ((x = first_of(&offers->idle)) != NULL && (offer = find_unattended(offers)) != NULL) {
