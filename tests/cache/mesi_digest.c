@@ -130,7 +130,7 @@ static uint64_t cacher_of(struct view *v, uint32_t node)
 {
     const struct cacher_group *g = &v->w->cachers[node]->groups[0];
     uint64_t h = mix(g->epoch | g->report_epoch << 8 | g->reported_epoch << 16 | (uint64_t)v->w->held[node] << 24 | (uint64_t)v->w->lives[node] << 25, g->lease_end_ms);
-    h = mix(mix(h, g->ask_again_ms), g->wanted_ms);
+    h = mix(mix(mix(h, g->ask_again_ms), g->unanswered), g->wanted_ms);
     if (v->w->o.short_leases) {
         h = mix(mix(mix(h, g->keep_until_ms), g->length.measured_ms), g->length.retry_ms);
         h = mix(mix(h, g->length.kind), g->length.kind != LEASE_SHORT ? g->length.delay_ms : 0);

@@ -357,14 +357,47 @@ static void test_a_copy_that_nobody_awaits_is_not_requested_again(void **state)
     short_grant(1, now_ms);
     run("GET", NULL);
     assert_true(cacher_cancel(cacher, 1));
+    n_sent = 0;
+    pass_time(SHORT_MS);
+    short_grant(1, now_ms);
+    pass_time(SHORT_MS / 2);
     assert_true(cacher_quiet(cacher));
-    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
-    assert_false(hits());
     n_sent = 0;
     pass_time(SHORT_MS);
     short_grant(1, now_ms);
     assert_null(last(CACHE_MSG_GETS));
     cacher_check(cacher);
+}
+
+static void test_a_copy_that_arrives_just_after_a_timeout_serves_the_retry(void **state)
+{
+    (void)state;
+    short_grant(1, now_ms);
+    run("GET", NULL);
+    assert_true(cacher_cancel(cacher, 1));
+    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 2, 7);
+    assert_true(hits());
+}
+
+static uint32_t lease_requests_within(uint64_t ms)
+{
+    uint32_t count = 0;
+    for (; ms > 0; ms--) {
+        n_sent = 0;
+        pass_time(1);
+        count += last(CACHE_MSG_LEASE) != NULL;
+    }
+    return count;
+}
+
+static void test_lease_requests_slow_down_until_the_home_changes(void **state)
+{
+    (void)state;
+    run("GET", NULL);
+    assert_int_equal(lease_requests_within(100), 4);
+    assert_int_equal(lease_requests_within(1000), 10);
+    cacher_home_changed(cacher, 0);
+    assert_int_equal(lease_requests_within(100), 5);
 }
 
 static void note(void)
@@ -644,6 +677,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_slow_link_gets_full_leases_but_one_pause_does_not, begin_short, end),
         cmocka_unit_test_setup_teardown(test_a_stall_doubles_the_lease_until_a_short_one_is_tried_again, begin_short, end),
         cmocka_unit_test_setup_teardown(test_a_copy_that_nobody_awaits_is_not_requested_again, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_a_copy_that_arrives_just_after_a_timeout_serves_the_retry, begin_short, end),
+        cmocka_unit_test_setup_teardown(test_lease_requests_slow_down_until_the_home_changes, begin_short, end),
         cmocka_unit_test_setup_teardown(test_who_listens_hears_under_a_lease, begin, end),
         cmocka_unit_test_setup_teardown(test_a_late_grant_does_not_put_off_listening, begin, end),
         cmocka_unit_test_setup_teardown(test_another_home_ends_what_is_heard, begin, end),

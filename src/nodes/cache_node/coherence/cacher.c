@@ -195,7 +195,6 @@ static bool take_change(struct cacher *c, struct line *l)
 static void waiter_add(struct cacher *c, struct line *l, slice_t op, enum cache_access access, uint64_t cookie)
 {
     struct waiter *w = xmalloc(sizeof *w + op.len);
-    w->line = l;
     w->cookie = cookie;
     w->op_len = (uint32_t)op.len;
     w->access = (uint8_t)access;
@@ -497,16 +496,10 @@ bool cacher_cancel(struct cacher *c, uint64_t cookie)
         return false;
     }
     struct waiter *w = CONTAINER_OF(m, struct waiter, by_cookie);
-    struct line *l = w->line;
     map_remove(&c->waiters, m);
     list_remove(&w->link);
     free(w);
-    if ((l->state == MESI_IS || l->state == MESI_ISI) && !has_waiters(l)) {
-        /* Nobody waits for this copy, so this step ends its request and frees the line. On a bad link the request
-         * could otherwise repeat for ever, and delay a writer each time. */
-        cacher_step(c, l, MESI_DATA_OLD, &(struct cache_msg){.kind = CACHE_MSG_DATA});
-    }
-    return true;
+    return true; /* the transaction goes on: its end is the line's */
 }
 
 /* The value that our own copy has once this write of ours is in memory, if that can be known here. */

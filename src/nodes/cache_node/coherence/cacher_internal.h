@@ -23,7 +23,6 @@ enum {
 struct waiter {          /* an op that waits at a line */
     struct list link;
     struct map_node by_cookie; /* in cacher.waiters */
-    struct line *line;
     uint64_t cookie;
     uint32_t op_len;
     uint8_t access;
@@ -76,6 +75,7 @@ struct cacher_group {
     uint64_t keep_until_ms;  /* The lease has expired, and its lines are kept unread until this time; 0: none are kept. */
     struct lease_length length;
     uint64_t asked_ms, ask_again_ms; /* LEASE sent; when next */
+    uint32_t unanswered;     /* The number of requests since the last grant or change of home. */
     uint64_t wanted_ms;      /* when a line was last wanted: leases nobody needs are not renewed */
     uint32_t life;
     uint64_t report_epoch;   /* a home of this epoch waits for our report; 0: none */

@@ -11,6 +11,9 @@
 
 enum { FLUSHES_AN_INTERVAL = 64 };
 
+/* The home remembers a request, so only the first few are repeated quickly. More would burden a link that has stalled. */
+enum { QUICK_REQUESTS = 5, SLOW_RETRY_MS = 100 };
+
 bool lease_lives(const struct cacher *c, const struct cacher_group *g)
 {
     return c->now_ms < g->lease_end_ms;
@@ -34,7 +37,8 @@ static void lease_ask(struct cacher *c, uint32_t group)
     struct cacher_group *g = &c->groups[group];
     struct cache_msg m = {.kind = CACHE_MSG_LEASE, .group = group, .epoch = g->epoch, .txn = c->now_ms, .seq = c->listen_seq};
     g->asked_ms = c->now_ms;
-    g->ask_again_ms = c->now_ms + (lease_lives(c, g) ? c->o.lease_ms / (2 * LEASE_RENEWALS) : RETRY_MS_MIN) + 1;
+    uint64_t retry_ms = ++g->unanswered < QUICK_REQUESTS ? RETRY_MS_MIN : SLOW_RETRY_MS;
+    g->ask_again_ms = c->now_ms + (lease_lives(c, g) ? c->o.lease_ms / (2 * LEASE_RENEWALS) : retry_ms) + 1;
     if (c->o.short_lease_ms != 0) {
         m.version = has_tracking_clients(c, g) ? c->o.lease_ms : lease_length_next_ms(c, group);
         if (lease_length_is_below_full(c, m.version) && lease_lives(c, g)) {
@@ -140,6 +144,7 @@ static void take_grant(struct cacher *c, const struct cache_msg *m)
     }
     g->lease_end_ms = end;
     g->keep_until_ms = 0;
+    g->unanswered = 0;
     g->lease_no = m->dirty ? m->low : g->lease_no;
     g->ask_again_ms = c->now_ms + c->o.lease_ms / LEASE_RENEWALS;
     if (lease_length_is_below_full(c, m->version)) {
@@ -249,6 +254,7 @@ void cacher_home_changed(struct cacher *c, uint32_t group)
 {
     struct cacher_group *g = &c->groups[group];
     g->ask_again_ms = 0;
+    g->unanswered = 0;
     list_each(it, &c->flights) {
         struct flight *f = CONTAINER_OF(it, struct flight, by_time);
         if (f->line->group == group && f->retry_ms != UINT64_MAX) {
@@ -326,7 +332,12 @@ void cacher_timers(struct cacher *c)
     while (it != &c->flights) {
         struct flight *f = CONTAINER_OF(it, struct flight, by_time);
         it = it->next;
-        if (f->retry_ms <= c->now_ms) {
+        bool is_abandoned = (f->line->state == MESI_IS || f->line->state == MESI_ISI) && list_empty(&f->waiters);
+        if (f->retry_ms <= c->now_ms && is_abandoned) {
+            /* This step ends the request and frees the line. On a bad link the request could otherwise repeat for ever,
+             * and delay a writer each time. */
+            cacher_step(c, f->line, MESI_DATA_OLD, &(struct cache_msg){.kind = CACHE_MSG_DATA});
+        } else if (f->retry_ms <= c->now_ms) {
             flight_send(c, f->line);
         } else if (f->retry_ms < c->next_retry_ms) {
             c->next_retry_ms = f->retry_ms;
