@@ -61,12 +61,19 @@ static bool has_restarted(const struct node *n, const struct node_peer *p, uint3
     return restarts->count >= times && n->now_ms < restarts->last_ms + restarts->longest_gap_ms + RESTART_MARGIN_MS;
 }
 
+/* A link that has broken works again only when a report has crossed it, because it may stall right after the HELLO. */
+static bool is_working(const struct node *n, const struct node_peer *p)
+{
+    return peer_linked(p) &&
+           (!p->health.broke || p->health.report_ms != 0 || n->cluster_version < FEATURE_FAULT_REPORTS);
+}
+
 static uint8_t own_findings(const struct node *n, const struct node_peer *p)
 {
     const struct incidents *disruptions = &p->health.disruptions;
     bool unreliable = disruptions->count == SERIES_MIN && n->now_ms < disruptions->last_ms + DISRUPTION_GAP_MS;
     bool loops = has_restarted(n, p, SERIES_MIN);
-    return (peer_linked(p) ? 0 : FAULT_DOWN) | (unreliable ? FAULT_UNRELIABLE : 0) | (loops ? FAULT_RESTARTS : 0);
+    return (is_working(n, p) ? 0 : FAULT_DOWN) | (unreliable ? FAULT_UNRELIABLE : 0) | (loops ? FAULT_RESTARTS : 0);
 }
 
 void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
