@@ -49,6 +49,9 @@ endif
 if get_option('mutants')
   add_project_arguments('-DSYN_MUTANTS=1', language : 'c')
 endif
+# Precompiled headers shorten the quick build of ./run. Fully optimised builds have none, so they detect missing includes.
+# Meson requires a directory in such a header's name, and clang-tidy finds the header only beside its meson.build.
+is_quick_build = get_option('optimization') == '1' and cc.get_id() == 'gcc'
 
 # In a cross build, the files of libraries are below this directory (tools/sysroot.sh).
 sysroot = meson.get_external_property('sys_root', '')

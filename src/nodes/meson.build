@@ -212,6 +212,7 @@ pages_c = custom_target('pages', output : 'pages.c', depfile : 'pages.d', depend
 console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
 node_files = service_files
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
+  c_pch : is_quick_build ? '../nodes/node_state.h' : [],
   include_directories : src_inc)
 nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib, keyspace_math_lib], include_directories : src_inc,
   dependencies : [locks_dep, queue_dep, cache_dep, cache_ops_dep, rdb_dep, dependency('libcrypto'), consensus_dep, storage_dep, communication_dep, utils_dep])
