@@ -61,11 +61,13 @@ static bool has_restarted(const struct node *n, const struct node_peer *p, uint3
     return restarts->count >= times && n->now_ms < restarts->last_ms + restarts->longest_gap_ms + RESTART_MARGIN_MS;
 }
 
-/* A link that has broken works again only when a report has crossed it, because it may stall right after the HELLO. */
+/* A link that has broken may stall again right after the HELLO. It works only once a report has crossed it, or later
+ * data, behind which the report may be waiting. Until then, the last disruption has the time of the HELLO. */
 static bool is_working(const struct node *n, const struct node_peer *p)
 {
-    return peer_linked(p) &&
-           (!p->health.broke || p->health.report_ms != 0 || n->cluster_version < FEATURE_FAULT_REPORTS);
+    const struct peer_link_health *h = &p->health;
+    bool carries_data = h->report_ms != 0 || p->heard_ms > h->disruptions.last_ms + n->opt.election_ms_max;
+    return peer_linked(p) && (!h->broke || carries_data || n->cluster_version < FEATURE_FAULT_REPORTS);
 }
 
 static uint8_t own_findings(const struct node *n, const struct node_peer *p)
