@@ -57,6 +57,7 @@ struct operators {
     struct operator_settings now;
     struct sim_storage *copy; /* The disk saved by STEP_COPY. Owned. */
     uint64_t copy_blocks;     /* The number of durable log blocks in `copy`. */
+    uint64_t copy_disk;       /* The ID of the copied disk. */
 };
 
 /* Allocates s->operators, and chooses the enabled acts and the initial settings from the seed. */

@@ -7,9 +7,17 @@
 #include "faults/operators.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
 #include "sim_internal.h"
 
 enum { LONELY_BLOCKS = 50, TRIES_MAX = 50 };
+
+/* A peer that has not met the node since its disk was replaced still has the count of the former disk. */
+static bool knows_copied_disk(const struct sim_node *peer, const struct sim_node *n)
+{
+    const struct node_peer *p = node_peer_of(peer->node, n->index + 1);
+    return p != NULL && p->uuid == n->sim->operators->copy_disk;
+}
 
 static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n, bool on_disk)
 {
@@ -18,7 +26,7 @@ static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n
         /* At cluster version 1, nodes may not report the length of their log to their peers. */
         bool reports_log_length = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
         if (o != n && !o->off &&
-            (!reports_log_length ||
+            (!reports_log_length || !knows_copied_disk(o, n) ||
              node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
             return false;
         }
@@ -37,6 +45,7 @@ bool operators_copy(struct sim *s, struct sim_node *n)
     }
     w->copy = sim_storage_copy(n->disk);
     w->copy_blocks = store_handoff(n->store, STORE_BOTH)->blocks;
+    w->copy_disk = n->node->opt.node_uuid;
     sim_storage_crash(w->copy, &w->prng);
     return true;
 }
