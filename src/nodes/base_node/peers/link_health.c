@@ -213,12 +213,23 @@ static uint32_t liars_max(const struct node *n)
     return consensus_is_bft(n->opt.protocol) ? faults_tolerated(n->faults, n->opt.n_members) : 0;
 }
 
+/* Under severe packet loss, a link is down for too long to collect incidents. Beside an unreliable link, a broken one
+ * therefore counts too, provided that its other end has no other bad link. */
+static uint32_t count_unreliable_links(const struct node *n, const struct findings *all, ptrdiff_t member)
+{
+    uint64_t links = all->unreliable_links[member];
+    for (uint32_t i = 0; links != 0 && i < n->opt.n_members; i++) {
+        links |= all->bad_links[i] == bit(member) ? bit(i) : 0;
+    }
+    return size_of(links);
+}
+
 /* Links weigh more than the clock, because a node cannot serve at all without a link to the leader. */
 static struct standing standing_of(const struct node *n, const struct findings *all, ptrdiff_t member)
 {
     return (struct standing){.rank = 2 * (NODE_MEMBERS_MAX - size_of(all->bad_links[member])) +
                                      !(all->wrong_clocks & bit(member)),
-                             .unreliable_links = size_of(all->unreliable_links[member]),
+                             .unreliable_links = count_unreliable_links(n, all, member),
                              .keeps_restarting = size_of(all->restart_witnesses[member]) > liars_max(n)};
 }
 
