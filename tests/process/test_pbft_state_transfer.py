@@ -29,7 +29,7 @@ def test_a_lagging_or_wiped_node_catches_up_by_state_transfer():
     with keyed(Cluster(4, start=False, env={'CONSENSUS_TYPE': 'pbft'})) as cluster:
         cluster.start()
         first, second, _, last = cluster.nodes
-        tokens = [acquire(first.client(), f'lock{i}', 'OWNER', 'a')['token'] for i in range(20)]
+        tokens = [acquire(first.client(), f'lock{i}', 'OWNER', 'a', 'TTL', 3600000)['token'] for i in range(20)]
         fill(first.client(), 0, 250)
         last.kill()
         fill(second.client(), 250, 200)
