@@ -195,6 +195,42 @@ static void pauses_dead_nodes_and_common_clock_steps_blame_nobody(void **state)
     four_stop(f);
 }
 
+static void a_dead_node_does_not_outrank_one_whose_links_keep_breaking(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    four_kill(f, (sick + 2) % FOUR);
+    four_run(f, BOUND_MS);
+    for (int breaks = 0; breaks < 6; breaks++) {
+        four_cut(f, sick, true);
+        four_run(f, 100);
+        assert_false(four_node(f, sick)->link_health.shunned);
+        four_cut(f, sick, false);
+        four_run(f, 2000);
+    }
+    assert_warning(sick, "has unreliable links to the other nodes");
+    four_stop(f);
+}
+
+static void an_outdated_report_does_not_prevent_a_handover(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    for (int n = 2; n < FOUR; n++) {
+        four_hold(f, healthy, (sick + n) % FOUR, true);
+    }
+    four_run(f, BOUND_MS);
+    four_hold(f, healthy, sick, true);
+    four_run(f, BOUND_MS);
+    for (int n = 2; n < FOUR; n++) {
+        four_hold(f, healthy, (sick + n) % FOUR, false);
+    }
+    four_run(f, BOUND_MS);
+    assert_true(leader() >= 0 && leader() != sick);
+    assert_write_takes_at_most(PROMPT_MS);
+    four_stop(f);
+}
+
 static void false_and_malformed_reports_depose_no_primary(void **state)
 {
     (void)state;
@@ -222,6 +258,8 @@ int main(void)
         cmocka_unit_test(a_crash_loop_stops_disturbing_the_others),
         cmocka_unit_test(a_node_with_a_wrong_clock_gives_up_its_roles),
         cmocka_unit_test(pauses_dead_nodes_and_common_clock_steps_blame_nobody),
+        cmocka_unit_test(a_dead_node_does_not_outrank_one_whose_links_keep_breaking),
+        cmocka_unit_test(an_outdated_report_does_not_prevent_a_handover),
         cmocka_unit_test(false_and_malformed_reports_depose_no_primary),
     };
     return cmocka_run_group_tests_name("link_health", tests, NULL, NULL);

@@ -93,7 +93,6 @@ void link_health_on_link_down(struct node *n, struct node_peer *p)
 {
     /* Nodes also close links while they agree on a new cluster, and when they shut down. */
     p->health.broke = !n->bootstrap.waiting && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
-    p->health.report = (struct link_report){0};
     p->health.report_ms = 0;
 }
 
@@ -207,6 +206,17 @@ static void add_report(struct node *n, struct findings *all, uint32_t from, cons
     }
 }
 
+/* A report from an earlier connection only confirms that nodes are down which this node cannot reach either. Without
+ * it, a dead node would seem to have good links whenever the connection to the last witness breaks. */
+static void trim_old_report(struct node *n, struct link_report *report)
+{
+    report->wrong_clock = false;
+    for (uint32_t i = 0; i < report->count; i++) {
+        const struct node_peer *other = node_peer_of(n, report->peers[i]);
+        report->faults[i] &= other != NULL && !peer_linked(other) ? FAULT_DOWN : 0;
+    }
+}
+
 /* Returns how many of the reports may be lies. */
 static uint32_t liars_max(const struct node *n)
 {
@@ -276,9 +286,13 @@ static void rank_members(struct node *n)
     struct node_peer *peers[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         peers[i] = node_peer_of(n, n->opt.members[i].id);
-        if (peers[i] != NULL) {
-            add_report(n, &all, i, &peers[i]->health.report);
+        if (peers[i] == NULL) {
+            continue;
         }
+        if (peers[i]->health.report_ms == 0) {
+            trim_old_report(n, &peers[i]->health.report);
+        }
+        add_report(n, &all, i, &peers[i]->health.report);
     }
     own->standing = standing_of(n, &all, self);
     uint32_t better = 0, fit = 0;
