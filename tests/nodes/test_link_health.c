@@ -231,6 +231,23 @@ static void an_outdated_report_does_not_prevent_a_handover(void **state)
     four_stop(f);
 }
 
+static void breaks_in_quick_succession_count_once(void **state)
+{
+    (void)state;
+    for (int spread = 0; spread < 2; spread++) {
+        start(four_start_raft_with(configure), false);
+        struct node *n = four_node(f, sick);
+        for (int breaks = 0; breaks < 5; breaks++) {
+            link_health_on_link_down(n, &n->peers[0]);
+            link_health_on_link_up(n, &n->peers[0], false);
+            four_run(f, spread ? 100 : 1);
+        }
+        four_run(f, 1000);
+        assert_int_equal(n->peers[0].health.unreliable, spread);
+        four_stop(f);
+    }
+}
+
 static void false_and_malformed_reports_depose_no_primary(void **state)
 {
     (void)state;
@@ -260,6 +277,7 @@ int main(void)
         cmocka_unit_test(pauses_dead_nodes_and_common_clock_steps_blame_nobody),
         cmocka_unit_test(a_dead_node_does_not_outrank_one_whose_links_keep_breaking),
         cmocka_unit_test(an_outdated_report_does_not_prevent_a_handover),
+        cmocka_unit_test(breaks_in_quick_succession_count_once),
         cmocka_unit_test(false_and_malformed_reports_depose_no_primary),
     };
     return cmocka_run_group_tests_name("link_health", tests, NULL, NULL);

@@ -62,7 +62,7 @@ static bool has_restarted(const struct node *n, const struct node_peer *p, uint3
 }
 
 /* A link that has broken may stall again right after the HELLO. It works only once a report has crossed it, or later
- * data, behind which the report may be waiting. Until then, the last disruption has the time of the HELLO. */
+ * data, behind which the report may be waiting. Until then, the last disruption has about the time of the HELLO. */
 static bool is_working(const struct node *n, const struct node_peer *p)
 {
     const struct peer_link_health *h = &p->health;
@@ -83,7 +83,9 @@ void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
     struct peer_link_health *h = &p->health;
     if (h->broke && restarted) {
         add_incident(&h->restarts, n->now_ms, RESTART_GAP_MS);
-    } else if (h->broke) {
+    } else if (h->broke && n->now_ms >= h->disruptions.last_ms + STALL_MS_MIN) {
+        /* Breaks in quick succession count once, because a node that resumes after a pause accepts all the connections
+         * that its peer has opened and abandoned meanwhile. */
         add_incident(&h->disruptions, n->now_ms, DISRUPTION_GAP_MS);
     }
     h->gaps = (struct link_gaps){.sent_ms = n->now_ms, .lag_ms = {n->link_health.lag_ms, n->link_health.lag_ms}};
