@@ -1,6 +1,6 @@
 /* Tests when a node confirms that a blocking pop was delivered, by cutting it off afterwards. The element goes back to
  * its list unless the pop was confirmed. It also goes back if its client must not get it any more.
- * Also tests when a pop that times out may reply. */
+ * Also tests when a pop that times out, or whose key has another type, may reply. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/groups.h"
@@ -185,6 +185,50 @@ static void test_a_pop_times_out_if_the_write_in_flight_prevents_no_expiry(void 
     check_expiry_race("HSET jobs a 1", "LPUSH other a", "*-1\r\n");
 }
 
+/* Under PBFT, sends `command` to a node that has not yet applied the acknowledged `write`, and expects WRONGTYPE. */
+static void check_lagging_node(const char *write, const char *command)
+{
+    enum { LAGGING = 2 };
+    struct four *f = four_start();
+    four_run(f, 1000);
+    for (int n = 0; n < FOUR; n++) {
+        four_hold(f, n, LAGGING, true);
+    }
+    assert_string_equal(four_ask(f, 0, 0, write), ":1\r\n");
+    four_send(f, LAGGING, 0, command);
+    four_run(f, 10);
+    for (int n = 0; n < FOUR; n++) {
+        four_hold(f, n, LAGGING, false);
+    }
+    four_run(f, 1000);
+    assert_memory_equal(four_take(f, LAGGING, 0), "-WRONGTYPE ", 11);
+    four_stop(f);
+}
+
+static void test_a_lagging_pbft_node_reports_a_wrong_type(void **state)
+{
+    (void)state;
+    check_lagging_node("SADD jobs a", "BLMOVE jobs done LEFT RIGHT 0");
+    check_lagging_node("SETNX jobs a", "BLPOP other jobs 0");
+    check_lagging_node("LPUSH jobs a", "BZPOPMIN jobs 0");
+    check_lagging_node("SADD jobs a", "XREAD BLOCK 0 STREAMS jobs $");
+    check_lagging_node("SADD jobs a", "XREAD BLOCK 0 STREAMS jobs 0");
+    check_lagging_node("SADD jobs a", "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >");
+}
+
+static void test_a_later_write_of_another_type_ends_no_wait_under_pbft(void **state)
+{
+    (void)state;
+    struct four *f = four_start();
+    four_run(f, 1000);
+    four_send(f, 2, 0, "BLPOP jobs 0");
+    four_run(f, 5);
+    assert_string_equal(four_ask(f, 0, 0, "SADD jobs a"), ":1\r\n");
+    four_run(f, 1000);
+    assert_string_equal(four_take(f, 2, 0), "");
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +241,8 @@ int main(void)
         cmocka_unit_test(test_a_timeout_waits_for_stale_copies),
         cmocka_unit_test(test_a_pop_sees_no_expiry_that_a_write_in_flight_prevents),
         cmocka_unit_test(test_a_pop_times_out_if_the_write_in_flight_prevents_no_expiry),
+        cmocka_unit_test(test_a_lagging_pbft_node_reports_a_wrong_type),
+        cmocka_unit_test(test_a_later_write_of_another_type_ends_no_wait_under_pbft),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

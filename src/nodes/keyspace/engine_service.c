@@ -225,7 +225,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     if (remembered != NULL) {
         buf_append(&reply, remembered->reply, remembered->len);
     }
-    waiters_keys_changed(n, writes.other_writes);
+    waiters_keys_changed(n, writes.other_writes, wall_ms);
     cache_commands_applied(n, g, &writes);
     if (unregistered) {
         group_send_unregistered(n, g, b.req);

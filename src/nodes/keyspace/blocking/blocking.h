@@ -56,8 +56,8 @@ void waiters_pops_executed(struct node *n, slice_t executed);
 /* Answers the waiters whose results no longer wait for an entry. */
 void waiters_send_results(struct node *n);
 
-/* Notes that an entry has changed these keys, each of which has a length prefix. */
-void waiters_keys_changed(struct node *n, slice_t keys);
+/* Notes that an entry with the Unix time `wall_ms` has changed these keys, each of which has a length prefix. */
+void waiters_keys_changed(struct node *n, slice_t keys, uint64_t wall_ms);
 
 /* Makes the next waiters_cron() check all keys, because any of them may have changed. */
 void waiters_recheck(struct node *n);

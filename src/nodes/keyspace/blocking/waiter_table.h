@@ -17,6 +17,7 @@ struct waited_key {
     uint32_t group;
     uint64_t claimed;     /* the number of elements for which pops are in flight */
     uint64_t deferred_ms; /* since when elements have been left to foreign waiters, or 0 */
+    uint64_t written_ms;  /* Under PBFT, this is the Unix time of the first write in this turn, or 0. */
     size_t len;
     uint8_t name[];
 };

@@ -82,6 +82,16 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     return contents;
 }
 
+/* Returns the type of the first of the waiter's keys that exists, or KEY_ABSENT. */
+static enum key_type first_type(struct node *n, const struct waiter *w)
+{
+    enum key_type type = KEY_ABSENT;
+    for (uint32_t i = 0; i < w->n_places && type == KEY_ABSENT; i++) {
+        type = contents_of(n, w->places[i].key).type;
+    }
+    return type;
+}
+
 /* --- Ending a wait */
 
 static void add_to_ending(struct waiters *all, struct waiter *w)
@@ -307,18 +317,41 @@ static void serve_key(struct node *n, struct waited_key *key)
     }
 }
 
+/* Under PBFT a replica may apply a write after another node has acknowledged it. The waiters that are younger than the
+ * write therefore count as new arrivals, so that the types of their keys are checked again. */
+static void restart_younger_waiters(struct waiters *all, struct waited_key *key)
+{
+    for (struct list *it = key->places.prev; key->written_ms != 0 && it != &key->places; it = it->prev) {
+        struct waiter *w = CONTAINER_OF(it, struct place, link)->waiter;
+        if (w->since_ms < key->written_ms) {
+            break;
+        }
+        if (!w->foreign && list_empty(&w->arrived)) {
+            list_push_back(&all->arrived, &w->arrived);
+        }
+    }
+    key->written_ms = 0;
+}
+
 void waiters_turn(struct node *n)
 {
     struct waiters *all = waiters_of(n);
     while (!list_empty(&all->changed)) {
         struct waited_key *key = CONTAINER_OF(all->changed.next, struct waited_key, changed);
         list_remove(&key->changed);
+        restart_younger_waiters(all, key);
         serve_key(n, key);
     }
     while (!list_empty(&all->arrived)) {
         struct waiter *w = CONTAINER_OF(all->arrived.next, struct waiter, arrived);
         list_remove(&w->arrived);
-        if (!w->serving && !w->dropped && !has_been_served(w)) {
+        if (w->serving || w->dropped || has_been_served(w)) {
+            continue;
+        }
+        enum key_type type = consensus_is_bft(n->opt.protocol) ? first_type(n, w) : w->type;
+        if (type != w->type && type != KEY_ABSENT) {
+            queue_pop(n, w, 0); /* The pop returns the error. */
+        } else {
             reads_report_waiting(n, w->seq, w->from);
         }
     }
@@ -334,11 +367,14 @@ bool waiters_have_work(const struct node *n)
     return !list_empty(&waiters_of(n)->changed) || !list_empty(&waiters_of(n)->arrived);
 }
 
-void waiters_keys_changed(struct node *n, slice_t keys)
+void waiters_keys_changed(struct node *n, slice_t keys, uint64_t wall_ms)
 {
     for (struct reader r = reader_of(keys); has_waiters(n) && reader_left(&r) > 0;) {
         struct waited_key *key = waited_key_find(n, reader_bytes(&r));
         if (key != NULL && !MUTANT("POP_ASLEEP")) {
+            if (key->written_ms == 0 && consensus_is_bft(n->opt.protocol)) {
+                key->written_ms = wall_ms;
+            }
             mark_changed(waiters_of(n), key);
         }
     }
@@ -386,15 +422,12 @@ static bool keys_are_home(struct node *n, struct node_group *g, const struct blo
  * proposed for the sake of the error. */
 static void start_waiter(struct node *n, struct node_group *g, struct waiter *w)
 {
-    enum key_type type = KEY_ABSENT;
     if (handover_table_find(&engine_machine(g)->handovers, w->id) != NULL ||
         (w->moves && expired_moves_contain(&engine_machine(g)->expired_moves, w->id))) {
         queue_pop(n, w, POP_REPEAT_ONLY);
         return;
     }
-    for (uint32_t i = 0; i < w->n_places && type == KEY_ABSENT; i++) {
-        type = contents_of(n, w->places[i].key).type;
-    }
+    enum key_type type = first_type(n, w);
     if (type == w->type) {
         mark_keys_of(waiters_of(n), w);
     } else if (type != KEY_ABSENT) {
