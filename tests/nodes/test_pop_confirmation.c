@@ -195,8 +195,9 @@ static void check_lagging_node(const char *write, const char *command)
         four_hold(f, n, LAGGING, true);
     }
     assert_string_equal(four_ask(f, 0, 0, write), ":1\r\n");
+    four_run(f, 1);
     four_send(f, LAGGING, 0, command);
-    four_run(f, 10);
+    four_run(f, 50);
     for (int n = 0; n < FOUR; n++) {
         four_hold(f, n, LAGGING, false);
     }
@@ -210,6 +211,7 @@ static void test_a_lagging_pbft_node_reports_a_wrong_type(void **state)
     (void)state;
     check_lagging_node("SADD jobs a", "BLMOVE jobs done LEFT RIGHT 0");
     check_lagging_node("SETNX jobs a", "BLPOP other jobs 0");
+    check_lagging_node("SADD jobs a", "BLPOP jobs 0.01");
     check_lagging_node("LPUSH jobs a", "BZPOPMIN jobs 0");
     check_lagging_node("SADD jobs a", "XREAD BLOCK 0 STREAMS jobs $");
     check_lagging_node("SADD jobs a", "XREAD BLOCK 0 STREAMS jobs 0");
@@ -222,7 +224,6 @@ static void test_a_later_write_of_another_type_ends_no_wait_under_pbft(void **st
     struct four *f = four_start();
     four_run(f, 1000);
     four_send(f, 2, 0, "BLPOP jobs 0");
-    four_run(f, 5);
     assert_string_equal(four_ask(f, 0, 0, "SADD jobs a"), ":1\r\n");
     four_run(f, 1000);
     assert_string_equal(four_take(f, 2, 0), "");

@@ -38,7 +38,7 @@ void waiters_free(struct waiters *take_w);
 /* Handles WAIT at the leader. After FORWARD_OK the request is answered later, with a struct pop_result. */
 enum forward_status waiters_admit(struct node *n, struct node_group *g, const struct leader_request *a);
 
-/* Handles END: withdraws the waiter, unless it is being served or its client can still get an element. */
+/* Handles END: withdraws the waiter, unless it is being served or its client may still get another reply. */
 void waiters_end(struct node *n, struct request_id id, bool client_gone);
 
 /* Handles the payload of PEER_WAITER, which is a WAIT or END of another node under PBFT. */

@@ -317,13 +317,19 @@ static void serve_key(struct node *n, struct waited_key *key)
     }
 }
 
-/* Under PBFT a replica may apply a write after another node has acknowledged it. The waiters that are younger than the
- * write therefore count as new arrivals, so that the types of their keys are checked again. */
+/* Returns true if this turn has applied a write to the key that is older than the waiter. That happens under PBFT,
+ * where another node may acknowledge a write first. */
+static bool missed_write(const struct waiter *w, const struct waited_key *key)
+{
+    return key->written_ms != 0 && key->written_ms < w->since_ms;
+}
+
+/* Treats the waiters that missed a write as new arrivals, so that the types of their keys are checked again. */
 static void restart_younger_waiters(struct waiters *all, struct waited_key *key)
 {
-    for (struct list *it = key->places.prev; key->written_ms != 0 && it != &key->places; it = it->prev) {
+    for (struct list *it = key->places.prev; it != &key->places; it = it->prev) {
         struct waiter *w = CONTAINER_OF(it, struct place, link)->waiter;
-        if (w->since_ms < key->written_ms) {
+        if (!missed_write(w, key)) {
             break;
         }
         if (!w->foreign && list_empty(&w->arrived)) {
@@ -515,7 +521,7 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone)
         return;
     }
     for (uint32_t i = 0; i < w->n_places && !client_gone; i++) {
-        if (contents_of(n, w->places[i].key).type == w->type) {
+        if (missed_write(w, w->places[i].key) || contents_of(n, w->places[i].key).type == w->type) {
             return;
         }
     }
