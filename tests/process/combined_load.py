@@ -63,6 +63,12 @@ def forgive_lost_writes(history, final, on_copies, faults):
     return [txn for txn in history if txn not in on_copies or not is_affected(txn)]
 
 
+def omitted_its_publish(unit, reply):
+    """Recognises a bug of release a027c02: if the lookup of a topic times out, EXEC commits only the other commands."""
+    ends_with_publish = [command[0] for command in unit.commands[-2:]] == ['QUEUE.PUBLISH', 'EXEC']
+    return ends_with_publish and isinstance(reply, list) and getattr(reply[-1], 'word', '') == 'UNCERTAIN'
+
+
 def token_anomalies(grants):
     """Checks (start, end, token) of exclusive grants: no token is given twice, and tokens rise in real time."""
     ordered = sorted(grants, key=lambda grant: grant[2])
@@ -214,16 +220,19 @@ class CombinedLoad:
     def _send(self, connection, *units):
         """Sends the units in one write, and records them. Returns their transactions."""
         stage, start, recorded = self.stage, time.monotonic(), []
+        at_old_node = stage == OLD_NODES and connection.node.program not in connection.node.proc.args
         replies = iter(connection.send([command for unit in units for command in unit.commands]))
         end = time.monotonic()
         for unit in units:
             reply = [next(replies) for _ in unit.commands][-1]
             txn = Transaction(unit.steps, start, end, self._outcome(reply), label=f'{unit.kind} at {connection.node.name}')
             is_single = unit.commands == commands_of(unit.steps)
+            if at_old_node and omitted_its_publish(unit, reply):
+                txn.steps, reply = unit.steps[:-1], reply[:-1]
             if txn.outcome == OK and unit.commands[-1] == ['EXEC']:
                 txn.outcome = self._exec_outcome(unit.commands[1:-1], reply)
             if txn.outcome == OK:
-                txn.steps = with_results(unit.steps, [reply] if is_single else reply)
+                txn.steps = with_results(txn.steps, [reply] if is_single else reply)
             if unit.commands[0][0] in ('GET', 'MGET') or (unit.commands[0][0] == 'APPEND' and self.write_back):
                 self.on_copies.add(txn)
             txn.regular = stage == OLD_NODES and is_single and not txn.appends()
