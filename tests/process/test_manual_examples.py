@@ -65,7 +65,7 @@ def test_metrics_that_pages_name_are_there():
     known |= set(re.findall(r'synaxis_\w+', read('src/client/synaxis.h')))  # The C library's names have the same prefix.
     known |= {'synaxis_client', 'synaxis_server'}  # These are the Python library's fixtures for pytest.
     for page in glob.glob(f'{ROOT}/docs/*.md'):
-        named = {re.sub('_bucket$', '', name) for name in re.findall(r'synaxis_[a-z_]+[a-z]\b(?!-)', read(page))} - {'synaxis_version'}
+        named = {re.sub('_bucket$', '', name) for name in re.findall(r'\bsynaxis_[a-z_]+[a-z]\b(?!-)', read(page))} - {'synaxis_version'}
         assert named <= known, (page, named - known)
 
 
