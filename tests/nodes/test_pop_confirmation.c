@@ -230,6 +230,90 @@ static void test_a_later_write_of_another_type_ends_no_wait_under_pbft(void **st
     four_stop(f);
 }
 
+/* The second of three waiters arrives while its node still sees a set, which a list is about to replace. */
+static void check_order_after_a_wrong_type(int first_node)
+{
+    enum { NODE = 2, FIRST = 1, SECOND = 2, THIRD = 3 };
+    struct four *f = four_start();
+    four_run(f, 1000);
+    four_send(f, first_node, FIRST, "BLPOP jobs 0");
+    four_run(f, 50);
+    assert_string_equal(four_ask(f, 0, 0, "SADD jobs a"), ":1\r\n");
+    assert_string_equal(four_ask(f, 0, 0, "RPUSH next a"), ":1\r\n");
+    four_run(f, 50);
+    four_send(f, 0, 0, "RENAME next jobs");
+    four_send(f, NODE, SECOND, "BLPOP jobs 0");
+    four_run(f, 200);
+    assert_string_equal(four_take(f, 0, 0), "+OK\r\n");
+    assert_string_equal(four_take(f, NODE, SECOND), "");
+    assert_string_equal(four_take(f, first_node, FIRST), "*2\r\n$4\r\njobs\r\n$1\r\na\r\n");
+    four_send(f, NODE, THIRD, "BLPOP jobs 0");
+    four_run(f, 50);
+    assert_string_equal(four_ask(f, 0, 0, "RPUSH jobs b"), ":1\r\n");
+    four_run(f, 200);
+    assert_string_equal(four_take(f, NODE, SECOND), "*2\r\n$4\r\njobs\r\n$1\r\nb\r\n");
+    assert_string_equal(four_take(f, NODE, THIRD), "");
+    four_stop(f);
+}
+
+static void test_a_pop_that_saw_another_type_passes_no_older_waiter(void **state)
+{
+    (void)state;
+    check_order_after_a_wrong_type(1);
+    check_order_after_a_wrong_type(2);
+}
+
+static void hold_output_of(struct four *f, int node, bool held)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_hold(f, node, n, held);
+    }
+}
+
+/* The pop's own entry finds a list, but the key is a string before and after it. */
+static void test_a_pop_does_not_wait_for_a_key_that_was_never_empty(void **state)
+{
+    (void)state;
+    enum { NODE = 2 };
+    struct four *f = four_start();
+    four_run(f, 1000);
+    four_send(f, NODE, 1, "BZPOPMIN jobs 0");
+    four_run(f, 50);
+    assert_string_equal(four_ask(f, 0, 0, "SET jobs x"), "+OK\r\n");
+    assert_string_equal(four_ask(f, 0, 0, "RPUSH next a"), ":1\r\n");
+    four_run(f, 50);
+    four_send(f, 0, 0, "RENAME next jobs");
+    four_send(f, NODE, 2, "BLPOP jobs 0");
+    four_send(f, NODE, 3, "SET jobs y");
+    four_run(f, 500);
+    assert_memory_equal(four_take(f, NODE, 2), "-WRONGTYPE ", 11);
+    four_stop(f);
+}
+
+static void test_a_type_check_in_flight_does_not_reorder_other_waiters(void **state)
+{
+    (void)state;
+    enum { NODE = 2, FAILING = 1, OLDER = 2, YOUNGER = 3 };
+    struct four *f = four_start();
+    four_run(f, 1000);
+    assert_string_equal(four_ask(f, 0, 0, "SADD set a"), ":1\r\n");
+    four_run(f, 50);
+    hold_output_of(f, NODE, true);
+    four_send(f, NODE, FAILING, "BLPOP set high 0");
+    four_send(f, NODE, OLDER, "BLPOP high 0");
+    four_run(f, 20);
+    four_send(f, NODE, YOUNGER, "BLPOP high low 0");
+    assert_string_equal(four_ask(f, 0, 0, "RPUSH high a"), ":1\r\n");
+    assert_string_equal(four_ask(f, 0, 0, "RPUSH low b"), ":1\r\n");
+    four_run(f, 20);
+    hold_output_of(f, NODE, false);
+    four_run(f, 200);
+    assert_memory_equal(four_take(f, NODE, FAILING), "-WRONGTYPE ", 11);
+    assert_string_equal(four_take(f, NODE, OLDER), "*2\r\n$4\r\nhigh\r\n$1\r\na\r\n");
+    assert_string_equal(four_take(f, NODE, YOUNGER), "*2\r\n$3\r\nlow\r\n$1\r\nb\r\n");
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -244,6 +328,9 @@ int main(void)
         cmocka_unit_test(test_a_pop_times_out_if_the_write_in_flight_prevents_no_expiry),
         cmocka_unit_test(test_a_lagging_pbft_node_reports_a_wrong_type),
         cmocka_unit_test(test_a_later_write_of_another_type_ends_no_wait_under_pbft),
+        cmocka_unit_test(test_a_pop_that_saw_another_type_passes_no_older_waiter),
+        cmocka_unit_test(test_a_pop_does_not_wait_for_a_key_that_was_never_empty),
+        cmocka_unit_test(test_a_type_check_in_flight_does_not_reorder_other_waiters),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -116,6 +116,7 @@ enum {
     FEATURE_CHUNK_REWRITES = 10, /* A chunk of messages may lack the finished ones between its first and its last. */
     FEATURE_TOPIC_FENCES = 10,   /* A new fencing token reaches all Raft groups of its topic (QUEUE_OP_RAISE_FENCE). */
     FEATURE_PIPELINED_POPS = 10, /* The step of a blocking pop also serves the identical pops that follow it. */
+    FEATURE_POP_CHECKS = 10,     /* The step of a pop with POP_TAKE_NOTHING fails if its key has another type. */
     FEATURE_SEMAPHORES = 10,     /* LOCK.ACQUIRE takes PERMITS, and a reentrant one can lengthen the TTL. */
     FEATURE_SCRIPT_NUMSUB = 10,  /* Scripts may call PUBSUB NUMSUB and SHARDNUMSUB. */
     FEATURE_WHOLE_SCANS = 10,    /* One call scans a collection that Redis would store as a listpack or intset. */

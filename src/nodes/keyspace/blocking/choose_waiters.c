@@ -125,7 +125,7 @@ static void put_pops_of(struct node *n, const struct node_group *g, struct waite
     for (struct list *it = key->places.next; it != &key->places && elements > 0 && c->places++ < PLACES_MAX;
          it = it->next) {
         struct waiter *w = CONTAINER_OF(it, struct place, link)->waiter;
-        if (w->dropped || w->repeats || w->outcome != POP_AGAIN) {
+        if (w->dropped || w->probes || w->outcome != POP_AGAIN) {
             continue;
         }
         /* With write-back, another node may own a key that the batch does not declare. */

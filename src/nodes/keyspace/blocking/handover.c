@@ -81,7 +81,7 @@ struct pop_context {
     struct blocking_pop pop;
     struct handover handover;
     struct buf aside, elements;
-    bool is_successor;
+    bool is_successor, takes_nothing;
 };
 
 /* Builds the name under which a key's elements are put aside. It must be in the key's group, so it gets the key as its
@@ -111,7 +111,7 @@ static void pop_and_remember(struct command_context *c)
     struct collection source;
     struct collection_cursor cursor;
     struct element element;
-    if (!blocking_pop_open(c, &p->pop, &source) ||
+    if (!blocking_pop_open(c, &p->pop, &source) || p->takes_nothing ||
         (h->flags & HANDOVER_ASIDE && !name_aside_key(c, source.key.name, &p->aside))) {
         return;
     }
@@ -196,7 +196,8 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     uint8_t flags = reader_u8(r);
     struct buf reply = {0};
     struct step_arguments args;
-    struct pop_context p = {.c = {.reply = &reply, .proto = flags & POP_RESP3 ? 3 : 2, .run = x}};
+    struct pop_context p = {.c = {.reply = &reply, .proto = flags & POP_RESP3 ? 3 : 2, .run = x},
+                            .takes_nothing = flags & POP_TAKE_NOTHING};
     struct pop_result result = {POP_AGAIN, x->entry->index, .wall_ms = x->wall_ms};
     bool valid =
         blocking_pop_decode(x->n, slice_of(r->p, reader_left(r)), &args, &p.c, &p.pop) && r->ok && may_act_for(x, id);
@@ -211,7 +212,8 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
         result.outcome = POP_FAILED;
         result.reply = SLICE_LIT("-UNCERTAIN an element was moved, but its reply did not reach this node in time: look "
                                  "at the destination\r\n");
-    } else if (current && !(flags & POP_REPEAT_ONLY) && !handover_table_is_full(table, x->version)) {
+    } else if (current &&
+               (p.takes_nothing ? x->version >= FEATURE_POP_CHECKS : !handover_table_is_full(table, x->version))) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         x->current.cause = write_cause(id, 0);
         result.outcome = run_pop(&p);

@@ -17,8 +17,8 @@ enum handover_action {
 
 enum pop_flags {
     POP_RESP3 = 1,
-    POP_ASIDE = 2,       /* The client's node has UNDELIVERED_POPS=aside. */
-    POP_REPEAT_ONLY = 4, /* The step may only repeat the reply of an existing handover. */
+    POP_ASIDE = 2,        /* The client's node has UNDELIVERED_POPS=aside. */
+    POP_TAKE_NOTHING = 4, /* The step may only repeat the reply of an existing handover, or fail. */
     /* The flags divided by this are the number of identical pops that follow in the client's pipeline, and that have
      * the next IDs (docs/internals/blocking.md, "Pipelines"). */
     POP_SUCCESSOR = 8,

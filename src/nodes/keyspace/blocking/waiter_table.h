@@ -48,7 +48,7 @@ struct waiter {
     bool moves;
     bool foreign;  /* it was announced by a peer under PBFT, which serves it itself */
     bool serving;  /* a unit with its pop is in flight */
-    bool repeats;  /* that unit has POP_REPEAT_ONLY */
+    bool probes;   /* that unit has POP_TAKE_NOTHING */
     bool dropped;  /* nobody waits for the result of a pop */
     bool answered; /* it was dropped because its node has been sent `result` */
     struct waited_key *source;

@@ -3,6 +3,7 @@
  * other nodes, called foreign, only hold places in its queues. */
 #include "nodes/keyspace/blocking/waiter_table.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/doors/cache_door.h"
@@ -215,8 +216,8 @@ static void pop_done(struct node *n, void *arg, struct reply a)
     w->source = NULL;
     /* If a repeated WAIT no longer finds its handover, the client may already have its reply. Its node decides
      * whether to wait again, because a waiter without a client would pop a second element. */
-    bool must_ask_again = result.outcome == POP_AGAIN && (!executed || w->repeats);
-    w->serving = w->repeats = false;
+    bool must_ask_again = result.outcome == POP_AGAIN && (!executed || w->probes);
+    w->serving = w->probes = false;
     mark_keys_of(waiters_of(n), w);
     if (w->dropped || must_ask_again) {
         send_back(n, w);
@@ -255,11 +256,22 @@ static void queue_pop(struct node *n, struct waiter *w, uint8_t flags)
     flags |= list_empty(&w->arrived) ? w->flags % POP_SUCCESSOR : w->flags;
     handover_put_pop(op, w->id, term, flags, w->command);
     w->serving = true;
-    w->repeats = flags & POP_REPEAT_ONLY;
+    w->probes = flags & POP_TAKE_NOTHING;
     client_queue_add_handover(
         n, buf_slice(op), buf_slice(&w->declared_keys),
         &(struct unit_route){
             .group = w->group, .frees = !w->moves, .paced = true, .client = w->client, .done = pop_done, .arg = w});
+}
+
+/* Proposes a pop for the sake of its WRONGTYPE error. The key may have elements by then. If older waiters have a right
+ * to those, the pop takes nothing, and the waiter starts again. */
+static void queue_type_check(struct node *n, struct waiter *w)
+{
+    bool is_oldest = true;
+    for (const struct place *place = w->places; place < w->places + w->n_places; place++) {
+        is_oldest &= CONTAINER_OF(place->key->places.next, struct place, link)->waiter == w;
+    }
+    queue_pop(n, w, is_oldest || n->groups[w->group].cluster_version < FEATURE_POP_CHECKS ? 0 : POP_TAKE_NOTHING);
 }
 
 /* Claims elements of the first of the waiter's keys that has any left, which is where its pop will find them. */
@@ -356,7 +368,7 @@ void waiters_turn(struct node *n)
         }
         enum key_type type = consensus_is_bft(n->opt.protocol) ? first_type(n, w) : w->type;
         if (type != w->type && type != KEY_ABSENT) {
-            queue_pop(n, w, 0); /* The pop returns the error. */
+            queue_type_check(n, w);
         } else {
             reads_report_waiting(n, w->seq, w->from);
         }
@@ -424,20 +436,19 @@ static bool keys_are_home(struct node *n, struct node_group *g, const struct blo
     return home;
 }
 
-/* Starts a waiter whose request has just arrived. If the first of its keys that exists has another type, its pop is
- * proposed for the sake of the error. */
+/* Starts a waiter whose request has just arrived. */
 static void start_waiter(struct node *n, struct node_group *g, struct waiter *w)
 {
     if (handover_table_find(&engine_machine(g)->handovers, w->id) != NULL ||
         (w->moves && expired_moves_contain(&engine_machine(g)->expired_moves, w->id))) {
-        queue_pop(n, w, POP_REPEAT_ONLY);
+        queue_pop(n, w, POP_TAKE_NOTHING);
         return;
     }
     enum key_type type = first_type(n, w);
     if (type == w->type) {
         mark_keys_of(waiters_of(n), w);
     } else if (type != KEY_ABSENT) {
-        queue_pop(n, w, 0);
+        queue_type_check(n, w);
     }
 }
 
