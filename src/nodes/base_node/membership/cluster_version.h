@@ -128,7 +128,13 @@ enum {
     FEATURE_KEPT_PLACES = 10,    /* A lock's waiter regains its place when its node returns from a silence. */
     FEATURE_REPORTED_WAITS = 10, /* A lock's waiter is notified when it has its place (FORWARD_WAITING). */
     FEATURE_PBFT_CLOCKS = 10,    /* PBFT nodes sample each other's wall clocks (wall_clock.h). */
-    CLUSTER_VERSION_NEWEST = 10,
+    /* Seeks, new consumer groups and retention agree on which messages are stored (docs/internals/queue.md). */
+    FEATURE_STORED_MESSAGES = 11,
+    FEATURE_UNIQUE_RECEIPTS = 11,   /* A new position numbers its deliveries above those of all earlier topics. */
+    FEATURE_DEAD_LETTER_ORDER = 11, /* Dead letters are listed, redriven and discarded in one order, or by ID. */
+    FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
+    FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
+    CLUSTER_VERSION_NEWEST = 11,
 };
 
 /* Returns the cluster version for which a leader on this node writes the group's entries. It is never lower than the
