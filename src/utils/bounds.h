@@ -48,6 +48,8 @@
     X(CONSUMER_GROUPS, "consumer_groups", LIMIT_GROUPS_PER_TOPIC)                                                      \
     /* members of a consumer group (replicated) */                                                                     \
     X(CONSUMER_MEMBERS, "consumer_members", LIMIT_MEMBERS_PER_GROUP)                                                   \
+    /* bytes of messages that one claim takes, unless its first is larger (replicated) */                              \
+    X(CLAIM_BYTES, "claim_bytes", 2 * 1024 * 1024)                                                                     \
     /* requests that wait for a leader */                                                                              \
     X(PARKED, "parked", LIMIT_REQUESTS_PARKED)                                                                         \
     /* unanswered commands of a connection */                                                                          \
