@@ -70,6 +70,9 @@ bool client_connect(struct sim *s, struct sim_client *c, uint32_t node)
 
 void client_send(struct sim *s, struct sim_client *c, slice_t bytes)
 {
+    if (s->o.sent != NULL) {
+        buf_append_slice(s->o.sent, bytes);
+    }
     to_node(s, &s->conns[c->conn], SIM_CONN_DATA, bytes_new(bytes));
 }
 
@@ -243,6 +246,7 @@ void client_step(struct sim *s, const struct sim_event *ev)
         }
         break;
     case CLIENT_PROBES: probe_step(s, c); break;
+    case CLIENT_IN_EPISODE:
     case CLIENT_STOPPED: break;
     }
 }
@@ -391,6 +395,8 @@ void sim_conn_to_client(struct sim *s, const struct sim_event *ev)
     }
     if (k->client_open && c->state == CLIENT_PROBES) {
         probe_input(s, c, buf_slice(ev->data));
+    } else if (k->client_open && c->state == CLIENT_IN_EPISODE) {
+        buf_append_slice(&c->in, buf_slice(ev->data));
     } else if (k->client_open) {
         client_input(s, c, buf_slice(ev->data));
     }

@@ -56,7 +56,7 @@ void queue_sim_open(struct sim *s)
     uint32_t drawn = 1 + (uint32_t)prng_below(&q->prng, SIM_WORK_BOTH);
     uint32_t work = s->o.work == SIM_WORK_ALL || s->o.work == 0 ? drawn : s->o.work;
     q->locks = work != SIM_WORK_QUEUES && !s->cache->alone;
-    q->on = work != SIM_WORK_LOCKS && !s->cache->alone;
+    q->on = work != SIM_WORK_LOCKS && work != SIM_WORK_REPLIES && !s->cache->alone;
     q->polite = q->on && (prng_chance(&q->prng, 40000) || s->o.costs);
     q->n_topics = (uint32_t)prng_range(&q->prng, 1, QSIM_DRAWN_TOPICS);
     if (s->o.partitions > 0) {

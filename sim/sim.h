@@ -115,7 +115,10 @@ enum sim_unwell { UNWELL_NONE, UNWELL_SLOW_CPU, UNWELL_FULL_DISK, UNWELL_SLOW_DI
 enum sim_unwell sim_unwell_named(const char *name);
 
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS, SIM_WORK_KEYSPACE,
-                SIM_WORK_COLLECTIONS };
+                SIM_WORK_COLLECTIONS, SIM_WORK_REPLIES };
+
+/* Returns the scenario of SIM_WORK_REPLIES that has this name, or NULL. */
+const struct sim_scenario *sim_scenario_named(const char *name);
 
 enum {
     SIM_NODES_MAX = 64,
@@ -143,6 +146,8 @@ struct sim_options {
     bool costs;            /* Measure the costs of operations instead of injecting faults. */
     uint32_t seconds;      /* of phase one; 0: 30 */
     uint32_t work;         /* enum sim_work; 0: drawn */
+    const struct sim_scenario *scenario; /* The only one that SIM_WORK_REPLIES runs, or NULL for all. */
+    struct buf *sent;      /* If not NULL, all commands that clients send are appended to it. */
     bool types;            /* each node has a NODE_TYPE; without it a share of the seeds has them */
     bool gateways;         /* Clients also connect through gateways (gateways_scenario.h). */
     bool recovery;         /* Faults also strike during starts and transfers (recovery_faults.h). */
@@ -184,6 +189,7 @@ struct sim_result {
     uint64_t messages, evicted; /* that subscribers received; keys */
     uint64_t upgrades;     /* rolling upgrades that were completed while faults happened */
     uint64_t gateway_replies; /* The number of times that a gateway wrote to a client. */
+    uint64_t episodes, episodes_abandoned, episode_replies; /* See replies/episode.h. */
     uint64_t forged;       /* operations that a lying node made */
     uint64_t snapshots, installs, read_back, elections, restarts, answers_ok, answers_error, answers_uncertain;
 };

@@ -219,7 +219,7 @@ struct sim_session {
     bool seen;
 };
 
-enum client_state { CLIENT_IDLE, CLIENT_WAITS, CLIENT_HOLDS, CLIENT_STOPPED, CLIENT_PROBES };
+enum client_state { CLIENT_IDLE, CLIENT_WAITS, CLIENT_HOLDS, CLIENT_STOPPED, CLIENT_PROBES, CLIENT_IN_EPISODE };
 
 struct sim_client {
     uint32_t index;
@@ -387,6 +387,10 @@ void sim_trace(struct sim *s, const char *fmt, ...) __attribute__((format(printf
         }                                               \
     } while (0)
 void sim_at(struct sim *s, uint64_t at_us, enum event_kind kind, uint32_t node, uint64_t a, uint64_t b, void *data);
+/* Runs until virtual time until_us, or until something fails. */
+void sim_run_until(struct sim *s, uint64_t until_us);
+/* Ends the faults, unless that has happened already. */
+void sim_heal(struct sim *s);
 void sim_sleep(struct sim *s, uint64_t us); /* time passes, and nothing happens */
 void sim_mix(struct sim *s, uint64_t v); /* into the trace hash */
 uint64_t draw_exp(struct prng *g, uint64_t mean); /* exponential, at most 20 means */

@@ -95,9 +95,9 @@ static void keep_option(struct command *c, const char *name, const char *value)
 
 static void print_usage(FILE *f)
 {
-    fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
+    fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams|keyspace|collections|replies] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
-          "                   [--operators act,...] [--keyspace single|sharded]\n"
+          "                   [--operators act,...] [--keyspace single|sharded] [--scenario NAME]\n"
           "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--upgrade-from VERSION]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
@@ -168,14 +168,14 @@ static const char *take_work(struct command *c, const char *v)
 {
     static const char *const names[] = {[SIM_WORK_LOCKS] = "locks", [SIM_WORK_QUEUES] = "queues", [SIM_WORK_BOTH] = "both", [SIM_WORK_CACHE] = "cache",
                                         [SIM_WORK_ALL] = "all", [SIM_WORK_TRANSACTIONS] = "transactions", [SIM_WORK_STREAMS] = "streams",
-                                        [SIM_WORK_KEYSPACE] = "keyspace", [SIM_WORK_COLLECTIONS] = "collections"};
-    for (uint32_t w = SIM_WORK_LOCKS; w <= SIM_WORK_COLLECTIONS; w++) {
+                                        [SIM_WORK_KEYSPACE] = "keyspace", [SIM_WORK_COLLECTIONS] = "collections", [SIM_WORK_REPLIES] = "replies"};
+    for (uint32_t w = SIM_WORK_LOCKS; w <= SIM_WORK_REPLIES; w++) {
         if (strcmp(v, names[w]) == 0) {
             c->o.work = w;
             return NULL;
         }
     }
-    return "--work takes locks, queues, both, cache, all, transactions, streams, keyspace or collections";
+    return "--work takes locks, queues, both, cache, all, transactions, streams, keyspace, collections or replies";
 }
 
 static const char *take_seeds(struct command *c, const char *v)
@@ -215,6 +215,10 @@ static const char *take_value(struct command *c, const char *a, const char *v)
         return c->o.upgrade_from >= FEATURE_ENGINE && c->o.upgrade_from < CLUSTER_VERSION_NEWEST ? NULL : "--upgrade-from takes an earlier cluster version, from 8 on";
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
+    } else if (strcmp(a, "--scenario") == 0) {
+        c->o.work = SIM_WORK_REPLIES;
+        c->o.scenario = sim_scenario_named(v);
+        return c->o.scenario != NULL ? NULL : "--scenario names no such scenario: see docs/internals/simulator.md";
     } else if (strcmp(a, "--consensus") == 0) {
         c->o.protocol = consensus_protocol(v);
         return c->o.protocol != NULL ? NULL : "--consensus takes raft or pbft";
@@ -526,6 +530,8 @@ static void print_text(const struct command *c, const struct totals *t, double t
     printf("published %llu, delivered %llu, of which again %llu, acknowledged %llu, dead %llu, damaged %llu\n", (unsigned long long)s->publishes,
            (unsigned long long)s->deliveries, (unsigned long long)s->redelivered, (unsigned long long)s->acks, (unsigned long long)s->dead,
            (unsigned long long)s->holes);
+    printf("episodes %llu, of which abandoned %llu; their replies %llu\n", (unsigned long long)s->episodes,
+           (unsigned long long)s->episodes_abandoned, (unsigned long long)s->episode_replies);
     printf("replies of gateways %llu\n", (unsigned long long)s->gateway_replies);
     printf("sessions ended %llu, of which by time %llu; operations that a lying node forged %llu\n", (unsigned long long)s->sessions,
            (unsigned long long)s->sessions_by_time, (unsigned long long)s->forged);

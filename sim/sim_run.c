@@ -4,6 +4,7 @@
 #include "scenarios/gateways_scenario.h"
 #include "faults/operators.h"
 #include "faults/recovery_faults.h"
+#include "replies/replies.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/unwell.h"
@@ -180,6 +181,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     faults_draw(s);
     long_apply_shape(s);
     costs_shape(s);
+    replies_shape(s);
     cache_sim_open(s);
     gateways_shape(s);
     keyspace_open(s);
@@ -188,6 +190,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     unwell_shape(s);
     operators_open(s);
     tiny_limits_draw(s);
+    replies_bounds(s);
     agreement_check_init(s);
     resources_init(s);
     for (uint32_t i = 0; i < s->n_nodes; i++) {
@@ -254,8 +257,7 @@ static void dispatch(struct sim *s, const struct sim_event *ev)
     }
 }
 
-/* Runs until virtual time until_us, or until something fails, or nothing is left to happen. */
-static void run_until(struct sim *s, uint64_t until_us)
+void sim_run_until(struct sim *s, uint64_t until_us)
 {
     struct sim_event ev;
     uint64_t slept_us = s->slept_us;
@@ -272,15 +274,22 @@ static void run_until(struct sim *s, uint64_t until_us)
     s->now_us = s->failed ? s->now_us : until_us + (s->slept_us - slept_us);
 }
 
+void sim_heal(struct sim *s)
+{
+    if (!s->healed) {
+        long_apply_check(s);
+        faults_heal(s);
+    }
+}
+
 /* R16 and "every request has an end": within LIVENESS_US of the heal, or of the last message that was done. */
 static void phase_two(struct sim *s)
 {
     char why[500] = "", left[200];
     uint64_t deadline = s->now_us + LIVENESS_US, fewest = UINT64_MAX;
-    long_apply_check(s);
-    faults_heal(s);
+    sim_heal(s);
     while (!s->failed && s->now_us < deadline) {
-        run_until(s, s->now_us + SETTLE_EVERY_US);
+        sim_run_until(s, s->now_us + SETTLE_EVERY_US);
         uint32_t pending = clients_pending(s);
         char settled[200] = "settled";
         uint64_t messages = pending > 0 && s->queue->on ? model_left(s, left, sizeof left) : 0;
@@ -315,16 +324,18 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     syn_assert(s != NULL);
     sim_open(s, o, out);
     while (!s->failed && unwell_advance(s)) {
-        run_until(s, s->now_us + UNWELL_TICK_US);
+        sim_run_until(s, s->now_us + UNWELL_TICK_US);
     }
-    if (!s->o.costs && s->unwell == NULL) {
-        run_until(s, s->o.seconds * 1000000ull);
+    if (replies_on(s)) {
+        replies_run(s);
+    } else if (!s->o.costs && s->unwell == NULL) {
+        sim_run_until(s, s->o.seconds * 1000000ull);
     }
     while (s->o.costs && !s->failed && costs_advance(s)) {
-        run_until(s, s->now_us + STAGE_EVERY_US);
+        sim_run_until(s, s->now_us + STAGE_EVERY_US);
     }
     if (!s->failed && s->o.failover != FAILOVER_NONE) {
-        run_until(s, failover_begin(s));
+        sim_run_until(s, failover_begin(s));
         failover_end(s);
     }
     if (!s->failed) {

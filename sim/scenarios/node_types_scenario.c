@@ -21,6 +21,7 @@ static uint32_t needed_services(const struct sim *s, struct prng *g)
 {
     switch (s->o.work) {
     case SIM_WORK_ALL:
+    case SIM_WORK_REPLIES:
         return layout_all_services();
     case SIM_WORK_LOCKS:
         return bit_of(SERVICE_LOCKS);

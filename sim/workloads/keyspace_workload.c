@@ -41,7 +41,7 @@ void keyspace_options(const struct sim *s, struct node_options *o)
     if (keyspace_evicts(s)) {
         o->cache_memory_bytes = (s->o.seed / 9 % 4 + 1) * MEMORY_STEP_BYTES;
         o->eviction_policies.of[1] = POLICIES[s->o.seed / 3 % sizeof POLICIES];
-    } else if (keyspace_on(s)) {
+    } else if (keyspace_on(s) || s->o.work == SIM_WORK_REPLIES) {
         o->cache_memory_bytes = 0;
     }
 }

@@ -1,0 +1,111 @@
+/* Implements replies.h. The lock workload runs beside the episodes, and carries the faults that are commands. */
+#include "replies/replies.h"
+
+#include "faults/operators.h"
+#include "replies/scenarios.h"
+#include "scenarios/gateways_scenario.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/http/serving.h"
+
+#include <stdio.h>
+
+enum { START_US = 2 * SECOND, PAUSE_US = 100 * MS, FAULTLESS_LATENCY_US = 2 * MS };
+
+static const struct sim_scenario {
+    const char *name;
+    void (*run)(struct episode *e);
+} SCENARIOS[] = {
+    {"topic", scenario_topic},
+    {"replay", scenario_replay},
+    {"dead-letters", scenario_dead_letters},
+    {"receipts", scenario_receipts},
+    {"publish-order", scenario_publish_order},
+    {"full-replies", scenario_full_replies},
+    {"ordered-keys", scenario_ordered_keys},
+};
+enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
+
+const struct sim_scenario *sim_scenario_named(const char *name)
+{
+    for (uint32_t i = 0; i < SCENARIO_COUNT; i++) {
+        if (strcmp(name, SCENARIOS[i].name) == 0) {
+            return &SCENARIOS[i];
+        }
+    }
+    return NULL;
+}
+
+/* Snapshots do not count as a fault, because no client may notice them. */
+static bool has_faults(const struct sim *s)
+{
+    for (uint32_t f = 0; f < FAULT_COUNT; f++) {
+        if (s->on[f] && f != FAULT_OP_SNAPSHOT) {
+            return true;
+        }
+    }
+    return s->o.recovery;
+}
+
+void replies_shape(struct sim *s)
+{
+    if (!replies_on(s)) {
+        return;
+    }
+    s->n_clients = s->o.clients != 0 ? s->o.clients : 1;
+    /* With the usual number of faults, hardly an episode would get beyond its first commands. */
+    bool is_spared = s->o.seed % 2 == 1;
+    for (uint32_t f = 0; f < FAULT_COUNT; f++) {
+        s->on[f] &= f == FAULT_OP_SNAPSHOT || (s->o.faults_on >> f & 1) || (!is_spared && prng_below(&s->prng, 3) == 0);
+    }
+    s->o.acts = is_spared && s->has_node_types ? 0 : s->o.acts;
+    s->o.acts_given |= is_spared;
+    if (!has_faults(s)) {
+        s->latency_us_mean %= FAULTLESS_LATENCY_US;
+        s->disk_us_mean %= FAULTLESS_LATENCY_US;
+    }
+}
+
+void replies_bounds(struct sim *s)
+{
+    static const enum bound CAPACITIES[] = {
+        BOUND_LOCKS,   BOUND_WAITERS, BOUND_SHARERS,          BOUND_PENDING, BOUND_DEAD,  BOUND_DELAYED,
+        BOUND_ORDERED, BOUND_TOPICS,  BOUND_CONSUMER_MEMBERS, BOUND_PARKED,  BOUND_CHUNKS};
+    for (size_t i = 0; replies_on(s) && i < sizeof CAPACITIES / sizeof CAPACITIES[0]; i++) {
+        s->bounds.max[CAPACITIES[i]] = BOUNDS_DEFAULT.max[CAPACITIES[i]];
+    }
+}
+
+/* The models describe the newest cluster version. Without faults, an episode also expects every node to serve. */
+static bool is_ready(const struct episode *e)
+{
+    const struct sim *s = e->sim;
+    for (uint32_t i = 0; e->is_faultless && i < sim_processes(s); i++) {
+        const struct sim_node *n = &s->nodes[sim_process(s, i)];
+        if (!sim_node_listens(n) || !node_can_serve(n->node)) {
+            return false;
+        }
+    }
+    return version_of_all_groups(s) == CLUSTER_VERSION_NEWEST && !s->operators->quiet;
+}
+
+void replies_run(struct sim *s)
+{
+    struct episode e = {.sim = s, .is_faultless = !has_faults(s) && !s->operators->any && s->byzantine_node == 0};
+    prng_init(&e.prng, s->o.seed ^ 0x7265706c696573);
+    uint32_t number = episode_draw(&e, SCENARIO_COUNT);
+    sim_run_until(s, START_US);
+    while (!s->failed && s->now_us - s->slept_us < (uint64_t)s->o.seconds * SECOND) {
+        if (is_ready(&e)) {
+            const struct sim_scenario *scenario =
+                s->o.scenario != NULL ? s->o.scenario : &SCENARIOS[number % SCENARIO_COUNT];
+            snprintf(e.name, sizeof e.name, "%s%u", scenario->name, number++);
+            episode_open(&e);
+            scenario->run(&e);
+            episode_close(&e);
+            s->r->episodes++;
+            s->r->episodes_abandoned += e.is_abandoned;
+        }
+        sim_run_until(s, s->now_us + PAUSE_US);
+    }
+}

@@ -1,0 +1,22 @@
+/* The scenarios of the replies workload. Each function runs one episode, whose connections are open. */
+#ifndef SYN_SIM_REPLIES_SCENARIOS_H
+#define SYN_SIM_REPLIES_SCENARIOS_H
+
+#include "replies/episode.h"
+
+/* Uses all commands on a topic in random order. The next six concentrate on some of them. */
+void scenario_topic(struct episode *e);
+/* Moves, creates and forgets consumer groups while messages are delayed, retried and in flight. */
+void scenario_replay(struct episode *e);
+/* Lists, redrives and discards dead letters. */
+void scenario_dead_letters(struct episode *e);
+/* Uses receipts after their topic or consumer group was deleted and created again. */
+void scenario_receipts(struct episode *e);
+/* Pipelines publishes to a topic that is repeatedly deleted and created. */
+void scenario_publish_order(struct episode *e);
+/* Lets several consumers ask for more messages than their replies can hold. */
+void scenario_full_replies(struct episode *e);
+/* Redrives dead letters of an ORDERED topic that has delayed messages. */
+void scenario_ordered_keys(struct episode *e);
+
+#endif

@@ -1,0 +1,254 @@
+/* Implements the actions of operators (topic_actions.h). */
+#include "replies/topic_actions.h"
+
+#include <stdio.h>
+
+enum { PAGE_MAX = 6 };
+
+static uint32_t any_connection(struct episode *e)
+{
+    return episode_draw(e, EPISODE_CONNECTIONS);
+}
+
+/* Returns a message of the present topic, which may no longer be stored, or NULL if it never had one. */
+static struct topic_message *any_message(struct topic_model *t)
+{
+    return t->count > t->first ? &t->messages[t->first + episode_draw(t->episode, t->count - t->first)] : NULL;
+}
+
+static void remove_all(struct topic_model *t)
+{
+    stored_each (m, t) {
+        topic_remove(t, m);
+    }
+}
+
+/* --- The topic */
+
+static uint64_t max_age_ms(const struct topic_model *t)
+{
+    return t->has_max_age ? MONTH_S * 1000ull : 0;
+}
+
+void act_create(struct topic_model *t, uint32_t group)
+{
+    (void)group;
+    struct episode *e = t->episode;
+    slice_t reply = episode_retry(
+        e, any_connection(e),
+        "QUEUE.CREATE %s PARTITIONS %u MAXDELIVER %u VISIBILITY %u BACKOFF 10 MAXAGE %" PRIu64 " ORDERED %s", e->name,
+        t->partitions, t->max_deliver, HOUR_MS, max_age_ms(t), t->is_ordered ? "key" : "none");
+    expect_reply(e, reply, "+OK");
+}
+
+void act_recreate(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    remove_all(t);
+    t->first = t->count;
+    memset(t->ends, 0, sizeof t->ends);
+    for (struct topic_group *g = t->groups; g < t->groups + TOPIC_GROUPS; g++) {
+        g->exists = g->is_paused = false;
+    }
+    expect_reply(e, episode_call(e, any_connection(e), "QUEUE.DELETE %s", e->name), "+OK");
+    t->partitions = episode_draw(e, 2) ? t->partitions : 1 + episode_draw(e, TOPIC_PARTITIONS);
+    act_create(t, group);
+}
+
+void act_alter(struct topic_model *t, uint32_t group)
+{
+    (void)group;
+    struct episode *e = t->episode;
+    t->has_max_age = !t->has_max_age;
+    expect_reply(e, episode_retry(e, any_connection(e), "QUEUE.ALTER %s MAXAGE %" PRIu64, e->name, max_age_ms(t)),
+                 "+OK");
+}
+
+void act_purge(struct topic_model *t, uint32_t group)
+{
+    (void)group;
+    struct episode *e = t->episode;
+    expect_integer(e, episode_call(e, any_connection(e), "QUEUE.PURGE %s", e->name), topic_depth(t));
+    remove_all(t);
+}
+
+void act_cancel(struct topic_model *t, uint32_t group)
+{
+    (void)group;
+    struct episode *e = t->episode;
+    if (t->count == t->first) {
+        return;
+    }
+    struct buf ids = {0};
+    uint32_t cancelled = 0;
+    for (uint32_t left = 1 + episode_draw(e, PAGE_MAX); left > 0; left--) {
+        struct topic_message *m = any_message(t);
+        bool is_cancelled = m->is_stored;
+        for (uint32_t i = 0; i < TOPIC_GROUPS; i++) {
+            is_cancelled &= m->groups[i].state != PROGRESS_IN_FLIGHT;
+        }
+        if (is_cancelled) {
+            topic_remove(t, m);
+            cancelled++;
+        }
+        buf_printf(&ids, " %s", m->id);
+    }
+    slice_t reply =
+        episode_call(e, any_connection(e), "QUEUE.CANCEL %s%.*s", e->name, (int)ids.len, (const char *)ids.ptr);
+    expect_integer(e, reply, cancelled);
+    buf_fini(&ids);
+}
+
+/* --- Consumer groups */
+
+/* A message is at or after the target of a QUEUE.SEEK if it reaches both the offset and the timestamp. */
+struct seek_target {
+    uint64_t offset, timestamp;
+    uint32_t partition; /* TOPIC_PARTITIONS stands for all. */
+    char text[64];
+};
+
+static struct seek_target draw_target(struct topic_model *t, uint32_t group)
+{
+    struct seek_target to = {.partition = TOPIC_PARTITIONS};
+    const struct topic_message *m = any_message(t);
+    uint32_t form = episode_draw(t->episode, 8);
+    if (form == 0) {
+        to.offset = UINT64_MAX;
+        snprintf(to.text, sizeof to.text, "END");
+    } else if (form <= 2 && m != NULL && t->groups[group].exists) {
+        to.offset = m->offset;
+        to.partition = m->partition;
+        snprintf(to.text, sizeof to.text, "OFFSET %" PRIu64 " PARTITION %u", to.offset, to.partition);
+    } else if (form <= 5) {
+        topic_check_stored(t, true);
+        to.timestamp = form < 5 && m != NULL && m->is_stored ? m->timestamp : WALL_BASE_S * 1000ull - HOUR_MS;
+        snprintf(to.text, sizeof to.text, "TIME %" PRIu64, to.timestamp);
+    } else {
+        snprintf(to.text, sizeof to.text, "%s", form == 6 ? "BEGIN" : "OFFSET 0");
+    }
+    return to;
+}
+
+void act_seek(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct seek_target to = draw_target(t, group);
+    stored_each (m, t) {
+        if (to.partition != TOPIC_PARTITIONS && to.partition != m->partition) {
+            continue;
+        }
+        if (m->offset >= to.offset && m->timestamp >= to.timestamp) {
+            topic_rewind(t, m, group);
+        } else if (m->groups[group].state != PROGRESS_DEAD) {
+            topic_move(t, m, group, PROGRESS_FINISHED);
+        }
+    }
+    t->groups[group].exists = true;
+    expect_reply(e, episode_call(e, any_connection(e), "QUEUE.SEEK %s GROUP g%u %s", e->name, group, to.text), "+OK");
+}
+
+void act_switch_group(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct topic_group *g = &t->groups[group];
+    if (!g->exists) {
+        return;
+    }
+    act_leave(t, group);
+    act_consume(t, (group + 1) % TOPIC_GROUPS);
+    expect_integer(e, episode_call(e, any_connection(e), "QUEUE.FORGET %s GROUP g%u", e->name, group), 1);
+    stored_each (m, t) {
+        topic_rewind(t, m, group);
+    }
+    g->exists = g->is_paused = false;
+    g->is_shared = episode_draw(e, 2);
+}
+
+void act_pause(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct topic_group *g = &t->groups[group];
+    if (g->exists) {
+        g->is_paused = !g->is_paused;
+        const char *command = g->is_paused ? "QUEUE.PAUSE" : "QUEUE.RESUME";
+        expect_reply(e, episode_call(e, any_connection(e), "%s %s GROUP g%u", command, e->name, group), "+OK");
+    }
+}
+
+/* --- Dead letters */
+
+struct dead_letters {
+    struct topic_message *messages[TOPIC_MESSAGES];
+    uint32_t count;
+};
+
+/* Lists the first `count` dead letters. */
+static struct dead_letters list_dead(struct topic_model *t, uint32_t group, uint32_t count)
+{
+    struct episode *e = t->episode;
+    struct dead_letters list = {0};
+    bool is_listed[TOPIC_MESSAGES] = {0};
+    uint32_t dead = topic_count(t, group, PROGRESS_DEAD);
+    slice_t page = episode_retry(e, any_connection(e), "QUEUE.DLQ %s GROUP g%u COUNT %u", e->name, group, count);
+    expect(e, reply_count(page) == (count < dead ? count : dead), "RP-dead: %u of %u dead letters are listed",
+           reply_count(page), dead);
+    for (uint32_t i = 0; i < reply_count(page); i++) {
+        struct topic_message *m = topic_identify(t, reply_element(page, i));
+        if (m != NULL && expect(e, m->groups[group].state == PROGRESS_DEAD && !is_listed[m - t->messages],
+                                "RP-dead: %s is listed twice, or is not dead", m->id)) {
+            is_listed[m - t->messages] = true;
+            list.messages[list.count++] = m;
+        }
+    }
+    return list;
+}
+
+/* Applies QUEUE.REDRIVE or QUEUE.DISCARD to the dead letters of one page, which then have the given state. */
+static void resolve_dead(struct topic_model *t, uint32_t group, const char *command, enum progress_state state)
+{
+    struct episode *e = t->episode;
+    if (topic_count(t, group, PROGRESS_DEAD) == 0) {
+        return;
+    }
+    enum {
+        ALL,
+        BY_ID,
+        BY_COUNT
+    } form = episode_draw(e, 2)                                ? BY_COUNT
+             : episode_draw(e, 3) && state == PROGRESS_WAITING ? BY_ID
+                                                               : ALL;
+    struct dead_letters page = list_dead(t, group, form == BY_COUNT ? 1 + episode_draw(e, PAGE_MAX) : TOPIC_MESSAGES);
+    struct buf text = {0};
+    uint32_t resolved = 0;
+    buf_printf(&text, "%s %s GROUP g%u%s", command, e->name, group, form == BY_ID ? " ID" : "");
+    if (form == BY_COUNT) {
+        buf_printf(&text, " COUNT %u", page.count);
+    }
+    for (uint32_t i = 0; i < page.count; i++) {
+        struct topic_message *m = page.messages[i];
+        if (form == BY_ID && i + 1 < page.count && episode_draw(e, 2)) {
+            continue;
+        }
+        if (form == BY_ID) {
+            buf_printf(&text, " %s", m->id);
+        }
+        topic_move(t, m, group, state);
+        m->groups[group].deliveries = 0;
+        resolved++;
+    }
+    slice_t reply = episode_call(e, any_connection(e), "%.*s", (int)text.len, (const char *)text.ptr);
+    buf_fini(&text);
+    expect(e, reply_number(reply) == resolved, "RP-dead: expected %u dead letters to be affected", resolved);
+    list_dead(t, group, TOPIC_MESSAGES);
+}
+
+void act_redrive(struct topic_model *t, uint32_t group)
+{
+    resolve_dead(t, group, "QUEUE.REDRIVE", PROGRESS_WAITING);
+}
+
+void act_discard(struct topic_model *t, uint32_t group)
+{
+    resolve_dead(t, group, "QUEUE.DISCARD", PROGRESS_FINISHED);
+}
