@@ -16,7 +16,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/connections/half_close.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -376,7 +376,7 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_CONN_CLOSED: doors_closed(n, ev->conn); break;
     case EV_CONN_ENDED:
         if (ev->value == 1) {
-            half_close_begin(n, ev->conn);
+            blocked_on_half_close(n, ev->conn);
         } else {
             ev->ok = doors_input_ended(n, ev->conn);
         }

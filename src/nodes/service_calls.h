@@ -80,9 +80,6 @@ void eviction_set_policies(struct call *c, const struct policy_changes *changes)
 
 /* --- Clients */
 
-/* Lets the pop of a client that has closed its sending side time out now, because it can receive no element. */
-void blocked_clients_input_ended(struct node *n, const struct conn *c);
-
 /* Returns false, with an error that begins with `word`, if this cluster cannot run the command in a transaction. */
 bool engine_fits_transaction(struct call *c, const char *word);
 

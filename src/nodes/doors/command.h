@@ -111,8 +111,8 @@ enum command_traits {
     TRAIT_BLOCKING_POP = 1 << 20,
     /* The command frees nothing, but consumers need it before they can, so a nearly full disk accepts it too. */
     TRAIT_FOR_CONSUMERS = 1 << 21,
-    /* The handler decides from the arguments whether it uses the engine, and so calls call_take_turn() itself. */
-    TRAIT_MAY_USE_ENGINE = 1 << 24,
+    /* The command's order in a pipeline depends on its arguments, so the handler calls call_take_turn() itself. */
+    TRAIT_TAKES_TURN = 1 << 24,
     /* The write may find nothing to do, as SET with NX does, and then needs no log entry. It must change data only
      * through key_modified(), collection.h or stream_change(). For a command on keys, TRAIT_FREES and
      * TRAIT_EXPIRY_ONLY imply this. */
@@ -285,8 +285,10 @@ struct call {
     bool large;
     /* True if the connection's input continues after this command. */
     bool more_input;
-    /* True if the handler of a TRAIT_MAY_USE_ENGINE command has chosen the engine (call_take_turn). */
+    /* True if the handler of a TRAIT_TAKES_TURN command has chosen the engine (call_take_turn). */
     bool joins_engine;
+    /* Set before call_take_turn() if the command need not wait for earlier ones with CMD_SKIPS_BLOCKED. */
+    bool overlaps_settlements;
     /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
     bool again;
     /* Set by the handler of a CMD_AUDITED command if this call changes nothing and need not be logged. It must be set
@@ -404,7 +406,7 @@ void call_send(struct call *c, struct request *r);
  * sets c->again, if earlier commands are still unanswered. The handler must then return without doing anything. */
 bool call_alone(struct call *c);
 
-/* Orders a TRAIT_MAY_USE_ENGINE command among the others of its pipeline. `joins_engine` says whether the handler is
+/* Orders a TRAIT_TAKES_TURN command among the others of its pipeline. `joins_engine` says whether the handler is
  * going to pass it to the engine. Returns false as call_alone() does. A command that has begun already may go on. */
 bool call_take_turn(struct call *c, bool joins_engine);
 

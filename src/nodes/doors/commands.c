@@ -343,7 +343,7 @@ static bool has_turn(struct call *c)
 
 static bool takes_turn_itself(const struct call *c)
 {
-    return c->cmd->traits & TRAIT_MAY_USE_ENGINE && c->conn->kind == DOOR_RESP;
+    return c->cmd->traits & TRAIT_TAKES_TURN && c->conn->kind == DOOR_RESP;
 }
 
 bool call_take_turn(struct call *c, bool joins_engine)

@@ -8,7 +8,7 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/connections/half_close.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/connections/pipeline_order.h"
@@ -429,9 +429,6 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     conn_update_argv_bytes(n, c);
     input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);
-    if (c->hung_up) {
-        half_close_check(n, c);
-    }
     if (c->input_ended && !c->paused && !c->input_unparsed) {
         end_input(n, c);
     }
@@ -440,12 +437,12 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
 }
 
 /* Any of them, whatever stands behind it in the pipeline. */
-static bool waits_for_others(const struct doors *d, struct conn *c)
+static bool waits_for_others(struct conn *c)
 {
     bool waits = false;
     for (uint64_t i = c->first_slot; i < c->next_slot && !waits; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        waits = !s->done && s->stats != NULL && d->table[s->stats - d->stats]->flags & CMD_BLOCKING;
+        waits = !s->done && slot_may_block(s);
     }
     return waits;
 }
@@ -457,13 +454,13 @@ bool doors_input_ended(struct node *n, conn_id_t id)
     if (c == NULL) {
         return false;
     }
-    half_close_begin(n, id);
+    blocked_on_half_close(n, id);
     if ((c->paused || c->input_unparsed) && c->seen_bytes > 0 && !c->closing && !c->held_by_pause) {
         c->input_ended = true;
         return true; /* The commands that have not begun may block. */
     }
     end_input(n, c);
-    return waits_for_others(n->doors, c);
+    return waits_for_others(c);
 }
 
 void doors_closed(struct node *n, conn_id_t id)
@@ -472,6 +469,7 @@ void doors_closed(struct node *n, conn_id_t id)
     if (c == NULL) {
         return;
     }
+    blocked_end_all(n, c, UNBLOCK_CLOSED);
     for (uint64_t i = c->first_slot; i < c->next_slot; i++) {
         struct door_slot *s = conn_slot(c, i);
         audit_slot(n, c, i, SLICE_LIT("-UNCERTAIN the client disconnected before the reply\r\n"));

@@ -12,6 +12,7 @@
 struct access_account;
 struct command;
 struct command_stats;
+struct conn;
 struct http_parser;
 struct long_arg_ops;
 struct http_view;
@@ -33,6 +34,33 @@ struct deferred_reply {
     void (*discard)(struct node *n, struct deferred_reply *take_d);
 };
 
+/* Why a wait is interrupted. A later reason is stronger, and may follow an earlier one. */
+enum unblock {
+    UNBLOCK_NONE,
+    UNBLOCK_HALF_CLOSED, /* A RESP client has closed its sending side, which is how ioredis disconnects. */
+    UNBLOCK_TIMEOUT,     /* CLIENT UNBLOCK asks for the reply of a timeout. */
+    UNBLOCK_UNNEEDED,    /* The command that this subcommand is part of is about to reply. */
+    UNBLOCK_ERROR,       /* CLIENT UNBLOCK asks for an error. */
+    UNBLOCK_SEALED,      /* The cluster refuses clients, because a standby takes over. */
+    UNBLOCK_DRAINED,     /* The node is going out of service. */
+    UNBLOCK_CLOSED,      /* The connection is about to be freed, and the slot needs no reply. */
+};
+
+/* Ends a wait. The reply may follow later. An owner that keeps waiting resets blocked_command.reason. */
+typedef void (*unblock_fn)(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why);
+
+/* A command is placing until it has its place among the waiters for its keys or its lock. */
+enum blocked_state { BLOCKED_NEVER, BLOCKED_PLACING, BLOCKED_WAITING };
+
+/* The record of a command that may wait for other clients (connections/blocked_command.h). */
+struct blocked_command {
+    unblock_fn end; /* NULL while the command has no owner */
+    void *owner;
+    uint8_t state;  /* an enum blocked_state */
+    uint8_t reason; /* an enum unblock; the command is ending unless this is UNBLOCK_NONE */
+    bool notified;  /* `end` has been called with that reason */
+};
+
 /* A reply slot. It is zeroed for each command, so the fields are ordered to avoid padding. */
 struct door_slot {
     /* The RESP3 reply, which is stored here only while an earlier slot is unfilled. */
@@ -48,6 +76,7 @@ struct door_slot {
     const char *reply_names; /* the command's name_spec.reply_names; set only if db is not 0 */
     /* The reply that will be built once the client has read enough earlier output, or NULL. */
     struct deferred_reply *deferred;
+    struct blocked_command blocked;
     /* If not NULL, the reply is one part of a combined reply. It is passed to this scatter-gather operation (gather.h)
      * instead of the client. */
     struct gather *part_of;
@@ -67,9 +96,6 @@ struct door_slot {
     /* If true, nothing is sent for this slot: its reply is part of another reply, was discarded (exec.c), or was
      * suppressed by CLIENT REPLY. */
     bool silent;
-    bool blocks; /* the command has WAIT or BLOCK (pipeline_order.c) */
-    /* The command may block on keys or a lock, and has not yet taken its place among the waiters (blocked_status.h). */
-    bool lacks_place;
     /* If true, the request may have to be resent even without a failure, because its session may not be registered with
      * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */
     bool may_retry;
@@ -194,7 +220,8 @@ struct conn {
     /* The number of deferred replies (struct deferred_reply) that have not been built yet. */
     uint32_t n_deferred;
     struct conn_pipeline order;
-    struct buf blocking_keys; /* those of its newest blocking command (blocked_status.c) */
+    struct buf blocking_keys; /* those of its newest blocking command (blocked_command.c) */
+    bool unblock_due;         /* The new owner of a command has yet to be notified that it is ending. */
     /* Each turn may copy only a limited amount of large values. This links the connection into doors.ready if its
      * deferred reply or CMD_BIG_REPLY command waits for nothing but that budget. */
     struct list ready;
@@ -258,6 +285,12 @@ static inline struct door_slot *conn_slot(struct conn *c, uint64_t slot)
 {
     syn_assert(slot >= c->first_slot && slot < c->next_slot);
     return &c->slots[slot & (c->slots_cap - 1)];
+}
+
+/* Returns true if the handler has declared that the slot's command may wait for other clients (call_may_block). */
+static inline bool slot_may_block(const struct door_slot *s)
+{
+    return s->blocked.state != BLOCKED_NEVER;
 }
 
 /* Returns true if the connection is subscribed to a channel. In RESP2 it may then send only CMD_SUBSCRIBED_OK commands,

@@ -11,7 +11,7 @@
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/doors.h"
-#include "nodes/doors/connections/half_close.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
 
 #include "utils/hash.h"
@@ -134,7 +134,9 @@ static void conn_timers(struct node *n, struct conn *c)
         }
     }
     admission_timers(n, c);
-    half_close_check(n, c);
+    if (c->unblock_due) {
+        blocked_end_all(n, c, UNBLOCK_NONE);
+    }
     sentinel_check_subscriber(n, c);
     apis_call(conn_timers, n, c);
     if (c->login_answer_ms != 0) {

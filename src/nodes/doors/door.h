@@ -143,17 +143,12 @@ uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late
 /* unauthenticated.c: a line about one, at most once a second */
 void log_unauthenticated(struct node *n, const struct conn *c, const char *what);
 
-/* CLIENT UNBLOCK, of the command that a reply place is for: as if its time were over, or with an error; or it is only asked whether it waits. */
-enum unblock { UNBLOCK_PROBE, UNBLOCK_TIMEOUT, UNBLOCK_ERROR };
-#define UNBLOCKED_REPLY SLICE_LIT("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")
-
 /* cmd_client.c */
 /* Returns the limits for this node's clients. A cluster that does not run the engine keeps those of version 8. */
 const struct version_limits *doors_limits(const struct node *n);
 /* Replaces one of the connection's names, such as c->name. An empty value frees it. */
 void client_store_name(struct node *n, struct conn *c, struct buf *name, slice_t value);
 bool client_try_set_name(struct call *c, slice_t name);                 /* false: Redis would not, and the error is in the reply */
-bool client_unblock(struct node *n, const struct conn *o, enum unblock how); /* the oldest command of it that waits; false: none does */
 void client_enable_replies(struct call *c);                                   /* CLIENT REPLY OFF is over, and this command is answered whatever it said */
 
 /* cmd_client_list.c */

@@ -41,17 +41,6 @@ void gathers_free(struct doors *d)
     }
 }
 
-void *gather_find(const struct node *n, const struct gather_kind *kind, conn_id_t conn, uint64_t slot)
-{
-    list_each (it, &n->doors->gathers) {
-        struct gather *g = CONTAINER_OF(it, struct gather, link);
-        if (g->kind == kind && g->conn == conn && g->slot == slot && !g->over) {
-            return g;
-        }
-    }
-    return NULL;
-}
-
 void gather_fail(struct gather *g, slice_t error)
 {
     if (g->error.len == 0) {

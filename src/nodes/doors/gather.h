@@ -81,8 +81,6 @@ bool gather_is_wanted(const struct node *n, const struct gather *g);
 /* Declares that the initial requests have all been sent. If no answer is outstanding, the gather may reply and be freed
  * before this returns. */
 void gather_go(struct node *n, struct gather *g);
-/* Returns the gather of this kind that has yet to fill a connection's reply slot, or NULL. */
-void *gather_find(const struct node *n, const struct gather_kind *kind, conn_id_t conn, uint64_t slot);
 /* Frees all gathers without answering them. Call it only when the node stops. */
 void gathers_free(struct doors *d);
 

@@ -90,9 +90,6 @@ struct service_api {
     const struct client_subcommand *client_subcommands;
     /* Adds the service's information to a connection's line in CLIENT LIST. */
     void (*client_list_fields)(const struct conn *c, struct client_list_fields *v);
-    /* Implements CLIENT UNBLOCK for the command in a reply slot; UNBLOCK_PROBE only tests whether it is blocked.
-     * Returns false if no command of this service is blocked in that slot. */
-    bool (*unblock)(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
     /* The sizes of the service's private state per node and per connection. The doors allocate it zeroed, as
      * doors.priv[id] and conn.priv[id], where id is the service's id. */

@@ -42,7 +42,7 @@ static void conn_closed(struct node *n, struct conn *c)
 {
     tracking_off(n, c);
     client_queue_leave(c);
-    blocked_clients_conn_closed(n, c);
+    receipts_conn_closed(n, c);
     large_download_closed(n, c);
     list_remove(&cache_conn(c)->no_room);
     buf_fini(&cache_conn(c)->prefixes);
@@ -90,11 +90,6 @@ static bool has_pending_work(const struct node *n)
            (cache_doors(n)->legacy != NULL && n->legacy->can_resume(n)) || cache_doors(n)->redirected_repeats.len > 0;
 }
 
-static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
-{
-    return blocked_clients_unblock(n, c, slot, how) || right_unblock(n, c, slot, how);
-}
-
 static void stats(struct node *n, struct buf *b)
 {
     cache_info_stats(n, b);
@@ -113,7 +108,6 @@ const struct service_api cache_api = {
     .metrics = cache_metrics,
     .client_subcommands = tracking_subcommands,
     .client_list_fields = tracking_list_fields,
-    .unblock = unblock,
     .doors_bytes = sizeof(struct cache_doors),
     .conn_bytes = sizeof(struct cache_conn),
     .open = cache_doors_open,

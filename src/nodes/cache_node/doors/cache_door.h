@@ -227,7 +227,6 @@ void right_read(struct node *n, struct right_wait *w, slice_t reply);
 void right_gone(struct node *n, slice_t key);
 void right_lost(struct node *n, uint32_t group);
 void right_timers(struct node *n);
-bool right_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 uint64_t right_waiters(const struct node *n);                       /* callers that are parked at this node */
 
 /* cache_door.c */

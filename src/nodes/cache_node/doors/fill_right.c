@@ -9,6 +9,7 @@
  * of the cacher while it is calling: rounds go on in right_timers. */
 #include "nodes/cache_node/doors/fill_right.h"
 
+#include "nodes/doors/connections/blocked_command.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -81,20 +82,10 @@ static void set_due(struct node *n, struct right_wait *w, enum right_state s)
     wake_at(n, n->now_ms); /* L3 */
 }
 
-static bool caller_is_there(struct node *n, const struct right_caller *l)
-{
-    return conn_find(n, l->call.conn) != NULL;
-}
-
 static void round_begin(struct node *n, struct right_wait *w)
 {
-    list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
-        if (!caller_is_there(n, l)) {
-            parked_call_free(&l->call);
-        } else {
-            l->fresh = false;
-        }
+    list_each(it, &w->callers) {
+        CONTAINER_OF(it, struct right_caller, call.link)->fresh = false;
     }
     if (list_empty(&w->callers)) {
         wait_free(cache_doors(n), w);
@@ -166,9 +157,7 @@ static void on_given(struct node *n, struct right_wait *w, uint64_t token, uint6
     bool given = false, again = false;
     list_each_safe(it, &w->callers) {
         struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
-        if (!caller_is_there(n, l)) {
-            parked_call_free(&l->call);
-        } else if (!given) {
+        if (!given) {
             right_answer_fill(n, l, token, left_ms);
             given = true;
         } else if (l->stale_ms > 0) {
@@ -226,7 +215,7 @@ static void round_ask(struct node *n, struct right_wait *w)
     uint64_t fill_ms = 0, stale_ms = 0;
     list_each(it, &w->callers) {
         const struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
-        if (!l->fresh && caller_is_there(n, l)) {
+        if (!l->fresh) {
             fill_ms = fill_ms == 0 ? l->fill_ms : fill_ms;
             stale_ms = l->stale_ms > stale_ms ? l->stale_ms : stale_ms;
         }
@@ -299,22 +288,18 @@ void right_timers(struct node *n)
     }
 }
 
-bool right_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
-    struct right_caller *waits = NULL;
-    list_each(it, &cache_doors(n)->rights) {
-        list_each(at, &CONTAINER_OF(it, struct right_wait, all)->callers) {
-            struct right_caller *l = CONTAINER_OF(at, struct right_caller, call.link);
-            waits = l->call.conn == c->id && l->call.slot == slot && l->until_ms > n->now_ms ? l : waits;
-        }
+    struct right_caller *l = owner;
+    (void)c, (void)slot;
+    if (why == UNBLOCK_CLOSED) {
+        parked_call_free(&l->call);
+    } else if (why >= UNBLOCK_ERROR) {
+        parked_call_reply(n, &l->call, UNBLOCKED_REPLY);
+    } else {
+        l->until_ms = n->now_ms;
     }
-    if (waits != NULL && how == UNBLOCK_ERROR) {
-        parked_call_reply(n, &waits->call, UNBLOCKED_REPLY);
-    } else if (waits != NULL && how == UNBLOCK_TIMEOUT) {
-        waits->until_ms = n->now_ms;
-        wake_at(n, n->now_ms);
-    }
-    return waits != NULL;
+    wake_at(n, n->now_ms);
 }
 
 static void line_gone(struct node *n, struct right_wait *w)
@@ -367,6 +352,10 @@ void right_join(struct call *c, const struct right_words *o)
     bool parks = w->state == RIGHT_PARKED && o->wait_ms > 0 && o->stale_ms == 0 && line_says_absent(c->n, w);
     static const struct parked_kind CALLER = {.size = sizeof(struct right_caller)};
     struct right_caller *l = call_park(c, &CALLER, &w->callers);
+    if (o->wait_ms > 0) {
+        call_may_block(c, BLOCKED_WAITING);
+    }
+    blocked_set_owner(c->n, c->conn, c->slot, end_wait, l);
     l->until_ms = o->wait_ms > 0 ? c->n->now_ms + o->wait_ms : 0;
     l->stale_ms = o->stale_ms;
     l->fill_ms = o->fill_ms;

@@ -18,7 +18,6 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
@@ -134,7 +133,7 @@ static bool has_writes_in_flight(const struct node *n)
             const struct door_slot *s = conn_slot(c, slot);
             const struct command *cmd = !s->done && s->stats != NULL ? d->table[s->stats - d->stats] : NULL;
             /* Read-only scripts keep beginning during the pause, so they could delay it for ever. */
-            if (cmd != NULL && cmd->flags & CMD_WRITE && uses_keyspace(cmd) && !pipeline_slot_blocks(d, c, s) &&
+            if (cmd != NULL && cmd->flags & CMD_WRITE && uses_keyspace(cmd) && !slot_may_block(s) &&
                 (!(cmd->traits & TRAIT_RUNS_SCRIPT) || s->began_ms <= d->pause->began_ms)) {
                 return true;
             }

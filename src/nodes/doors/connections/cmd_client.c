@@ -1,6 +1,7 @@
 /* Implements the CLIENT command: dispatches its subcommands, including those that services add, and handles the simple
  * ones. Replies and error texts follow Redis. */
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/client_pause.h"
 #include "utils/number.h"
 
@@ -130,21 +131,6 @@ static void client_reply(struct call *c)
     }
 }
 
-/* In Redis a client blocks in one command at a time. Here several commands of a pipeline may be blocked
- * (pipeline_order.c), and only the oldest is unblocked. */
-bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
-{
-    for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {
-        bool done = o->slots[slot & (o->slots_cap - 1)].done;
-        apis_each (k) {
-            if (!done && k->unblock != NULL && k->unblock(n, o, slot, how)) {
-                return true;
-            }
-        }
-    }
-    return how == UNBLOCK_PROBE && o->held_by_pause;
-}
-
 static void client_unblock_id(struct call *c)
 {
     enum unblock how = c->argc == 4 && slice_ieq(c->argv[3], "ERROR") ? UNBLOCK_ERROR : UNBLOCK_TIMEOUT;
@@ -154,8 +140,8 @@ static void client_unblock_id(struct call *c)
     } else if (!number_parse(c->argv[2], &id)) {
         call_error(c, "ERR", "value is not an integer or out of range");
     } else {
-        const struct conn *o = id > 0 ? conn_find(c->n, (conn_id_t)id) : NULL;
-        resp_int(c->reply, o != NULL && client_unblock(c->n, o, how));
+        struct conn *o = id > 0 ? conn_find(c->n, (conn_id_t)id) : NULL;
+        resp_int(c->reply, o != NULL && blocked_end_oldest(c->n, o, how));
     }
 }
 

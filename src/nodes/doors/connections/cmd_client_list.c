@@ -1,7 +1,7 @@
 /* Implements CLIENT LIST, CLIENT INFO and CLIENT KILL. The filters and error texts follow Redis. */
 #include "nodes/access/accounts.h"
 #include "nodes/doors/stats/command_stats.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/transactions/multi.h"
 
@@ -32,8 +32,7 @@ static void describe(struct node *n, const struct conn *c, size_t input_bytes, s
              !list_empty(&c->monitors) ? "O"
              : conn_is_subscriber(c)   ? "P"
                                        : "",
-             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_PROBE) && !blocked_status_is_pending(c) ? "b" : "",
-             c->unix_socket ? "U" : "", c->no_evict ? "e" : "");
+             c->multi ? "x" : "", conn_is_blocked(c) ? "b" : "", c->unix_socket ? "U" : "", c->no_evict ? "e" : "");
     apis_call(client_list_fields, c, &v);
     char cmd[ENTRY_NAME_MAX] = "NULL";
     if (c->last_subcommand != 0) {

@@ -96,15 +96,6 @@ static uint64_t expected_bytes(const struct node *n, const struct conn *c)
     return c->big_reply_measured ? cautious_bytes(c) : n->doors->big_reply_bytes;
 }
 
-static bool has_block_option(const struct call *c)
-{
-    bool blocks = false;
-    for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i < c->argc && !blocks; i++) {
-        blocks = slice_ieq(c->argv[i], "BLOCK");
-    }
-    return blocks;
-}
-
 bool call_admit_big_reply(struct call *c)
 {
     struct conn *conn = c->conn;
@@ -119,7 +110,8 @@ bool call_admit_big_reply(struct call *c)
         c->again = true;
         return false;
     }
-    bool blocks = has_block_option(c), is_known = bounded || (blocks && conn->big_reply_measured);
+    bool blocks = slot_may_block(conn_slot(conn, c->slot));
+    bool is_known = bounded || (blocks && conn->big_reply_measured);
     c->n->doors->turn_bytes += is_known ? conn->big_reply_bytes : expected_bytes(c->n, conn);
     if (!blocks) {
         conn_slot(conn, c->slot)->big_reply = true;

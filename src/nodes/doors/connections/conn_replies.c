@@ -3,6 +3,7 @@
  * Invariant: replies are sent in the order of their commands. pipeline_order.c decides when a command may begin. */
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/connections/drain.h"

@@ -4,7 +4,7 @@
  * next connection, whereas an error would reach the application: a BullMQ worker would leave its job unfinished. */
 #include "nodes/doors/connections/drain.h"
 
-#include "nodes/doors/door.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "utils/mutant.h"
 
 enum {
@@ -40,7 +40,7 @@ struct drain_status doors_drain(struct node *n, uint64_t began_ms, bool (*select
             conn_close(n, c);
         }
         if (c->closing) {
-            client_unblock(n, c, UNBLOCK_ERROR);
+            blocked_end_all(n, c, UNBLOCK_DRAINED);
         }
         if (!c->closing || c->first_slot < c->next_slot) {
             status.unanswered++;

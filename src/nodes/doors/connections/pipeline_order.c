@@ -4,10 +4,9 @@
  * connection is paused until all of them are answered. This file lists the cases that may proceed. */
 #include "nodes/doors/connections/pipeline_order.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/transactions/multi.h"
 
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/door.h"
 
@@ -73,48 +72,12 @@ static struct footprint footprint_of(const struct call *c)
     return (struct footprint){.hash = name_hash(c->n, c->argv[range.at])};
 }
 
-static bool writes_lock(const struct call *c)
-{
-    return c->cmd->names[0].kind == NAME_RESOURCE && c->cmd->flags & CMD_WRITE;
-}
-
-static bool asks_to_block(const struct call *c)
-{
-    bool blocks =
-        c->cmd->traits & TRAIT_BLOCKING_POP || (c->cmd->flags & CMD_BLOCKING && strcmp(c->cmd->name, "WAITAOF") == 0);
-    for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i + 1 < c->argc && !blocks; i++) {
-        bool only_tries = writes_lock(c) && slice_ieq(c->argv[i + 1], "0");
-        blocks = (slice_ieq(c->argv[i], "WAIT") && !only_tries) || slice_ieq(c->argv[i], "BLOCK");
-    }
-    return blocks;
-}
-
-/* Returns true for a QUEUE.CONSUME with BLOCK and SHARED. Such a worker may ask for its next message while it
- * acknowledges the last one, because it also waits for a message that the acknowledgement unblocks. */
-static bool awaits_shared_message(const struct call *c)
-{
-    bool blocks = false, shared = false;
-    for (uint32_t i = 2; c->cmd->flags & CMD_BLOCKING && i < c->argc; i++) {
-        if (slice_ieq(c->argv[i], "SHARED")) {
-            shared = true;
-        } else {
-            blocks |= slice_ieq(c->argv[i++], "BLOCK");
-        }
-    }
-    return blocks && shared && lane_of(c) == LANE_MESSAGES;
-}
-
-/* Returns true for a lock command with WAIT, whose leader reports when it has its place in the wait queue. */
-static bool joins_wait_queue(const struct call *c)
-{
-    return writes_lock(c) && c->n->cluster_version >= FEATURE_REPORTED_WAITS && asks_to_block(c);
-}
-
 /* Returns true if the command, which has CMD_SKIPS_BLOCKED, need not wait for `earlier`. A renewal must not wait for
  * another group's leader, so it waits only for a command on exactly its own lock. */
 static bool may_skip(struct footprint names, const struct door_slot *earlier)
 {
-    return earlier->blocks && (!earlier->lacks_place || names.all || earlier->name_hash != names.hash);
+    return slot_may_block(earlier) &&
+           (earlier->blocked.state == BLOCKED_WAITING || names.all || earlier->name_hash != names.hash);
 }
 
 static bool depends_on(const struct call *c, struct footprint names, const struct door_slot *earlier)
@@ -127,12 +90,12 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
     }
     bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
     const struct doors *d = c->n->doors;
-    if (awaits_shared_message(c) && earlier->stats != NULL &&
+    if (c->overlaps_settlements && earlier->stats != NULL &&
         d->table[earlier->stats - d->stats]->flags & CMD_SKIPS_BLOCKED) {
         return false;
     }
     bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
-    return same_names && (!repeats || (earlier->may_retry && (!earlier->blocks || earlier->lacks_place)));
+    return same_names && (!repeats || (earlier->may_retry && earlier->blocked.state != BLOCKED_WAITING));
 }
 
 static bool is_independent(const struct call *c)
@@ -164,7 +127,7 @@ static bool may_overlap(const struct call *c, enum lane lane)
     if (lane == LANE_ENGINE && pipeline_is_blocked(c->conn)) {
         /* A command that has begun no longer notices CLIENT PAUSE or a disconnection, so only one that may block
          * anyway follows a read that may. */
-        return c->joins_engine && asks_to_block(c);
+        return c->joins_engine && slot_may_block(conn_slot(c->conn, c->slot));
     }
     if (!compares_names(lane)) {
         return true;
@@ -209,22 +172,11 @@ bool pipeline_may_begin(struct call *c)
     return call_alone(c);
 }
 
-/* Commands that are held back must not keep their client from being reported as blocked (blocked_status.h). */
-static void mark_held_commands(struct conn *c, bool held)
-{
-    for (uint64_t slot = c->order.held_slot + 1; slot < c->next_slot; slot++) {
-        if (slot >= c->first_slot && conn_slot(c, slot)->blocks) {
-            conn_slot(c, slot)->lacks_place = !held;
-        }
-    }
-}
-
 void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c))
 {
     c->order.release = release;
     c->order.held_slot = slot;
     c->order.lane = LANE_ALONE;
-    mark_held_commands(c, true);
 }
 
 static void recheck_next_command(struct node *n, struct conn *c)
@@ -239,7 +191,7 @@ void pipeline_on_waiting(struct node *n, struct request *r)
 {
     struct conn *c = conn_find(n, r->conn);
     if (c != NULL) {
-        blocked_status_confirm(n, r->conn, r->slot);
+        blocked_confirm(n, r->conn, r->slot);
         recheck_next_command(n, c);
     }
 }
@@ -249,7 +201,6 @@ void pipeline_on_reply(struct node *n, struct conn *c, uint64_t slot)
     void (*release)(struct conn * c) = c->order.release;
     if (release != NULL && slot == c->order.held_slot) {
         c->order.release = NULL;
-        mark_held_commands(c, false);
         release(c);
     }
     recheck_next_command(n, c);
@@ -268,11 +219,9 @@ void pipeline_begun(const struct call *c)
         *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
     }
     struct door_slot *s = conn_slot(conn, c->slot);
-    s->lacks_place |= joins_wait_queue(c);
     o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
     o->end = conn->next_slot;
-    s->blocks = asks_to_block(c);
-    o->blocking_end = s->blocks ? o->end : o->blocking_end;
+    o->blocking_end = slot_may_block(s) ? o->end : o->blocking_end;
     if (compares_names(lane)) {
         struct footprint names = footprint_of(c);
         s->name_hash = names.hash;
@@ -294,9 +243,4 @@ void pipeline_allow_repeat(const struct call *c, slice_t input, size_t size)
 bool pipeline_is_blocked(const struct conn *c)
 {
     return c->order.blocking_end > c->first_slot;
-}
-
-bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s)
-{
-    return c->kind == DOOR_RESP ? s->blocks : (d->table[s->stats - d->stats]->flags & CMD_BLOCKING) != 0;
 }

@@ -9,8 +9,6 @@
 
 struct call;
 struct conn;
-struct door_slot;
-struct doors;
 struct node;
 struct request;
 
@@ -33,8 +31,5 @@ void pipeline_on_waiting(struct node *n, struct request *r);
 void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c));
 /* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
-
-/* Returns true if the command that has begun in this slot may be waiting for other clients. */
-bool pipeline_slot_blocks(const struct doors *d, const struct conn *c, const struct door_slot *s);
 
 #endif

@@ -2,6 +2,7 @@
 #include "nodes/doors/server/cmd_switch.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/connections/blocked_command.h"
 
 /* EXEC, FLUSHALL and a few other commands pass this check although they use data. The leaders refuse those. */
 bool seal_refuses_command(struct call *c)
@@ -24,7 +25,7 @@ void seal_end_waits(struct node *n)
 {
     list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
-        client_unblock(n, c, UNBLOCK_ERROR);
+        blocked_end_all(n, c, UNBLOCK_SEALED);
         bool listens = !c->sentinel_only && (c->subscriber != NULL || c->watcher != NULL);
         if (listens && n->switching.known.phase == SWITCH_COMMITTED) {
             conn_close(n, c);

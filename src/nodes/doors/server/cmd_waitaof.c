@@ -4,6 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/durable_copies.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/gather.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
@@ -103,7 +104,7 @@ static void advance(struct node *n, struct gather *g, struct buf *reply)
     }
     if (w->resume_ms != 0) {
         ask_groups(n, w);
-    } else if (has_enough(w, &least) || n->now_ms >= w->end_ms || n->stopping || c->hung_up || c->closing) {
+    } else if (has_enough(w, &least) || n->now_ms >= w->end_ms || n->stopping || c->closing) {
         resp_array(reply, 2);
         resp_int(reply, least.local);
         resp_int(reply, least.replicas);
@@ -132,6 +133,18 @@ void waitaof_timers(struct node *n)
     }
 }
 
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
+{
+    struct disk_wait *w = owner;
+    if (why == UNBLOCK_SEALED) { /* A sealed cluster still replicates. */
+        conn_slot(c, slot)->blocked.reason = UNBLOCK_NONE;
+    } else if (why == UNBLOCK_ERROR) {
+        gather_reply(n, &w->gather, UNBLOCKED_REPLY);
+    } else {
+        w->end_ms = n->now_ms;
+    }
+}
+
 static void handle_waitaof(struct call *c)
 {
     static const struct gather_kind KIND = {
@@ -147,6 +160,10 @@ static void handle_waitaof(struct call *c)
         w->end_ms = wanted.timeout_ms > 0 ? c->n->now_ms + (uint64_t)wanted.timeout_ms : UINT64_MAX;
         w->end_ms = c->after_commit ? c->n->now_ms : w->end_ms; /* As in Redis, a transaction never waits. */
         w->groups = xcalloc(c->n->opt.groups, sizeof *w->groups);
+        if (!c->after_commit) {
+            call_may_block(c, BLOCKED_WAITING);
+            blocked_set_owner(c->n, c->conn, c->slot, end_wait, w);
+        }
         ask_groups(c->n, w);
         gather_go(c->n, &w->gather);
     }

@@ -7,7 +7,7 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/stats/info_stats.h"
 #include "nodes/doors/transactions/multi.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
@@ -71,7 +71,7 @@ static void info_clients(struct node *n, struct buf *b)
 {
     buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nmaxclients:%llu\r\n", (unsigned long long)n->doors->n_conns,
                (unsigned long long)clients_limit(n));
-    blocked_status_info(n, b);
+    blocked_put_info(n, b);
     buf_printf(b, "pending_requests:%llu\r\n", (unsigned long long)services_awaited_requests(n).in_flight);
     subscriptions_info_clients(n, b);
     put_watchers(n, b);

@@ -9,7 +9,6 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/stats/latency.h"
-#include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/metadata/command_metadata.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
@@ -222,7 +221,7 @@ void slowlog_ended(struct node *n, const struct conn *c, const struct door_slot 
                                             .position = s->slowlog_position,
                                             .began_ms = s->began_ms,
                                             .ended_ms = n->now_ms,
-                                            .timed = !pipeline_slot_blocks(d, c, s)});
+                                            .timed = !slot_may_block(s)});
     }
 }
 

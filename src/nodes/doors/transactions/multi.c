@@ -206,7 +206,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     m->args_bytes += bytes;
     m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     /* XREAD and XREADGROUP cannot block in a transaction, so the engine always executes them. */
-    bool reads_streams = c->cmd->traits & TRAIT_MAY_USE_ENGINE && c->cmd->names[0].kind == NAME_STREAM;
+    bool reads_streams = c->cmd->traits & TRAIT_TAKES_TURN && c->cmd->names[0].kind == NAME_STREAM;
     m->runs_alone |= !command_uses_engine(c->cmd) && !reads_streams;
     return true;
 }

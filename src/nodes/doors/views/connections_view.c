@@ -3,6 +3,7 @@
 
 #include "communication/json_fields.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/http_door.h"
 
 /* A part may be this many times as large as that of other views, because the console searches it. */
@@ -36,7 +37,7 @@ static uint32_t put_rows(struct node *n, struct buf *b, bool blocked, uint32_t *
     uint32_t found = 0, max_rows = SIZE_FACTOR * views_rows(n);
     list_each (it, &n->doors->all) {
         const struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (client_unblock(n, c, UNBLOCK_PROBE) != blocked) {
+        if (conn_is_blocked(c) != blocked) {
             continue;
         }
         found++;

@@ -5,14 +5,12 @@
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/recovery/switch.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/access_check.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/blocking/blocking_commands.h"
 #include "nodes/keyspace/machine/handover_table.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/database.h"
 #include "utils/errors.h"
@@ -32,7 +30,6 @@ enum {
 };
 
 struct blocked_client {
-    struct map_node by_conn;
     uint32_t heap_index;
     uint64_t wake_ms;
     conn_id_t conn; /* 0 once the client has gone or has been answered */
@@ -53,7 +50,6 @@ struct blocked_client {
 };
 
 struct blocked_clients {
-    struct map by_conn;
     struct blocked_client **heap; /* all of them, ordered by wake_ms */
     uint32_t len, cap;
     uint64_t next_id;
@@ -86,16 +82,7 @@ static void wake_at(const struct node *n, struct blocked_client *b, uint64_t wak
     heap_fix(&BY_WAKE_TIME, clients_of(n)->heap, clients_of(n)->len, b->heap_index);
 }
 
-static bool has_conn(const struct map_node *node, const void *id)
-{
-    return CONTAINER_OF(node, struct blocked_client, by_conn)->conn == *(const conn_id_t *)id;
-}
-
-static struct blocked_client *find_client(const struct node *n, conn_id_t id)
-{
-    struct map_node *node = map_find(&clients_of(n)->by_conn, hash_u64(id), &id, has_conn);
-    return node != NULL ? CONTAINER_OF(node, struct blocked_client, by_conn) : NULL;
-}
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why);
 
 /* Returns the ID of a new pop, and reserves those of its successors. */
 static struct request_id new_id(const struct node *n)
@@ -112,9 +99,9 @@ static void add_client(struct node *n, struct conn *c, struct blocked_client *ta
     take_b->began_ms = n->now_ms;
     take_b->began_wall_ms = n->wall_ms;
     /* The clock counts whole milliseconds, and the wait must not be too short. */
-    take_b->end_ms = c->hung_up ? n->now_ms : take_b->timeout_ms != 0 ? n->now_ms + take_b->timeout_ms + 1 : UINT64_MAX;
-    conn_slot(c, take_b->slot)->lacks_place = true;
-    map_insert(&all->by_conn, &take_b->by_conn, hash_u64(c->id));
+    take_b->end_ms = take_b->timeout_ms != 0 ? n->now_ms + take_b->timeout_ms + 1 : UINT64_MAX;
+    conn_slot(c, take_b->slot)->blocked.state = BLOCKED_PLACING;
+    blocked_set_owner(n, c, take_b->slot, end_wait, take_b);
     *array_push(all->heap, all->len, all->cap) = take_b;
     wake_at(n, take_b, take_b->withdrawn ? UINT64_MAX : n->now_ms);
 }
@@ -146,7 +133,6 @@ static void remove_client(struct node *n, struct blocked_client *take_b)
 /* Separates the pop from its client. Whatever is popped for it from now on is put back. */
 static void detach(struct node *n, struct blocked_client *b)
 {
-    map_remove(&clients_of(n)->by_conn, &b->by_conn);
     b->conn = 0;
     b->end_ms = n->now_ms;
     wake_at(n, b, n->now_ms);
@@ -335,7 +321,7 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
 static void wait_has_place(struct node *n, struct request *r)
 {
     const struct blocked_client *b = (const struct blocked_client *)(uintptr_t)r->arg;
-    blocked_status_confirm(n, b->conn, b->slot);
+    blocked_confirm(n, b->conn, b->slot);
 }
 
 /* --- Requests. Their callbacks may run at once and free the client, so sending comes last. */
@@ -434,7 +420,8 @@ static void add_successor(struct call *c, struct blocked_client *b)
 {
     if (b->is_open && b->successors < POP_SUCCESSORS_MAX && c->slot == b->slot + b->successors + 1) {
         b->successors++;
-        blocked_status_extend(c);
+        call_may_block(c, BLOCKED_WAITING);
+        le64_put(c->conn->blocking_keys.ptr, c->slot); /* INFO counts the keys until this pop has been answered too. */
         c->later = c->conn->alone = true;
     } else {
         call_alone(c);
@@ -451,15 +438,15 @@ void blocked_clients_handle(struct call *c)
         engine_handle(c);
         return;
     }
-    struct blocked_client *b = find_client(n, c->conn->id);
-    if (b != NULL) {
-        add_successor(c, b);
+    const struct blocked_command *oldest = &conn_slot(c->conn, c->conn->first_slot)->blocked;
+    if (oldest->end == end_wait) {
+        add_successor(c, oldest->owner);
         return;
     }
     if (!blocking_pop_parse(&context, &pop) || !engine_find_group(c, &group)) {
         return;
     }
-    b = xmalloc(sizeof *b);
+    struct blocked_client *b = xmalloc(sizeof *b);
     *b = (struct blocked_client){.conn = c->conn->id,
                                  .slot = c->slot,
                                  .group = group,
@@ -473,48 +460,32 @@ void blocked_clients_handle(struct call *c)
     if (n->opt.cache_back) {
         blocking_pop_put_keys(&pop, &b->declared_keys);
     }
+    call_may_block(c, BLOCKED_PLACING);
     add_client(n, c->conn, b);
-    blocked_status_begin(c, pop.keys, pop.n_keys, false);
+    blocked_set_keys(c, pop.keys, pop.n_keys, false);
     c->later = true;
     if (!b->withdrawn && !b->is_open) {
         send_wait(n, b);
     }
 }
 
-bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
-    struct blocked_client *b = find_client(n, c->id);
-    if (b == NULL || b->slot != slot) {
-        return false;
-    }
-    if (how == UNBLOCK_ERROR && (c->closing || switch_refuses_clients(n))) {
+    struct blocked_client *b = owner;
+    if (why == UNBLOCK_CLOSED) {
+        detach(n, b);
+    } else if (why >= UNBLOCK_SEALED) {
         /* drain_filter_reply() omits only the last reply, but the client must resend all of these pops. */
         for (uint32_t i = 0; c->closing && slot + b->successors + 1 == c->next_slot && i < b->successors; i++) {
-            conn_slot(conn_find(n, c->id), slot + i)->silent = true;
+            conn_slot(c, slot + i)->silent = true;
         }
         answer(n, b, UNBLOCKED_REPLY);
-    } else if (how != UNBLOCK_PROBE) {
-        answer_first(n, b, how == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b), false);
-    }
-    return true;
-}
-
-void blocked_clients_input_ended(struct node *n, const struct conn *c)
-{
-    struct blocked_client *b = find_client(n, c->id);
-    if (b != NULL && !b->withdrawn && b->end_ms > n->now_ms) {
+    } else if (why != UNBLOCK_HALF_CLOSED) {
+        answer_first(n, b, why == UNBLOCK_ERROR ? UNBLOCKED_REPLY : nil_reply(b), false);
+    } else if (!b->withdrawn && b->end_ms > n->now_ms) {
         b->end_ms = n->now_ms;
         wake_at(n, b, n->now_ms);
     }
-}
-
-void blocked_clients_conn_closed(struct node *n, const struct conn *c)
-{
-    struct blocked_client *b = find_client(n, c->id);
-    if (b != NULL) {
-        detach(n, b);
-    }
-    receipts_conn_closed(n, c);
 }
 
 /* --- The node */
@@ -524,10 +495,12 @@ static void begin_shutdown(struct node *n)
 {
     struct blocked_clients *all = clients_of(n);
     all->stopping = true;
-    for (struct map_node *it = map_first(&all->by_conn); it != NULL; it = map_next(&all->by_conn, it)) {
-        struct blocked_client *b = CONTAINER_OF(it, struct blocked_client, by_conn);
-        b->end_ms = n->now_ms;
-        wake_at(n, b, n->now_ms);
+    for (uint32_t i = 0; i < all->len; i++) {
+        struct blocked_client *b = all->heap[i];
+        if (b->conn != 0) { /* No time is raised, so the rest of the heap stays in place. */
+            b->end_ms = n->now_ms;
+            wake_at(n, b, b->wake_ms < n->now_ms ? b->wake_ms : n->now_ms);
+        }
     }
 }
 
@@ -558,7 +531,6 @@ bool blocked_clients_delay_shutdown(const struct node *n)
 struct blocked_clients *blocked_clients_new(const struct node *n)
 {
     struct blocked_clients *all = xcalloc(1, sizeof *all);
-    map_init(&all->by_conn);
     /* Under PBFT a cluster that was restored from a backup repeats the origins that its handovers have. */
     all->next_id = n->boot_id / 2;
     return all;
@@ -570,6 +542,5 @@ void blocked_clients_free(struct blocked_clients *take_b)
         free_client(take_b->heap[i]);
     }
     free(take_b->heap);
-    map_fini(&take_b->by_conn);
     free(take_b);
 }

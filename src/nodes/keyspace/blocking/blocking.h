@@ -17,12 +17,6 @@ void blocked_clients_free(struct blocked_clients *take_b);
 /* The handler of the commands with TRAIT_BLOCKING_POP. */
 void blocked_clients_handle(struct call *c);
 
-/* Implements service_api.unblock. */
-bool blocked_clients_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
-
-/* Withdraws the pop of a connection that has closed, and reports the replies that were written to it. */
-void blocked_clients_conn_closed(struct node *n, const struct conn *c);
-
 /* Handles timeouts and retries. It must be called by the time that blocked_clients_deadline() returns. */
 void blocked_clients_turn(struct node *n);
 uint64_t blocked_clients_deadline(const struct node *n);

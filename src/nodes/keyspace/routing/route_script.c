@@ -494,7 +494,7 @@ static const struct command ROWS[] = {
      "Stores a script in the cluster, checks whether scripts are stored, or removes all of them. Administrators can "
      "also deny scripts.",
      "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | DENY sha1 | ALLOW sha1 | DENIED | KILL | HELP>",
-     "0.3.0", NO_NAMES, script_command, TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
+     "0.3.0", NO_NAMES, script_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN},
     {"FUNCTION", -2, CMD_READ, handle_function, "script", "Not supported: always returns an error.",
      "subcommand [arg [arg ...]]", "0.4.0", NO_NAMES},
     {"FCALL", -3, CMD_WRITE, handle_function, "script", "Not supported: always returns an error.",

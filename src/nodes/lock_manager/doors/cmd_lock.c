@@ -228,6 +228,9 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
     r->on_waiting = lock_on_waiting;
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_op_encode_signed(&r->payload, op, key);
+    if (r->waits && c->transaction == NULL) {
+        lock_wait_begin(c);
+    }
     call_submit(c, r);
 }
 

@@ -24,14 +24,12 @@ static void close_doors(struct node *n)
 static void conn_opened(struct conn *c)
 {
     list_init(&lock_conn(c)->watches);
-    list_init(&lock_conn(c)->observers);
 }
 
 static void conn_closed(struct node *n, struct conn *c)
 {
     conn_session_closed(n, c);
     watch_drop_all(n, c);
-    observe_conn_closed(c);
 }
 
 static void timers(struct node *n)
@@ -50,7 +48,6 @@ const struct service_api lock_api = {
     .metrics = lock_metrics,
     .error_fields = lock_error_fields,
     .config = CONFIG,
-    .unblock = lock_unblock,
     .doors_bytes = sizeof(struct lock_doors),
     .conn_bytes = sizeof(struct lock_conn),
     .open = open_doors,

@@ -41,8 +41,6 @@ static inline struct lock_doors *lock_doors(const struct node *n)
 struct lock_conn {
     /* The connection's LOCK.WATCH subscriptions. */
     struct list watches;
-    /* Its waiting LOCK.OBSERVE calls. */
-    struct list observers;
     /* The implicit session of locks that are acquired with CONNECTION (conn_session.c). */
     struct conn_session {
         uint64_t id; /* 0 until the session has been created */
@@ -86,9 +84,8 @@ bool script_reaches_lock(struct call *c, slice_t resource);
 void ask_about_resource(struct call *c, const struct lock_query *q);
 
 /* lock_unblock.c */
-/* Implements CLIENT UNBLOCK for one pending command of `c`, identified by its place `slot` in the order of replies.
- * Returns false if that command is not waiting for a lock. With UNBLOCK_PROBE it changes nothing. */
-bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
+/* Registers the call as a blocked command, before its request with WAIT is submitted. */
+void lock_wait_begin(const struct call *c);
 
 /* conn_session.c */
 /* Creates the connection's session, unless that is already under way. The connection is resumed when the reply arrives,

@@ -1,4 +1,4 @@
-/* Implements CLIENT UNBLOCK for a client that waits for a lock.
+/* Interrupts the wait for a lock, as CLIENT UNBLOCK and a drain do.
  *
  * The lock may be granted at the same moment, and the order in the log decides which comes first. The node sends a
  * CANCEL, and then sends the original request again to learn its outcome. If the lock was granted just before, the
@@ -6,6 +6,8 @@
  * (lock_withdraw), and the client receives an error. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "utils/errors.h"
 
 /* Completes a request after CLIENT UNBLOCK ... ERROR. If it was withdrawn, the client receives Redis' UNBLOCKED
@@ -37,17 +39,20 @@ static void done_withdrawn(struct node *n, struct request *cancel, struct reply 
     } else if (r != NULL && r->conn != 0) {
         /* The CANCEL failed, so the client keeps waiting and can be unblocked again. */
         r->done = door_done;
+        conn_slot(conn_find(n, r->conn), r->slot)->blocked.reason = UNBLOCK_NONE;
     }
 }
 
-bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+/* A half-closed client keeps waiting, because scripts send a request through nc and read the grant. If it has gone
+ * altogether, io/network/shell_keepalive.c finds that out. A seal and request_cancel() end the wait by themselves. */
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
-    struct request *r = request_find(n, c->slots[slot & (c->slots_cap - 1)].req);
-    if (r == NULL || !r->waits || r->done != door_done || r->payload.ptr[0] != SERVICE_LOCKS) {
-        return observe_unblock(n, c, slot, how);
-    }
-    if (how != UNBLOCK_PROBE && !switch_refuses_clients(n)) { /* A seal ends all waits by itself. */
-        r->done = how == UNBLOCK_ERROR ? done_unblocked : done_timed_out;
+    struct request *r = request_find(n, conn_slot(c, slot)->req);
+    (void)owner;
+    if (why == UNBLOCK_HALF_CLOSED || why == UNBLOCK_CLOSED || switch_refuses_clients(n)) {
+        conn_slot(c, slot)->blocked.reason = UNBLOCK_NONE;
+    } else if (r != NULL && r->done == door_done) {
+        r->done = why >= UNBLOCK_ERROR ? done_unblocked : done_timed_out;
         /* A request that has never reached a log needs no CANCEL. */
         if (r->state == REQUEST_PARKED && r->uncertain == 0) {
             request_answer(n, r->seq, (struct reply){REPLY_REFUSED, UNBLOCKED_REPLY});
@@ -55,5 +60,10 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
             route_cancel_waiter(n, r, done_withdrawn);
         }
     }
-    return true;
+}
+
+void lock_wait_begin(const struct call *c)
+{
+    call_may_block(c, c->n->cluster_version >= FEATURE_REPORTED_WAITS ? BLOCKED_PLACING : BLOCKED_WAITING);
+    blocked_set_owner(c->n, c->conn, c->slot, end_wait, NULL);
 }

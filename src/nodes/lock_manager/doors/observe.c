@@ -8,6 +8,7 @@
 #include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/http/http_fields.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -33,7 +34,6 @@ struct observation {
 
 struct observer {
     struct parked_call call;
-    struct list of_conn;
     struct observations *table;
     struct observation *observation;
     uint64_t first_read; /* the number of the first read that began after the call */
@@ -87,7 +87,6 @@ static void observation_free(struct node *n, struct observation *take_o)
 static void observer_fini(struct parked_call *p)
 {
     struct observer *w = CONTAINER_OF(p, struct observer, call);
-    list_remove(&w->of_conn);
     w->table->n_calls--;
 }
 
@@ -178,28 +177,17 @@ void observe_on_event(struct node *n, slice_t resource)
     }
 }
 
-bool observe_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
-    list_each (it, &lock_conn(c)->observers) {
-        struct observer *w = CONTAINER_OF(it, struct observer, of_conn);
-        if (w->call.slot != slot) {
-            continue;
-        }
-        if (how == UNBLOCK_ERROR) {
-            parked_call_reply(n, &w->call, UNBLOCKED_REPLY);
-        } else if (how == UNBLOCK_TIMEOUT) {
-            w->until_ms = n->now_ms;
-            read_by(n, w->observation, n->now_ms);
-        }
-        return true;
-    }
-    return false;
-}
-
-void observe_conn_closed(struct conn *c)
-{
-    list_each_safe (it, &lock_conn(c)->observers) {
-        parked_call_free(&CONTAINER_OF(it, struct observer, of_conn)->call);
+    struct observer *w = owner;
+    (void)c, (void)slot;
+    if (why == UNBLOCK_CLOSED) {
+        parked_call_free(&w->call);
+    } else if (why >= UNBLOCK_ERROR) {
+        parked_call_reply(n, &w->call, UNBLOCKED_REPLY);
+    } else {
+        w->until_ms = n->now_ms;
+        read_by(n, w->observation, n->now_ms);
     }
 }
 
@@ -241,7 +229,8 @@ static void await_change(struct call *c, uint64_t known_token, uint64_t wait_ms)
     }
     struct observation *o = observation_get(n, c->argv[1]);
     struct observer *w = call_park(c, &KIND, &o->calls);
-    list_push_back(&lock_conn(c->conn)->observers, &w->of_conn);
+    call_may_block(c, BLOCKED_WAITING);
+    blocked_set_owner(n, c->conn, c->slot, end_wait, w);
     table->n_calls++;
     w->table = table;
     w->observation = o;

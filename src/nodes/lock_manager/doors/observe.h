@@ -22,9 +22,5 @@ void observe_close(struct node *n);
 void observe_on_event(struct node *n, slice_t resource);
 /* Starts the reads that are due. */
 void observe_timers(struct node *n);
-/* Implements service_api.unblock for LOCK.OBSERVE. */
-bool observe_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
-/* Frees the calls of a connection that has closed. */
-void observe_conn_closed(struct conn *c);
 
 #endif

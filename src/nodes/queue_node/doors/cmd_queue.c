@@ -1,5 +1,6 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/auth/access_check.h"
@@ -515,6 +516,14 @@ static void handle_queue_consume(struct call *c)
     if (!local_member_options(c, &m, true)) {
         return;
     }
+    if (m.o.block) {
+        call_may_block(c, BLOCKED_WAITING);
+    }
+    /* Such a worker also waits for a message that its last acknowledgement unblocks, so it may ask at once. */
+    c->overlaps_settlements = m.o.block && m.shared;
+    if (!call_take_turn(c, false)) {
+        return;
+    }
     struct topic_ref *t = call_topic(c, c->argv[1], c->deferred != NULL && c->deferred->topic_gone ? WANT_TOPIC : WANT_OR_CREATE); /* who deletes it need not end its consumers first */
     if (t != NULL) {
         consume_begin(c, member_of(c->n, t, &m), &m.o);
@@ -601,7 +610,7 @@ static const struct command ROWS[] = {
      "topic numpayloads payload [payload ...] [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
-     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"), .traits = TRAIT_TAKES_TURN},
     {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Adds a consumer to its consumer group, and returns the partitions assigned to it.",
      "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Removes a consumer from its consumer group. Its unacknowledged messages become available at once.",

@@ -3,7 +3,7 @@
  * The engine executes XREAD (keyspace/commands/streams/stream_read.c), and xread.c completes what it hands back. XREADGROUP with > is a claim like
  * QUEUE.CONSUME's, unless cmd_stream_route.c passes it to the engine. */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/handlers.h"
@@ -104,7 +104,7 @@ void handle_xread(struct call *c)
     }
     o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
     if (o.block && c->deferred == NULL) {
-        blocked_status_begin(c, &c->argv[o.keys_at], o.n_keys, false);
+        blocked_set_keys(c, &c->argv[o.keys_at], o.n_keys, false);
     }
     for (uint32_t i = 0; i < o.n_keys; i++) {
         struct stream_id after;
@@ -145,7 +145,7 @@ void handle_xreadgroup(struct call *c)
     }
     o.knows_last = c->n->cluster_version >= FEATURE_REDIS_7_4;
     if (o.block && c->deferred == NULL) {
-        blocked_status_begin(c, &c->argv[o.keys_at], o.n_keys, true);
+        blocked_set_keys(c, &c->argv[o.keys_at], o.n_keys, true);
     }
     for (uint32_t i = 0; i < o.n_keys; i++) {
         if (!stream_read_id(&args, &o, i, &after, &fresh)) {
@@ -187,7 +187,7 @@ void handle_xreadgroup(struct call *c)
     }
     struct local_member *m = t->config.stream ? local_member_of_stream(c->n, t, o.group, o.consumer) : local_member_get(c->n, t, o.group, o.consumer, false);
     if (!t->config.stream || c->n->cluster_version < FEATURE_REDIS_7_4) { /* No leader reports these claims. */
-        blocked_status_confirm(c->n, c->conn->id, c->slot);
+        blocked_confirm(c->n, c->conn->id, c->slot);
     }
     consume_begin(c, m, &co);
 }

@@ -4,7 +4,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/alloc.h"
@@ -15,7 +15,7 @@
 static bool suits_engine(struct call *c, bool grouped, struct read_options *o)
 {
     struct command_context args = {.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .reply = c->reply};
-    bool suits = stream_read_options(&args, doors_limits(c->n), grouped, o) && o->n_keys <= STREAMS_IN_FLIGHT;
+    bool suits = o->n_keys <= STREAMS_IN_FLIGHT;
     uint32_t only_new = 0;
     o->knows_last = true;
     for (uint32_t i = 0; suits && i < o->n_keys; i++) {
@@ -47,7 +47,13 @@ bool stream_read_route(struct call *c, bool grouped)
         return true;
     }
     struct read_options o = {0};
-    bool uses_engine = c->deferred == NULL && c->handed_back == NULL && c->n->doors->use_engine &&
+    struct command_context args = {.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .reply = c->reply};
+    bool is_valid = stream_read_options(&args, doors_limits(c->n), grouped, &o);
+    buf_clear(c->reply);
+    if (is_valid && o.block) {
+        call_may_block(c, BLOCKED_PLACING);
+    }
+    bool uses_engine = is_valid && c->deferred == NULL && c->handed_back == NULL && c->n->doors->use_engine &&
                        c->n->cluster_version >= FEATURE_STREAM_PIPELINES && suits_engine(c, grouped, &o);
     if (!call_take_turn(c, uses_engine)) {
         return true;
@@ -56,7 +62,6 @@ bool stream_read_route(struct call *c, bool grouped)
         struct engine_call e = engine_call_of(c);
         e.may_hand_back = true;
         e.may_block = o.block;
-        conn_slot(c->conn, c->slot)->lacks_place = o.block;
         engine_submit(c, &e);
     }
     return uses_engine;
@@ -83,8 +88,7 @@ struct multi_read {
     uint64_t late_ms;  /* when to stop waiting for slow streams; 0 until some stream has entries */
     bool waits;        /* true in the second round, in which the subcommands block */
     bool may_block;    /* true if BLOCK was given and every ID is ">" */
-    /* `stopping` rules out a further round. `unblocked` means that CLIENT UNBLOCK ... ERROR ended the wait. */
-    bool stopping, unblocked;
+    bool stopping;     /* true if no further subcommand may begin */
     /* The number of streams in the reply. A stream whose pending entries were requested is listed even without any. */
     uint32_t found;
     bool has_entries;
@@ -143,7 +147,6 @@ static void read_one(struct node *n, struct multi_read *x, struct conn *conn, ui
                      .deferred = &deferred,
                      .began_ms = n->now_ms};
     c.slot = x->slots[i] = conn_alloc_part_slot(conn, &x->g, i);
-    conn_slot(conn, c.slot)->lacks_place = true;
     c.cmd->fn(&c);
     if (!c.later) {
         conn_reply(n, conn, c.slot, buf_slice(&reply));
@@ -172,12 +175,13 @@ static void read_more(struct node *n, struct multi_read *x)
  * entries. */
 static bool stop_waiting(struct node *n, struct multi_read *x)
 {
-    const struct conn *conn = conn_find(n, x->g.conn);
+    struct conn *conn = conn_find(n, x->g.conn);
     bool all = true;
     x->stopping = true;
     for (uint32_t i = 0; conn != NULL && i < x->o.n_keys; i++) {
         if (x->slots[i] != 0) {
-            bool is_claiming = consume_reply_now(n, conn, x->slots[i]);
+            bool is_claiming = conn_slot(conn, x->slots[i])->blocked.end != NULL;
+            blocked_end(n, conn, x->slots[i], UNBLOCK_UNNEEDED);
             /* With NOACK a delivery cannot be undone, so a request that is already under way must be awaited. */
             all = all && !(is_claiming && x->slots[i] != 0);
         }
@@ -253,12 +257,27 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
     } else if (x->may_block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
         x->waits = true;
         x->started = 0;
-        blocked_status_confirm(n, g->conn, g->slot); /* From now on, the slots of the subcommands decide. */
+        blocked_confirm(n, g->conn, g->slot); /* From now on, the slots of the subcommands decide. */
         read_more(n, x);
-    } else if (x->unblocked) {
+    } else if (conn != NULL && conn_slot(conn, g->slot)->blocked.reason >= UNBLOCK_ERROR) {
         buf_append_slice(reply, UNBLOCKED_REPLY);
     } else {
         put_null_array(reply, conn != NULL ? conn->proto : 3);
+    }
+}
+
+/* The first round is completed in any case, so that the reply omits no entry that exists. */
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
+{
+    struct multi_read *x = owner;
+    (void)c, (void)slot;
+    x->until_ms = n->now_ms;
+    if (why == UNBLOCK_CLOSED) {
+        gather_leave(&x->g);
+    } else if (x->waits) {
+        gather_expect(&x->g, 1);
+        stop_waiting(n, x);
+        gather_go(n, &x->g);
     }
 }
 
@@ -289,6 +308,7 @@ void multi_read_begin(struct call *c, const struct read_options *o)
     c->conn->alone = true;
     x->budget = stream_read_budget(c->n);
     gather_hold(c->n, &x->g, x->g.conn, stream_read_memory(o));
+    blocked_set_owner(c->n, c->conn, c->slot, end_wait, x);
     read_more(c->n, x);
     gather_go(c->n, &x->g);
 }
@@ -332,18 +352,4 @@ void multi_read_timers(struct node *n)
         }
         gather_go(n, &x->g);
     }
-}
-
-bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
-{
-    struct multi_read *x = gather_find(n, &MULTI_READ, c->id, slot);
-    bool is_blocked = x != NULL && x->waits && !x->stopping;
-    if (!is_blocked || how == UNBLOCK_PROBE) {
-        return is_blocked;
-    }
-    x->unblocked = how == UNBLOCK_ERROR;
-    gather_expect(&x->g, 1);
-    stop_waiting(n, x);
-    gather_go(n, &x->g);
-    return true;
 }

@@ -52,12 +52,6 @@ static void close_doors(struct node *n)
 static void conn_closed(struct node *n, struct conn *c)
 {
     topics_release_txn(n, c);
-    consumes_closed(n, c);
-}
-
-static void conn_opened(struct conn *c)
-{
-    list_init(&queue_conn(c)->consumes);
 }
 
 static void timers(struct node *n)
@@ -68,22 +62,15 @@ static void timers(struct node *n)
     fence_rounds_start(n);
 }
 
-static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
-{
-    return multi_read_unblock(n, c, slot, how) || consume_unblock(n, c, slot, how) || xread_unblock(n, c, slot, how);
-}
-
 const struct service_api queue_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"queues", queue_info},
     .metrics = queue_metrics,
-    .unblock = unblock,
     .doors_bytes = sizeof(struct queue_doors),
     .conn_bytes = sizeof(struct queue_conn),
     .open = open_doors,
     .close = close_doors,
-    .conn_opened = conn_opened,
     .conn_closed = conn_closed,
     .timers = timers,
     .turn = publish_flush,

@@ -4,6 +4,7 @@
  * Invariants: X1 a consume is answered exactly once. X2 deliveries that came for a consume that was answered are its consumer's next
  * (queue_prefetch.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
 #include "nodes/queue_node/doors/queue_offers.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "utils/alloc.h"
 
 void consume_free(struct queue_doors *d, struct consume *x)
@@ -14,7 +15,6 @@ void consume_free(struct queue_doors *d, struct consume *x)
     list_remove(&x->all);
     list_remove(&x->of_offers);
     list_remove(&x->of_member);
-    list_remove(&x->of_conn);
     buf_fini(&x->group);
     buf_fini(&x->consumer);
     deferred_call_free(x->deferred);
@@ -37,7 +37,7 @@ static struct conn *consume_end(struct node *n, struct consume *x)
     x->member = NULL;
     struct conn *c = x->conn != 0 ? conn_find(n, x->conn) : NULL;
     if (c != NULL) {
-        list_remove(&x->of_conn);
+        blocked_set_owner(n, c, x->slot, NULL, NULL);
         x->conn = 0;
     }
     return c;
@@ -97,6 +97,8 @@ void consume_reply_nothing(struct node *n, struct consume *x)
     buf_fini(&b);
 }
 
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why);
+
 void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o)
 {
     struct node *n = c->n;
@@ -112,7 +114,7 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     topic_hold(x->topic);
     list_push_back(&queue_doors(n)->consumes, &x->all);
     list_push_back(&m->consumes, &x->of_member);
-    list_push_back(&queue_conn(c->conn)->consumes, &x->of_conn);
+    blocked_set_owner(n, c->conn, c->slot, end_wait, x);
     m->conn = c->conn->id;
     m->visibility_ms = o->view != VIEW_JOIN ? o->visibility_ms : m->visibility_ms;
     c->later = true;
@@ -202,18 +204,6 @@ void consumes_topic_gone(struct node *n, struct local_member *m)
     }
 }
 
-void consumes_closed(struct node *n, struct conn *c)
-{
-    while (!list_empty(&queue_conn(c)->consumes)) {
-        struct consume *x = CONTAINER_OF(queue_conn(c)->consumes.next, struct consume, of_conn);
-        list_remove(&x->of_conn);
-        x->conn = 0;
-        x->gone = true;
-        consume_reply(n, x, SLICE_NONE);
-        consume_settle(n, x);
-    }
-}
-
 static void consume_due(struct node *n, struct consume *x)
 {
     bool late = n->now_ms >= x->until_ms;
@@ -250,46 +240,17 @@ static void consume_due(struct node *n, struct consume *x)
     consume_leave(n, x);
 }
 
-bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
-    struct consume *x = NULL;
-    list_each(it, &queue_conn(c)->consumes) {
-        struct consume *of = CONTAINER_OF(it, struct consume, of_conn);
-        x = of->slot == slot && of->o.block && !of->over ? of : x;
-    }
-    if (x == NULL || how == UNBLOCK_PROBE) {
-        return x != NULL;
-    }
+    struct consume *x = owner;
+    (void)c, (void)slot;
     x->busy++;
-    if (how == UNBLOCK_ERROR && !x->o.no_ack) {
-        consume_reply(n, x, UNBLOCKED_REPLY); /* X2 */
-    } else {
-        x->unblocked = how == UNBLOCK_ERROR; /* what is on its way with NOACK cannot be given back: it is this client's */
-        wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
-        x->until_ms = n->now_ms;
-        consume_due(n, x);
-    }
-    consume_leave(n, x);
-    return true;
-}
-
-bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot)
-{
-    struct consume *x = NULL;
-    list_each(it, &queue_conn(c)->consumes) {
-        struct consume *of = CONTAINER_OF(it, struct consume, of_conn);
-        if (of->slot == slot) {
-            x = of;
-            break;
-        }
-    }
-    if (x == NULL) {
-        return false;
-    }
-    list_remove(&x->of_conn); /* The caller goes through the slots in order, so it finds the next one at the front. */
-    list_push_back(&queue_conn(c)->consumes, &x->of_conn);
-    x->busy++;
-    if (!x->o.no_ack) {
+    x->unblocked = why >= UNBLOCK_ERROR;
+    if (why == UNBLOCK_CLOSED) {
+        x->conn = 0;
+        x->gone = true;
+        consume_reply(n, x, SLICE_NONE);
+    } else if (why >= UNBLOCK_UNNEEDED && !x->o.no_ack) { /* A claim with NOACK cannot be given back, so it is awaited. */
         consume_reply_nothing(n, x); /* X2 */
     } else if (!x->over) {
         wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
@@ -297,7 +258,6 @@ bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot)
         consume_due(n, x);
     }
     consume_leave(n, x);
-    return true;
 }
 
 void consume_timers(struct node *n)

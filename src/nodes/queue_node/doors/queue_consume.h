@@ -18,7 +18,7 @@ struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: qu
 struct claimed { uint32_t group; slice_t reply; }; /* a claim's answer, with messages */
 
 struct consume {
-    struct list all, of_member, of_conn;
+    struct list all, of_member;
     struct timer timer;
     enum consume_state state;
     bool shared;              /* as its member */

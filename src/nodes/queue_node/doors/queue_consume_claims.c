@@ -2,7 +2,7 @@
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/queue_node/doors/queue_offers.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "communication/resp_fields.h"
@@ -195,7 +195,7 @@ struct request *claim_request(struct node *n, const struct local_member *m, cons
 static void claim_waits(struct node *n, struct request *r)
 {
     const struct consume *x = (const struct consume *)(uintptr_t)r->arg;
-    blocked_status_confirm(n, x->conn, x->slot);
+    blocked_confirm(n, x->conn, x->slot);
 }
 
 static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)

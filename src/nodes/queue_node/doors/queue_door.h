@@ -56,7 +56,6 @@ static inline struct queue_doors *queue_doors(const struct node *n) { return n->
 
 /* ... and of a connection. */
 struct queue_conn {
-    struct list consumes;    /* struct consume.of_conn */
     struct buf txn_topics;       /* struct topic_ref *, held: what its transaction or XREAD has asked for, until it has all */
     uint8_t stream_kind;     /* of its newest command on streams (cmd_stream.h) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
@@ -272,13 +271,7 @@ void consumes_of_member(struct node *n, struct local_member *m, slice_t error); 
 void consumes_topic_gone(struct node *n, struct local_member *m);               /* by the id that it has: they begin anew, or are told */
 /* Its assignment is what it was, or (error) cannot be had now: for those that asked for it. */
 void consumes_joined(struct node *n, struct local_member *m, slice_t error);
-void consumes_closed(struct node *n, struct conn *c);
-bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
-/* Its answer is wanted now: what is still on its way is given back, or with NOACK waited for. False: none of this reply place waits. */
-bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot);
-bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_route.c */
 void multi_read_timers(struct node *n);
-bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* xread.c */
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 

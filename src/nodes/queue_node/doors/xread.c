@@ -8,7 +8,7 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/stats/blocked_status.h"
+#include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/engine/engine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
@@ -169,6 +169,7 @@ static void restart(struct node *n, struct xread *x)
     again->row_is_new = true;
     gather_hold(n, &x->g, x->g.conn, 0);
     gather_leave(&x->g);
+    blocked_set_owner(n, c.conn, c.slot, NULL, NULL);
     (is_repeat ? deferred_call_retry_later : deferred_call_restart)(n, again);
 }
 
@@ -321,7 +322,7 @@ static void end_round(struct node *n, struct gather *g, struct buf *reply)
         put_reply(x, reply);
         return;
     }
-    blocked_status_confirm(n, g->conn, g->slot); /* All IDs are fixed, so the reader cannot miss a later entry. */
+    blocked_confirm(n, g->conn, g->slot); /* All IDs are fixed, so the reader cannot miss a later entry. */
     x->woken = false;
     for (uint32_t i = 0; i < x->o.n_keys && !g->over; i++) {
         request_page(n, x, i, x->o.n_keys > STREAMS_IN_FLIGHT ? WATCH : WAIT);
@@ -336,6 +337,20 @@ static void xread_fini(struct gather *g)
     }
     free(x->streams);
     deferred_call_free(x->call);
+}
+
+/* A client that has half-closed still gets the entries that the first round finds. */
+static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
+{
+    struct xread *x = owner;
+    x->until_ms = n->now_ms;
+    if (why == UNBLOCK_CLOSED) {
+        gather_leave(&x->g);
+    } else if (why >= UNBLOCK_ERROR) {
+        gather_reply(n, &x->g, UNBLOCKED_REPLY);
+    } else if (why == UNBLOCK_TIMEOUT || conn_slot(c, slot)->blocked.state == BLOCKED_WAITING) {
+        reply_now(n, x);
+    }
 }
 
 static const struct gather_kind XREAD = {
@@ -356,20 +371,7 @@ void xread_begin(struct call *c, const struct read_options *o, slice_t cursors)
     }
     take_cursors(c->n, x->streams, o->n_keys, cursors);
     gather_hold(c->n, &x->g, x->g.conn, stream_read_memory(o));
+    blocked_set_owner(c->n, c->conn, c->slot, end_wait, x);
     start_streams(c->n, x);
     gather_go(c->n, &x->g);
-}
-
-bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
-{
-    struct xread *x = gather_find(n, &XREAD, c->id, slot);
-    if (x == NULL || !x->o.block) {
-        return false;
-    }
-    if (how == UNBLOCK_ERROR) {
-        gather_reply(n, &x->g, UNBLOCKED_REPLY);
-    } else if (how == UNBLOCK_TIMEOUT) {
-        reply_now(n, x);
-    }
-    return true;
 }

@@ -429,11 +429,11 @@ static const struct command ROWS[] = {
     {"XREAD", -4, CMD_READ | CMD_TXN_OK | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream",
      "Reads the entries of streams after the given IDs, and can wait for them.",
      "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK"),
-     xread_command, TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE},
+     xread_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN},
     {"XREADGROUP", -7, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_BLOCKING, handle_xreadgroup, "stream",
      "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
      "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
      STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command,
-     TRAIT_OWN_HANDLER | TRAIT_MAY_USE_ENGINE | TRAIT_FREES | TRAIT_CONDITIONAL},
+     TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_FREES | TRAIT_CONDITIONAL},
 };
 const struct command_table stream_read_rows = COMMAND_TABLE(ROWS);

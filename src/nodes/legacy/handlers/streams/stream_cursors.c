@@ -100,7 +100,7 @@ static bool xread_topic(struct call *c, uint32_t word, uint32_t i, bool waits, s
     c->missing = false;
     *t = call_stream(c, c->argv[word], makes ? WANT_OR_CREATE_STREAM : WANT_IF_THERE);
     if (*t == NULL && waits && !makes && slice_eq(buf_slice(c->reply), SLICE_LIT("-" IS_STRING "\r\n")) &&
-        !conn_slot(c->conn, c->slot)->lacks_place) {
+        conn_slot(c->conn, c->slot)->blocked.state == BLOCKED_WAITING) {
         buf_clear(c->reply); /* A reader that has blocked keeps waiting while its key has another type. */
         c->missing = true;
     }
