@@ -60,6 +60,10 @@ slice_t drain_filter_reply(struct conn *c, uint64_t slot, slice_t reply)
     if (!c->closing || !slice_eq(reply, UNBLOCKED_REPLY)) {
         return reply;
     }
-    conn_slot(c, slot)->silent |= c->kind == DOOR_RESP && slot + 1 == c->next_slot;
+    uint64_t next = slot + 1;
+    while (next < c->next_slot && conn_slot(c, next)->part_of != NULL) {
+        next++;
+    }
+    conn_slot(c, slot)->silent |= c->kind == DOOR_RESP && next == c->next_slot;
     return SLICE_LIT("-LOADING " DRAINING_TEXT "\r\n");
 }

@@ -185,7 +185,7 @@ static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner,
         parked_call_free(&w->call);
     } else if (why >= UNBLOCK_ERROR) {
         parked_call_reply(n, &w->call, UNBLOCKED_REPLY);
-    } else {
+    } else if (why != UNBLOCK_HALF_CLOSED) { /* As with a lock, a script may be reading through nc. */
         w->until_ms = n->now_ms;
         read_by(n, w->observation, n->now_ms);
     }
