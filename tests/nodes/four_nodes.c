@@ -486,6 +486,11 @@ void four_half_close(struct four *f, int n, int conn)
     send_event(f, n, &(struct event){.type = EV_CONN_ENDED, .conn = f->nodes[n].conns[conn].id});
 }
 
+void four_shut_down(struct four *f, int n)
+{
+    send_event(f, n, &(struct event){.type = EV_SHUTDOWN});
+}
+
 static void end_links(struct four *f, int n)
 {
     for (uint32_t i = 0; i < f->n_links; i++) {

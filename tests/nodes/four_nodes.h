@@ -60,6 +60,9 @@ void four_close(struct four *f, int n, int conn);
 /* Closes only the client's sending side of a connection, which can still receive. */
 void four_half_close(struct four *f, int n, int conn);
 
+/* Asks node n to stop, as SIGTERM does. It keeps running until four_kill. */
+void four_shut_down(struct four *f, int n);
+
 /* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
 void four_cut(struct four *f, int n, bool off);
 
