@@ -7,6 +7,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/log/message.h"
 #include "nodes/queue_node/queue_sim_probes.h"
+#include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/hash.h"
 
@@ -131,7 +133,7 @@ static void on_publish(struct entry_of *e, struct reader *r, struct reader *repl
     for (uint32_t i = 0; i < n && r->ok && !e->s->failed; i++) {
         struct publish_item it;
         queue_get_item(r, &it);
-        uint8_t st = reader_u8(reply);
+        uint8_t st = reader_u8(reply) & (uint8_t)~PUBLISH_UNCONFIRMED;
         uint64_t offset = reader_u64(reply);
         reader_take(reply, 16);
         while (st == PUBLISH_OK && k < out->n_appended && is_spilled(e->s, &out->appended[k], offset)) {
@@ -406,6 +408,42 @@ static void on_release(struct entry_of *e, struct reader *r)
     }
 }
 
+/* Makes a message available if it is dead, and returns true if it was. */
+static bool redrive(struct model_position *pos, uint64_t offset)
+{
+    struct model_pend *x = model_pend(pos, offset);
+    if (x->state != MODEL_DEAD) {
+        return false;
+    }
+    model_set_out(pos, x, false);
+    x->deliveries = 0;
+    x->not_before_ms = 0;
+    x->redriven = true;
+    return true;
+}
+
+/* Of the actions of QUEUE_OP_CONTROL, the clients of this workload cause only CONTROL_REDRIVE. */
+static void on_control(struct entry_of *e, struct reader *r, struct reader *reply, uint8_t code)
+{
+    uint32_t number;
+    struct model_topic *t = model_topic_of(e->s, reader_u64(r), &number);
+    uint8_t action = reader_u8(r);
+    uint32_t group = group_number(reader_bytes(r));
+    reader_u32(r);
+    if (t == NULL || action != CONTROL_REDRIVE || group == QSIM_NONE || code != QUEUE_DONE) {
+        return;
+    }
+    uint64_t n = 0;
+    for (struct reader listed = reader_of(reader_bytes(r)); listed.ok && reader_left(&listed) > 0;) {
+        uint32_t k = reader_u32(&listed);
+        uint64_t offset = reader_u64(&listed);
+        n += k < t->n_parts && t->parts[k].group == e->group && offset < t->parts[k].count && redrive(&t->parts[k].positions[group], offset);
+    }
+    if (reader_u64(reply) != n) {
+        sim_fail(e->s, "Q8: a redrive of %s for g%u lists %llu dead messages, but counts otherwise", t->name, group, (unsigned long long)n);
+    }
+}
+
 static void on_redrive(struct entry_of *e, struct reader *r, struct reader *reply, uint8_t code)
 {
     struct queue_redrive o;
@@ -418,14 +456,7 @@ static void on_redrive(struct entry_of *e, struct reader *r, struct reader *repl
     for (uint32_t k = 0; k < t->config.partitions; k++) {
         struct model_position *pos = &t->parts[k].positions[group];
         for (uint64_t i = 0; t->parts[k].group == e->group && i < t->parts[k].count && n < o.count; i++) {
-            struct model_pend *x = model_pend(pos, i);
-            if (x->state == MODEL_DEAD) {
-                model_set_out(pos, x, false);
-                x->deliveries = 0;
-                x->not_before_ms = 0;
-                x->redriven = true;
-                n++;
-            }
+            n += redrive(pos, i);
         }
     }
     uint64_t said = reader_u64(reply);
@@ -466,6 +497,7 @@ static void check_entry(struct entry_of *e, const struct queue_head *h, struct r
     case QUEUE_OP_SETTLE: on_settle(e, r, &rd); break;
     case QUEUE_OP_GROUP: on_subscribe(e, r, code); break;
     case QUEUE_OP_RELEASE: on_release(e, r); break;
+    case QUEUE_OP_CONTROL: on_control(e, r, &rd, code); break;
     case QUEUE_OP_REDRIVE: on_redrive(e, r, &rd, code); break;
     default: break;
     }

@@ -164,6 +164,13 @@ static bool take_flag(struct command *c, const char *a)
     return false;
 }
 
+static const char *take_scenario(struct command *c, const char *v)
+{
+    c->o.work = SIM_WORK_REPLIES;
+    c->o.scenario = sim_scenario_named(v);
+    return c->o.scenario != NULL ? NULL : "--scenario names no such scenario: see docs/internals/simulator.md";
+}
+
 static const char *take_work(struct command *c, const char *v)
 {
     static const char *const names[] = {[SIM_WORK_LOCKS] = "locks", [SIM_WORK_QUEUES] = "queues", [SIM_WORK_BOTH] = "both", [SIM_WORK_CACHE] = "cache",
@@ -216,9 +223,7 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--work") == 0) {
         return take_work(c, v);
     } else if (strcmp(a, "--scenario") == 0) {
-        c->o.work = SIM_WORK_REPLIES;
-        c->o.scenario = sim_scenario_named(v);
-        return c->o.scenario != NULL ? NULL : "--scenario names no such scenario: see docs/internals/simulator.md";
+        return take_scenario(c, v);
     } else if (strcmp(a, "--consensus") == 0) {
         c->o.protocol = consensus_protocol(v);
         return c->o.protocol != NULL ? NULL : "--consensus takes raft or pbft";

@@ -16,7 +16,7 @@ if get_option('b_sanitize') == 'none' and not meson.is_cross_build()
 endif
 # Meson would have malloc fill what it gives: megabytes for each of thousands of recoveries, and 4 GB of addresses in search of a place for a Lua state.
 unfilled = {'MALLOC_PERTURB_' : '0'}
-foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'rdb', 'scripts', 'nodes', 'io', 'toy', 'cli', 'fuzz']
+foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'rdb', 'scripts', 'nodes', 'io', 'sim', 'toy', 'cli', 'fuzz']
   if fs.exists(meson.current_source_dir() / d / 'meson.build')
     subdir(d)
   endif

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RETRY_US = 100 * MS };
+enum { RETRY_US = 100 * MS, POLL_US = 2 * MS };
 
 /* --- Replies */
 
@@ -168,6 +168,14 @@ void episode_sleep(struct episode *e, uint64_t us)
     expect_if_healthy(e, s->slept_us == e->slept_us, "hours have passed, so any deadline may have expired");
 }
 
+bool episode_poll(struct episode *e, uint64_t since_us, const char *what)
+{
+    uint64_t waited_us = e->sim->now_us - since_us;
+    expect_if_healthy(e, waited_us < PATIENCE_US, "RP-served: waited in vain for %s", what);
+    episode_sleep(e, POLL_US + waited_us / 2);
+    return episode_active(e);
+}
+
 /* --- Commands */
 
 __attribute__((format(printf, 1, 0))) static char *format_text(const char *format, va_list args)
@@ -223,6 +231,18 @@ bool episode_has_reply(const struct episode *e, uint32_t connection)
 {
     const struct buf *in = &e->connections[connection].client->in;
     return in->len > 0 && resp_reply_size(buf_slice(in)) != 0;
+}
+
+void episode_await_any(struct episode *e, uint32_t connections)
+{
+    uint64_t since_us = e->sim->now_us;
+    do {
+        for (uint32_t i = 0; i < connections; i++) {
+            if (episode_has_reply(e, i)) {
+                return;
+            }
+        }
+    } while (episode_poll(e, since_us, "a blocked consumer to be served"));
 }
 
 static slice_t next_reply(struct episode *e, uint32_t connection)
@@ -311,16 +331,24 @@ bool episode_unblock(struct episode *e, uint32_t connection, const char *how)
     if (e->connections[CONTROL].client->node != k->client->node) {
         episode_reconnect(e, CONTROL, connection);
     }
-    uint64_t deadline_us = e->sim->now_us + PATIENCE_US;
-    while (!episode_has_reply(e, connection) &&
-           expect_if_healthy(e, k->client->conn >= 0 && e->sim->now_us < deadline_us,
-                             "RP-served: connection %u cannot be unblocked", connection)) {
+    for (uint64_t since_us = e->sim->now_us; episode_active(e) && !episode_has_reply(e, connection);) {
+        /* After a restart of the node, another client may have the ID. */
+        expect_if_healthy(e, k->client->conn >= 0, "RP-served: connection %u is closed", connection);
         if (reply_number(episode_call(e, CONTROL, "CLIENT UNBLOCK %" PRIu64 " %s", k->id, how)) == 1) {
             return true;
         }
-        episode_sleep(e, RETRY_US);
+        episode_poll(e, since_us, "CLIENT UNBLOCK to find the command");
     }
     return false;
+}
+
+void expect_unblocked(struct episode *e, uint32_t connection, const char *prefix)
+{
+    bool with_error = episode_draw(e, 2);
+    bool was_blocked = episode_unblock(e, connection, with_error ? "ERROR" : "TIMEOUT");
+    const char *expected = with_error ? "-UNBLOCKED" : prefix;
+    expect_if_healthy(e, reply_begins(episode_receive(e, connection), expected) && was_blocked,
+                      "RP-result: expected CLIENT UNBLOCK to end the command with %s", expected);
 }
 
 /* Returns a node that accepts clients, if one turns up. The clients of a Byzantine node have no guarantees. */

@@ -22,6 +22,8 @@ enum {
     HOUR_MS = 3600 * 1000,
     /* The time within which a healthy cluster finishes what a command has set off. */
     PATIENCE_US = 5 * SECOND,
+    /* The time within which it gives a blocked command its place, where no reply shows that. */
+    PLACING_US = 150 * MS,
 };
 
 struct episode_connection {
@@ -58,6 +60,9 @@ bool episode_healthy(const struct episode *e);
 uint32_t episode_draw(struct episode *e, uint32_t n);
 /* Lets time pass. */
 void episode_sleep(struct episode *e, uint64_t us);
+/* Pauses before the caller looks again for `what`, which is overdue PATIENCE_US after `since_us`. Returns true if the
+ * episode is still active. */
+bool episode_poll(struct episode *e, uint64_t since_us, const char *what);
 
 /* Fails the run unless the condition holds. Returns true if the episode is still active. */
 bool expect(struct episode *e, bool holds, const char *format, ...) EPISODE_FORMAT(3);
@@ -68,6 +73,8 @@ bool expect_if_healthy(struct episode *e, bool holds, const char *format, ...) E
 void episode_send(struct episode *e, uint32_t connection, const char *format, ...) EPISODE_FORMAT(3);
 /* Returns true if a reply has arrived and has not been read. */
 bool episode_has_reply(const struct episode *e, uint32_t connection);
+/* Waits until one of the first `connections` has a reply. */
+void episode_await_any(struct episode *e, uint32_t connections);
 /* Waits for the next reply, which is valid until the connection's following one is read. A lost connection, a long
  * silence and an error such as UNCERTAIN or NOQUORUM count as a failed expect_if_healthy(). */
 slice_t episode_receive(struct episode *e, uint32_t connection);
@@ -81,6 +88,8 @@ bool episode_unblock(struct episode *e, uint32_t connection, const char *how);
 
 /* Expects a reply to begin with the given RESP3 text. Returns as expect() does. */
 bool expect_reply(struct episode *e, slice_t reply, const char *prefix);
+/* Unblocks a connection's oldest command with ERROR or TIMEOUT. After TIMEOUT its reply must begin with `prefix`. */
+void expect_unblocked(struct episode *e, uint32_t connection, const char *prefix);
 /* Expects a reply to be the given integer. Returns as expect() does. */
 bool expect_integer(struct episode *e, slice_t reply, uint64_t value);
 

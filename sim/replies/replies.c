@@ -23,6 +23,11 @@ static const struct sim_scenario {
     {"publish-order", scenario_publish_order},
     {"full-replies", scenario_full_replies},
     {"ordered-keys", scenario_ordered_keys},
+    {"lock-waiters", scenario_lock_waiters},
+    {"fences", scenario_fences},
+    {"pop-order", scenario_pop_order},
+    {"stream-reads", scenario_stream_reads},
+    {"stream-groups", scenario_stream_groups},
 };
 enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
 

@@ -19,4 +19,15 @@ void scenario_full_replies(struct episode *e);
 /* Redrives dead letters of an ORDERED topic that has delayed messages. */
 void scenario_ordered_keys(struct episode *e);
 
+/* Pipelines waiters for a lock, observes it, and ends holds and waits in every way. */
+void scenario_lock_waiters(struct episode *e);
+/* Publishes with rising and falling fencing tokens, and resets them. */
+void scenario_fences(struct episode *e);
+/* Blocks pops on a list or sorted set one after another, and serves or cancels them. */
+void scenario_pop_order(struct episode *e);
+/* Blocks XREAD while a writer adds entries and removes them at once. */
+void scenario_stream_reads(struct episode *e);
+/* Lets several consumers compete with XREADGROUP. */
+void scenario_stream_groups(struct episode *e);
+
 #endif

@@ -27,6 +27,8 @@ topic_action act_wait;
 topic_action act_settle;
 /* Turns the messages in flight into dead letters. */
 topic_action act_reject;
+/* Pipelines a settlement behind a blocked QUEUE.CONSUME, which it must overtake. */
+topic_action act_settle_behind_wait;
 /* Tries to settle with stale receipts. */
 topic_action act_settle_stale;
 /* Removes all consumers with QUEUE.LEAVE. */

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-enum { POLL_US = 30 * MS, ROUNDING_US = 2 * MS };
+enum { ROUNDING_US = 2 * MS };
 
 /* --- State */
 
@@ -35,8 +35,7 @@ uint32_t topic_count(struct topic_model *t, uint32_t group, enum progress_state 
     return count;
 }
 
-/* Returns a message for which `m` must wait because of their ORDERED key, or NULL. The manual leaves the order between
- * a retried and a redriven message open. */
+/* Returns a message for which `m` must wait because of their ORDERED key, or NULL. */
 static const struct topic_message *key_blocker(struct topic_model *t, const struct topic_message *m, uint32_t group)
 {
     if (!t->is_ordered || m->key == 0) {
@@ -44,7 +43,7 @@ static const struct topic_message *key_blocker(struct topic_model *t, const stru
     }
     stored_each (other, t) {
         enum progress_state state = other->groups[group].state;
-        bool goes_first = state == PROGRESS_WAITING && other < m && !m->groups[group].was_delivered;
+        bool goes_first = state == PROGRESS_WAITING && other < m;
         if (other->key == m->key && (state == PROGRESS_IN_FLIGHT || goes_first)) {
             return other;
         }
@@ -147,6 +146,7 @@ struct topic_message *topic_identify(struct topic_model *t, slice_t element)
     topic_payload(t, m, &payload);
     bool is_intact = slice_eq(reply_text(reply_field(element, "payload")), buf_slice(&payload)) &&
                      slice_eq(reply_text(reply_field(element, "id")), slice_str(m->id)) &&
+                     reply_number(reply_field(reply_field(element, "headers"), "priority")) == m->priority &&
                      reply_number(reply_field(element, "key")) == (m->key != 0 ? m->key : UINT64_MAX);
     buf_fini(&payload);
     expect(e, m->is_stored, "RP-stored: a reply has %s, which was deleted", m->id);
@@ -165,6 +165,7 @@ static void check_delivery(struct topic_model *t, const struct topic_message *m,
     expect(e, !t->groups[group].is_paused, "RP-delivery: %s is delivered to a paused consumer group", m->id);
     expect(e, m->due_us != NEVER_US, "RP-delivery: %s is delivered days early", m->id);
     expect(e, blocker == NULL, "RP-order: %s does not wait for %s of its key", m->id, blocker ? blocker->id : "");
+    expect(e, !p->was_passed || deliveries > 1, "RP-order: %s is first delivered after a later message", m->id);
     expect_if_healthy(e, now_us >= m->due_us && now_us >= p->retry_us, "RP-delivery: %s is delivered early", m->id);
     expect_if_healthy(e, deliveries == p->deliveries + 1, "RP-delivery: delivery %u of %s is counted as %" PRIu64,
                       p->deliveries + 1, m->id, deliveries);
@@ -211,8 +212,11 @@ void topic_check_round(struct topic_model *t, uint32_t group)
             continue;
         }
         stored_each (earlier, t) {
-            expect(t->episode, !overtakes(m, earlier, group), "RP-order: %s is first delivered before %s", m->id,
-                   earlier->id);
+            if (overtakes(m, earlier, group)) {
+                struct progress *p = &earlier->groups[group];
+                p->was_passed = expect(t->episode, !episode_healthy(t->episode) && !p->was_delivered,
+                                       "RP-order: %s is first delivered before %s", m->id, earlier->id);
+            }
         }
     }
 }
@@ -225,13 +229,12 @@ static slice_t settled_lag(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
     uint32_t held = topic_count(t, group, PROGRESS_IN_FLIGHT);
-    for (uint64_t deadline_us = e->sim->now_us + PATIENCE_US;; episode_sleep(e, POLL_US)) {
+    for (uint64_t since_us = e->sim->now_us;;) {
         slice_t lag = episode_retry(e, CONTROL, "QUEUE.LAG %s GROUP g%u", e->name, group);
         uint64_t in_flight = reply_number(reply_field(lag, "in_flight"));
         expect_reply(e, lag, "%");
         expect(e, in_flight >= held, "RP-count: expected %u messages in flight", held);
-        if (in_flight == held || !expect_if_healthy(e, e->sim->now_us < deadline_us,
-                                                    "RP-count: expected only %u messages in flight", held)) {
+        if (in_flight == held || !episode_poll(e, since_us, "messages that nobody holds to come back")) {
             return lag;
         }
     }

@@ -24,6 +24,7 @@ enum progress_state { PROGRESS_WAITING, PROGRESS_IN_FLIGHT, PROGRESS_DEAD, PROGR
 struct progress {
     enum progress_state state;
     bool was_delivered;
+    bool was_passed; /* A later message went first, which only a fault that cost this one a delivery explains. */
     uint32_t deliveries, consumer;
     uint64_t retry_us; /* The earliest time of the next delivery. */
     /* The round of overlapping QUEUE.CONSUME commands that first delivered the message, and its index in the reply. */
@@ -43,6 +44,7 @@ struct topic_message {
 
 struct topic_group {
     bool exists, is_shared, is_paused;
+    bool was_joined; /* It has had a member, which one that QUEUE.SEEK created has not. */
     char stale[TOPIC_STALE_RECEIPTS][RECEIPT_SIZE]; /* A ring of the receipts that became stale last. */
     uint32_t n_stale;
 };

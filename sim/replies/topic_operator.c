@@ -48,7 +48,7 @@ void act_recreate(struct topic_model *t, uint32_t group)
     t->first = t->count;
     memset(t->ends, 0, sizeof t->ends);
     for (struct topic_group *g = t->groups; g < t->groups + TOPIC_GROUPS; g++) {
-        g->exists = g->is_paused = false;
+        g->exists = g->was_joined = g->is_paused = false;
     }
     expect_reply(e, episode_call(e, any_connection(e), "QUEUE.DELETE %s", e->name), "+OK");
     t->partitions = episode_draw(e, 2) ? t->partitions : 1 + episode_draw(e, TOPIC_PARTITIONS);
@@ -130,22 +130,53 @@ static struct seek_target draw_target(struct topic_model *t, uint32_t group)
     return to;
 }
 
+static bool covers_partition(const struct seek_target *to, const struct topic_message *m)
+{
+    return to->partition == TOPIC_PARTITIONS || to->partition == m->partition;
+}
+
+static bool reaches_target(const struct seek_target *to, const struct topic_message *m)
+{
+    return covers_partition(to, m) && m->offset >= to->offset && m->timestamp >= to->timestamp;
+}
+
+/* A dead letter from the target on either stays dead or is delivered again. That depends on why the topic keeps it,
+ * which clients cannot see, so the model asks. */
+static void note_replayed_dead(struct topic_model *t, uint32_t group, const struct seek_target *to)
+{
+    struct episode *e = t->episode;
+    bool is_listed[TOPIC_MESSAGES] = {0};
+    slice_t letters = episode_retry(e, CONTROL, "QUEUE.DLQ %s GROUP g%u COUNT %u", e->name, group, TOPIC_MESSAGES);
+    for (uint32_t i = 0; i < reply_count(letters); i++) {
+        const struct topic_message *m = topic_identify(t, reply_element(letters, i));
+        if (m != NULL) {
+            is_listed[m - t->messages] = true;
+        }
+    }
+    stored_each (m, t) {
+        if (m->groups[group].state == PROGRESS_DEAD && !is_listed[m - t->messages] && reaches_target(to, m)) {
+            topic_rewind(t, m, group);
+        }
+    }
+}
+
 void act_seek(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
     struct seek_target to = draw_target(t, group);
     stored_each (m, t) {
-        if (to.partition != TOPIC_PARTITIONS && to.partition != m->partition) {
+        if (m->groups[group].state == PROGRESS_DEAD || !covers_partition(&to, m)) {
             continue;
         }
-        if (m->offset >= to.offset && m->timestamp >= to.timestamp) {
+        if (reaches_target(&to, m)) {
             topic_rewind(t, m, group);
-        } else if (m->groups[group].state != PROGRESS_DEAD) {
+        } else {
             topic_move(t, m, group, PROGRESS_FINISHED);
         }
     }
     t->groups[group].exists = true;
     expect_reply(e, episode_call(e, any_connection(e), "QUEUE.SEEK %s GROUP g%u %s", e->name, group, to.text), "+OK");
+    note_replayed_dead(t, group, &to);
 }
 
 void act_switch_group(struct topic_model *t, uint32_t group)
@@ -161,7 +192,7 @@ void act_switch_group(struct topic_model *t, uint32_t group)
     stored_each (m, t) {
         topic_rewind(t, m, group);
     }
-    g->exists = g->is_paused = false;
+    g->exists = g->was_joined = g->is_paused = false;
     g->is_shared = episode_draw(e, 2);
 }
 
@@ -178,30 +209,47 @@ void act_pause(struct topic_model *t, uint32_t group)
 
 /* --- Dead letters */
 
+enum selection { ALL, BY_ID, BY_COUNT };
+
 struct dead_letters {
     struct topic_message *messages[TOPIC_MESSAGES];
     uint32_t count;
+    bool is_listed[TOPIC_MESSAGES]; /* By the index in topic_model.messages. */
+    char cursor[100];
 };
 
-/* Lists the first `count` dead letters. */
-static struct dead_letters list_dead(struct topic_model *t, uint32_t group, uint32_t count)
+/* Appends a page of at most `count` dead letters to the list, and returns their number. */
+static uint32_t read_dead_page(struct topic_model *t, uint32_t group, uint32_t count, struct dead_letters *list)
 {
     struct episode *e = t->episode;
-    struct dead_letters list = {0};
-    bool is_listed[TOPIC_MESSAGES] = {0};
-    uint32_t dead = topic_count(t, group, PROGRESS_DEAD);
-    slice_t page = episode_retry(e, any_connection(e), "QUEUE.DLQ %s GROUP g%u COUNT %u", e->name, group, count);
-    expect(e, reply_count(page) == (count < dead ? count : dead), "RP-dead: %u of %u dead letters are listed",
-           reply_count(page), dead);
+    slice_t page = episode_retry(e, any_connection(e), "QUEUE.DLQ %s GROUP g%u COUNT %u%s%s", e->name, group, count,
+                                 list->count > 0 ? " AFTER " : "", list->cursor);
+    uint32_t left = topic_count(t, group, PROGRESS_DEAD) - list->count;
+    expect(e, reply_count(page) == (count < left ? count : left), "RP-dead: %u of %u dead letters are listed",
+           reply_count(page), left);
     for (uint32_t i = 0; i < reply_count(page); i++) {
-        struct topic_message *m = topic_identify(t, reply_element(page, i));
-        if (m != NULL && expect(e, m->groups[group].state == PROGRESS_DEAD && !is_listed[m - t->messages],
+        slice_t letter = reply_element(page, i);
+        struct topic_message *m = topic_identify(t, letter);
+        if (m != NULL && expect(e, m->groups[group].state == PROGRESS_DEAD && !list->is_listed[m - t->messages],
                                 "RP-dead: %s is listed twice, or is not dead", m->id)) {
-            is_listed[m - t->messages] = true;
-            list.messages[list.count++] = m;
+            list->is_listed[m - t->messages] = true;
+            list->messages[list->count++] = m;
+            reply_copy(reply_field(letter, "cursor"), list->cursor, sizeof list->cursor);
         }
     }
-    return list;
+    return reply_count(page);
+}
+
+/* Checks that paging yields every dead letter, in the same order as a single reply. */
+static void check_paging(struct topic_model *t, uint32_t group)
+{
+    struct dead_letters whole = {0}, paged = {0};
+    uint32_t count = read_dead_page(t, group, TOPIC_MESSAGES, &whole);
+    while (count > 0) {
+        count = read_dead_page(t, group, 1 + episode_draw(t->episode, whole.count + 1), &paged);
+    }
+    expect(t->episode, memcmp(whole.messages, paged.messages, sizeof whole.messages) == 0,
+           "RP-dead: the pages have another order");
 }
 
 /* Applies QUEUE.REDRIVE or QUEUE.DISCARD to the dead letters of one page, which then have the given state. */
@@ -211,14 +259,9 @@ static void resolve_dead(struct topic_model *t, uint32_t group, const char *comm
     if (topic_count(t, group, PROGRESS_DEAD) == 0) {
         return;
     }
-    enum {
-        ALL,
-        BY_ID,
-        BY_COUNT
-    } form = episode_draw(e, 2)                                ? BY_COUNT
-             : episode_draw(e, 3) && state == PROGRESS_WAITING ? BY_ID
-                                                               : ALL;
-    struct dead_letters page = list_dead(t, group, form == BY_COUNT ? 1 + episode_draw(e, PAGE_MAX) : TOPIC_MESSAGES);
+    enum selection form = episode_draw(e, 2) ? BY_COUNT : episode_draw(e, 3) ? BY_ID : ALL;
+    struct dead_letters page = {0};
+    read_dead_page(t, group, form == BY_COUNT ? 1 + episode_draw(e, PAGE_MAX) : TOPIC_MESSAGES, &page);
     struct buf text = {0};
     uint32_t resolved = 0;
     buf_printf(&text, "%s %s GROUP g%u%s", command, e->name, group, form == BY_ID ? " ID" : "");
@@ -240,7 +283,7 @@ static void resolve_dead(struct topic_model *t, uint32_t group, const char *comm
     slice_t reply = episode_call(e, any_connection(e), "%.*s", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
     expect(e, reply_number(reply) == resolved, "RP-dead: expected %u dead letters to be affected", resolved);
-    list_dead(t, group, TOPIC_MESSAGES);
+    check_paging(t, group);
 }
 
 void act_redrive(struct topic_model *t, uint32_t group)

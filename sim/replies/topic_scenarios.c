@@ -73,12 +73,35 @@ static void run(struct topic_model *t, uint32_t groups, topic_action *const *act
 
 void scenario_topic(struct episode *e)
 {
-    static topic_action *const ACTIONS[] = {act_publish, act_publish,  act_publish,      act_consume, act_consume,
-                                            act_consume, act_consume,  act_wait,         act_settle,  act_settle,
-                                            act_settle,  act_reject,   act_settle_stale, act_join,    act_leave,
-                                            act_drain,   act_recreate, act_alter,        act_seek,    act_switch_group,
-                                            act_redrive, act_discard,  act_cancel,       act_cancel,  act_pause,
-                                            act_purge,   NULL};
+    static topic_action *const ACTIONS[] = {act_publish,
+                                            act_publish,
+                                            act_publish,
+                                            act_consume,
+                                            act_consume,
+                                            act_consume,
+                                            act_consume,
+                                            act_wait,
+                                            act_settle,
+                                            act_settle,
+                                            act_settle,
+                                            act_reject,
+                                            act_settle_stale,
+                                            act_join,
+                                            act_leave,
+                                            act_drain,
+                                            act_recreate,
+                                            act_alter,
+                                            act_seek,
+                                            act_switch_group,
+                                            act_redrive,
+                                            act_discard,
+                                            act_cancel,
+                                            act_cancel,
+                                            act_pause,
+                                            act_purge,
+                                            act_settle_behind_wait,
+                                            act_settle_behind_wait,
+                                            NULL};
     run(draw_topic(e), TOPIC_GROUPS, ACTIONS);
 }
 

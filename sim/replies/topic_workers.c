@@ -69,13 +69,21 @@ static const char *mode_option(const struct topic_model *t, uint32_t group)
     return t->groups[group].is_shared ? " SHARED" : "";
 }
 
+static void note_joined(struct topic_model *t, uint32_t group)
+{
+    if (episode_active(t->episode)) {
+        t->groups[group].exists = t->groups[group].was_joined = true;
+    }
+}
+
 void act_join(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
     uint32_t consumer = episode_draw(e, TOPIC_CONSUMERS);
     slice_t reply = episode_retry(e, consumer, "QUEUE.JOIN %s GROUP g%u CONSUMER c%u%s", e->name, group, consumer,
                                   mode_option(t, group));
-    t->groups[group].exists |= expect_reply(e, reply, "%");
+    expect_reply(e, reply, "%");
+    note_joined(t, group);
 }
 
 static void send_consume(struct topic_model *t, uint32_t group, uint32_t consumer, uint32_t count, uint32_t block_ms)
@@ -100,7 +108,7 @@ static void receive_round(struct topic_model *t, uint32_t group, uint32_t consum
         topic_on_consumed(t, group, i, reply);
     }
     topic_check_round(t, group);
-    t->groups[group].exists |= episode_active(e);
+    note_joined(t, group);
 }
 
 static void consume_round(struct topic_model *t, uint32_t group, uint32_t consumers, uint32_t count)
@@ -126,11 +134,8 @@ void act_wait(struct topic_model *t, uint32_t group)
     }
     episode_sleep(e, episode_draw(e, BLOCK_MS * MS));
     act_publish(t, group);
-    uint64_t deadline_us = e->sim->now_us + PATIENCE_US;
-    const struct topic_message *m = episode_draw(e, 2) ? topic_deliverable(t, group) : NULL;
-    for (uint32_t i = 0; m != NULL && episode_active(e) && !episode_has_reply(e, i % TOPIC_CONSUMERS); i++) {
-        expect_if_healthy(e, e->sim->now_us < deadline_us, "RP-served: %s wakes no consumer", m->id);
-        episode_sleep(e, MS);
+    if (episode_draw(e, 2) && topic_deliverable(t, group) != NULL) {
+        episode_await_any(e, TOPIC_CONSUMERS);
     }
     for (uint32_t i = 0; i < TOPIC_CONSUMERS; i++) {
         episode_unblock(e, i, "TIMEOUT");
@@ -143,10 +148,11 @@ void act_leave(struct topic_model *t, uint32_t group)
     struct episode *e = t->episode;
     stored_each (m, t) {
         if (m->groups[group].state == PROGRESS_IN_FLIGHT) {
-            topic_fail_delivery(t, m, group, 0);
+            topic_move(t, m, group, PROGRESS_WAITING);
+            m->groups[group].deliveries--;
         }
     }
-    for (uint32_t i = 0; i < TOPIC_CONSUMERS && t->groups[group].exists; i++) {
+    for (uint32_t i = 0; i < TOPIC_CONSUMERS && t->groups[group].was_joined; i++) {
         expect_reply(e, episode_call(e, i, "QUEUE.LEAVE %s GROUP g%u CONSUMER c%u", e->name, group, i), ":");
     }
 }
@@ -217,6 +223,22 @@ void act_settle(struct topic_model *t, uint32_t group)
 void act_reject(struct topic_model *t, uint32_t group)
 {
     settle_all(t, group, &(enum settlement){NACK_FATAL}, 1);
+}
+
+void act_settle_behind_wait(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    stored_each (m, t) {
+        if (m->groups[group].state == PROGRESS_IN_FLIGHT && !t->is_ordered && topic_deliverable(t, group) == NULL) {
+            send_consume(t, group, 0, 1, HOUR_MS);
+            send_settlement(e, 0, group, m->groups[group].receipt, NACK_FATAL);
+            apply_settlement(t, m, group, NACK_FATAL);
+            topic_check_counts(t);
+            expect_unblocked(e, 0, "*0");
+            expect_integer(e, episode_receive(e, 0), 1);
+            return;
+        }
+    }
 }
 
 void act_settle_stale(struct topic_model *t, uint32_t group)
