@@ -7,6 +7,7 @@ Run it for each release whose formats differ from those of earlier releases. The
 produces the expected replies. A second copy of the data must give the same replies, or the script fails.
 The modules `tests/process/compat_*.py` define the contents of the data sets.
 """
+import contextlib
 import functools
 import json
 import lzma
@@ -29,14 +30,19 @@ import compat_limits  # noqa: E402
 import compat_logs  # noqa: E402
 import compat_streams  # noqa: E402
 import compat_version_9  # noqa: E402
+import compat_version_10  # noqa: E402
 from redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
+from support.archiver import Archiver  # noqa: E402
+from support.backups import but_for  # noqa: E402
 
 # Fixed peer ports for the data sets whose members changed or have different types, because their data contains the addresses.
 PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
 LOG_PORTS = {'n1': 19385, 'n2': 19386}
 PLAIN_BACKUP_BYTES_MAX = 1 << 20
 NO_SERVICE = {'error': 'NOSERVICE'}
+# These fields keep growing while a data set is stored, so they are not recorded.
+WALL_CLOCK_AGES = ('oldest_ready_ms',)
 # A filled cluster: its remaining nodes, hash tags of different groups, and the names of the settings needed to reopen it.
 Made = tuple[harness.Cluster, list[str], list[str]]
 
@@ -213,15 +219,43 @@ def with_limits(cluster: harness.Cluster) -> Made:
 def with_pauses(cluster: harness.Cluster) -> Made:
     """Runs long commands on an unstarted cluster, and kills it. A snapshot follows the first pause, and the log has two more."""
     say = start_with(cluster, compat_version_9.PAUSE_SETTINGS)
+    pause = functools.partial(compat_version_10.pause, cluster.nodes[0]) if has_version(say, 10) else compat_version_9.pause
     say('LOCK.ACQUIRE', 'clock', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', fill.DAY_MS)
-    compat_version_9.pause(say)
+    pause(say)
     compat_data.snapshot_each_node(say, cluster.nodes)
-    compat_version_9.pause(say)
-    compat_version_9.pause(say)
+    pause(say)
+    pause(say)
     compat_version_9.outlast_short_lock(say)
     for node in cluster.nodes:
         node.kill()
     return cluster, [], list(compat_version_9.PAUSE_SETTINGS)
+
+
+def with_queues(cluster: harness.Cluster) -> Made:
+    """Fills an unstarted cluster with topics and schedules, and kills it. Under Raft it also leaves an archive.
+
+    The late records are in no snapshot, and not in the archive's base.
+    """
+    is_pbft = 'PEER_KEYS' in cluster.nodes[0].env
+    groups = 1 if is_pbft else 2
+    say = start_with(cluster, {'GROUPS': str(groups)})
+    tags = compat_data.tags_of(say, groups)
+    compat_version_10.fill(say, 'early')
+    compat_version_10.schedule(harness.BINARY, cluster.nodes[0], 'early')
+    # Under PBFT, the first snapshot may be of an earlier checkpoint.
+    compat_data.make_snapshots(say, cluster.nodes, tags * 2 if is_pbft else tags)
+    with contextlib.nullcontext() if is_pbft else Archiver(cluster, binary=harness.BINARY) as archiver:
+        if archiver:
+            archiver.catch_up()
+        snapshots = [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+        compat_version_10.fill(say, 'late')
+        compat_version_10.schedule(harness.BINARY, cluster.nodes[0], 'late')
+        if archiver:
+            archiver.stop()
+    assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, tags, ['GROUPS']
 
 
 def in_redis(fill_cluster: Callable[[harness.Cluster], Made]) -> Made:
@@ -256,6 +290,8 @@ def pack(cluster: harness.Cluster, path: str) -> None:
         if cluster.redis:
             archive.add(cluster.redis.dir, 'redis', filter=plain)
             return
+        if os.path.isdir(folder := os.path.join(cluster.base, 'archive')):
+            archive.add(folder, 'archive', filter=plain)
         for node in cluster.nodes:
             archive.add(node.data, node.name, filter=plain)
             if 'PEER_KEYS' in node.env:
@@ -265,7 +301,7 @@ def pack(cluster: harness.Cluster, path: str) -> None:
 def record(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
     """Returns the commands with their replies. It leaves out those of absent services, which a later release may accept."""
     replies = [(command, compat_data.answer(client, command)) for command in commands]
-    return [[command, compat_data.steady(command, reply, tokens)] for command, reply in replies if reply != NO_SERVICE]
+    return [[command, compat_data.steady(command, but_for(reply, WALL_CLOCK_AGES), tokens)] for command, reply in replies if reply != NO_SERVICE]
 
 
 def record_settled(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
@@ -290,6 +326,8 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
         return compat_limits.questions(), []
     if name.startswith('pauses'):
         return compat_version_9.pause_questions(), []
+    if name.startswith('queues'):
+        return compat_version_10.questions(), compat_version_10.acts(say)
     if name.startswith('streams'):
         return compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
     reads, acts = fill.questions(say, tags, has_locks=has_locks), (fill.lock_acts(say) if has_locks else []) + fill.acts(tags)
@@ -389,6 +427,8 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'limits_pbft': lambda: with_limits(unstarted(4, pbft=True)),
     'pauses': lambda: with_pauses(unstarted(3)),
     'pauses_pbft': lambda: with_pauses(unstarted(4, pbft=True)),
+    'queues': lambda: with_queues(unstarted(3, sharded=True)),
+    'queues_pbft': lambda: with_queues(unstarted(4, pbft=True)),
     **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
 }
 LOG_MEMBERS = ','.join(f'{name}@127.0.0.1:{port}' for name, port in LOG_PORTS.items())
@@ -408,6 +448,8 @@ RELEASES: dict[str, tuple[list[str], list[str]]] = {
     '68e3423': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'limits', 'limits_pbft', 'log_version_8', *compat_engine.LAYOUTS],
                 ['engine', 'engine_pbft']),
     'f38ca02': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'log_adoption'],
+                ['engine', 'engine_pbft']),
+    '0f1b047': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft'],
                 ['engine', 'engine_pbft']),
 }
 

@@ -16,23 +16,32 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'process'))
 
 import harness  # noqa: E402
-from library_interfaces import describe_package  # noqa: E402
+from library_interfaces import describe_declarations, describe_package  # noqa: E402
+from support import node_library  # noqa: E402
 from support.upgrades import offered  # noqa: E402
 
 COPIED = {'src/client/synaxis.h': 'synaxis.h.txt', 'debian/libsynaxis0.symbols': 'symbols.txt'}
 
 
+def write_sorted(path: pathlib.Path, described: dict[str, object]) -> None:
+    """Writes JSON with one line for each name, so that the files of two releases can be compared."""
+    lines = ',\n'.join(f'{json.dumps(name)}: {json.dumps(value)}' for name, value in sorted(described.items()))
+    path.write_text(f'{{\n{lines}\n}}\n', 'utf-8')
+
+
 def record_libraries(commit: str, folder: pathlib.Path) -> None:
     with tempfile.TemporaryDirectory() as source:
-        archive = subprocess.check_output(['git', 'archive', commit, 'clients/python', *COPIED], cwd=harness.ROOT)
+        archive = subprocess.check_output(['git', 'archive', commit, 'clients', *COPIED], cwd=harness.ROOT)
         subprocess.run(['tar', '-x', '-C', source], input=archive, check=True)
         for path, name in COPIED.items():
             shutil.copy(f'{source}/{path}', folder / name)
         sys.path.insert(0, f'{source}/clients/python')
         sys.path.append('/usr/lib/python3/dist-packages')  # An interpreter without redis-py uses Debian's.
-        described = describe_package(importlib.import_module('synaxis'))
-    lines = ',\n'.join(f'{json.dumps(name)}: {json.dumps(value)}' for name, value in sorted(described.items()))
-    (folder / 'python.json').write_text(f'{{\n{lines}\n}}\n', 'utf-8')
+        write_sorted(folder / 'python.json', describe_package(importlib.import_module('synaxis')))
+        if (package := pathlib.Path(source, 'clients', 'node')).exists():
+            (package / 'node_modules').symlink_to(f'{node_library.build()}/node_modules')
+            subprocess.run(['node', 'node_modules/typescript/bin/tsc'], cwd=package, check=True)
+            write_sorted(folder / 'node.json', *describe_declarations(package / 'dist/index.d.ts'))
 
 
 def main() -> None:

@@ -1,8 +1,12 @@
 """Describes the interfaces of the client libraries, and finds the changes that would break a program written for a release."""
 import dataclasses
 import inspect
+import json
+import pathlib
 import re
 import subprocess
+
+from support import node_library
 
 # --- Python
 
@@ -22,7 +26,7 @@ def describe_function(function):
 def describe_members(cls):
     """Describes the methods and attributes of a class. Applications construct only exceptions and data classes."""
     is_data = dataclasses.is_dataclass(cls)
-    special = {'__enter__', '__exit__', *(['__init__'] if is_data or issubclass(cls, Exception) else [])}
+    special = {'__enter__', '__exit__', '__aenter__', '__aexit__', *(['__init__'] if is_data or issubclass(cls, Exception) else [])}
     members = {field.name: None for field in dataclasses.fields(cls)} if is_data else {}
     for base in reversed(cls.__mro__):
         if base.__module__.startswith('synaxis'):
@@ -31,11 +35,17 @@ def describe_members(cls):
             for name, value in members.items() if name in special or not name.startswith('_')}
 
 
+def public_values(package):
+    yield from ((name, getattr(package, name)) for name in (*package.__all__, '__version__'))
+    for prefix in ('asyncio', 'testing'):
+        if module := getattr(package, prefix, None):
+            yield from ((f'{prefix}.{name}', getattr(module, name)) for name in module.__all__)
+
+
 def describe_package(package):
     """Maps each public name of the Python library, such as `Client.lock`, to its description."""
     described = {}
-    for name in (*package.__all__, '__version__'):
-        value = getattr(package, name)
+    for name, value in public_values(package):
         if inspect.isclass(value):
             described[name] = {'kind': 'class', 'bases': [base.__name__ for base in value.__mro__[1:]]}
             described.update({f'{name}.{member}': description for member, description in describe_members(value).items()})
@@ -62,6 +72,28 @@ def python_breaks(old, new):
             continue
         breaks += [f'{name} no longer derives from {base}' for base in was.get('bases', []) if base not in now['bases']]
         breaks += [f'{name} has changed its parameter {one}' for one in broken_parameters(was.get('parameters', {}), now.get('parameters', {}))]
+    return breaks
+
+
+# --- Node.js
+
+def describe_declarations(*paths):
+    """Returns the interface that each of these TypeScript declaration files exports, in the form of node_interface.mjs."""
+    command = ['node', pathlib.Path(__file__).with_name('node_interface.mjs'), f'{node_library.build()}/node_modules', *paths]
+    return [json.loads(line) for line in subprocess.check_output(command).splitlines()]
+
+
+def node_breaks(old, new):
+    """Returns a sentence for each incompatible change. An input may accept more types, and an output may have fewer."""
+    breaks = [f'{place} is gone' for place in old if place not in new]
+    for place, now in new.items():
+        outer, _, name = place.rpartition('/')
+        if place in old:
+            narrow, wide = (old[place], now) if now['is_input'] else (now, old[place])
+            if not set(narrow['types']) <= set(wide['types']):
+                breaks.append(f"{place} has changed from {old[place]['types']} to {now['types']}")
+        elif now['is_input'] and outer in old and name.isalnum() and 'undefined' not in now['types']:
+            breaks.append(f'{place} is new and required')
     return breaks
 
 

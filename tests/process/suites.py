@@ -287,6 +287,7 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_with_secrets_and_write_back',
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
+    'test_upgrade.test_upgrade_from_version_10_by_snapshots',
     # These build release f38ca02. CI checks its stored data and interfaces instead, and simulates upgrades from its version.
     'test_upgrade.test_upgrade_from_version_9',
     'test_upgrade.test_upgrade_from_version_9_by_snapshots',

@@ -2,12 +2,14 @@
 import json
 import pathlib
 import re
+import tempfile
 
 from c_client import BUILD, output
 from compat_data import FOLDER
 from harness import RELEASE_VERSIONS, ROOT
-from library_interfaces import c_breaks, describe_function, describe_package, python_breaks
+from library_interfaces import c_breaks, describe_declarations, describe_function, describe_package, node_breaks, python_breaks
 from python_client_help import synaxis
+from support import node_library
 
 
 def stored(name):
@@ -23,6 +25,13 @@ def test_python_keeps_its_names_and_signatures():
         # The released default of 30 s wrongly overrode the topic's visibility timeout.
         released['Queue.work']['parameters']['visibility']['default'] = 'None'
         breaks = python_breaks(released, describe_package(synaxis))
+        assert not breaks, '\n'.join(breaks)
+
+
+def test_node_keeps_its_exports_and_types():
+    [current] = describe_declarations(f'{node_library.build()}/dist/index.d.ts')
+    for text in stored('node.json'):
+        breaks = node_breaks(json.loads(text), current)
         assert not breaks, '\n'.join(breaks)
 
 
@@ -51,6 +60,19 @@ def test_python_breaks_are_told_from_additions():
     text = stored('python.json')[0]
     for name in ('connect', 'Client.cache', 'Lock.token', 'Lock.__exit__', 'Message.payload', 'LockedError.code', 'Exception'):
         assert python_breaks(json.loads(text), json.loads(text.replace(f'"{name}"', '"renamed"'))), name
+
+
+def test_node_breaks_are_told_from_additions():
+    text = 'export class Queue extends Error { list(name: string, options?: { count?: number }): Promise<{ id: string }[]> }'
+    additions = [('count?', 'after?: string, count?'), ('id:', 'key: string, id:'), ('name: string', 'name: string | string[]'), ('})', '}, more?: 1)')]
+    breaks = [('Queue', 'Topic'), (' extends Error', ''), ('list', 'page'), ('count?', 'limit?'), ('count?', 'count'), ('options?', 'options'),
+              ('count?', 'after: string, count?'), ('id:', 'id?:'), ('name: string', 'name: number'), ('[]', '')]
+    with tempfile.TemporaryDirectory() as folder:
+        paths = {change: pathlib.Path(folder, f'{number}.d.ts') for number, change in enumerate([('', ''), *additions, *breaks])}
+        for change, path in paths.items():
+            path.write_text(text.replace(*change))
+        described = describe_declarations(*paths.values())
+    assert [change for change, new in zip(paths, described, strict=True) if node_breaks(described[0], new)] == breaks
 
 
 def test_c_breaks_are_told_from_additions():

@@ -7,7 +7,11 @@ guarantees.
 import shutil
 
 from all_clients import Clients
+from compat_data import speaker
 from harness import BINARY, Cluster, released, wait_for, wait_raised
+from support.archiver import Archiver
+from support.backups import restore
+from support.gateways import GatewayCluster
 from support.upgrades import fill_logs, start_as, stop
 
 
@@ -63,6 +67,40 @@ def test_upgrade_from_version_9():
     there_and_back({'GROUPS': '2'}, kill, 'f38ca02')
 
 
+def test_upgrade_from_version_10():
+    there_and_back({'GROUPS': '2'}, kill, '0f1b047')
+
+
+def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
+    """Gateways of both releases serve throughout, and the new archiver continues the old one's archive."""
+    old = released('0f1b047')
+    with GatewayCluster(3, {'GROUPS': '2', 'REQUEST_TIMEOUT': '30s'}, start=False) as cluster, Cluster(1, start=False) as restored:
+        start_as(cluster, old)
+        wait_raised(cluster)
+        gateways = [cluster.gateway(binary, GATEWAY_GRACE_PERIOD='1s') for binary in (old, BINARY)]
+        with Archiver(cluster, binary=old) as archiver:
+            with Clients(gateways, light=True) as clients:
+                archiver.catch_up()
+                for node in [*cluster.nodes, gateways[0]]:
+                    clients.go_on(f'the steps before the upgrade of {node.name}', 20)
+                    stop(node)
+                    cluster.wait_ready([node.start(BINARY)])
+                archiver.stop()
+                archiver.binary = BINARY
+                archiver.start()
+                say = speaker(cluster.nodes[0])
+                wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 60)
+                wait_raised(cluster)
+                clients.go_on('CLUSTER.UPGRADE', 20)
+                clients.check()
+            say('SET', 'last', 'write')
+            archiver.catch_up()
+            archiver.stop()
+        restore(archiver.path, restored)
+        restored.start()
+        assert speaker(restored.nodes[0])('GET', 'last') == 'write'
+
+
 def upgrade_under_pbft(release):
     """Under PBFT the cluster raises its version by itself when the last node is upgraded, so there is no way back."""
     old = released(release)
@@ -82,6 +120,10 @@ def test_upgrade_from_version_6_under_pbft():
 
 def test_upgrade_from_version_9_under_pbft():
     upgrade_under_pbft('f38ca02')
+
+
+def test_upgrade_from_version_10_under_pbft():
+    upgrade_under_pbft('0f1b047')
 
 
 def replace_disks(cluster, clients, binary, what):
@@ -113,3 +155,7 @@ def test_upgrade_by_snapshots_from_the_others():
 
 def test_upgrade_from_version_9_by_snapshots():
     upgrade_by_snapshots(released('f38ca02'))
+
+
+def test_upgrade_from_version_10_by_snapshots():
+    upgrade_by_snapshots(released('0f1b047'))

@@ -117,3 +117,7 @@ def test_upgrade_leaves_the_older_command_line_useful():
 
 def test_upgrade_leaves_the_command_line_of_version_9_useful():
     check_command_line(released('f38ca02'))
+
+
+def test_upgrade_leaves_the_command_line_of_version_10_useful():
+    check_command_line(released('0f1b047'))

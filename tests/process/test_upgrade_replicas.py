@@ -6,6 +6,7 @@ import json
 
 import compat_contents
 import compat_version_9
+import compat_version_10
 from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
@@ -91,6 +92,23 @@ def test_replicas_of_two_programs_agree_on_pauses():
             compat_version_9.outlast_short_lock(say)
         commands = compat_version_9.pause_questions()
         wrong = differ(commands, *(ask(node, commands, ['progress']) for node in cluster.nodes), (old, BINARY))
+        assert not wrong, '\n'.join(wrong)
+
+
+def test_replicas_of_two_programs_agree_on_queues():
+    """At cluster version 10, each release forwards the commands of workers and operators to the other."""
+    old = released('0f1b047')
+    with Cluster(2, env={**CALM, 'GROUPS': '1'}, start=False) as cluster:
+        start_as(cluster, old)
+        wait_raised(cluster)
+        older, newer = cluster.nodes
+        stop(newer)
+        cluster.start()
+        for when, asked, leader in (('early', older, newer), ('late', newer, older)):
+            lead_all(leader)
+            compat_version_10.fill(speaker(asked), when)
+        commands = compat_version_10.questions()
+        wrong = differ(commands, *(ask(node, commands, []) for node in cluster.nodes), (old, BINARY))
         assert not wrong, '\n'.join(wrong)
 
 

@@ -24,8 +24,8 @@ def mark_times(segment):
 class Archiver:
     """An archiver of a cluster, which runs within a `with` block. faults.Faults accepts it in place of a node."""
 
-    def __init__(self, cluster, *options, name='archive'):
-        self.name, self.env, self.proc = name, {}, None
+    def __init__(self, cluster, *options, name='archive', binary=BINARY):
+        self.name, self.binary, self.env, self.proc = name, binary, {}, None
         self.path = self.data = os.path.join(cluster.base, name)
         addresses = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
         self.words = ['backup', '--follow', self.path, '--nodes', addresses, *cluster.nodes[0].tls_options(), *options]
@@ -41,7 +41,7 @@ class Archiver:
     def start(self):
         with open(self.path + '.log', 'ab') as log:
             # pylint: disable-next=consider-using-with
-            self.proc = subprocess.Popen([BINARY, *self.words], stdout=log, stderr=log, env={**os.environ, **self.env})
+            self.proc = subprocess.Popen([self.binary, *self.words], stdout=log, stderr=log, env={**os.environ, **self.env})
         return self
 
     def kill(self):

@@ -30,14 +30,14 @@ class GatewayCluster(Cluster):
         self.all = self.all + self.gateways
         super().__exit__(*error)
 
-    def start_gateway(self, **env):
+    def start_gateway(self, binary=None, **env):
         """Starts a gateway without waiting for it."""
-        self.gateways.append(Gateway(self, f'gateway{len(self.gateways) + 1}', env).start())
+        self.gateways.append(Gateway(self, f'gateway{len(self.gateways) + 1}', env).start(binary))
         return self.gateways[-1]
 
-    def gateway(self, **env):
+    def gateway(self, binary=None, **env):
         """Starts a gateway and waits until it is ready."""
-        gateway = self.start_gateway(**env)
+        gateway = self.start_gateway(binary, **env)
         self.wait_ready([gateway])
         return gateway
 
