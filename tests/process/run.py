@@ -2,7 +2,7 @@
 """Runs the real-process tests: every test_* function of every test_*.py here, each in a process group of its own.
 
   tests/process/run.py [--tier TIER...] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
-                       [--beside COMMIT] [--consensus pbft] [--store redis] [--tls]
+                       [--beside COMMIT] [--consensus pbft] [--store redis] [--tls] [MODULE.FUNCTION...]
 
 Prints one line per test as it ends, then the output of each failed test and, last,
 'process tests: N passed, N failed, N skipped'. Exit code 1 when one failed.
@@ -70,14 +70,18 @@ def listed(name, entries):
     return name in entries or name.split('.')[0] in entries
 
 
+def tier_of(name):
+    """Returns the smallest tier that has this test. An entry for the test overrides one for its module."""
+    module, releases = name.split('.')[0], releases_of(name)
+    lists = {'long': suites.LONG_ONLY, 'full': suites.FULL_ONLY, 'browser': suites.BROWSER, 'extended': suites.EXTENDED}
+    tiers = [tier for entry in (name, module) for tier, entries in lists.items() if entry in entries]
+    tier = tiers[0] if tiers else 'extended' if releases else 'default'
+    return 'secondary' if tier == 'extended' and (listed(name, suites.SECONDARY) or releases - {RELEASES[-1]}) else tier
+
+
 def in_tiers(name, tiers):
     """Returns true if one of the tiers has this test."""
-    if 'full' in tiers and not listed(name, suites.LONG_ONLY):
-        return True
-    for tier, entries in (('long', suites.LONG_ONLY), ('full', suites.FULL_ONLY), ('browser', suites.BROWSER), ('extended', suites.EXTENDED)):
-        if listed(name, entries):
-            return tier in tiers
-    return ('extended' if releases_of(name) else 'default') in tiers
+    return 'full' in tiers and not listed(name, suites.LONG_ONLY) or tier_of(name) in tiers
 
 
 def select(chosen):
@@ -89,7 +93,8 @@ def select(chosen):
         sys.exit(f'tests/process/suites.py or extended.txt lists tests that do not exist: {" ".join(unknown)}')
     sample = 'full' not in chosen.tier
     for applies, entries in ((chosen.consensus, suites.ON_PBFT), (chosen.store, suites.IN_REDIS), (chosen.tls, suites.BY_TLS),
-                             (chosen.consensus and sample, suites.PBFT_SAMPLE), (chosen.beside and sample, suites.BESIDE_SAMPLE)):
+                             (chosen.consensus and sample, suites.PBFT_SAMPLE), (chosen.beside and sample, suites.BESIDE_SAMPLE),
+                             (chosen.tests, set(chosen.tests))):
         names = [name for name in names if not applies or listed(name, entries)]
     names = [name for name in names if re.search(chosen.filter, name) and in_tiers(name, chosen.tier)]
     return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))
@@ -268,7 +273,8 @@ def run_all(names, chosen):
 
 def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    options.add_argument('--tier', nargs='+', choices=['default', 'extended', 'browser', 'full', 'long'], default=['full', 'long'],
+    options.add_argument('tests', nargs='*', help='run only these tests or modules')
+    options.add_argument('--tier', nargs='+', choices=['default', 'extended', 'secondary', 'browser', 'full', 'long'], default=['full', 'long'],
                          help='the tiers of ./test; full includes all but long')
     options.add_argument('--binary')
     options.add_argument('--jobs', type=int, default=min(JOBS_PER_CORE * len(os.sched_getaffinity(0)), JOBS_MAX))

@@ -12,7 +12,8 @@
   gofmt, go vet Go in examples/; the other Go programs need libraries that are optional
 
 eslint and tsc come from npm. If they are not installed, JavaScript is skipped with a notice. A run over the whole tree
-skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
+skips the C files that were clean last time, unless they or their headers have changed. It lists them in
+lint-clean.txt, in the folder $SYN_TEST_CACHE or else in build/.
 
 Exit codes: 0 if clean, 1 if there are findings, 2 if an argument is wrong or a linter is missing.
 """
@@ -241,7 +242,8 @@ def main() -> int:
         findings += lint(ROOT, build, names)
     else:
         sources = [name for name in list_files(ROOT) if kind_of(ROOT, name) == 'c']
-        findings += lint_changed(ROOT, build, names, CleanFiles(ROOT, os.path.join(build, 'lint-clean.txt'), sources, c_settings()))
+        path = os.path.join(os.environ.get('SYN_TEST_CACHE') or build, 'lint-clean.txt')
+        findings += lint_changed(ROOT, build, names, CleanFiles(ROOT, path, sources, c_settings()))
     print('\n'.join([*findings, f'lint: {len(names)} files, {len(findings)} findings']))
     return 1 if findings else 0
 

@@ -9,6 +9,7 @@ from results import Failure, Result
 from shell import ROOT, Shell, query
 
 TEST_OPTIONS = ('-Dtests=enabled',)
+BUILD_ERRORS_MAX = 8
 NINJA_PROGRESS = re.compile(r'\[(\d+)/\d+\] ')
 
 
@@ -41,7 +42,7 @@ class Build:
 
     def compile(self, shell: Shell, targets: list[str]) -> Result:
         """Builds these Ninja targets, and reports each one that does not compile or link."""
-        code, output = shell.run(['ninja', '-C', self.folder, *targets], show=is_milestone)
+        code, output = shell.run(['ninja', '-C', self.folder, '-k', str(BUILD_ERRORS_MAX), *targets], show=is_milestone)
         if code == 0:
             return Result(passed=1)
         errors = re.findall(r'^FAILED: (?:\[code=\d+\] )?(\S+).*\n.*\n((?:(?!\[\d+/\d+\] |ninja: |FAILED: ).*\n)*)', output, re.M)

@@ -4,7 +4,7 @@
   tools/testing/released.py [COMMIT]    default: the oldest release that can share a cluster with this one
 
 If the clone's history does not contain the commit, the script prints the reason and exits with 77. Binaries are cached
-in .run/released/, where a lock file makes concurrent calls safe.
+in .run/released/ or $SYN_TEST_CACHE/released/, where a lock file makes concurrent calls safe.
 """
 import fcntl
 import os
@@ -16,7 +16,7 @@ import tempfile
 OLDEST = '3d04532'
 UNKNOWN = 77
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-STORE = os.path.join(ROOT, '.run', 'released')
+STORE = os.path.join(os.environ.get('SYN_TEST_CACHE') or os.path.join(ROOT, '.run'), 'released')
 
 
 def commit_id(name: str) -> str:

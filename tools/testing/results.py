@@ -19,6 +19,15 @@ class Failure:
     rerun: str
 
 
+@dataclass(frozen=True)
+class Outcome:
+    """One test that has ended. `passed` is the number of its cases, or 0 if it failed or was skipped."""
+    test: str
+    passed: int
+    seconds: float
+    cpu_seconds: float
+
+
 @dataclass
 class Result:
     """The outcome of one step. `skipped` holds the reason for each part that cannot run on this machine."""
@@ -50,16 +59,17 @@ def describe(failure: Failure, lines: list[str]) -> list[str]:
 def step_report(step: Finished) -> str:
     """Returns what is printed when a step ends: the whole output of each failure, and the counts."""
     lines = [line for failure in step.result.failures for line in describe(failure, failure.output.strip('\n').splitlines())]
-    lines.append(f'== {step.name}: {step.result.passed} passed, {len(step.result.failures)} failed in {step.seconds:.0f} s')
+    lines.append(f'== {step.name}: {step.result.passed} passed, {len(step.result.failures)} failed in {step.seconds:.0f} s, CPU {step.cpu_seconds:.0f} s')
     return '\n'.join(lines)
 
 
-def summary(steps: list[Finished], seconds: float) -> str:
-    """Returns what is printed at the end: each step's time, the failures in short, and the line 'N passed, N failed'."""
+def summary(steps: list[Finished], seconds: float, remarks: list[str]) -> str:
+    """Returns what is printed at the end: each step's time, the remarks, the failures in short, and the line 'N passed, N failed'."""
     lines = ['', f'{"step":34} {"passed":>7} {"failed":>7} {"seconds":>8} {"CPU":>6}']
     for step in steps:
         lines.append(f'{step.name:34} {step.result.passed:7} {len(step.result.failures):7} {step.seconds:8.0f} {step.cpu_seconds:6.0f}')
     lines.append(f'{"total (some steps overlap)":50} {seconds:8.0f} {sum(step.cpu_seconds for step in steps):6.0f}')
+    lines += remarks
     lines += [f'skipped: {reason}' for step in steps for reason in step.result.skipped]
     failures = [failure for step in steps for failure in step.result.failures]
     for failure in failures[QUOTED_FAILURES:]:

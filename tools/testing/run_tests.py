@@ -5,9 +5,9 @@
   ./test                 every feature and every layer: under 8 minutes after ./run
   ./test --lint          the structure check and the linters: under 5 minutes
   ./test --browser       the web console in Chromium: under 2 minutes
-  ./test --extended      slower tests, more seeds and drivers, and upgrades from earlier releases: under 15 minutes
-  ./test --full          all of these, the remaining process tests and seeds, containers and the package: up to three hours
-  ./test --sanitized     fast unit tests and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 20 minutes
+  ./test --extended      slower tests, more seeds and drivers, and the upgrade from the last release: under 15 minutes
+  ./test --sanitized     parsers, storage and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 10 minutes
+  ./test --full          all of these, the remaining tests and seeds, older releases, containers and the package: about four hours
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all
   ./test --asan          unit tests, more seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
   ./test --tsan          process tests under ThreadSanitizer
@@ -15,12 +15,14 @@
 
   --filter REGEX         runs only the steps and tests whose name matches; it searches --full unless another tier is given
   --list                 prints the names instead of running the tests
+  --resume               omits the tests that have passed since a source file or a build option last changed
 
 Tiers can be combined: CI runs ./test, and then ./test --lint --browser --extended --sanitized.
-The times are for two cores. tools/testing/tiers.py lists the steps of each tier.
+The times are for two cores. tools/testing/tiers.py lists the steps of each tier, and .run/test-journal.jsonl has each test's times.
 """
 import argparse
 import itertools
+import os
 import re
 import signal
 import subprocess
@@ -30,11 +32,13 @@ import time
 import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import partial
 
 import tiers
 from builds import Build
-from results import Failure, Finished, Result, step_report, summary
+from journal import WHOLE_STEP, Journal, digest
+from results import Failure, Finished, Outcome, Result, step_report, summary
 from shell import ROOT, Shell
 from steps import Step
 
@@ -58,6 +62,7 @@ def parse(arguments: list[str]) -> tuple[list[Step], argparse.Namespace]:
     parser.add_argument('--long', nargs='?', const='all', help=argparse.SUPPRESS)
     parser.add_argument('--filter', help=argparse.SUPPRESS)
     parser.add_argument('--list', action='store_true', help=argparse.SUPPRESS)
+    parser.add_argument('--resume', action='store_true', help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     try:
         options.filter = re.compile(options.filter) if options.filter else None
@@ -66,8 +71,13 @@ def parse(arguments: list[str]) -> tuple[list[Step], argparse.Namespace]:
     long_steps = [] if options.long is None else tiers.long_steps(options.long)
     if options.long is not None and not long_steps:
         parser.error(f"--long has no part '{options.long}'; ./test --help lists the parts")
-    steps = [step for name in dict.fromkeys(options.tiers or []) for step in tiers.TIERS[name]] + long_steps
-    return steps or tiers.TIERS['full' if options.filter else 'default'], options
+    if not options.tiers:
+        options.tiers = [] if long_steps else ['full' if options.filter else 'default']
+    steps = [step for name in dict.fromkeys(options.tiers) for step in tiers.TIERS[name]] + long_steps
+    # A search for one test must not cause a second build.
+    if 'full' in options.tiers and not options.filter and not options.list:
+        steps += tiers.FULL_SANITIZED
+    return steps, options
 
 
 def select(steps: list[Step], pattern: re.Pattern[str] | None) -> list[Step]:
@@ -86,10 +96,25 @@ def install(packages: list[str]) -> Result:
     return Result()
 
 
+def title_of(step: Step) -> str:
+    """Returns the step's name in reports, such as 'unit' or 'sanitized unit'."""
+    return ' '.join(dict.fromkeys([*step.mode.lstrip('-').split()[-1:], step.name]))
+
+
+def journal_keys(steps: list[Step]) -> list[str]:
+    """Returns for each step a digest of what decides its results besides the source tree."""
+    options = {build: [(option['name'], option['value']) for option in build.introspect('--buildoptions')] for build in builds_of(steps)}
+    settings = sorted((name, value) for name, value in os.environ.items() if name.startswith(('SYN_', 'SYNAXIS')))
+    return [digest(replace(step, only=()), step.build and options[step.build], settings) for step in steps]
+
+
 class Run:
     """One run of ./test, which collects the finished steps."""
 
-    def __init__(self) -> None:
+    def __init__(self, resumes: bool, budget_minutes: int) -> None:
+        self.resumes, self.budget_minutes = resumes, budget_minutes
+        self.journal = Journal(ROOT)
+        self.resumed: list[int] = []
         self.finished: list[Finished] = []
         self.started = time.monotonic()
 
@@ -129,12 +154,34 @@ class Run:
                 return False
         return True
 
+    def run_step(self, step: Step, key: str, shell: Shell) -> Result:
+        """Runs what remains of a step, and records it. The result includes the tests that a resumed run omits."""
+        earlier, started = self.journal.passed_earlier(key) if self.resumes else {}, time.monotonic()
+        if WHOLE_STEP in earlier and not step.only:
+            self.resumed.append(earlier[WHOLE_STEP])
+            return Result(earlier[WHOLE_STEP])
+        tests = step.tests() if earlier else []
+        remaining = tuple(test for test in tests if test not in earlier)
+        shell.record = partial(self.journal.record, title_of(step), key)
+        if remaining and len(remaining) < len(tests):
+            omitted = sum(earlier.get(test, 0) for test in tests)
+            result = replace(step, only=remaining).run(shell)
+            result.passed += omitted
+            self.resumed.append(omitted)
+        else:  # A step that has failed although each of its tests passed is repeated too.
+            result = step.run(shell)
+        if result.failures or not step.only:
+            passed = 0 if result.failures or result.skipped else result.passed
+            self.journal.record(title_of(step), key, Outcome(WHOLE_STEP, passed, round(time.monotonic() - started, 1), round(shell.cpu_seconds, 1)))
+        return result
+
     def execute(self, steps: list[Step]) -> None:
         """Runs the steps. Process tests wait most of the time, so the background steps use the CPU that they leave idle."""
         def lane(background: bool) -> None:
-            for step in steps:
+            for step, key in zip(steps, keys, strict=True):
                 if step.background == background:
-                    self.perform(' '.join([*step.mode.split()[1:], step.name]), step.run, background)
+                    self.perform(title_of(step), partial(self.run_step, step, key), background)
+        keys = journal_keys(steps)
         thread = threading.Thread(target=lane, args=(True,), daemon=True)
         thread.start()
         lane(False)
@@ -142,14 +189,18 @@ class Run:
 
     def conclude(self) -> int:
         """Prints the summary and returns the exit code. A run in which nothing passed is not a success."""
-        print(summary(self.finished, time.monotonic() - self.started), flush=True)
+        remarks = [f'resumed: {sum(self.resumed)} tests had passed on this source tree'] if self.resumes else []
+        if self.budget_minutes:
+            used = sum(step.cpu_seconds for step in self.finished) / 60
+            remarks.append(f"{'over' if used > self.budget_minutes else 'within'} budget: {used:.0f} of {self.budget_minutes} CPU minutes")
+        print(summary(self.finished, time.monotonic() - self.started, remarks), flush=True)
         results = [step.result for step in self.finished]
         return 0 if any(result.passed for result in results) and not any(result.failures for result in results) else 1
 
 
 def main(arguments: list[str]) -> int:
     steps, options = parse(arguments)
-    run = Run()
+    run = Run(options.resume, 0 if options.filter or options.long else tiers.budget_minutes(options.tiers))
     if not run.configure(steps):
         return run.conclude()
     steps = select(steps, options.filter)

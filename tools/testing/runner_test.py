@@ -2,9 +2,11 @@
 """Tests ./test itself: what a command line selects, and how each kind of failure is reported and rerun."""
 import contextlib
 import io
+import json
 import os
 import pathlib
 import shlex
+import subprocess
 import tempfile
 import unittest
 from unittest import mock
@@ -18,7 +20,8 @@ from builds import UnitTest
 from shell import ROOT, Shell
 
 UNIT_TESTS = [UnitTest('map', ('utils',), (f'{ROOT}/build/tests/utils/test_map',)),
-              UnitTest('map walk', ('utils', 'slow'), (f'{ROOT}/build/tests/utils/test_map_walk',))]
+              UnitTest('map walk', ('utils', 'slow'), (f'{ROOT}/build/tests/utils/test_map_walk',)),
+              UnitTest('model', ('queue', 'slow'), (f'{ROOT}/build/tests/queue/test_model',))]
 A_PROCESS_TEST = steps.Processes('process', '--tier full --consensus pbft --filter ^test_locks').tests()[0]
 
 
@@ -39,10 +42,16 @@ def selected(*arguments):
         return [(step, step.targets()) for step in run_tests.select(tier, options.filter)]
 
 
-def run_main(tier, *arguments):
-    """Returns the exit code and the output lines of ./test when every tier consists of these steps."""
+def selected_by_ci():
+    commands = [line.split()[1:] for line in pathlib.Path(ROOT, '.ci/run').read_text('utf-8').splitlines() if line.startswith('./test')]
+    return [pair for arguments in commands for pair in selected(*arguments)]
+
+
+def run_main(tier, *arguments, root=None):
+    """Returns the exit code and the output lines of ./test when every tier consists of these steps. Its journal is in `root`."""
     output = io.StringIO()
-    with mock.patch.dict(tiers.TIERS, default=tier, full=tier), contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+    with (tempfile.TemporaryDirectory() as empty, mock.patch.object(run_tests, 'ROOT', root or empty), mock.patch.object(tiers, 'FULL_SANITIZED', []),
+          mock.patch.dict(tiers.TIERS, default=tier, full=tier), contextlib.redirect_stdout(output), contextlib.redirect_stderr(output)):
         return run_tests.main(list(arguments)), output.getvalue().splitlines()
 
 
@@ -57,15 +66,26 @@ class Selection(unittest.TestCase):
     def test_the_full_tier_has_every_step_of_the_smaller_ones(self):
         self.assertLessEqual({step.name for step in tiers.QUICK + tiers.DEFAULT + tiers.LINT + tiers.EXTENDED}, {step.name for step in tiers.FULL})
 
-    def test_ci_runs_each_unit_test_and_seed_once(self):
-        commands = [line.split()[1:] for line in pathlib.Path(ROOT, '.ci/run').read_text('utf-8').splitlines() if line.startswith('./test')]
-        run = [pair for arguments in commands for pair in selected(*arguments)]
+    def test_ci_repeats_no_unit_test_or_seed(self):
+        run = selected_by_ci()
         self.assertLessEqual({'unit', 'simulator-mixed'}, {step.name for step, _ in run if step.build == tiers.ASAN})
         run = [(step, targets) for step, targets in run if step.build != tiers.ASAN]
-        self.assertEqual([targets for step, targets in run if step.name == 'unit'], [['tests/utils/test_map'], ['tests/utils/test_map_walk']])
+        self.assertEqual([targets for step, targets in run if step.name == 'unit'], [['tests/utils/test_map'], ['tests/queue/test_model']])
         seeds = [seed for step, _ in run if step.name == 'simulator-mixed' for seed in range(step.first, step.first + step.count)]
         self.assertEqual(seeds, list(range(1, 101)))
         self.assertLessEqual({'structure', 'lint', 'browser', 'simulator-regressions'}, {step.name for step, _ in run})
+
+    def test_ci_tests_the_main_claims_and_builds_only_the_last_release(self):
+        tests = {test for step, _ in selected_by_ci() if step.name == 'process' for test in step.tests()}
+        self.assertLessEqual({'test_gateway_job_queues.test_bullmq', 'test_upgrade.test_upgrade_from_version_10'}, tests)
+        self.assertEqual(sum(test.startswith('test_unwell_node.test_a_leader') for test in tests), 2)
+        self.assertNotIn('test_upgrade.test_upgrade_from_version_6', tests)
+        self.assertLessEqual({*tests, *steps.Processes('', '--tier secondary').tests()}, set(steps.Processes('', '--tier full').tests()))
+
+    def test_the_full_tier_has_the_unit_tests_that_ci_omits(self):
+        programs = {step.build: len(targets) for step, targets in selected('--full') if step.name == 'unit'}
+        self.assertEqual(programs, {tiers.RELEASE: len(UNIT_TESTS), tiers.ASAN: 1})
+        self.assertEqual([step.build for step, _ in selected('--full', '--filter', '^map$')], [tiers.RELEASE])
 
     def test_the_default_tier_installs_no_large_packages(self):
         self.assertEqual({name for step in tiers.DEFAULT for name in step.packages()}, {'process', 'drivers', 'prometheus', 'helm'})
@@ -112,6 +132,77 @@ class Reports(unittest.TestCase):
         self.assertEqual((code, lines[-3], lines[-1]), (1, '    ValueError: a bug', '1 passed, 1 failed'))
 
 
+# This stands in for run.py. It logs each test that it runs, and dies at one for which a file NAME.dies exists.
+FAKE_RUNNER = """
+import os, sys
+os.chdir(os.path.dirname(__file__))
+tests = [word for word in sys.argv if word.startswith('m.')] or ['m.a', 'm.b', 'm.c']
+if '--list' in sys.argv:
+    sys.exit(print(*tests))
+for test in tests:
+    print(test, file=open('ran', 'a'), flush=True)
+    if os.path.exists(test + '.dies'):
+        sys.exit(1)
+    print(f'[1/3] passed  {test} 2.0 s, CPU 0.5 s')
+print(f'process tests: {len(tests)} passed, 0 failed, 0 skipped')
+"""
+
+
+class Resuming(unittest.TestCase):
+    def setUp(self):
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        self.root = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        self.ignored = self.root / '.run'
+        self.journal = self.ignored / 'test-journal.jsonl'
+        self.ignored.mkdir()
+        subprocess.run(['git', 'init', '--quiet', self.root], check=True)
+        for name, text in {'.gitignore': '.run', 'source.c': 'old', '.run/run.py': FAKE_RUNNER}.items():
+            (self.root / name).write_text(text)
+        self.optimization = {'name': 'optimization', 'value': '1'}
+        stack.enter_context(mock.patch.object(steps, 'PROCESS_RUNNER', str(self.ignored / 'run.py')))
+        stack.enter_context(mock.patch.object(builds.Build, 'introspect', return_value=[self.optimization]))
+        stack.enter_context(mock.patch.multiple(run_tests.Run, configure=mock.DEFAULT, prepare=mock.DEFAULT))
+
+    def run_full(self, *arguments):
+        """Returns the tests that ran, and the last line."""
+        log = self.ignored / 'ran'
+        log.write_text('')
+        tier = [script('s', f'echo s >>{log}; test ! -e {self.ignored}/s.dies'), steps.Processes('process', '')]
+        _, lines = run_main(tier, '--full', *arguments, root=str(self.root))
+        return ' '.join(log.read_text().split()), lines[-1]
+
+    def test_an_interrupted_step_continues_with_its_unfinished_tests(self):
+        (self.ignored / 'm.b.dies').touch()
+        self.assertEqual(self.run_full()[0], 's m.a m.b')
+        (self.ignored / 'm.b.dies').unlink()
+        self.journal.write_text(self.journal.read_text()[:-20])
+        self.assertEqual(self.run_full('--resume'), ('m.b m.c', '4 passed, 0 failed'))
+        self.assertEqual(self.run_full('--resume'), ('', '4 passed, 0 failed'))
+        records = map(json.loads, self.journal.read_text().splitlines())
+        self.assertEqual([record['cpu_seconds'] for record in records if record['test']], [0.5] * 3)
+
+    def test_a_failure_overrides_an_earlier_pass(self):
+        self.run_full()
+        (self.ignored / 's.dies').touch()
+        self.assertEqual(self.run_full(), ('s m.a m.b m.c', '3 passed, 1 failed'))
+        self.assertEqual(self.run_full('--resume'), ('s', '3 passed, 1 failed'))
+
+    def test_a_filtered_run_does_not_finish_its_step(self):
+        self.run_full('--filter', 'm.b')
+        self.assertEqual(self.run_full('--resume'), ('s m.a m.c', '4 passed, 0 failed'))
+
+    def test_any_change_repeats_the_tests(self):
+        self.run_full()
+        for change in (lambda: (self.root / 'source.c').write_text('newer'), (self.root / 'added.c').touch, (self.root / 'source.c').unlink):
+            change()
+            self.assertEqual(self.run_full('--resume')[0], 's m.a m.b m.c')
+        self.optimization['value'] = '3'
+        self.assertEqual(self.run_full('--resume')[0], 'm.a m.b m.c')
+        with mock.patch.dict(os.environ, SYN_ANY_SETTING='1'):
+            self.assertEqual(self.run_full('--resume')[0], 's m.a m.b m.c')
+
+
 class RerunCommands(unittest.TestCase):
     def failure(self, step, output):
         [failure] = step.run(CannedShell(1, output)).failures
@@ -124,10 +215,12 @@ class RerunCommands(unittest.TestCase):
                 "test('map walk', sh, args : ['-c', 'echo lost a key; false'], suite : ['utils', 'slow'])\n", encoding='utf-8')
             build = builds.Build(os.path.join(folder, 'build'), ())
             self.assertEqual(Shell().run(['meson', 'setup', build.folder, folder])[0], 0)
-            with contextlib.redirect_stdout(io.StringIO()):
-                result = steps.Unit('unit', build=build).run(Shell())
+            shell, outcomes = Shell(background=True), []
+            shell.record = outcomes.append
+            result = steps.Unit('unit', build=build).run(shell)
+        self.assertEqual({outcome.test: outcome.passed for outcome in outcomes}, {'utils/map': 1, 'utils/map walk': 0})
         [failure] = result.failures
-        self.assertEqual((result.passed, failure.output.splitlines()[0]), (1, 'lost a key'))
+        self.assertEqual((result.passed, failure.output), (1, 'lost a key\nFAIL, exit code 1'))
         [(step, _)] = selected(*shlex.split(failure.rerun)[1:])
         self.assertEqual(step.only, ('utils/map walk',))
 

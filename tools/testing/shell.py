@@ -3,6 +3,8 @@ import os
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
 
+from results import Outcome
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
@@ -20,10 +22,14 @@ def query(command: Sequence[str]) -> str:
 
 
 class Shell:
-    """Runs commands in the root of the repository. A background shell runs them at a lower priority and prints nothing."""
+    """Runs commands in the root of the repository. A background shell runs them at a lower priority and prints nothing.
+
+    A step passes the outcome of each of its named tests to `record`.
+    """
 
     def __init__(self, background: bool = False) -> None:
         self.background = background
+        self.record: Callable[[Outcome], None] = lambda outcome: None
         self.cpu_seconds = 0.0
 
     def run(self, command: Sequence[str], env: Mapping[str, str] | None = None, show: Callable[[str], bool] = no_line) -> tuple[int, str]:

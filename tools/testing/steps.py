@@ -14,7 +14,7 @@ from typing import ClassVar
 
 import mutants
 from builds import RELEASE, Build, UnitTest
-from results import Failure, Result
+from results import Failure, Outcome, Result
 from shell import ROOT, Shell, every_line, query
 
 JOBS = str(min(len(os.sched_getaffinity(0)), 16))  # The simulator accepts at most 16.
@@ -22,6 +22,10 @@ SKIPPED = 77
 SIMULATOR = 'sim/synaxis-sim'
 REGRESSION_SEEDS = 'tests/sim/seeds/regression.txt'
 PROCESS_RUNNER = 'tests/process/run.py'
+PROCESS_OUTCOME = re.compile(r'\[\d+/\d+\] (\w+) +(\S+) ([\d.]+) s, CPU ([\d.]+) s')
+# Meson measures no CPU time, so it runs each test in a shell that ends its output with two lines of user and system times.
+TIMED = ('sh', '-c', '"$@"; code=$?; times; exit $code', 'sh')
+TIMES = re.compile(r'\d+m\S+ \S+\n(\d+)m([\d.]+)s (\d+)m([\d.]+)s\s*\Z')
 # What a process test needs besides synaxis, recognised by a pattern in its source or in a module that it imports.
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool',
@@ -169,6 +173,8 @@ class Unit(Step):
     """Meson's tests, which are named SUITE/TEST. `slow` multiplies their timeouts."""
     # True selects the tests of the suite 'slow', False the others, and None all of them.
     in_slow_suite: bool | None = None
+    # The step has only the tests whose names begin with a match of this pattern.
+    matching: str = ''
     # A timeout only ends a test that hangs, so it is generous enough for a busy machine.
     slow: int = 8
     env: Mapping[str, str] = field(default_factory=dict)
@@ -176,7 +182,7 @@ class Unit(Step):
     def selected(self) -> dict[str, UnitTest]:
         assert self.build is not None
         tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests() if self.in_slow_suite in (None, 'slow' in test.suites)}
-        return {name: test for name, test in tests.items() if not self.only or name in self.only}
+        return {name: test for name, test in tests.items() if re.match(self.matching, name) and (not self.only or name in self.only)}
 
     def tests(self) -> list[str]:
         return list(self.selected())
@@ -187,22 +193,32 @@ class Unit(Step):
 
     def run(self, shell: Shell) -> Result:
         tests = self.selected()
-        log = pathlib.Path(ROOT, self.path('meson-logs/testlog.json'))
+        log = pathlib.Path(ROOT, self.path(f'meson-logs/testlog-{TIMED[0]}.json'))
         log.unlink(missing_ok=True)
-        command = ['meson', 'test', '-C', self.path(), '--no-rebuild', '--num-processes', JOBS, '--timeout-multiplier', str(self.slow)]
+        command = ['meson', 'test', '-C', self.path(), '--no-rebuild', '--num-processes', JOBS, '--timeout-multiplier', str(self.slow),
+                   '--wrapper', shlex.join(TIMED)]
         code, output = shell.run([*command, *(test.name for test in tests.values())], self.env, lambda line: bool(re.match(r' *\d+/\d+ ', line)))
         result = Result()
         for entry in map(json.loads, log.read_text(encoding='utf-8').splitlines() if log.exists() else []):
             # Meson's versions decorate the name in different ways, but all of them put it last.
-            names = [name for name, test in tests.items() if tuple(entry['command']) == test.command and entry['name'].endswith(test.name)]
-            text = (entry.get('stdout') or '') + (entry.get('stderr') or '')
+            names = [name for name, test in tests.items() if tuple(entry['command']) == TIMED + test.command and entry['name'].endswith(test.name)]
+            printed, cpu_seconds = split_times(entry.get('stdout') or '')
+            text = printed + (entry.get('stderr') or '')
             cases = sum(int(count) for count in re.findall(r'\[  PASSED  \] (\d+) test', text))
-            if entry['result'] in ('OK', 'EXPECTEDFAIL'):
-                result.passed += max(cases, 1)
-            else:
-                result.passed += cases
+            passed = max(cases, 1) if entry['result'] in ('OK', 'EXPECTEDFAIL') else 0
+            result.passed += passed or cases
+            if names:
+                shell.record(Outcome(names[0], passed, round(entry['duration'], 2), cpu_seconds))
+            if not passed:
                 result.failures.append(self.failure(f"{text}{entry['result']}, exit code {entry['returncode']}", names[0] if names else ''))
         return self.conclude(result, code, output)
+
+
+def split_times(output: str) -> tuple[str, float]:
+    """Returns the output of a test that ran under TIMED, and its CPU seconds. A test that timed out has none."""
+    if not (times := TIMES.search(output)):
+        return output, 0
+    return output[:times.start()], round(60 * (int(times[1]) + int(times[3])) + float(times[2]) + float(times[4]), 2)
 
 
 @dataclass(frozen=True)
@@ -324,8 +340,12 @@ class Processes(Step):
         return ['synaxis', *self.needed(PROCESS_TARGETS)]
 
     def run(self, shell: Shell) -> Result:
+        def follow(line: str) -> bool:
+            if ended := PROCESS_OUTCOME.match(line):
+                shell.record(Outcome(ended[2], int(ended[1] == 'passed'), float(ended[3]), float(ended[4])))
+            return is_process_progress(line)
         command = [sys.executable, PROCESS_RUNNER, *self.options.split(), '--binary', self.path('synaxis'), '--slow', str(self.slow)]
-        code, output = shell.run([*command, '--filter', f"^({'|'.join(self.only)})$"] if self.only else command, self.env, is_process_progress)
+        code, output = shell.run([*command, *self.only], self.env, follow)
         totals = re.search(r'^process tests: (\d+) passed, \d+ failed, (\d+) skipped', output, re.M)
         if not totals:
             return Result(failures=[self.failure(f'{output}run.py ended with exit code {code} and without its totals')])

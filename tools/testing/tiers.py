@@ -1,7 +1,10 @@
 """The steps of each tier of ./test. steps.py implements the kinds of step."""
+import subprocess
+import zlib
 from dataclasses import replace
 
 from builds import ASAN, RELEASE, TSAN, Build
+from shell import ROOT
 from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
                    Structure, ToolTest, Unit)
 
@@ -50,6 +53,10 @@ SEED_PARTS, ADVERSARY_PARTS = 10, 4
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
+# Only --full runs the other slow unit tests, and sanitizes the other fast ones.
+SLOW_UNITS_IN_CI = r'queue/|consensus/raft_random|storage/store crash|nodes/(doors|mixed_versions|.*(pipeline|pops|queue|stream|block|consum|wait))'
+SANITIZED_UNITS_IN_CI = r'(communication|fuzz|rdb|storage)/|nodes/.*(consum|block|stream|wait)'
+
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
 # A sanitized node needs several times the CPU, so fewer tests than usual keep the cores busy. More would starve the nodes.
@@ -65,6 +72,14 @@ def seeds(column: str, build: Build = RELEASE, part: int = 1, parts: int = 1) ->
             earlier = counts['default'] if column == 'extended' else (part - 1) * count
             steps.append(Seeds(name, options, count, first=earlier + 1, build=build))
     return steps
+
+
+def new_seeds() -> list[Step]:
+    """Returns seeds that differ from commit to commit, for the workloads that the long runs search too."""
+    commit = subprocess.run('git rev-parse HEAD', shell=True, cwd=ROOT, capture_output=True, check=False).stdout
+    first = 10 ** 7 + zlib.crc32(commit) % 10 ** 6 * 1000
+    counts = {name: row[SEED_COLUMNS.index('full')] // 4 for name, (_, row) in SEEDS.items() if row[SEED_COLUMNS.index('long')]}
+    return [Seeds(name.replace('simulator', 'new-seeds'), SEEDS[name][0], count, first) for name, count in counts.items() if count]
 
 
 def simulator(column: str, build: Build = RELEASE) -> list[Step]:
@@ -108,9 +123,9 @@ DEFAULT: list[Step] = [
 ]
 
 EXTENDED: list[Step] = [
-    Unit('unit', in_slow_suite=True),
+    Unit('unit', in_slow_suite=True, matching=SLOW_UNITS_IN_CI),
     *simulator('extended'),
-    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'job-queues', 'frameworks', 'prometheus', 'helm', 'site', 'wheel')),
+    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'frameworks', 'prometheus', 'helm', 'site', 'wheel')),
     Processes('process-pbft', '--tier extended --consensus pbft', needs=('drivers',)),
 ]
 
@@ -120,19 +135,22 @@ FULL: list[Step] = [
     *LINT,
     Unit('unit'),
     *simulator('full'),
+    *new_seeds(),
     Costs('simulator-costs'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
-    Processes('process-beside', '--tier default extended --beside f38ca02'),
-    Processes('process-beside-legacy', '--tier default extended --beside a027c02'),
+    Processes('process-beside', '--tier default extended secondary --beside 0f1b047'),
+    Processes('process-beside-older', '--tier default extended secondary --beside f38ca02'),
+    Processes('process-beside-legacy', '--tier default extended secondary --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
 
 ASAN_UNIT = Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN)
 ASAN_IN_PROCESS: list[Step] = [ASAN_UNIT, *simulator('asan', ASAN)]
-# The slow unit tests would more than double the time of this tier, so only --asan has them.
-ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, in_slow_suite=False), *seeds('quick', ASAN)]
+ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, in_slow_suite=False, matching=SANITIZED_UNITS_IN_CI), *seeds('quick', ASAN)]
+# --full ends with these steps, unless it has a filter. Only --asan sanitizes the slow unit tests, which take longer than all others.
+FULL_SANITIZED = in_mode('--asan', [replace(ASAN_UNIT, in_slow_suite=False), *seeds('quick', ASAN)])
 ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)]
 TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
 
@@ -149,6 +167,10 @@ TIERS: dict[str, list[Step]] = {
     'tsan': in_mode('--tsan', TSAN_PROCESSES),
     'mutants': in_mode('--mutants', [Mutants('mutants')]),
 }
+
+# The CPU minutes that each tier of CI may take without any cache. Only 'default' includes the optimised build.
+# A run reports an excess but does not fail, because machines differ. Move tests to --full instead of raising a budget.
+BUDGET_MINUTES = {'default': 25, 'lint': 9, 'browser': 2, 'extended': 24, 'sanitized': 14}
 
 # The parts of ./test --long, each with its description for --help.
 LONG: dict[str, tuple[str, list[Step]]] = {
@@ -179,6 +201,11 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
     'debian-13': ('the same on Debian 13', bare_debian('trixie')),
 }
+
+
+def budget_minutes(names: list[str]) -> int:
+    """Returns the CPU minutes that these tiers may take together, or 0 if one of them has no budget."""
+    return sum(BUDGET_MINUTES[name] for name in set(names)) if BUDGET_MINUTES.keys() >= set(names) else 0
 
 
 def long_steps(name: str) -> list[Step]:
