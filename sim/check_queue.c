@@ -10,6 +10,7 @@
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/topics.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/hash.h"
 
 #include <stdio.h>
@@ -224,6 +225,11 @@ static void on_delivered(struct entry_of *e, struct model_topic *t, const struct
         sim_fail(e->s, "Q2: %s:%u:%llu is delivered and was never published", t->name, d->receipt.partition, (unsigned long long)d->receipt.offset);
         return;
     }
+    struct model_pend *back = model_pend(pos, d->receipt.offset);
+    if (back->deliveries == 0) {
+        back->deliveries = back->was_passed = back->must_count || (back->may_count && d->deliveries == 2);
+    }
+    back->may_count = back->must_count = false;
     check_deliverable(e, t, p, pos, d);
     if (!e->s->failed) {
         check_order(e->s, t, p, pos, d->receipt.partition, d->receipt.offset);
@@ -307,6 +313,17 @@ static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply,
     }
 }
 
+/* Q4: a first delivery that is given back stays counted if a later message has passed it. */
+static void note_given_back(const struct model_partition *p, struct model_position *pos, uint64_t offset)
+{
+    struct model_pend *x = &pos->pends[offset];
+    for (uint64_t o = offset + 1; o < p->count && o < pos->cap; o++) {
+        const struct model_pend *later = &pos->pends[o];
+        x->may_count |= later->delivery > 0;
+        x->must_count |= later->delivery > x->delivery && later->deliveries > 0 && p->messages[o].priority == p->messages[offset].priority;
+    }
+}
+
 static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_position *pos, struct model_pend *x, const struct settle_item *it)
 {
     struct model_partition *p = &t->parts[it->receipt.partition];
@@ -323,6 +340,10 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     } else if (it->mode == NACK_FAIL) {
         model_fail(t, pos, x, e->time_ms, it->delay_ms);
     } else {
+        bool holds_key = t->config.ordered && p->messages[it->receipt.offset].key != 0;
+        if (e->rules >= FEATURE_SIZED_CLAIMS && x->deliveries == 1 && !holds_key && slice_eq(it->reason, SETTLE_UNSEEN)) {
+            note_given_back(p, pos, it->receipt.offset);
+        }
         x->deliveries -= x->deliveries > 0;
         model_set_out(pos, x, false);
         x->not_before_ms = e->time_ms + (it->delay_ms == SETTLE_DELAY_DEFAULT ? 0 : it->delay_ms);

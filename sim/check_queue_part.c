@@ -123,12 +123,12 @@ static uint64_t backoff_ms(const struct topic_config *c, uint32_t deliveries)
 /* A NACK that counts, or the visibility deadline (Q8: dead at the limit). */
 void model_fail(struct model_topic *t, struct model_position *pos, struct model_pend *x, uint64_t now_ms, uint64_t delay_ms)
 {
-    if (t->config.max_deliver > 0 && x->deliveries >= t->config.max_deliver) {
+    if (t->config.max_deliver > 0 && x->deliveries - x->was_passed >= t->config.max_deliver) {
         model_die(pos, x);
         return;
     }
     model_set_out(pos, x, false);
-    x->not_before_ms = now_ms + (delay_ms == SETTLE_DELAY_DEFAULT ? backoff_ms(&t->config, x->deliveries) : delay_ms);
+    x->not_before_ms = now_ms + (delay_ms == SETTLE_DELAY_DEFAULT ? backoff_ms(&t->config, x->deliveries - x->was_passed) : delay_ms);
 }
 
 static void position_due(struct model_topic *t, struct model_partition *p, struct model_position *pos, uint64_t now_ms,

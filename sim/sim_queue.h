@@ -62,6 +62,8 @@ struct model_pend {
     uint8_t state;
     bool redriven, seen;       /* by a client */
     bool died;
+    bool may_count, must_count; /* Its first delivery was given back, after a later message was claimed, or is still counted. */
+    bool was_passed;           /* `deliveries` includes that delivery, which is not an attempt. */
     uint32_t deliveries;
     uint64_t delivery, generation, consumer, deadline_ms, not_before_ms;
 };

@@ -49,7 +49,7 @@ static void check_position_is_served(struct sim *s, const struct model_topic *t,
     struct model_partition *p = &t->parts[partition];
     for (uint64_t offset = 0; offset < p->count && !s->failed; offset++) {
         const struct model_pend *x = model_pend(&p->positions[group], offset);
-        if (x->deliveries > (x->seen || x->state == MODEL_OUT ? 1 : 0)) {
+        if (x->deliveries > x->was_passed + (x->seen || x->state == MODEL_OUT ? 1u : 0u)) {
             sim_fail(s, "Q18: %s:%u:%llu was claimed for g%u, but neither sent to its consumer nor given back", t->name,
                      partition, (unsigned long long)offset, group);
         }

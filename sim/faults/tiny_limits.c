@@ -52,6 +52,7 @@ static const struct tiny {
     {BOUND_BACKLOG_BYTES, 100, 2000},
     {BOUND_WHOLE_UNIT_BYTES, 80, 400},
     {BOUND_WHOLE_REPLY_BYTES, 60, 600},
+    {BOUND_CLAIM_BYTES, 100, 2000},
 };
 
 /* Counts the limit `which` as reached, for the run's statistics, if a part of `bytes` bytes has the maximum size. This

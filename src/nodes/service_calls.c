@@ -69,7 +69,7 @@ bool services_delay_shutdown(struct node *n, uint64_t since_ms)
 struct request_counts services_awaited_requests(struct node *n)
 {
     struct watch_counts watches = queue_count_watches(n);
-    return (struct request_counts){n->n_requests - watches.idle, n->n_parked - watches.idle_parked};
+    return (struct request_counts){n->n_requests - watches.idle + watches.awaited, n->n_parked - watches.idle_parked};
 }
 
 const char *services_why_no_key_events(const struct node *n)

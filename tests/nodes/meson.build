@@ -9,6 +9,7 @@ foreach t : [
   'cleanup',
   'consumers',
   'consumer_watches',
+  'delivery_order',
   'databases',
   'doors',
   'effects',

@@ -1,4 +1,4 @@
-/* Tests the lifetime of watches (queue_watches.c) and how they are counted, on one node in virtual time. */
+/* Tests the lifetime of watches (queue_offers.c) and how they are counted, on one node in virtual time. */
 #include "one_node.h"
 
 #include "nodes/base_node/requests.h"
@@ -84,16 +84,16 @@ static void idle_watches_count_neither_as_consumers_nor_as_requests(void **state
     assert_int_equal(info("requests_in_flight:"), 0);
 }
 
-static void a_blocked_consumer_counts_once_for_each_group(void **state)
+static void a_blocked_consumer_counts_once(void **state)
 {
     (void)state;
     assert_string_equal(one_ask(&o, CONSUMER, CONSUME " BLOCK 0"), "");
-    assert_int_equal(metric("synaxis_queue_waiting"), GROUPS);
-    assert_int_equal(metric("synaxis_requests_in_flight"), GROUPS);
+    assert_int_equal(metric("synaxis_queue_waiting"), 1);
+    assert_int_equal(metric("synaxis_requests_in_flight"), 1);
     assert_string_equal(one_ask(&o, SECOND, CONSUME " BLOCK 0"), "");
-    assert_int_equal(metric("synaxis_queue_waiting"), 2 * GROUPS);
+    assert_int_equal(metric("synaxis_queue_waiting"), 2);
     one_ask(&o, ADMIN, "QUEUE.PUBLISH t job");
-    assert_int_equal(metric("synaxis_queue_waiting"), GROUPS);
+    assert_int_equal(metric("synaxis_queue_waiting"), 1);
 }
 
 static void an_old_watch_is_replaced_in_case_it_was_lost(void **state)
@@ -109,7 +109,7 @@ static void an_old_watch_is_replaced_in_case_it_was_lost(void **state)
     }
     for (uint32_t i = 0; i < GROUPS; i++) {
         assert_string_equal(one_ask(&o, CONSUMER, CONSUME " BLOCK 0"), "");
-        assert_int_equal(metric("synaxis_queue_waiting"), GROUPS);
+        assert_int_equal(metric("synaxis_queue_waiting"), 1);
         one_ask(&o, ADMIN, "QUEUE.PUBLISH t job");
         assert_non_null(strstr(one_take(&o, CONSUMER), "job"));
     }
@@ -140,10 +140,12 @@ static void a_resent_request_carries_its_withdrawal(void **state)
 {
     (void)state;
     struct request *r = CONTAINER_OF(o.node->groups[1].pending[true].prev, struct request, in_group);
-    assert_int_equal(r->payload.ptr[1], CLAIM_WAITS | CLAIM_WATCHES);
-    r->payload.ptr[1] = CLAIM_WATCHES;
-    request_again(o.node, r->seq);
-    assert_int_equal(info("queue_watches:"), GROUPS - 1);
+    uint64_t seq = r->seq;
+    assert_int_equal(r->payload.ptr[1], CLAIM_WAITS | CLAIM_WATCHES | CLAIM_OFFERS);
+    r->payload.ptr[1] = CLAIM_WATCHES | CLAIM_OFFERS;
+    request_again(o.node, seq);
+    one_run(&o, 20);
+    assert_null(request_find(o.node, seq));
 }
 
 static void a_resent_claim_is_closed_before_it_fails_at_a_limit(void **state)
@@ -161,7 +163,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(idle_watches_count_neither_as_consumers_nor_as_requests, begin, end),
-        cmocka_unit_test_setup_teardown(a_blocked_consumer_counts_once_for_each_group, begin, end),
+        cmocka_unit_test_setup_teardown(a_blocked_consumer_counts_once, begin, end),
         cmocka_unit_test_setup_teardown(an_old_watch_is_replaced_in_case_it_was_lost, begin, end),
         cmocka_unit_test_setup_teardown(the_watches_of_a_consumer_that_has_gone_expire, begin, end),
         cmocka_unit_test_setup_teardown(idle_watches_do_not_delay_a_shutdown, begin, end),

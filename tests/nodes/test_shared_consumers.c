@@ -1,5 +1,7 @@
-/* Tests where consumers send their claims (queue_offers.c, queue_shared.c), on one node in virtual time. */
+/* Tests where consumers send their claims (queue_offers.c, queue_waiting.c), on one node in virtual time. */
 #include "one_node.h"
+
+#include "nodes/queue_node/group_queue.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -118,14 +120,23 @@ static void publish_overlapping(int first_key, int second_key)
 }
 
 /* The claim moves to the Raft group of the first message, although it may already be taking the second. */
-static void a_claim_that_has_moved_strands_no_message(void **state)
+static void a_claim_that_has_moved_neither_strands_nor_gives_back_a_message(void **state)
 {
     (void)state;
     for (int key = 0; key < MESSAGES; key++) {
+        for (int i = 0; i < 2; i++) { /* The claim then waits at the Raft group of this key. */
+            publish(key + 1, 0);
+            assert_non_null(strstr(one_ask(&o, WORKER, SHARED), "receipt"));
+        }
         assert_string_equal(one_ask(&o, WORKER, SHARED " BLOCK 0"), "");
         publish_overlapping(key, key + 1);
         assert_non_null(strstr(one_take(&o, WORKER), "receipt"));
         assert_non_null(strstr(one_ask(&o, WORKER, SHARED), "receipt"));
+    }
+    for (uint32_t group = 0; group < GROUPS; group++) {
+        struct queue_sm_stats stats;
+        queue_sm_stats(queue_machine(&o.node->groups[group])->sm, &stats);
+        assert_int_equal(stats.nacked, 0);
     }
 }
 
@@ -135,7 +146,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(one_idle_worker_gets_a_message_of_any_raft_group, begin, end),
         cmocka_unit_test_setup_teardown(a_shared_consumer_follows_priorities_across_raft_groups, begin, end),
         cmocka_unit_test_setup_teardown(an_assigned_consumer_follows_priorities_across_raft_groups, begin, end),
-        cmocka_unit_test_setup_teardown(a_claim_that_has_moved_strands_no_message, begin, end),
+        cmocka_unit_test_setup_teardown(a_claim_that_has_moved_neither_strands_nor_gives_back_a_message, begin, end),
     };
     return cmocka_run_group_tests_name("shared_consumers", tests, NULL, NULL);
 }

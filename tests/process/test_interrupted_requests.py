@@ -96,28 +96,36 @@ def test_a_waiter_leaves_although_its_node_is_cut_off():
         wait_for_waiters(leader, 0)
 
 
+def in_flight(node):
+    return as_map(ask(node, 'QUEUE.LAG', 'jobs', 'GROUP', 'g'))['in_flight']
+
+
 def hold_a_give_back(proxy, leader, node, consumer):
-    """Makes the node give back messages over a link that is held. Returns how many the consumer has received."""
+    """Makes the node give back messages over a link that is held."""
     ask(leader, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', HOUR_MS)
     assert retry(consumer.cmd, *CONSUME, words=NO_LEADER, timeout=60) == []
     ask(leader, 'QUEUE.PAUSE', 'jobs', 'GROUP', 'g')
-    for number in range(5):  # These do not fit into one reply.
-        ask(leader, 'QUEUE.PUBLISH', 'jobs', 'x' * 800000, 'ID', number)
+    for number in range(5):
+        ask(leader, 'QUEUE.PUBLISH', 'jobs', 'job', 'ID', number)
+    consumer_id = consumer.cmd('CLIENT', 'ID')
     consumer.send(encode(*CONSUME, 'COUNT', 5, 'BLOCK', HOUR_MS))
-    for _ in range(2):  # The claim reaches the leader before the second of these.
-        ask(node, 'SET', 'probe', 1)
-    proxy.set(node.name, leader.name, hold=True)
+    wait_for('the claim to wait', lambda: leader.metric('synaxis_queue_waiting') == 1)
+    with node.client() as admin:
+        admin.cmd('PING')
+        proxy.set(node.name, leader.name, hold=True)
+        assert admin.cmd('CLIENT', 'UNBLOCK', consumer_id, 'ERROR') == 1
+    expect_error('UNBLOCKED', consumer.cmd_reply)
     ask(leader, 'QUEUE.RESUME', 'jobs', 'GROUP', 'g')
-    received = len(consumer.cmd_reply())
-    assert received < 5
-    return received
+    wait_for('the claim to take the messages', lambda: in_flight(leader) == 5)
+    index = log_entries(leader)
+    wait_for('the node to learn that', lambda: node.raft()['groups'][0]['commit_index'] >= index)
 
 
 def test_messages_are_given_back_although_their_node_is_cut_off():
     with started({**NO_ELECTIONS, 'REQUEST_TIMEOUT': '3s'}) as (proxy, leader, node, _), node.client(timeout=60) as consumer:
-        received = hold_a_give_back(proxy, leader, node, consumer)
+        hold_a_give_back(proxy, leader, node, consumer)
         outlast_requests(proxy, node)
-        wait_for('the others to return', lambda: as_map(ask(leader, 'QUEUE.LAG', 'jobs', 'GROUP', 'g'))['in_flight'] == received)
+        wait_for('the messages to return', lambda: in_flight(leader) == 0)
 
 
 def send_ballast(producer):
@@ -224,14 +232,14 @@ def test_waiters_of_sessions_that_their_group_knows_share_a_commit():
 def test_a_claim_does_not_pass_a_give_back_that_a_new_leader_refuses():
     with started(NO_ELECTIONS) as (proxy, former, node, successor):
         with node.client(timeout=60) as consumer, node.client(timeout=60) as producer:
-            received = hold_a_give_back(proxy, former, node, consumer)
+            hold_a_give_back(proxy, former, node, consumer)
             ask(former, 'QUEUE.PUBLISH', 'jobs', 'later')
             time.sleep(1.1)  # For a second after it has resent a write, a node sends one at a time.
             send_ballast(producer)
             consumer.send(encode(*CONSUME, 'BLOCK', HOUR_MS))
             change_leader(proxy, former, node, successor)
             delivered = as_map(consumer.cmd_reply()[0])['id']
-            assert delivered == f'jobs:0:{received}', delivered
+            assert delivered == 'jobs:0:0', delivered
 
 
 def test_the_partitions_of_a_slow_leader_are_delivered_in_order():

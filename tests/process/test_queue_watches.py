@@ -1,6 +1,6 @@
 """Blocked consumers of a topic with partitions in many groups, at a node that has no replica of some of them.
 
-A consumer with more than eight groups waits with watches, which stay at the leaders between its calls.
+A consumer learns where to claim from watches, which stay at the leaders between its calls.
 """
 import re
 import signal
@@ -13,7 +13,7 @@ GROUPS = 12
 
 
 def five_nodes(**env):
-    needs_one_program('watches need cluster version 8')
+    needs_one_program('it waits in another way', since=11)
     return Cluster(5, env={'GROUPS': str(GROUPS), **env})
 
 
@@ -53,8 +53,8 @@ def wait_watches(cluster, count):
     wait_for(f'{count} watches at the leaders', lambda: watches(cluster) == count)
 
 
-def wait_blocked(cluster, groups):
-    wait_for(f'the consumer to wait at {groups} groups', lambda: waiting(cluster) == groups)
+def wait_blocked(cluster, count):
+    wait_for(f'{count} waiting consumers', lambda: waiting(cluster) == count)
 
 
 def every_partition_wakes(publisher, consumer, partitions=GROUPS):
@@ -89,11 +89,11 @@ def test_watches_stay_between_calls_and_take_nothing():
         wait_watches(cluster, GROUPS)
         publish(publisher, 't', 'first')
         receive(consumer, 'first')
-        wait_watches(cluster, GROUPS - 1)
+        wait_watches(cluster, GROUPS)
         wait_blocked(cluster, 0)
 
         publish(publisher, 't', 'second')
-        wait_watches(cluster, GROUPS - 2)
+        wait_watches(cluster, GROUPS)
         assert lag(publisher, 't')['in_flight'] == 0
         block(consumer)
         receive(consumer, 'second')
@@ -125,10 +125,10 @@ def leaders_move_under_a_blocked_consumer(partitions, watched):
     with five_nodes() as cluster:
         publisher, consumer = begin(cluster, partitions)
         block(consumer)
-        wait_blocked(cluster, partitions)
+        wait_blocked(cluster, 1)
         wait_watches(cluster, watched)
         move_every_leader(cluster, publisher)
-        wait_blocked(cluster, partitions)
+        wait_blocked(cluster, 1)
         wait_watches(cluster, watched)
         every_partition_wakes(publisher, consumer, partitions)
 
@@ -138,7 +138,7 @@ def test_watches_follow_the_leaders():
 
 
 def test_claims_follow_the_leaders():
-    leaders_move_under_a_blocked_consumer(8, watched=0)
+    leaders_move_under_a_blocked_consumer(1, watched=0)
 
 
 def test_a_publish_wakes_the_consumer_after_a_node_has_died():
@@ -159,7 +159,7 @@ def test_watches_follow_the_assignment_and_end_with_the_topic():
         block(consumer)
         retry(publisher.cmd, 'QUEUE.LEAVE', 't', 'GROUP', 'g', 'CONSUMER', 'other')
         every_partition_wakes(publisher, consumer, 4 * GROUPS)
-        wait_blocked(cluster, GROUPS)
+        wait_blocked(cluster, 1)
         retry(publisher.cmd, 'QUEUE.DELETE', 't')
         expect_error('NOTOPIC', consumer.cmd_reply)
 

@@ -42,7 +42,6 @@ void claim_expire(struct node *n, uint64_t seq)
         return;
     }
     syn_assert(r->payload.ptr[0] == SERVICE_CLAIM);
-    r->payload.ptr[1] &= (uint8_t)~CLAIM_RENEWS;
     if (!timer_armed(&r->timer)) {
         request_set_timeout(n, r, n->opt.request_timeout_ms);
     }
@@ -73,7 +72,6 @@ void claims_renew(struct node *n)
     for (struct reader seqs = reader_of(buf_slice(&old)); reader_left(&seqs) > 0;) {
         struct request *r = request_find(n, reader_u64(&seqs));
         if (r != NULL && r->payload.ptr[1] & CLAIM_WAITS) {
-            r->payload.ptr[1] |= CLAIM_RENEWS;
             end_wait(n, r);
         }
     }
@@ -121,7 +119,6 @@ void claim_withdraw(struct node *n, uint64_t seq)
 {
     struct request *r = request_find(n, seq);
     if (r != NULL && r->state == REQUEST_PARKED && r->uncertain == 0) {
-        r->payload.ptr[1] &= (uint8_t)~CLAIM_RENEWS;
         request_answer(n, seq, reply_result(slice_of(NOTHING, sizeof NOTHING)));
     } else {
         claim_expire(n, seq);

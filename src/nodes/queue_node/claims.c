@@ -6,7 +6,7 @@
  *
  * The claims of one consumer group at one partition compete for the same messages, so they wait in a FIFO queue. Only
  * as many are proposed from its head as the messages can satisfy; the cost of a message does not depend on the rest.
- * A watch (doors/queue_watches.c) waits in the same queues, but is answered without messages instead of being proposed.
+ * An older release's watch waits in the same queues, but is answered without messages instead of being proposed.
  *
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
  * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
@@ -16,6 +16,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
 #include "utils/alloc.h"
@@ -203,8 +204,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
     map_remove(&q->parked_by_req, &p->by_req);
     syn_assert(q->n_parked > 0);
     q->n_parked--;
-    q->n_watches -= p->watch;
-    q->n_offer_watches -= p->offers;
+    q->n_watches -= p->watch || p->offers;
     buf_fini(&p->op);
     free(p);
 }
@@ -248,8 +248,7 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     map_insert(&q->parked_by_req, &p->by_req, request_id_hash(p->req));
     map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
-    q->n_watches += p->watch;
-    q->n_offer_watches += p->offers;
+    q->n_watches += p->watch || p->offers;
     return p;
 }
 
@@ -296,7 +295,7 @@ static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
 {
     const struct queue_sm *sm = queue_machine(g)->sm;
     struct queue_offer offer = queue_sm_offer(sm, &p->claim);
-    if (!p->claim.shared) { /* A member with its own partitions needs to learn only of priorities. */
+    if (!p->claim.shared) { /* Older releases want only priorities for a member with its own partitions. */
         offer = (struct queue_offer){offer.level > 1 ? offer.level : 0, 1};
     }
     if (offer.level == p->level && offer.messages / 2 < p->claim.count) {
@@ -346,6 +345,9 @@ static enum propose_result parked_propose(struct node *n, struct node_group *g, 
     }
     buf_put_u8(&payload, SERVICE_QUEUE);
     buf_append_slice(&payload, buf_slice(&p->op));
+    if (claim_needs_max_bytes(queue_machine(g)->sm, &p->claim)) { /* It is the operation's last field. */
+        buf_put_u32(&payload, (uint32_t)bound_of(n->opt.bounds, BOUND_CLAIM_BYTES));
+    }
     enum propose_result r = group_propose(n, g, buf_slice(&payload), &index);
     p->proposed = r == PROPOSE_OK;
     for (uint32_t i = 0; p->proposed && i < p->n_links; i++) {

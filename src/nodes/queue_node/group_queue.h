@@ -47,7 +47,6 @@ struct group_queue {
     uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
     uint32_t n_watches;         /* how many of n_parked are watches */
-    uint32_t n_offer_watches;   /* how many more of them are watches with CLAIM_OFFERS */
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
     uint32_t n_long_replies;      /* those that are being built, and may exceed FILL_BYTES_MAX by any amount */
@@ -85,7 +84,7 @@ enum {
     /* Its reply may have been forgotten. The operation is followed by a u64 log time at which the claim did not exist yet.
      * From cluster version 9 on. */
     CLAIM_LATE = 4,
-    CLAIM_RENEWS = 8,  /* Its node has ended its wait only to replace it with a new claim. The leader ignores this. */
+    CLAIM_RENEWS = 8,  /* Only older releases set this, and the leader ignores it. */
     /* A watch that ends when the queue_offer has another level than the one in the upper bits of these flags, or twice as
      * many messages as its count. Its reply is a struct offer_row. From FEATURE_SHARED_GROUPS on. */
     CLAIM_OFFERS = 16,
@@ -110,7 +109,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
-    QQ_HELD,                                  /* from FEATURE_HELD_QUERY on */
+    QQ_HELD,                                  /* from FEATURE_HELD_QUERY on; only older releases send it */
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
     QQ_MAX
 };
@@ -133,7 +132,6 @@ struct queue_query {
 };
 void queue_query_encode(struct buf *out, const struct queue_query *q);
 bool queue_query_decode(slice_t bytes, struct queue_query *q);
-void queue_put_held(struct buf *ids, const struct receipt *r); /* one more of HELD */
 
 /* Of a group, also when it has no replica here any more. */
 void queue_counts(const struct node *n, const struct node_group *g, struct queue_sm_stats *out);

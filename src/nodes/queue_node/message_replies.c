@@ -1,9 +1,8 @@
 /* Answers that carry messages: put together from queue_log, message by message, waiting where a chunk must be read from disk.
  *
  * A fill belongs to one answer: the deliveries of a claim, or a query that reads (RANGE, DEAD, SEEK). It goes on where it stopped when a chunk
- * has come, and copies each message at once, so that the cache need not hold more than one. An answer holds at most FILL_BYTES_MAX of messages
- * beyond its first: deliveries that do not fit are named behind the others, and the asker gives them back, uncounted. A claim with
- * max_bytes has bounded its own size, and gets all of its messages.
+ * has come, and copies each message at once, so that the cache need not hold more than one. A claim bounds its own size. If it could not
+ * (machine/queue_claim_size.h), the deliveries that do not fit are listed after the others, and its node gives them back.
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
@@ -141,6 +140,15 @@ static bool overflows_frame(const struct node_group *g, const struct message_rep
     return f->count > 0 && f->out.len + m->body.len > version_limits(queue_machine(g)->n->cluster_version)->claim_reply_bytes;
 }
 
+/* Other claims can pass the messages that are given back, so a reply is stretched where long replies are possible. */
+static bool claim_reply_is_full(const struct node_group *g, const struct message_reply *f)
+{
+    enum { STRETCH = 8, ROW_BYTES = 128 };
+    const struct node *n = queue_machine(g)->n;
+    uint64_t stretched = STRETCH * bound_of(n->opt.bounds, BOUND_CLAIM_BYTES) + (f->count + 1ull) * ROW_BYTES;
+    return f->out.len > (n->cluster_version >= FEATURE_LONG_COMMANDS ? stretched : FILL_BYTES_MAX);
+}
+
 static bool is_stream(const struct node_group *g, uint64_t topic)
 {
     struct topic_config config;
@@ -156,7 +164,7 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
         const uint8_t *before = r.p;
         bool ok = queue_get_delivery(&r, &d);
         syn_assert(ok);
-        if (f->gives_back && (f->out.len > FILL_BYTES_MAX || f->n_rest > 0)) {
+        if (f->gives_back && (claim_reply_is_full(g, f) || f->n_rest > 0)) {
             rest_add(f, &d);
             f->left--;
             continue;

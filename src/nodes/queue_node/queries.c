@@ -13,13 +13,6 @@
 
 enum { HELD_BYTES = 20 };
 
-void queue_put_held(struct buf *ids, const struct receipt *r)
-{
-    buf_put_u32(ids, r->partition);
-    buf_put_u64(ids, r->offset);
-    buf_put_u64(ids, r->delivery);
-}
-
 void queue_query_encode(struct buf *out, const struct queue_query *q)
 {
     buf_put_u8(out, (uint8_t)q->kind);

@@ -88,11 +88,7 @@ static void run_timers(struct node *n)
 {
     local_members_timers(n);
     consume_timers(n);
-    prefetch_timers(n);
     offers_timers(n);
-    if (n->stopping) {
-        watches_stop(n);
-    }
 }
 
 void queue_on_peer(struct node *n, const struct peer_msg *m)

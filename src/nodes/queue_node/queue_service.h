@@ -13,10 +13,10 @@ void queue_peer_restarted(struct node *n, node_id_t peer);
 /* Acts on what has changed in this turn for the consumers that follow offers (doors/queue_offers.h). */
 void offers_turn(struct node *n);
 
-/* The watches that this node's consumers have placed (doors/queue_watches.c). */
+/* The watches that this node's consumers have placed (doors/queue_offers.c). */
 struct watch_counts {
-    uint64_t awaited;     /* The number of claims that blocked CONSUME commands would need without watches. */
-    uint64_t idle;        /* The watches of members that have no CONSUME, and those for offers. */
+    uint64_t awaited;     /* The blocked commands that depend on watches, and have no claim. */
+    uint64_t idle;        /* All watches, because no client waits for their replies. */
     uint64_t idle_parked; /* Those of the idle watches that wait for their group to have a leader. */
 };
 

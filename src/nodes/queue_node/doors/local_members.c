@@ -57,7 +57,6 @@ struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice
         memcpy(m->bytes, group.ptr, group.len);
         memcpy(m->bytes + group.len, consumer.ptr, consumer.len);
         list_init(&m->consumes);
-        list_init(&m->prefetched);
         topic_hold(t);
         map_insert(&queue_doors(n)->members, &m->by_key, key_hash(n, &k));
         list_push_back(&queue_doors(n)->members_all, &m->all);
@@ -72,7 +71,6 @@ static void release(struct queue_doors *d, struct local_member *m)
     list_remove(&m->all);
     topic_release(d, m->topic);
     free(m->parts);
-    free(m->watches);
     free(m->subscription.seqs);
     buf_fini(&m->subscription.error);
     free(m);
@@ -80,8 +78,6 @@ static void release(struct queue_doors *d, struct local_member *m)
 
 static void local_member_free(struct node *n, struct local_member *m)
 {
-    prefetch_drop(n, m);
-    watches_free(n, m);
     offers_leave(n, m);
     subscription_reset(n, m);
     release(queue_doors(n), m);
@@ -158,7 +154,6 @@ static bool take_joined(struct node *n, struct local_member *m, struct reader *r
     if (changed) {
         m->rejoin |= generation < m->announced; /* Its former partitions may have been compared with the newer assignment. */
         offers_leave(n, m);
-        watches_withdraw(n, m);
     }
     return true;
 }

@@ -19,10 +19,9 @@ static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_que
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,     &d->batches_sent,
-                            &d->publish_retries, &d->members_all,   &d->joins,       &d->consumes,
-                            &d->prefetched,      &d->topics_all,    &d->multi_reads, &d->offers_all,
-                            &d->offers_changed};
+    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,    &d->batches_sent,
+                            &d->publish_retries, &d->members_all,   &d->joins,      &d->consumes,
+                            &d->topics_all,      &d->multi_reads,   &d->offers_all, &d->offers_changed};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
@@ -31,6 +30,7 @@ static void open_doors(struct node *n)
     map_init(&d->fence_rounds);
     list_init(&d->fence_rounds_waiting);
     map_init(&d->members);
+    map_init(&d->give_backs);
     map_init(&d->shared_offers);
     wheel_init(&d->offers_wheel, n->now_ms);
     wheel_init(&d->consume_wheel, n->now_ms);
@@ -39,7 +39,6 @@ static void open_doors(struct node *n)
 static void close_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    prefetch_fini(d);
     queue_consume_fini(d);
     local_members_fini(d);
     offers_fini(d);

@@ -1,24 +1,20 @@
-/* One CONSUME on its way: its member's partitions are asked group after group, then, if it may block, all groups at once until one has
- * something (docs/internals/queue.md, "Claims"). Here it begins, hears of its member and of time, and ends; its claims are queue_consume_claims.c's.
+/* The life of a QUEUE.CONSUME, XREADGROUP or QUEUE.JOIN: its start, its timers and its end (docs/internals/queue.md,
+ * "Waiting for messages"). queue_consume_claims.c sends its claims.
  *
- * Invariants: X1 a consume is answered exactly once. X2 deliveries that came for a consume that was answered are its consumer's next
- * (queue_prefetch.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
+ * Invariants: X1 a command is answered exactly once. X2 deliveries that arrive after it has ended are given back.
+ * X3 it has one claim at most. */
 #include "nodes/queue_node/doors/queue_offers.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "utils/alloc.h"
 
-void consume_free(struct queue_doors *d, struct consume *x)
+static void consume_free(struct queue_doors *d, struct consume *x)
 {
-    syn_assert(x->n_sent == 0);
-    prefetch_free_list(d, &x->prefetched);
     topic_release(d, x->topic);
     list_remove(&x->all);
     list_remove(&x->of_offers);
     list_remove(&x->of_member);
     buf_fini(&x->group);
-    buf_fini(&x->consumer);
     deferred_call_free(x->deferred);
-    free(x->sent);
     free(x);
 }
 
@@ -30,9 +26,7 @@ static struct conn *consume_end(struct node *n, struct consume *x)
     x->state = CONSUME_ENDED;
     wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
     list_remove(&x->of_member);
-    if (x->n_checks > 0) { /* The consumer's next claim must find these messages. */
-        prefetch_give_back_list(n, &x->prefetched);
-    }
+    consume_abandon_claim(n, x); /* X2 */
     x->member->polled_ms = n->now_ms;
     x->member = NULL;
     struct conn *c = x->conn != 0 ? conn_find(n, x->conn) : NULL;
@@ -61,25 +55,20 @@ void consume_topic_gone(struct node *n, struct consume *x)
     deferred_call_restart(n, k);
 }
 
-/* Every way out of these rooms' code ends here: freed now, or when the last claim has come back. */
-static void consume_settle(struct node *n, struct consume *x)
-{
-    if (x->state != CONSUME_ENDED || x->busy > 0) {
-        return;
-    }
-    if (x->n_sent == 0) {
-        consume_free(queue_doors(n), x);
-    } else if (!x->withdrawn) {
-        x->withdrawn = true;
-        consume_withdraw(n, x);
-    }
-}
-
 void consume_leave(struct node *n, struct consume *x)
 {
     syn_assert(x->busy > 0);
-    x->busy--;
-    consume_settle(n, x);
+    if (--x->busy == 0 && x->state == CONSUME_ENDED) {
+        consume_free(queue_doors(n), x);
+    }
+}
+
+void consume_wake_at(struct node *n, struct consume *x, uint64_t at_ms)
+{
+    at_ms = !x->over && x->until_ms < at_ms ? x->until_ms : at_ms;
+    if (at_ms != UINT64_MAX) {
+        wheel_set(&queue_doors(n)->consume_wheel, &x->timer, at_ms);
+    }
 }
 
 void consume_reply_nothing(struct node *n, struct consume *x)
@@ -103,14 +92,12 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
 {
     struct node *n = c->n;
     struct consume *x = xcalloc(1, sizeof *x);
-    *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o, .shared = m->shared,
+    *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
                           .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;
     timer_init(&x->timer);
-    list_init(&x->prefetched);
     list_init(&x->of_offers);
     buf_append_slice(&x->group, local_member_group(m));
-    buf_append_slice(&x->consumer, local_member_consumer(m));
     topic_hold(x->topic);
     list_push_back(&queue_doors(n)->consumes, &x->all);
     list_push_back(&m->consumes, &x->of_member);
@@ -118,9 +105,7 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     m->conn = c->conn->id;
     m->visibility_ms = o->view != VIEW_JOIN ? o->visibility_ms : m->visibility_ms;
     c->later = true;
-    if (x->until_ms != UINT64_MAX) {
-        wheel_set(&queue_doors(n)->consume_wheel, &x->timer, x->until_ms);
-    }
+    consume_wake_at(n, x, UINT64_MAX);
     x->busy++;
     if (o->view == VIEW_JOIN) {
         m->force_join = true; /* It may have left through another node, and its consumer group may have been forgotten. */
@@ -154,11 +139,8 @@ void consumes_of_member(struct node *n, struct local_member *m, slice_t error)
     for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
         if (error.len > 0) {
             consume_reply(n, x, error);
-        } else if (x->state == CONSUME_JOINING || (x->state == CONSUME_WAITING && x->n_sent == 0)) {
+        } else if (x->state == CONSUME_JOINING) {
             consume_start(n, x);
-        } else if (x->state == CONSUME_WAITING && !x->restart) {
-            x->restart = true;
-            consume_withdraw(n, x);
         }
         consume_leave(n, x);
     }
@@ -178,27 +160,12 @@ void consumes_joined(struct node *n, struct local_member *m, slice_t error)
     }
 }
 
-void consumes_watch_ended(struct node *n, struct local_member *m, uint32_t group, bool deleted)
-{
-    struct list left;
-    list_replace(&m->consumes, &left);
-    for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
-        if (x->state == CONSUME_WAITING) {
-            x->waited_there |= deleted;
-        }
-        if (x->state == CONSUME_WAITING && !x->restart && !x->over) {
-            consume_wait_at(n, x, group);
-        }
-        consume_leave(n, x);
-    }
-}
-
 void consumes_topic_gone(struct node *n, struct local_member *m)
 {
     struct list left;
     list_replace(&m->consumes, &left);
     for (struct consume *x; (x = next_consume(&left, m)) != NULL;) {
-        x->waited_there |= x->state == CONSUME_WAITING || x->state == CONSUME_SHARING;
+        x->waited_there |= x->state == CONSUME_WAITING;
         consume_topic_gone(n, x);
         consume_leave(n, x);
     }
@@ -206,36 +173,20 @@ void consumes_topic_gone(struct node *n, struct local_member *m)
 
 static void consume_due(struct node *n, struct consume *x)
 {
-    bool late = n->now_ms >= x->until_ms;
+    bool ends = !x->over && n->now_ms >= x->until_ms;
+    x->over |= ends; /* A command that has not looked for messages yet still does so once. */
     x->busy++;
-    if (late && !x->over) {
-        consume_ask_watched(n, x);
-    }
-    if (x->state == CONSUME_ENDED) {
-        /* A group that this node leads has answered at once. */
-    } else if (x->state == CONSUME_RETRY && x->topic->refreshing) {
-        wheel_set(&queue_doors(n)->consume_wheel, &x->timer, n->now_ms + RETRY_TOPIC_MS);
+    consume_wake_at(n, x, UINT64_MAX);
+    if (x->state == CONSUME_RETRY && x->topic->refreshing) {
+        consume_wake_at(n, x, n->now_ms + RETRY_TOPIC_MS);
     } else if (x->state == CONSUME_RETRY && (x->topic->state != TOPIC_KNOWN || x->topic->id != x->topic_id)) {
         consume_topic_gone(n, x);
     } else if (x->state == CONSUME_RETRY) {
-        if (x->until_ms != UINT64_MAX && !late) {
-            wheel_set(&queue_doors(n)->consume_wheel, &x->timer, x->until_ms);
-        }
-        x->over = late;
         consume_start(n, x);
-    } else if (late && x->state == CONSUME_SHARING) {
-        shared_end_wait(n, x);
-    } else if (late && x->n_sent == 0 && (x->state == CONSUME_JOINING || x->state == CONSUME_SURVEYING)) {
-        x->over = true; /* it has not looked yet: once, when it is a member */
-    } else if (late && x->n_sent == 0) {
-        consume_reply_nothing(n, x);
-    } else if (late) {
-        x->over = true; /* what is on its way may still bring something */
-        if (x->state == CONSUME_WAITING || x->state == CONSUME_JOINING) {
-            consume_withdraw(n, x);
-        }
-    } else if (x->until_ms != UINT64_MAX) { /* a retry was due, and something else has let it go on */
-        wheel_set(&queue_doors(n)->consume_wheel, &x->timer, x->until_ms);
+    } else if (x->state == CONSUME_WAITING) {
+        (ends ? waiting_end : waiting_on_timer)(n, x);
+    } else {
+        consume_send_next(n, x);
     }
     consume_leave(n, x);
 }
@@ -248,7 +199,6 @@ static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner,
     x->unblocked = why >= UNBLOCK_ERROR;
     if (why == UNBLOCK_CLOSED) {
         x->conn = 0;
-        x->gone = true;
         consume_reply(n, x, SLICE_NONE);
     } else if (why >= UNBLOCK_UNNEEDED && !x->o.no_ack) { /* A claim with NOACK cannot be given back, so it is awaited. */
         consume_reply_nothing(n, x); /* X2 */
@@ -268,7 +218,7 @@ void consume_timers(struct node *n)
     while (!list_empty(&due)) {
         struct consume *x = CONTAINER_OF(due.next, struct consume, timer.link);
         list_remove(due.next);
-        x->timed_out = n->now_ms >= x->until_ms;
+        x->timed_out |= !x->over && n->now_ms >= x->until_ms;
         consume_due(n, x);
     }
 }
@@ -280,10 +230,10 @@ uint64_t consume_deadline(const struct node *n)
 
 void queue_consume_fini(struct queue_doors *d)
 {
+    give_backs_fini(d);
     wheel_fini(&d->consume_wheel);
     while (!list_empty(&d->consumes)) {
         struct consume *x = CONTAINER_OF(d->consumes.next, struct consume, all);
-        x->n_sent = 0;
         consume_free(d, x);
     }
 }

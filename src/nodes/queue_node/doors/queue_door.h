@@ -43,8 +43,7 @@ struct queue_doors {
     uint64_t members_ms;
     uint32_t n_subscribing; /* The number of unanswered requests of all members' subscriptions. */
     struct list consumes;
-    struct list prefetched;         /* queue_prefetch.c: all that lies there, ... */
-    size_t prefetch_bytes;         /* ... and its size */
+    struct map give_backs;     /* queue_give_back.c */
     struct timer_wheel consume_wheel;
     struct list offers_all, offers_changed; /* queue_offers.c, as are the next two */
     struct map shared_offers;
@@ -192,7 +191,6 @@ void queue_publish_fini(struct queue_doors *d);
 struct local_member_part {
     uint32_t partition, group;
     uint64_t since;
-    uint64_t given_back_seq; /* Claims with a lower number may have passed messages that the member has given back since. */
 };
 struct subscription {
     bool admits;        /* The member's commands may proceed. */
@@ -232,10 +230,8 @@ struct local_member {
     uint64_t max_poll_ms;       /* MAXPOLL; 0: the default, which follows the visibility time */
     uint64_t visibility_ms;     /* VISIBILITY of its last CONSUME; 0: the topic's */
     uint32_t rotate;
-    bool idle;                  /* all its groups are asked at once; else one after the other, until none has anything */
+    bool idle;                  /* Its only Raft group has been empty, so its claims wait from the start. */
     struct list consumes;       /* struct consume.of_member */
-    struct list prefetched;          /* queue_prefetch.c */
-    struct group_watch *watches; /* owned; indexed by group, NULL before the first watch (queue_watches.c) */
     uint16_t group_len, consumer_len;
     char bytes[];               /* group, consumer */
 };
@@ -283,30 +279,12 @@ void subscription_update(struct node *n, struct local_member *m, enum subscripti
 void subscription_reset(struct node *n, struct local_member *m);
 
 /* queue_offers.c */
-/* Call this when the member's partitions change, and before it is freed. Its commands that wait for offers are left in
+/* Call this when the member's partitions change, and before it is freed. Its waiting commands are left in
  * CONSUME_JOINING. */
 void offers_leave(struct node *n, struct local_member *m);
 void offers_timers(struct node *n);
 uint64_t offers_deadline(const struct node *n);
 void offers_fini(struct queue_doors *d);
-
-/* queue_watches.c */
-/* Withdraws the member's watches after its partitions have changed. Their replies have the usual effect. */
-void watches_withdraw(struct node *n, struct local_member *m);
-/* Ends the watches of a member that has no CONSUME, and ignores their replies. */
-void watches_free(struct node *n, struct local_member *m);
-/* Ends the watches on which no CONSUME depends, because a node that stops waits for its pending requests. */
-void watches_stop(struct node *n);
-
-/* queue_prefetch.c */
-void prefetch_drop(struct node *n, struct local_member *m); /* what lies there for it is given back */
-void prefetch_timers(struct node *n);
-uint64_t prefetch_deadline(const struct node *n);
-void prefetch_fini(struct queue_doors *d);
-
-/* queue_consume_claims.c */
-/* Deliveries that nobody will handle are available again at once, uncounted. items: SETTLE items. */
-void queue_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, uint32_t count, slice_t items);
 
 /* queue_view.c */
 void put_receipt(struct buf *b, const struct receipt *r);    /* a bulk string */

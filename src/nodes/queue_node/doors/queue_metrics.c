@@ -41,8 +41,7 @@ static uint64_t queues_waiting(struct node *n)
 {
     uint64_t sum = queue_count_watches(n).awaited;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        sum += group_queue(&n->groups[i])->n_parked - group_queue(&n->groups[i])->n_offer_watches +
-               group_queue(&n->groups[i])->n_waiting_replies;
+        sum += group_queue(&n->groups[i])->n_parked + group_queue(&n->groups[i])->n_waiting_replies;
     }
     return sum - watches_at_leader(n);
 }

@@ -13,7 +13,8 @@ enum {
     /* A Raft group that leaves a claim unanswered for this long is probed. If it leaves the probe unanswered for as
      * long, consumers turn to the other Raft groups. */
     PATIENCE_MS = 250,
-    RETRY_MS = 100, /* the pause after a watch has failed */
+    RETRY_MS = 100,           /* the pause after a watch has failed */
+    WATCH_AGE_MS_MAX = 30000, /* A watch of this age is replaced, in case it was lost. */
     /* One in this many claims ignores timestamps, so that a publisher's wrong clock cannot starve a partition. */
     ROUND_ROBIN_INTERVAL = 16,
 };
@@ -49,7 +50,7 @@ static struct offers *offers_new(struct node *n, const struct local_member *m)
     for (uint32_t i = 0; i < m->n_parts; i++) {
         if (i == 0 || m->parts[i].group != m->parts[i - 1].group) {
             struct offer *offer = &offers->groups[offers->n_groups++];
-            *offer = (struct offer){.offers = offers, .group = m->parts[i].group, .first_part = i};
+            *offer = (struct offer){.offers = offers, .group = m->parts[i].group};
             list_init(&offer->claims);
         }
     }
@@ -89,19 +90,19 @@ void offers_dequeue(struct node *n, struct consume *x)
 
 void offers_leave(struct node *n, struct local_member *m)
 {
-    struct offers *offers = m->offers;
-    if (offers == NULL) {
-        return;
-    }
     list_each (it, &m->consumes) {
         struct consume *x = CONTAINER_OF(it, struct consume, of_member);
-        if (x->state == CONSUME_SHARING) {
-            consume_replace_claims(n, x);
-        }
-        if (x->state == CONSUME_SHARING || x->state == CONSUME_SURVEYING) {
+        if (x->state == CONSUME_WAITING || x->state == CONSUME_SURVEYING || x->next.is_due) {
+            x->waited_there |= x->state == CONSUME_WAITING;
+            consume_withdraw(n, x);
             offers_dequeue(n, x);
             x->state = CONSUME_JOINING;
         }
+    }
+    m->idle = false;
+    struct offers *offers = m->offers;
+    if (offers == NULL) {
+        return;
     }
     list_remove(&m->of_offers);
     m->offers = NULL;
@@ -174,6 +175,8 @@ struct offer *offer_find(const struct local_member *m, uint32_t group)
 
 void offer_delivered(const struct node *n, struct offer *offer, uint64_t timestamp_ms)
 {
+    offer->offers->repeats = offer->offers->last == offer;
+    offer->offers->last = offer;
     offer->last_timestamp_ms = timestamp_ms;
     offer->asked_ms = offer->n_claims > 1 && offer->known.level > 0 ? n->now_ms : 0;
 }
@@ -209,6 +212,17 @@ static void watch_done(struct node *n, struct request *r, struct reply a)
     offers_changed(n, offer->offers);
 }
 
+/* Withdraws the watch *seq unless that is 0, and ignores its reply. */
+static void watch_abandon(struct node *n, uint64_t *seq)
+{
+    if (*seq != 0) {
+        struct request *r = request_find(n, *seq);
+        *seq = 0;
+        r->done = request_done_ignore;
+        claim_withdraw(n, r->seq);
+    }
+}
+
 /* Replaces the watch, if there is one. The reply may arrive during the call. */
 static void send_watch(struct node *n, struct offer *offer, bool probes)
 {
@@ -216,7 +230,7 @@ static void send_watch(struct node *n, struct offer *offer, bool probes)
     unsigned level = probes ? OFFER_LEVEL_UNKNOWN : offer->known.level;
     const struct consume_options options = {.count = offer->known.messages > 0 ? offer->known.messages : 1};
     uint8_t flags = (uint8_t)(CLAIM_WAITS | CLAIM_WATCHES | CLAIM_OFFERS | level << CLAIM_LEVEL_SHIFT);
-    struct request *r = claim_request(n, first_member(offer->offers), &options, offer->first_part, flags, watch_done);
+    struct request *r = claim_request(n, first_member(offer->offers), &options, offer->group, flags, watch_done);
     r->arg = (uintptr_t)offer;
     offer->watch = r->seq;
     offer->watch_ms = n->now_ms;
@@ -299,7 +313,7 @@ void offers_turn(struct node *n)
             consume_start(n, x);
             consume_leave(n, x);
         }
-        shared_dispatch(n, offers);
+        waiting_dispatch(n, offers);
     }
 }
 
@@ -323,7 +337,7 @@ uint64_t offers_deadline(const struct node *n)
     return list_empty(&queue_doors(n)->offers_changed) ? wheel_next_ms(&queue_doors(n)->offers_wheel) : n->now_ms;
 }
 
-struct watch_counts offers_count(struct node *n)
+struct watch_counts queue_count_watches(struct node *n)
 {
     struct watch_counts counts = {0};
     list_each (it, &queue_doors(n)->offers_all) {

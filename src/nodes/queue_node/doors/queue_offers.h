@@ -1,7 +1,7 @@
 /* A node's knowledge of what each Raft group of a topic offers to its consumers (docs/internals/queue.md, "Offers").
  *
  * The node keeps a watch at each leader, which replies when the offer changes. The node's members of a shared consumer
- * group use one set of offers together. A member with its own partitions has its own, and learns only of priorities.
+ * group use one set of offers together. A member with its own partitions has its own.
  *
  * Offers only choose where to send a claim. An outdated one costs time, and never yields a wrong reply. */
 #ifndef SYN_NODES_QUEUE_NODE_DOORS_QUEUE_OFFERS_H
@@ -14,7 +14,6 @@
 struct offer {
     struct offers *offers;
     uint32_t group;
-    uint32_t first_part;      /* the index of its first partition in local_member.parts */
     struct queue_offer known; /* empty unless `is_reachable` */
     bool is_reachable;
     bool has_topic;
@@ -23,7 +22,7 @@ struct offer {
     uint64_t watch_ms;          /* when the watch was sent; without one, when it may be sent */
     uint64_t asked_ms;          /* since when a claim for offered messages has brought none; 0 if there is none */
     uint64_t last_timestamp_ms; /* the timestamp of the last message that it delivered */
-    struct list claims;         /* the commands in CONSUME_SHARING that have their claim here */
+    struct list claims;         /* the commands in CONSUME_WAITING that have their claim here */
     uint32_t n_claims;
     uint64_t requested; /* the sum of their COUNTs */
 };
@@ -36,9 +35,11 @@ struct offers {
     bool is_surveyed;      /* Every Raft group has reported once, or has had its time to. */
     struct list members;   /* local_member.of_offers; they all have the same partitions and generation */
     struct list surveying; /* the commands in CONSUME_SURVEYING */
-    struct list idle;      /* the commands in CONSUME_SHARING that have no claim, oldest first */
+    struct list idle;      /* the commands in CONSUME_WAITING that have no claim, oldest first */
     uint32_t n_asked;      /* counts the calls of offer_asked() */
     uint32_t first_choice; /* where the rotation among equal offers begins */
+    struct offer *last;    /* the Raft group of the last delivery, or NULL */
+    bool repeats;          /* The delivery before that came from the same one. */
     uint32_t n_groups;
     struct offer groups[];
 };
@@ -76,21 +77,21 @@ void offers_dequeue(struct node *n, struct consume *x);
 /* Makes offers_turn() look at the offers and their waiting commands. */
 void offers_changed(struct node *n, struct offers *offers);
 
-/* Returns the share of all offers in queue_count_watches(). */
-struct watch_counts offers_count(struct node *n);
+/* --- queue_waiting.c */
 
-/* --- queue_shared.c */
+/* Makes a blocking command wait for messages. */
+void waiting_begin(struct node *n, struct consume *x);
 
-/* Makes a blocking command of a shared consumer group wait for its turn. */
-void shared_wait(struct node *n, struct consume *x);
+/* Call this whenever a command sends a claim. */
+void waiting_claim_sent(struct node *n, struct consume *x);
 
-/* Continues a command in CONSUME_SHARING whose claim was answered without messages. */
-void shared_found_nothing(struct node *n, struct consume *x);
-
-/* Ends the wait of a command in CONSUME_SHARING, because BLOCK has expired or was interrupted. */
-void shared_end_wait(struct node *n, struct consume *x);
+/* These continue a command in CONSUME_WAITING after its timer has fired, after its claim was answered without messages,
+ * and after BLOCK has expired or was interrupted. */
+void waiting_on_timer(struct node *n, struct consume *x);
+void waiting_found_nothing(struct node *n, struct consume *x);
+void waiting_end(struct node *n, struct consume *x);
 
 /* Sends claims for the waiting commands. */
-void shared_dispatch(struct node *n, struct offers *offers);
+void waiting_dispatch(struct node *n, struct offers *offers);
 
 #endif

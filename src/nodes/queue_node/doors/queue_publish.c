@@ -445,10 +445,9 @@ void publish_timers(struct node *n)
 
 uint64_t doors_queue_deadline(const struct node *n)
 {
-    uint64_t members = local_members_deadline(n), consumes = consume_deadline(n), hands = prefetch_deadline(n);
+    uint64_t members = local_members_deadline(n), consumes = consume_deadline(n);
     uint64_t first = members < consumes ? members : consumes;
-    first = offers_deadline(n) < first ? offers_deadline(n) : first;
-    return first < hands ? first : hands;
+    return offers_deadline(n) < first ? offers_deadline(n) : first;
 }
 
 static void batch_free(struct publish_batch *b)

@@ -3,6 +3,7 @@
  * Invariants: Q4 first deliveries of a priority are in the order of offsets, and of a key at most one message is out; Q5 an assigned partition is served
  * to one member of one generation, a message has one live delivery; Q7 each delivery counts one. What cannot be delivered yet is put aside
  * as a pend, and `next` goes on: one stuck key stops no other. A position at its bound takes nothing new. */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_claimable.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
@@ -23,7 +24,8 @@ struct claiming {
     struct position *pos;
     struct consumer *consumer;
     struct id_cursor ids;
-    struct size_bound size;
+    struct size_bound size;  /* with max_bytes */
+    struct claim_size taken, with_next; /* without it; a message that is only set aside does not count */
     uint64_t deadline_ms;  /* UINT64_MAX: none */
     uint64_t visibility_ms;
 };
@@ -31,7 +33,7 @@ struct claiming {
 bool pend_exhausted(const struct pend *r)
 {
     uint32_t max = r->pos->part->topic->config.max_deliver;
-    return max > 0 && r->deliveries >= max + (MUTANT("Q8") ? 1 : 0);
+    return max > 0 && pend_attempts(r) >= max + (MUTANT("Q8") ? 1 : 0);
 }
 
 static void count_delivery(struct queue_sm *sm, struct position *pos, struct stream_id id, bool again)
@@ -52,6 +54,7 @@ static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery
     struct receipt receipt = {cl->pos->part->number, cl->pos->generation, offset, delivery};
     queue_put_delivery(cl->out, &(struct delivery){receipt, deliveries, id});
     cl->consumer->active_ms = cl->consumer->seen_ms;
+    cl->taken = cl->with_next;
     cl->n++;
     cl->left--;
 }
@@ -60,6 +63,7 @@ static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery
 static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
 {
     bool again = r->deliveries > 0;
+    r->was_passed &= again;
     r->deliveries += MUTANT("Q7") && again ? 0 : 1;
     r->delivery = ++cl->pos->part->deliveries;
     r->generation = cl->pos->generation;
@@ -76,11 +80,16 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
     }
 }
 
-/* Returns true if the claim's reply has room for the message at `offset`. Otherwise the claim ends. */
-static bool claim_fits(struct claiming *cl, uint64_t offset)
+/* Returns true if the claim's reply has room for the message at `offset`, whose pend is `r` or NULL. Otherwise the claim ends. */
+static bool claim_fits(const struct queue_sm *sm, struct claiming *cl, uint64_t offset, const struct pend *r)
 {
-    if (cl->op->max_bytes > 0 && size_bound_add(&cl->size, cl->pos->part, offset) > cl->op->max_bytes && cl->n > 0) {
-        cl->left = 0;
+    const struct partition *p = cl->pos->part;
+    if (cl->op->max_bytes > 0) {
+        cl->left = size_bound_add(&cl->size, p, offset) > cl->op->max_bytes && cl->n > 0 ? 0 : cl->left;
+    } else if (sm->cluster_version >= FEATURE_SIZED_CLAIMS && !p->topic->config.stream) {
+        cl->with_next = cl->taken;
+        claim_size_add(&cl->with_next, p, offset, r);
+        cl->left = cl->n > 0 && bound_reached(sm->opt.bounds, BOUND_CLAIM_BYTES, cl->with_next.bytes) ? 0 : cl->left;
     }
     return cl->left > 0;
 }
@@ -90,14 +99,14 @@ static void claim_available(struct queue_sm *sm, struct claiming *cl)
     struct pend *r;
     while (cl->left > 0 && !position_has_enough_in_flight(sm, cl->pos) && (r = position_next_available(sm, cl->pos, cl->priority)) != NULL) {
         /* A last redelivery is made alone, so that a message that fails its whole batch takes no others with it. */
-        bool is_last = cl->pos->part->is_upgraded && r->deliveries > 0 && r->deliveries + 1 == cl->pos->part->topic->config.max_deliver;
+        bool is_last = cl->pos->part->is_upgraded && pend_attempts(r) > 0 && pend_attempts(r) + 1 == cl->pos->part->topic->config.max_deliver;
         if (cl->pos->part->topic->config.stream && part_deleted(cl->pos->part, r->offset)) {
             pend_done(sm, r);
         } else if (pend_exhausted(r)) { /* the limit was lowered meanwhile */
             pend_die(sm, r, SLICE_LIT("delivery limit"));
         } else if (is_last && cl->n > 0) {
             cl->left = 0;
-        } else if (claim_fits(cl, r->offset)) {
+        } else if (claim_fits(sm, cl, r->offset, r)) {
             cl->left = is_last ? 1 : cl->left;
             pend_leave(sm, r);
             deliver(sm, cl, r);
@@ -127,6 +136,7 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     }
     struct pend *r = pend_new(sm, pos, offset, id);
     r->priority = priority;
+    r->size = part_message_size(p, offset) & SIZE_MAX_UNITS;
     r->not_before_ms = d != NULL ? d->due_ms : 0;
     r->key = key.hash;
     r->key_digest = key.digest;
@@ -166,7 +176,7 @@ static void claim_lane(struct queue_sm *sm, struct claiming *cl)
     struct position *pos = cl->pos;
     uint64_t offset;
     for (; cl->left > 0 && cl->steps > 0 && position_lane_left(pos, cl->priority, &offset) > 0; cl->steps--) {
-        if (position_full(sm, pos, cl->op->no_ack, offset, cl->priority) || !claim_fits(cl, offset)) {
+        if (position_full(sm, pos, cl->op->no_ack, offset, cl->priority) || !claim_fits(sm, cl, offset, NULL)) {
             cl->priority = MUTANT("Q14_FULL") ? 0 : cl->priority;
             break;
         }
@@ -200,7 +210,7 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
             pos->next += run;
         } else if (p->gaps.len > 0 && part_skip_gap(p, pos->next) != pos->next) {
             pos->next = part_skip_gap(p, pos->next);
-        } else if (!claim_fits(cl, pos->next)) {
+        } else if (!claim_fits(sm, cl, pos->next, NULL)) {
             break;
         } else if (r != NULL) {
             claim_again(sm, cl, r);

@@ -1,6 +1,7 @@
 /* Implements how positions defer delayed messages (queue_delayed.h).
  *
  * For each ORDERED key, a position has either one deferred message or a chain of pends, but never both. */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_priority.h"
@@ -70,6 +71,7 @@ static struct pend *new_pend(struct queue_sm *sm, struct position *pos, struct d
 {
     struct pend *r = pend_new(sm, pos, d->offset, d->id);
     r->priority = d->priority;
+    r->size = d->size & SIZE_MAX_UNITS;
     r->not_before_ms = d->due_ms;
     r->key = d->key.hash;
     r->key_digest = d->key.digest;

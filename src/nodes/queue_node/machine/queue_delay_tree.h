@@ -36,6 +36,7 @@ struct delayed {
 
     uint64_t copy_at; /* where its partition's view has a copy, if in_snapshot is that snapshot's number */
     uint32_t in_snapshot;
+    uint16_t size; /* see queue_claim_size.h */
     uint8_t priority;
     bool is_due : 1;
     bool has_own_age : 1; /* The age of its mark does not cover its delay. */

@@ -4,8 +4,8 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include <stdlib.h>
 
-/* The flags share a byte with the priority. IS_DUE and HAS_KEY announce further fields. */
-enum { PRIORITY_MASK = 3, IS_DUE = 4, HAS_OWN_AGE = 8, IS_SPARED = 16, HAS_KEY = 32 };
+/* The flags share a byte with the priority. IS_DUE, HAS_KEY and HAS_SIZE announce further fields. */
+enum { PRIORITY_MASK = 3, IS_DUE = 4, HAS_OWN_AGE = 8, IS_SPARED = 16, HAS_KEY = 32, HAS_SIZE = 64 };
 _Static_assert((int)LIMIT_PRIORITY == (int)PRIORITY_MASK, "a priority has two bits");
 
 void delayed_put(const struct delayed *d, struct buf *out)
@@ -14,7 +14,11 @@ void delayed_put(const struct delayed *d, struct buf *out)
     buf_put_u64(out, d->due_ms);
     stream_id_write(out, d->id);
     buf_put_u8(out, (uint8_t)(d->priority | (d->is_due ? IS_DUE : 0) | (d->has_own_age ? HAS_OWN_AGE : 0) |
-                              (d->is_spared ? IS_SPARED : 0) | (d->key.hash != 0 ? HAS_KEY : 0)));
+                              (d->is_spared ? IS_SPARED : 0) | (d->key.hash != 0 ? HAS_KEY : 0) |
+                              (d->size > 0 ? HAS_SIZE : 0)));
+    if (d->size > 0) {
+        buf_put_u16(out, d->size);
+    }
     if (d->is_due) {
         buf_put_u64(out, d->due_bytes);
     }
@@ -42,6 +46,7 @@ bool delayed_load(struct queue_sm *sm, struct partition *p, struct reader *r)
     d.is_due = flags & IS_DUE;
     d.has_own_age = flags & HAS_OWN_AGE;
     d.is_spared = flags & IS_SPARED;
+    d.size = flags & HAS_SIZE ? reader_u16(r) : 0;
     d.due_bytes = d.is_due ? reader_u64(r) : 0;
     if (flags & HAS_KEY) {
         d.key.hash = reader_u32(r);

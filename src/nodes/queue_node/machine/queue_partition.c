@@ -5,6 +5,7 @@
  * whatever the floor, `start` of a queue topic stays at or below every pend. Floor and start are looked at once per apply (part_dirty).
  *
  * RETENTION and MAXAGE go by marks, a share of the bound each, so they are exact to an eighth. */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -76,12 +77,15 @@ static void mark_add(struct queue_sm *sm, struct partition *p, uint64_t bytes, u
     uint64_t share = c->retention_bytes / MARK_SHARE, bound = MARK_BYTES;
     bound = c->retention_bytes > 0 && share < bound ? share : bound;
     struct mark *m = p->marks.len > 0 ? vec_last(&p->marks, sizeof *m) : NULL;
-    if (m == NULL || p->end - m->first >= MARK_MESSAGES || p->bytes_total - m->bytes >= bound ||
+    uint16_t size = published_size(sm, p, bytes);
+    bool stands_apart = m != NULL && size > 0 && (m->size == 0 || m->size >= SIZE_OF_OWN_MARK || size >= SIZE_OF_OWN_MARK);
+    if (m == NULL || stands_apart || p->end - m->first >= MARK_MESSAGES || p->bytes_total - m->bytes >= bound ||
         (c->max_age_ms > 0 && sm->age_ms - m->first_ms >= c->max_age_ms / MARK_SHARE)) {
         m = vec_push(&p->marks, sizeof *m);
         *m = (struct mark){.first = p->end, .bytes = p->bytes_total, .first_ms = sm->age_ms};
     }
     m->last_ms = m->last_ms > sm->age_ms + delay_ms ? m->last_ms : sm->age_ms + delay_ms;
+    m->size = size > m->size ? size : m->size;
     p->bytes_total += bytes;
 }
 
@@ -338,7 +342,8 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     }
     if (it->delay_ms > 0) {
         uint64_t due_ms = add_sat(sm->time_ms, it->delay_ms);
-        delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age});
+        delayed_add(sm, p, &(struct delayed){.offset = p->end, .due_ms = due_ms, .id = id, .key = key, .priority = it->priority, .has_own_age = has_own_age,
+                                             .size = published_size(sm, p, it->body.len)});
     } else {
         queue_emit_woken(sm, p);
     }

@@ -72,6 +72,7 @@ static void adopt(struct queue_sm *sm, struct position *pos, const struct pend *
     if (pend_find(pos, r->offset) == NULL && !part_erased(pos->part, r->offset) && !delayed_has_slot(part_delayed(pos->part, r->offset), pos->slot)) {
         struct pend *mine = pend_new(sm, pos, r->offset, r->id);
         mine->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
+        mine->size = r->size;
         mine->key = r->key;
         mine->key_digest = r->key_digest;
         mine->priority = r->priority;

@@ -1,5 +1,6 @@
 /* Restoring the queue state machine from a snapshot's records; queue_snapshot_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
  * is checked against the invariants before anything relies on it. */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
 #include "utils/alloc.h"
@@ -48,6 +49,8 @@ bool load_mark(struct partition *p, struct reader *r)
     m.bytes = reader_u64(r);
     m.first_ms = reader_u64(r);
     m.last_ms = reader_u64(r);
+    m.size = m.bytes & MARK_HAS_SIZE ? reader_u16(r) : 0;
+    m.bytes &= ~MARK_HAS_SIZE;
     bool follows = before == NULL ? m.first <= p->floor : m.first > before->first && m.first > p->floor && m.bytes >= before->bytes && (m.first_ms >= before->last_ms || p->is_upgraded);
     if (!r->ok || !follows || m.first >= p->end || m.bytes > p->bytes_total || m.first_ms > m.last_ms) {
         return false;

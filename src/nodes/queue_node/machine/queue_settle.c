@@ -8,12 +8,13 @@
  * a restored replica does the same. */
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/reply_rows.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {
     const struct topic_config *c = &r->pos->part->topic->config;
     uint64_t ms = c->backoff_ms;
-    for (uint32_t i = 1; i < r->deliveries && ms > 0 && ms < c->backoff_ms_max; i++) {
+    for (uint32_t i = 1; i < pend_attempts(r) && ms > 0 && ms < c->backoff_ms_max; i++) {
         ms *= 2;
     }
     return ms < c->backoff_ms_max ? ms : c->backoff_ms_max;
@@ -29,6 +30,18 @@ static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t
     }
 }
 
+/* Returns true if a first delivery could not be repeated in order, because a later message has been delivered. */
+static bool is_passed(const struct queue_sm *sm, struct pend *r)
+{
+    if (sm->cluster_version < FEATURE_SIZED_CLAIMS || !r->pos->part->is_upgraded || r->deliveries != 1 || r->key != 0) {
+        return false;
+    }
+    const struct pend *next = pend_next(r);
+    bool next_is_back = next != NULL && next->delivery == r->delivery + 1 && next->priority == r->priority &&
+                        next->deliveries == 0 && next->ready_ms == sm->time_ms;
+    return !next_is_back && stream_id_cmp(r->id, r->pos->last_id) < 0;
+}
+
 static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it)
 {
     sm->stats.nacked++;
@@ -41,7 +54,9 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     } else {
         bool at_once = it->delay_ms == SETTLE_DELAY_DEFAULT || it->delay_ms == 0;
         queue_snap_pend(sm, r);
-        r->deliveries -= r->deliveries > 0;
+        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_passed(sm, r);
+        r->was_passed |= stays_counted;
+        r->deliveries -= r->deliveries > 0 && !stays_counted;
         pend_return(sm, r, at_once ? 0 : add_sat(sm->time_ms, it->delay_ms));
     }
 }

@@ -1,6 +1,7 @@
 /* Loads the partition records that queue_snapshot_write.c writes. Malformed input is refused and never triggers an
  * assertion. Each value is checked against the invariants before it is used. Conditions that span several records are
  * checked before the next partition or consumer group begins (queue_load_complete). */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
@@ -287,6 +288,9 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     if (state == PEND_IN_FLIGHT) {
         reader_bytes(in);
     }
+    uint16_t tail = reader_left(in) > 0 ? reader_u16(in) : 0;
+    r->size = tail >> 1 & SIZE_MAX_UNITS;
+    r->was_passed = tail & 1;
     return ok && reader_done(in);
 }
 

@@ -12,6 +12,7 @@
  * - A partition has a view exactly while some part of it that may have changed is still to be written.
  * - The consumers and pends of a partition without a view are never copied, because they are unchanged or have all been
  * written. */
+#include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 
@@ -160,6 +161,9 @@ static void put_pend(const struct pend *r, struct buf *out)
         buf_put_u64(out, r->note->wall_ms);
         buf_put_bytes(out, slice_of(r->note->reason, r->note->len));
     }
+    if (r->size > 0 || r->was_passed) {
+        buf_put_u16(out, (uint16_t)(r->size << 1 | r->was_passed));
+    }
     record_end(out, at);
 }
 
@@ -272,9 +276,12 @@ static void put_item(const struct partition *p, unsigned section, const void *it
     if (section == MARKS) {
         const struct mark *m = item;
         buf_put_u64(out, m->first);
-        buf_put_u64(out, m->bytes);
+        buf_put_u64(out, m->bytes | (m->size > 0 ? MARK_HAS_SIZE : 0));
         buf_put_u64(out, m->first_ms);
         buf_put_u64(out, m->last_ms);
+        if (m->size > 0) {
+            buf_put_u16(out, m->size);
+        }
     } else if (section == KEYS) {
         buf_put_u32(out, *(const uint32_t *)item);
     } else if (section == ERASED || section >= DIGESTS) {

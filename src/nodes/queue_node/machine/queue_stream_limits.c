@@ -1,8 +1,5 @@
-/* Bounds the consumer groups of streams by memory, and their replies by size (docs/internals/queue.md, "Memory"). */
+/* Bounds the consumer groups of streams by memory (docs/internals/queue.md, "Memory"). */
 #include "nodes/queue_node/machine/queue_internal.h"
-
-/* The size of an entry in a reply, apart from its fields. */
-enum { ENTRY_REPLY_BYTES = 64 };
 
 bool position_has_allowance(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes,
                             uint64_t consumer_bytes)
@@ -73,35 +70,4 @@ uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partit
         bytes += position_excess_bytes(sm, CONTAINER_OF(it, struct position, all));
     }
     return bytes;
-}
-
-/* Adds the size of the mark that contains `offset`, and remembers where that mark ends. */
-static void add_mark(struct size_bound *bound, const struct partition *p, uint64_t offset)
-{
-    const struct mark *marks = vec_at(&p->marks, 0, sizeof *marks);
-    size_t low = 0, high = p->marks.len;
-    while (low + 1 < high) {
-        size_t mid = low + (high - low) / 2;
-        if (marks[mid].first <= offset) {
-            low = mid;
-        } else {
-            high = mid;
-        }
-    }
-    bound->mark_end = high < p->marks.len ? marks[high].first : p->end;
-    bound->bytes += (high < p->marks.len ? marks[high].bytes : p->bytes_total) - marks[low].bytes;
-}
-
-uint64_t size_bound_add(struct size_bound *bound, const struct partition *p, uint64_t offset)
-{
-    if (offset < p->floor) {
-        /* Only a queue topic keeps messages below the floor, where no mark describes them. */
-        bound->bytes += p->topic->config.stream ? 0 : LIMIT_VALUE_BYTES;
-        bound->mark_end = 0;
-    } else if (offset <= bound->offset || offset >= bound->mark_end) {
-        add_mark(bound, p, offset);
-    }
-    bound->offset = offset;
-    bound->bytes += ENTRY_REPLY_BYTES;
-    return bound->bytes;
 }

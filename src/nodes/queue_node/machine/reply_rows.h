@@ -58,6 +58,10 @@ ROW_CODEC(publish_row_put, publish_row_get, publish_row, PUBLISH_ROW)
     F(u32, d->receipt.partition) F(u64, d->receipt.generation) F(u64, d->receipt.offset) F(u64, d->receipt.delivery) \
     F(u32, d->deliveries) ID_FIELDS(F, d->id)
 
+/* A NACK_SILENT with this reason gives back a delivery that no client has seen. Those of one claim come in reverse
+ * order. Cluster versions before FEATURE_SIZED_CLAIMS ignore the reason. */
+#define SETTLE_UNSEEN SLICE_LIT("\0unseen")
+
 /* A struct queue_message, for reply_put_message() and reply_get_message(). */
 #define MESSAGE_ROW(F, m) F(u64, m->offset) ID_FIELDS(F, m->id) F(u8, m->flags) F(bytes, m->body)
 

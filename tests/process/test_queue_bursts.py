@@ -1,14 +1,11 @@
-"""Prefetch: messages from other groups that arrive after a CONSUME has returned are kept for the next CONSUME.
-
-They are dropped if they no longer belong to the consumer.
-"""
+"""Messages arrive in all Raft groups at once, while a consumer with assigned partitions is blocked."""
 import time
 
 from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_one_program, retry, wait_for, wait_raised
 from queue_help import ack, consume, lag, message, publish, take
 from resp import encode
 
-GROUPS, PARTITIONS, MESSAGES = 6, 12, 48
+PARTITIONS, MESSAGES = 12, 48
 
 
 def begin(cluster):
@@ -22,9 +19,9 @@ def begin(cluster):
 
 
 def first_of_many(cluster, publisher, consumer, payload='m'):
-    """Publishes to all groups while the consumer is blocked on each of them. Returns the consumer's first reply."""
+    """Publishes to all groups while the consumer is blocked. Returns the consumer's first reply."""
     consumer.send(encode('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 100, 'BLOCK', 20000))
-    wait_for('the consumer waits at every group', lambda: blocked(cluster.nodes[1]) == GROUPS)
+    wait_for('the consumer to wait', lambda: blocked(cluster.nodes[1]) > 0)
     publisher.send(b''.join(encode('QUEUE.PUBLISH', 't', f'{payload}{i}', 'KEY', f'k{i}') for i in range(MESSAGES)))
     for _ in range(MESSAGES):
         assert publisher.cmd_reply().startswith('t:')
@@ -101,7 +98,7 @@ def test_last_redeliveries_of_several_groups_are_not_combined():
             retry(publisher.cmd, 'QUEUE.NACK', 't', 'GROUP', 'g', m['receipt'], 'DELAY', 0)
         assert lag(publisher, 't')['ready'] == MESSAGES
         consumer.send(encode('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 100, 'BLOCK', 20000))
-        wait_for('the consumer waits at every group', lambda: blocked(cluster.nodes[1]) == GROUPS)
+        wait_for('the consumer to wait', lambda: blocked(cluster.nodes[1]) > 0)
         retry(publisher.cmd, 'QUEUE.RESUME', 't', 'GROUP', 'g')
         assert len(consumer.cmd_reply()) == 1
         for _ in range(MESSAGES - 1):

@@ -1,39 +1,74 @@
-/* Decides where the blocked consumers of a shared consumer group send their claims (docs/internals/queue.md, "Shared
- * consumer groups").
+/* Decides where blocked consumers send their claims (docs/internals/queue.md, "Waiting at several Raft groups").
  *
  * A waiting command has a claim at one Raft group at most, so it does not take messages that another consumer could
  * have had. Invariant: while a Raft group offers more messages than this node claims there, none of the node's commands
  * is idle or waits at a Raft group that offers nothing. */
 #include "nodes/queue_node/doors/queue_offers.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/mutant.h"
 
 /* A node keeps this many claims at a Raft group that has no messages. They commit together with the next publishes. */
 enum { STANDING_CLAIMS = 4 };
 
-void shared_wait(struct node *n, struct consume *x)
+/* Cluster versions before FEATURE_SHARED_GROUPS have no offers, so a claim visits each Raft group for this long. */
+enum { VISIT_MS = 20 };
+
+static bool visits_groups(const struct consume *x)
 {
-    x->state = CONSUME_SHARING;
-    list_push_back(&x->member->offers->idle, &x->of_offers);
-    offers_changed(n, x->member->offers);
+    return x->state == CONSUME_WAITING && !x->over && list_empty(&x->of_offers) && member_groups(x->member) > 1;
 }
 
-void shared_found_nothing(struct node *n, struct consume *x)
+void waiting_begin(struct node *n, struct consume *x)
 {
-    if (x->over && !x->timed_out) {
-        consume_reply_nothing(n, x);
-    } else {
-        /* After a timeout this asks every Raft group, because a leader that is cut off would look like an empty one. */
-        consume_start(n, x);
+    struct offers *offers = offers_of(n, x->member);
+    x->state = CONSUME_WAITING;
+    if (offers != NULL) {
+        consume_withdraw(n, x);
+        list_push_back(&offers->idle, &x->of_offers);
+        offers_changed(n, offers);
+    } else if (x->member->n_parts > 0) {
+        consume_claim_at(n, x, member_group(x->member, x->first++), true);
     }
 }
 
-void shared_end_wait(struct node *n, struct consume *x)
+void waiting_claim_sent(struct node *n, struct consume *x)
 {
-    bool has_claim = x->offer != NULL;
-    x->over = true;
+    if (visits_groups(x)) {
+        consume_wake_at(n, x, n->now_ms + VISIT_MS);
+    }
+}
+
+void waiting_on_timer(struct node *n, struct consume *x)
+{
+    (visits_groups(x) ? waiting_begin : consume_send_next)(n, x);
+}
+
+void waiting_found_nothing(struct node *n, struct consume *x)
+{
+    if (!x->over) {
+        waiting_begin(n, x);
+    } else if (x->timed_out && member_groups(x->member) > 1) {
+        consume_start(n, x); /* This asks every Raft group, because a leader that is cut off looks like an empty one. */
+    } else {
+        consume_reply_nothing(n, x);
+    }
+}
+
+void waiting_end(struct node *n, struct consume *x)
+{
+    struct offers *offers = x->member->offers;
     offers_dequeue(n, x);
-    (has_claim ? consume_withdraw : shared_found_nothing)(n, x);
+    x->next.is_due = false;
+    if (x->claim != 0) {
+        x->abandon_ms = 0;
+        /* An empty reply to a timeout tells the client that there are no messages, which only a leader can know. */
+        (x->timed_out && n->cluster_version >= FEATURE_ENGINE ? claim_expire : claim_withdraw)(n, x->claim);
+    } else if (x->timed_out || (offers != NULL && offers_best(offers, OFFER_OLDEST_UNCLAIMED) != NULL)) {
+        consume_start(n, x);
+    } else {
+        consume_reply_nothing(n, x);
+    }
 }
 
 static struct consume *first_of(const struct list *consumes)
@@ -52,14 +87,20 @@ static struct consume *find_spare(const struct offers *offers)
     return first_of(fullest != NULL ? &fullest->claims : &offers->idle);
 }
 
-/* Returns the reachable Raft group with the fewest claims, or NULL if all have enough. */
+/* Returns the Raft group at which an idle command should wait with a claim, or NULL. */
 static struct offer *find_unattended(struct offers *offers)
 {
     struct offer *found = NULL;
+    uint32_t without_claims = 0;
     for (uint32_t i = 0; i < offers->n_groups; i++) {
         struct offer *offer = &offers->groups[i];
+        without_claims += offer->is_reachable && offer->n_claims == 0;
         found = offer->is_reachable && offer->n_claims < (found != NULL ? found->n_claims : STANDING_CLAIMS) ? offer
                                                                                                              : found;
+    }
+    if (without_claims > 1 && offers->idle.next == offers->idle.prev) {
+        /* Moving a claim takes a round trip, so the last command stays free unless it can guess the Raft group. */
+        return offers->repeats && offers->last->is_reachable && offers->last->n_claims == 0 ? offers->last : NULL;
     }
     return found;
 }
@@ -71,13 +112,10 @@ static struct offer *choose(struct offers *offers, const struct consume *x)
     return offers_best(offers, x->offer != NULL ? OFFER_MOST_UNCLAIMED : OFFER_OLDEST_UNCLAIMED);
 }
 
-/* Moves the command's claim to another Raft group. It does not wait for the withdrawal, because the former Raft group
- * may be unavailable. If both deliver, the later messages are given back. */
 static void claim_at(struct node *n, struct consume *x, struct offer *offer)
 {
     x->busy++;
     offers_dequeue(n, x);
-    consume_replace_claims(n, x);
     x->offer = offer;
     list_push_back(&offer->claims, &x->of_offers);
     offer->n_claims++;
@@ -85,11 +123,11 @@ static void claim_at(struct node *n, struct consume *x, struct offer *offer)
     if (offer->known.level > 0) {
         offer_asked(n, offer);
     }
-    consume_wait_at(n, x, offer->group);
+    consume_claim_at(n, x, offer->group, true);
     consume_leave(n, x);
 }
 
-void shared_dispatch(struct node *n, struct offers *offers)
+void waiting_dispatch(struct node *n, struct offers *offers)
 {
     struct consume *x;
     struct offer *offer;
