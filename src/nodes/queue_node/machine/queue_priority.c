@@ -146,6 +146,7 @@ void lanes_trim(const struct queue_sm *sm, struct partition *p, uint64_t to)
     unindex_below(sm, p, to);
     for (uint8_t priority = 1; priority <= LIMIT_PRIORITY; priority++) {
         vec_pop_front(&p->lanes->items[priority], lane_rank(p, priority, to), lane_item_bytes(p));
+        offset_set_pop_front(&p->lanes->erased[priority], offset_set_rank(&p->lanes->erased[priority], to));
     }
 }
 
@@ -188,6 +189,7 @@ void lanes_free(struct partition *p)
     map_fini(&p->lanes->newest);
     for (uint8_t priority = 1; priority <= LIMIT_PRIORITY; priority++) {
         vec_fini(&p->lanes->items[priority]);
+        offset_set_fini(&p->lanes->erased[priority]);
     }
     free(p->lanes);
     p->lanes = NULL;
@@ -202,26 +204,26 @@ uint64_t lanes_length(const struct partition *p)
     return length;
 }
 
+void lanes_erase(struct partition *p, uint64_t offset)
+{
+    uint8_t priority = part_priority(p, offset);
+    if (priority > 0) {
+        offset_set_add(&p->lanes->erased[priority], offset);
+    }
+}
+
+static size_t unerased_rank(const struct partition *p, uint8_t priority, uint64_t offset)
+{
+    return lane_rank(p, priority, offset) - offset_set_rank(&p->lanes->erased[priority], offset);
+}
+
 uint64_t lanes_count_below(const struct partition *p, const uint64_t cursors[PRIORITIES], uint64_t from)
 {
     uint64_t count = 0;
     for (uint8_t priority = 1; p->lanes != NULL && priority <= LIMIT_PRIORITY; priority++) {
-        count +=
-            cursors[priority] > from ? lane_rank(p, priority, cursors[priority]) - lane_rank(p, priority, from) : 0;
-    }
-    for (size_t i = part_erased_from(p, from); count > 0 && i < p->erased.len; i++) {
-        uint64_t offset = offset_set_at(&p->erased, i);
-        count -= offset < cursors[part_priority(p, offset)];
-    }
-    return count;
-}
-
-uint64_t lanes_count_passed(const struct partition *p, uint64_t from, uint64_t end)
-{
-    uint64_t count = 0;
-    for (uint8_t priority = 1; p->lanes != NULL && priority <= LIMIT_PRIORITY; priority++) {
-        uint64_t until = p->lanes->floor[priority] < end ? p->lanes->floor[priority] : end;
-        count += until > from ? lane_rank(p, priority, until) - lane_rank(p, priority, from) : 0;
+        if (cursors[priority] > from) {
+            count += unerased_rank(p, priority, cursors[priority]) - unerased_rank(p, priority, from);
+        }
     }
     return count;
 }

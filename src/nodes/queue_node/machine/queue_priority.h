@@ -17,8 +17,9 @@ struct lane_item {
 
 /* The arrays are indexed by priority, and their first elements stay empty. */
 struct lanes {
-    struct vec items[PRIORITIES]; /* struct lane_item, from the partition's floor on */
-    uint64_t floor[PRIORITIES];   /* Below this offset, a lane's messages exist only while a pend keeps them. */
+    struct vec items[PRIORITIES];         /* struct lane_item, from the partition's floor on */
+    uint64_t floor[PRIORITIES];           /* Below this offset, a lane's messages exist only while a pend keeps them. */
+    struct offset_set erased[PRIORITIES]; /* the lane's share of partition.erased; it is not in snapshots */
     /* The newest offset of each key and priority below `indexed_end`. It is built on demand, and is not replicated. */
     struct map newest;
     uint64_t indexed_end;
@@ -51,11 +52,12 @@ void lanes_free(struct partition *p);
 /* Returns the number of messages in all lanes. */
 uint64_t lanes_length(const struct partition *p);
 
-/* Counts the messages from `from` on that are below the cursor of their lane, and are not erased. */
-uint64_t lanes_count_below(const struct partition *p, const uint64_t cursors[PRIORITIES], uint64_t from);
+/* Records that a message has been added to partition.erased. */
+void lanes_erase(struct partition *p, uint64_t offset);
 
-/* Counts the messages in [from, end) that are below the floor of their lane, including erased ones. */
-uint64_t lanes_count_passed(const struct partition *p, uint64_t from, uint64_t end);
+/* Counts the messages from `from` on that are below the cursor of their lane, and are not erased. It takes logarithmic
+ * time. */
+uint64_t lanes_count_below(const struct partition *p, const uint64_t cursors[PRIORITIES], uint64_t from);
 
 /* Appends an item from a snapshot. Returns false if it is malformed. */
 bool lane_load_item(struct partition *p, uint8_t priority, struct reader *r);

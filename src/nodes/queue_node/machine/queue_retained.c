@@ -18,12 +18,10 @@ static uint64_t count_unpassed(const struct partition *p, uint64_t from, uint64_
     if (from > to) {
         return 0;
     }
-    size_t first_erased = part_erased_from(p, from), end_erased = part_erased_from(p, to + 1);
-    uint64_t passed = lanes_count_passed(p, from, to + 1);
-    for (size_t i = first_erased; i < end_erased && passed > 0; i++) {
-        passed -= part_has_passed(p, offset_set_at(&p->erased, i));
-    }
-    return to + 1 - from - part_gaps(p, from, to + 1) - (end_erased - first_erased) - passed;
+    size_t erased = part_erased_from(p, to + 1) - part_erased_from(p, from);
+    const uint64_t *floors = p->lanes != NULL ? p->lanes->floor : NULL;
+    uint64_t passed = lanes_count_below(p, floors, from) - lanes_count_below(p, floors, to + 1);
+    return to + 1 - from - part_gaps(p, from, to + 1) - erased - passed;
 }
 
 /* A list of offsets, which may repeat. */

@@ -66,6 +66,9 @@ bool queue_load_end_partition(struct queue_sm *sm)
     if (!queue_load_complete(sm)) {
         return false;
     }
+    for (size_t i = 0; p != NULL && p->lanes != NULL && i < p->erased.len; i++) {
+        lanes_erase(p, offset_set_at(&p->erased, i));
+    }
     if (p == NULL || (!p->is_upgraded && p->delayed.len == 0)) {
         return true;
     }

@@ -296,6 +296,7 @@ bool part_erase(struct queue_sm *sm, struct partition *p, uint64_t offset, bool 
     struct stream_id id = ids_get(&p->ids, &c, offset);
     p->max_deleted_id = !trims && stream_id_cmp(id, p->max_deleted_id) > 0 ? id : p->max_deleted_id;
     offset_set_add(&p->erased, offset);
+    lanes_erase(p, offset);
     part_dirty(sm, p);
     return true;
 }
