@@ -15,6 +15,7 @@ test('queue_authorize', executable('test_queue_authorize', 'test_queue_authorize
 test('queue_due', executable('test_queue_due', 'test_queue_due.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_delayed', executable('test_queue_delayed', 'test_queue_delayed.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 120)
 test('queue_deferred', executable('test_queue_deferred', 'test_queue_deferred.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 300)
+test('queue_stored', executable('test_queue_stored', 'test_queue_stored.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 300)
 test('queue_subscribe', executable('test_queue_subscribe', 'test_queue_subscribe.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_priority', executable('test_queue_priority', 'test_queue_priority.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue', timeout : 120)
 test('queue_fence', executable('test_queue_fence', 'test_queue_fence.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
@@ -47,7 +48,7 @@ test('queue_transcripts', executable('test_queue_transcripts', 'test_queue_trans
   '../consensus/transcript_files.c', dependencies : [queue_world_dep, topic_world_dep]),
   args : [meson.project_source_root() / 'tests' / 'transcripts' / 'queue'], suite : 'queue')
 # As earlier releases apply entries: what a cluster does until it is raised.
-foreach version : ['1', '2']
+foreach version : ['1', '2', '10']
   foreach name, t : {'queue_sm' : [queue_sm_test], 'queue_chaos' : [queue_chaos_test], 'queue_model' : [queue_model_test, '0', '500'],
                      'topics' : [topics_test], 'topic_chaos' : [topic_chaos_test, '1', '5000']}
     test(name + '_version' + version, t[0], args : t.length() > 1 ? [t[1], t[2]] : [], env : ['SYN_CLUSTER_VERSION=' + version], suite : 'queue')

@@ -59,6 +59,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_snapshot.c',
   'machine/queue_snapshot_load.c',
   'machine/queue_snapshot_write.c',
+  'machine/queue_stored.c',
   'machine/queue_stream.c',
   'machine/queue_stream_limits.c',
   'machine/queue_topic.c',

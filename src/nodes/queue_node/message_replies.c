@@ -15,6 +15,7 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/service_calls.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
@@ -342,10 +343,10 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
     return true;
 }
 
-static bool step_seek(struct node_group *g, struct message_reply *f, const struct partition_info *p)
+static bool step_seek(struct node_group *g, struct message_reply *f)
 {
     f->out.len = f->count_at;
-    buf_put_u64(&f->out, resolve(g, f, f->query.first, false, p->end));
+    buf_put_u64(&f->out, part_find_stored(topic_part(topic_live(queue_machine(g)->sm, f->topic), f->query.partition), f->query.first));
     return true;
 }
 
@@ -387,7 +388,7 @@ static bool step_query(struct node_group *g, struct message_reply *f)
     switch (f->query.kind) {
     case QQ_RANGE: return step_range(g, f, &p);
     case QQ_DEAD: return step_dead(g, f);
-    case QQ_SEEK: return step_seek(g, f, &p);
+    case QQ_SEEK: return step_seek(g, f);
     case QQ_RESOLVE: return queue_machine(g)->n->legacy->resolve_ids(g, &f->query, p.end, &f->out, f->count_at);
     case QQ_FETCH: return step_fetch(g, f);
     default: SYN_UNREACHABLE();

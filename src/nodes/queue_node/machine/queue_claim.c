@@ -8,6 +8,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 
 #include "utils/version_limits.h"
 
@@ -122,7 +123,10 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     struct stream_id id = ids_get(&p->ids, &cl->ids, offset);
     struct delayed *d = p->delayed.len > 0 ? part_delayed(p, offset) : NULL;
     if (d != NULL && d->is_due) {
-        delayed_release(sm, d);
+        /* MAXAGE needs the due time for as long as the message waits for its key. */
+        if (!part_includes_held(sm, p) || !topic_is_log(p->topic) || !position_would_block(sm, pos, offset, priority)) {
+            delayed_release(sm, d);
+        }
         d = NULL;
     } else if (d != NULL && p->is_upgraded) {
         position_take_delayed(sm, pos, d);
@@ -295,7 +299,7 @@ static void claim_part(struct queue_sm *sm, struct claiming *cl, struct topic *t
     queue_snap_touch(sm, p);
     if (pos == NULL) {
         pos = position_new(sm, p, cl->op->group);
-        position_adopt(sm, pos);
+        position_adopt(sm, pos, 0);
     }
     uint32_t consumers = pos->n_consumers;
     struct consumer *c = claim_consumer(sm, pos, cl->op->consumer);

@@ -13,7 +13,7 @@ bool position_has_enough_in_flight(const struct queue_sm *sm, const struct posit
     return budget_caps_pends(sm, pos->n_in_flight) && !pos->part->topic->config.stream;
 }
 
-static bool would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority)
+bool position_would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority)
 {
     return !part_erased(pos->part, offset) && (position_key_is_busy(sm, pos, part_message_key(pos->part, offset)) ||
                                                position_awaits_predecessor(pos, offset, priority));
@@ -27,7 +27,8 @@ static bool lacks_memory_to_wait(const struct queue_sm *sm, const struct positio
         return false;
     }
     const struct delayed *d = pos->part->is_upgraded ? part_delayed(pos->part, offset) : NULL;
-    return (d != NULL && !d->is_due && !position_can_defer(sm, pos, d)) || would_block(sm, pos, offset, priority);
+    return (d != NULL && !d->is_due && !position_can_defer(sm, pos, d)) ||
+           position_would_block(sm, pos, offset, priority);
 }
 
 /* Each kind of pend has its own limit, and each priority some more room, so that what waits cannot keep out what could
@@ -47,7 +48,7 @@ bool position_full(const struct queue_sm *sm, const struct position *pos, bool n
         return true;
     }
     return bound_reached(b, BOUND_PENDING, (pos->n_waiting - pos->n_delayed) / (1u + priority)) &&
-           would_block(sm, pos, offset, priority);
+           position_would_block(sm, pos, offset, priority);
 }
 
 bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,

@@ -26,4 +26,7 @@ bool position_has_enough_in_flight(const struct queue_sm *sm, const struct posit
 bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,
                     struct claim_part part, uint64_t *since);
 
+/* Returns true if the message would have to wait for another one with its ORDERED key. */
+bool position_would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority);
+
 #endif

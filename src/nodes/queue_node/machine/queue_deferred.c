@@ -154,15 +154,15 @@ struct pend *position_next_available(struct queue_sm *sm, struct position *pos, 
     return d != NULL && (r == NULL || d->offset < r->offset) ? add_pend(sm, pos, d) : r;
 }
 
-void position_adopt_delayed(struct queue_sm *sm, struct position *pos)
+void position_adopt_delayed(struct queue_sm *sm, struct position *pos, uint64_t from, bool only_spared)
 {
     const struct partition *p = pos->part;
     delays_begin_bulk(pos->part);
-    delayed_each (d, p, p->is_upgraded ? 0 : p->end) {
+    delayed_each (d, p, p->is_upgraded ? from : p->end) {
         if (d->offset >= p->floor && p->lanes == NULL) {
             break;
         }
-        bool is_stored = topic_is_log(p->topic) ? d->is_spared : delayed_holds(d) && part_has_passed(p, d->offset);
+        bool is_stored = only_spared ? d->is_spared : delayed_holds(d) && part_has_passed(p, d->offset);
         if (!is_stored || delayed_has_slot(d, pos->slot) || pend_find(pos, d->offset) != NULL) {
             continue;
         }

@@ -4,6 +4,7 @@
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 #include "utils/alloc.h"
 #include "utils/prefetch.h"
 #include <stdlib.h>
@@ -54,6 +55,25 @@ static size_t index_from(const struct partition *p, uint64_t offset)
     return low;
 }
 
+/* Returns the first record that has at least this offset and this ID, or NULL. */
+static struct delayed *search_trees(const struct partition *p, uint64_t offset, struct stream_id id)
+{
+    struct delayed *d = NULL;
+    for (unsigned tree = 0; p->delays != NULL && tree < 2 * PRIORITIES; tree++) {
+        for (struct delayed *node = p->delays->trees[tree % 2][tree / 2]; node != NULL;) {
+            bool reaches = node->offset >= offset && stream_id_cmp(node->id, id) >= 0;
+            d = reaches && (d == NULL || node->offset < d->offset) ? node : d;
+            node = reaches ? node->left : node->right;
+        }
+    }
+    return d;
+}
+
+struct delayed *delays_find_id(const struct partition *p, struct stream_id id)
+{
+    return search_trees(p, 0, id);
+}
+
 struct delayed *delayed_next(const struct partition *p, struct delayed_cursor *cursor)
 {
     size_t i = cursor->index;
@@ -66,16 +86,9 @@ struct delayed *delayed_next(const struct partition *p, struct delayed_cursor *c
     if (i == p->delayed.len) {
         return NULL;
     }
-    struct delayed *d = delayed_at(p, i);
-    if (d->gone) { /* A million removed records may follow, which the trees do not have. */
-        d = NULL;
-        for (unsigned tree = 0; tree < 2 * PRIORITIES; tree++) {
-            struct delayed *node = p->delays->trees[tree % 2][tree / 2];
-            for (; node != NULL; node = node->offset >= cursor->offset ? node->left : node->right) {
-                d = node->offset >= cursor->offset && (d == NULL || node->offset < d->offset) ? node : d;
-            }
-        }
-    }
+    /* A million removed records may follow, which the trees do not have. */
+    struct delayed *d =
+        delayed_at(p, i)->gone ? search_trees(p, cursor->offset, (struct stream_id){0, 0}) : delayed_at(p, i);
     *cursor = (struct delayed_cursor){d != NULL ? d->offset + 1 : UINT64_MAX, i + 1};
     return d;
 }
@@ -110,7 +123,7 @@ uint64_t delays_held(const struct partition *p)
     uint64_t count =
         p->n_delayed - delays_count(p, false, p->floor) + delays_count(p, true, 0) - delays_count(p, true, p->floor);
     delayed_each (d, p, p->lanes != NULL ? p->floor : p->end) {
-        count += d->n_deferring > 0 && d->offset < p->lanes->floor[d->priority];
+        count += delayed_holds(d) && d->offset < p->lanes->floor[d->priority];
     }
     return count;
 }
@@ -173,15 +186,8 @@ void delayed_free(struct delayed *take_d)
     free(take_d);
 }
 
-void part_delayed_tidy(struct partition *p)
+static void free_removed(struct partition *p)
 {
-    enum { REMOVED_SHARE = 8, REMOVED_MIN = 16 };
-    uint64_t live = p->n_delayed + (p->delays != NULL ? p->delays->n_due : 0);
-    /* Before the upgrade, the removed records affect a snapshot's bytes, which must equal those of older releases. */
-    uint64_t allowed = live + live / (p->is_upgraded ? REMOVED_SHARE : 1);
-    if (p->delayed.keep || p->delayed.len <= REMOVED_MIN || p->delayed.len <= allowed) {
-        return;
-    }
     size_t kept = 0;
     for (size_t i = 0; i < p->delayed.len; i++) {
         struct delayed *d = visit(p, i);
@@ -192,6 +198,53 @@ void part_delayed_tidy(struct partition *p)
         }
     }
     p->delayed.len = kept;
+}
+
+void part_delayed_tidy(struct partition *p)
+{
+    enum { REMOVED_SHARE = 8, REMOVED_MIN = 16 };
+    uint64_t live = p->n_delayed + (p->delays != NULL ? p->delays->n_due : 0);
+    /* Before the upgrade, the removed records affect a snapshot's bytes, which must equal those of older releases. */
+    uint64_t allowed = live + live / (p->is_upgraded ? REMOVED_SHARE : 1);
+    if (!p->delayed.keep && p->delayed.len > REMOVED_MIN && p->delayed.len > allowed) {
+        free_removed(p);
+    }
+}
+
+static int by_offset(const void *a, const void *b)
+{
+    uint64_t x = (*(struct delayed *const *)a)->offset, y = (*(struct delayed *const *)b)->offset;
+    return x < y ? -1 : x > y;
+}
+
+void delays_add_for_pends(struct queue_sm *sm, const struct position *pos)
+{
+    struct partition *p = pos->part;
+    size_t sorted = p->delayed.len;
+    list_each (it, &pos->pends) {
+        const struct pend *r = CONTAINER_OF(it, struct pend, all);
+        const struct delayed *next = search_trees(p, r->offset, r->id);
+        if (r->state == PEND_DEAD || !pend_has_passed(r) || part_erased(p, r->offset) ||
+            (next != NULL && next->offset == r->offset)) {
+            continue;
+        }
+        uint64_t due_ms = r->delivery == 0 && r->not_before_ms != 0 ? r->not_before_ms : sm->time_ms;
+        delayed_add(sm, p,
+                    &(struct delayed){.offset = r->offset,
+                                      .id = r->id,
+                                      .key = pend_key(r),
+                                      .priority = r->priority,
+                                      .size = r->size,
+                                      .due_ms = due_ms,
+                                      .due_bytes = p->bytes_total,
+                                      .is_due = due_ms <= sm->time_ms,
+                                      .has_own_age = true,
+                                      .is_spared = true});
+    }
+    if (p->delayed.len > sorted) {
+        free_removed(p);
+        qsort(vec_at(&p->delayed, 0, sizeof(struct delayed *)), p->delayed.len, sizeof(struct delayed *), by_offset);
+    }
 }
 
 void delays_begin_bulk(struct partition *p)
@@ -264,27 +317,20 @@ void delayed_remove(struct queue_sm *sm, struct delayed *d)
     }
 }
 
-static struct pend *undelivered_pend(const struct position *pos, uint64_t offset)
-{
-    struct pend *r = pend_find(pos, offset);
-    return r != NULL && r->delivery == 0 ? r : NULL;
-}
-
 /* Returns true if the first consumer group, or one that has not deferred the message, has yet to receive it. */
 static bool is_awaited(const struct delayed *d)
 {
     list_each (it, &d->part->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
-        const struct pend *r =
-            d->key.hash != 0 && topic_is_log(d->part->topic) ? undelivered_pend(pos, d->offset) : NULL;
-        if (!position_has_taken(pos, d->offset) || r != NULL) {
+        const struct pend *r = d->key.hash != 0 && topic_is_log(d->part->topic) ? pend_find(pos, d->offset) : NULL;
+        if (!position_has_taken(pos, d->offset) || (r != NULL && r->delivery == 0)) {
             return true;
         }
     }
     return d->part->n_positions == 0;
 }
 
-static bool is_needed(const struct delayed *d)
+static bool is_needed(const struct queue_sm *sm, const struct delayed *d)
 {
     const struct partition *p = d->part;
     if (d->n_deferring > 0 || (d->offset < p->floor && !d->is_spared)) {
@@ -294,13 +340,15 @@ static bool is_needed(const struct delayed *d)
         return !d->is_due;
     }
     uint64_t due = p->delays->n_due;
-    return is_awaited(d) ? d->is_spared || (d->has_own_age && p->topic->config.max_age_ms > 0) || due <= KEPT_FOR_LAG
+    bool decides_expiry = (d->has_own_age && p->topic->config.max_age_ms > 0) ||
+                          (p->topic->config.retention_bytes > 0 && part_includes_held(sm, p));
+    return is_awaited(d) ? d->is_spared || decides_expiry || due <= KEPT_FOR_LAG
                          : topic_is_log(p->topic) && due <= KEPT_FOR_REPLAY;
 }
 
 bool delayed_release(struct queue_sm *sm, struct delayed *d)
 {
-    bool is_released = !is_needed(d);
+    bool is_released = !is_needed(sm, d);
     if (is_released) {
         delayed_remove(sm, d);
     }
@@ -384,17 +432,12 @@ static void expire(struct queue_sm *sm, struct delayed *d)
                   (offset < p->floor || (p->n_positions > 0 && offset < part_min_next(p)));
     p->expired += counts;
     sm->stats.expired += counts;
-    delayed_remove(sm, d);
-    list_each (it, &p->positions_all) {
-        struct pend *r = undelivered_pend(CONTAINER_OF(it, struct position, all), offset);
-        if (r != NULL) {
-            pend_done(sm, r);
-        }
-    }
+    part_drop_undelivered(sm, p, offset);
 }
 
-/* Returns the log time at which the next due message expires, or UINT64_MAX. */
-static uint64_t expire_due(struct queue_sm *sm, struct partition *p)
+/* Returns the log time at which the next due message expires, or UINT64_MAX. A message from the offset `stored_from` on
+ * waits for the floor, or the positions that have deferred it would lose it before the others. */
+static uint64_t expire_due(struct queue_sm *sm, struct partition *p, uint64_t stored_from)
 {
     const struct topic_config *c = &p->topic->config;
     for (uint32_t i = 0; i < LIMIT_DUE_PER_ENTRY; i++) {
@@ -403,11 +446,12 @@ static uint64_t expire_due(struct queue_sm *sm, struct partition *p)
             return UINT64_MAX;
         }
         uint64_t expiry_ms = c->max_age_ms > 0 ? add_sat(d->due_ms, c->max_age_ms) : UINT64_MAX;
-        if (expiry_ms <= sm->time_ms ||
-            (c->retention_bytes > 0 && p->bytes_total - d->due_bytes > c->retention_bytes)) {
+        bool has_expired =
+            expiry_ms <= sm->time_ms || (c->retention_bytes > 0 && p->bytes_total - d->due_bytes > c->retention_bytes);
+        if (has_expired && d->offset < stored_from) {
             expire(sm, d);
         } else if (!delayed_release(sm, d)) {
-            return expiry_ms;
+            return has_expired ? UINT64_MAX : expiry_ms;
         }
     }
     return sm->time_ms;
@@ -441,17 +485,17 @@ static bool spare(struct queue_sm *sm, struct delayed *d, uint32_t *pends_left)
 uint64_t part_expire(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
     bool has_records = p->is_upgraded && p->delayed.len > 0, is_scarce = sm->memory_level >= QUEUE_MEMORY_SCARCE;
-    uint64_t again_ms = has_records ? expire_due(sm, p) : UINT64_MAX;
+    uint64_t again_ms = has_records ? expire_due(sm, p, part_includes_held(sm, p) ? to : p->end) : UINT64_MAX;
     uint32_t pends_left = is_scarce ? 0 : SPARED_PENDS_PER_ENTRY;
     delayed_each (d, p, has_records && topic_is_log(p->topic) ? p->floor : p->end) {
         if (d->offset >= to) {
             break;
         }
-        part_raise(sm, p, d->offset);
+        part_raise_expiring(sm, p, d->offset);
         if (!spare(sm, d, &pends_left)) {
             return sm->time_ms + (is_scarce ? SCARCE_RETRY_MS : 0);
         }
     }
-    part_raise(sm, p, to);
+    part_raise_expiring(sm, p, to);
     return again_ms;
 }

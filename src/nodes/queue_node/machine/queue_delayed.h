@@ -37,6 +37,13 @@ struct delayed *part_delayed(const struct partition *p, uint64_t offset);
 /* Adds a copy of `fields` after all other records, and arms its timer unless it is due. */
 struct delayed *delayed_add(struct queue_sm *sm, struct partition *p, const struct delayed *fields);
 
+/* Adds a spared record for each message that only pends hold, if the position has a pend of it that is not dead. The
+ * partition must have no view. */
+void delays_add_for_pends(struct queue_sm *sm, const struct position *pos);
+
+/* Returns the first record of an upgraded partition that has at least this ID, or NULL. */
+struct delayed *delays_find_id(const struct partition *p, struct stream_id id);
+
 /* Adds a record to a partition that is not upgraded. Call delays_find_priorities() once it has its lanes. */
 void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint64_t due_ms);
 void delays_find_priorities(struct partition *p);
@@ -72,7 +79,7 @@ uint64_t delays_count(const struct partition *p, bool due, uint64_t from);
 /* Returns true if a record, which may be NULL, keeps its message stored although the floors may have passed it. */
 static inline bool delayed_holds(const struct delayed *d)
 {
-    return d != NULL && (d->n_deferring > 0 || d->offset < d->part->floor);
+    return d != NULL && (d->n_deferring > 0 || d->is_spared || d->offset < d->part->floor);
 }
 
 /* Returns the number of such records whose messages the floors have passed. */
@@ -128,8 +135,8 @@ struct delayed *position_first_due(const struct position *pos, uint8_t priority)
 /* Returns the first available pend of a priority, or NULL. It creates that pend if the message was deferred. */
 struct pend *position_next_available(struct queue_sm *sm, struct position *pos, uint8_t priority);
 
-/* Gives a position the messages that only records keep. Call position_ready_new() next. */
-void position_adopt_delayed(struct queue_sm *sm, struct position *pos);
+/* Gives a position the messages from an offset on that records hold. Call position_ready_new() next. */
+void position_adopt_delayed(struct queue_sm *sm, struct position *pos, uint64_t from, bool only_spared);
 
 /* Forgets the deferred messages below `place`, and those that the position has yet to take after it was moved. Call
  * position_ready_new() next. */

@@ -79,8 +79,8 @@ static bool fits_partition(const struct delayed *d, struct id_cursor *ids)
         return d->offset >= p->start && (d->n_deferring > 0 || d->is_spared) &&
                (d->priority == 0 || p->lanes != NULL) && (d->key.hash == 0 || p->topic->config.ordered);
     }
-    return d->offset < p->end && part_skip_gap(p, d->offset) == d->offset && !d->is_spared &&
-           d->priority == part_priority(p, d->offset) &&
+    return d->offset < p->end && part_skip_gap(p, d->offset) == d->offset &&
+           (!d->is_spared || part_has_passed(p, d->offset)) && d->priority == part_priority(p, d->offset) &&
            (!p->is_upgraded ||
             (d->key.hash == part_key(p, d->offset) && stream_id_cmp(d->id, ids_get(&p->ids, ids, d->offset)) == 0));
 }

@@ -507,9 +507,6 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r);
 /* queue_position.c */
 struct position *position_find(const struct queue_sm *sm, const struct partition *p, slice_t name);
 struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t name); /* its next is the floor */
-/* A position at the floor gets pends of what is still there below it because others have it: it begins at the partition's start. Logs and
- * streams have nothing there. */
-void position_adopt(struct queue_sm *sm, struct position *pos);
 /* Its pends that are PEND_NEW take their keys in the order of offsets, and become available, waiting or blocked. */
 void position_ready_new(struct queue_sm *sm, struct position *pos);
 void position_free(struct queue_sm *sm, struct position *pos);

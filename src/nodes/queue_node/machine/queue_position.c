@@ -66,38 +66,6 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     return pos;
 }
 
-/* Its group has not seen r, which another one has: an own pend of the same message. */
-static void adopt(struct queue_sm *sm, struct position *pos, const struct pend *r)
-{
-    if (pend_find(pos, r->offset) == NULL && !part_erased(pos->part, r->offset) && !delayed_has_slot(part_delayed(pos->part, r->offset), pos->slot)) {
-        struct pend *mine = pend_new(sm, pos, r->offset, r->id);
-        mine->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
-        mine->size = r->size;
-        mine->key = r->key;
-        mine->key_digest = r->key_digest;
-        mine->priority = r->priority;
-    }
-}
-
-void position_adopt(struct queue_sm *sm, struct position *pos)
-{
-    struct partition *p = pos->part;
-    if (p->topic->config.stream || (p->start == p->floor && p->lanes == NULL)) {
-        return;
-    }
-    position_adopt_delayed(sm, pos);
-    list_each(it, &p->positions_all) {
-        struct position *other = CONTAINER_OF(it, struct position, all);
-        for (struct list *in = other->pends.next; other != pos && !topic_is_log(p->topic) && in != &other->pends; in = in->next) {
-            const struct pend *r = CONTAINER_OF(in, struct pend, all);
-            if (pend_has_passed(r)) {
-                adopt(sm, pos, r);
-            }
-        }
-    }
-    position_ready_new(sm, pos); /* only now: one group holds what another has done (Q4) */
-}
-
 void position_ready_new(struct queue_sm *sm, struct position *pos)
 {
     position_undefer_new_keys(sm, pos);

@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_retained.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 
 enum { PROBED_OFFSETS_MAX = 8192 }; /* A rewritten chunk can span millions. */
 
@@ -123,7 +124,7 @@ bool queue_sm_partition(const struct queue_sm *sm, uint64_t topic, uint32_t part
     if (p == NULL) {
         return false;
     }
-    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = delays_count(p, false, p->floor)};
+    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = delays_count(p, false, part_includes_held(sm, p) ? 0 : p->floor)};
     out->deleted = p->end - p->start - part_depth(p) - part_held(p);
     out->published = p->published;
     out->expired = p->expired;
@@ -146,7 +147,7 @@ uint64_t queue_sm_find_id(const struct queue_sm *sm, uint64_t topic, uint32_t pa
         return UINT64_MAX;
     }
     uint64_t offset = ids_find(&p->ids, id, p->end);
-    return offset > p->floor ? offset : p->floor;
+    return offset > p->floor ? offset : part_includes_held(sm, p) ? part_find_stored(p, id) : p->floor;
 }
 
 static void describe(const struct position *pos, struct group_info *g)
@@ -295,13 +296,9 @@ static bool pends_within(const struct partition *p, uint64_t from, uint64_t to)
 /* The last pend of this position at or before offset; NULL: none. */
 static const struct pend *pend_up_to(const struct position *pos, uint64_t offset)
 {
-    for (const struct list *it = pos->pends.prev; it != &pos->pends; it = it->prev) {
-        const struct pend *r = CONTAINER_OF(it, struct pend, all);
-        if (r->offset <= offset) {
-            return r;
-        }
-    }
-    return NULL;
+    const struct pend *after = position_seek(pos, offset + 1, (struct stream_id){0, 0});
+    const struct list *last = after != NULL ? after->all.prev : pos->pends.prev;
+    return last != &pos->pends ? CONTAINER_OF(last, struct pend, all) : NULL;
 }
 
 uint64_t queue_sm_there(const struct queue_sm *sm, uint64_t topic, uint32_t partition, uint64_t offset, bool reverse)

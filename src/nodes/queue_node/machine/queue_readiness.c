@@ -74,6 +74,13 @@ uint64_t position_count_ready(const struct position *pos)
     return pos->n_available + less(position_lag(pos), records_ahead(pos, false, pos->next));
 }
 
+uint64_t newcomer_count_ready(const struct partition *p)
+{
+    struct position newcomer = {.part = (struct partition *)p, .next = p->floor};
+    position_rewind_lanes(&newcomer);
+    return position_count_ready(&newcomer) + delays_count(p, true, 0) - records_ahead(&newcomer, true, p->floor);
+}
+
 struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
                                           uint64_t log_ms, uint64_t wall_ms)
 {
@@ -90,7 +97,7 @@ struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t to
         pos = &newcomer;
     }
     uint64_t not_due = records_ahead(pos, false, pos->next);
-    return (struct queue_readiness){.ready = position_count_ready(pos),
+    return (struct queue_readiness){.ready = pos != &newcomer ? position_count_ready(pos) : newcomer_count_ready(p),
                                     .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
                                     .oldest_ready_ms =
                                         later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),

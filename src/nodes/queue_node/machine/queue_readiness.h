@@ -21,7 +21,11 @@ struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t to
 bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
 
 /* Returns queue_readiness.ready for a position. */
+struct partition;
 struct position;
 uint64_t position_count_ready(const struct position *pos);
+
+/* Returns the number of messages that would be ready for the partition's first consumer group. */
+uint64_t newcomer_count_ready(const struct partition *p);
 
 #endif

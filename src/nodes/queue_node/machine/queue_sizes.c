@@ -81,9 +81,7 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
  * messages of a topic wait for the first one, whereas a stream is a log that nobody has to read. */
 static uint64_t backlog_of(const struct partition *p)
 {
-    uint64_t backlog = p->n_positions == 0 && !p->topic->config.stream ? part_depth(p) : 0;
-    uint64_t not_due = backlog > 0 ? delays_count(p, false, p->floor) : 0;
-    backlog -= not_due < backlog ? not_due : backlog;
+    uint64_t backlog = p->n_positions == 0 && !p->topic->config.stream ? newcomer_count_ready(p) : 0;
     list_each (it, (struct list *)&p->positions_all) {
         uint64_t ready = position_count_ready(CONTAINER_OF(it, struct position, all));
         backlog = ready > backlog ? ready : backlog;

@@ -73,7 +73,6 @@ void queue_snap_leave(struct queue_sm *sm, struct partition *p)
     queue_snap_touch(sm, p);
     queue_view_leave(sm, p);
     s->next = s->next == &p->all ? p->all.next : s->next;
-    s->part = s->part == p ? NULL : s->part;
     list_remove(&p->all);
 }
 

@@ -26,7 +26,7 @@ enum { PEND_IS_LONG = 128 };      /* This bit of that byte says that key_digest 
 void queue_put_partition(struct partition *p, struct buf *out); /* all of its present state, for the state hash */
 bool queue_write_parts(struct queue_sm *sm, size_t max);        /* true: all of them */
 void queue_view_open(struct queue_sm *sm, struct partition *p); /* it is about to change: remembers how it was */
-void queue_view_leave(struct queue_sm *sm, struct partition *p);/* it is about to go: what was not written of it is copied */
+void queue_view_leave(struct queue_sm *sm, struct partition *p);/* Copies what was not written of it, and closes its view. */
 void queue_views_close(struct queue_sm *sm);                    /* nobody needs them any more */
 /* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
 bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);

@@ -378,6 +378,7 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
 void queue_view_leave(struct queue_sm *sm, struct partition *p)
 {
     struct part_view *v = p->view;
+    sm->snap.part = sm->snap.part == p ? NULL : sm->snap.part;
     if (v == NULL) {
         return;
     }

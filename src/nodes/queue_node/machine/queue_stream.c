@@ -5,6 +5,7 @@
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 
 static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t offset)
 {
@@ -53,7 +54,7 @@ static void group_create(struct queue_sm *sm, struct partition *p, const struct 
             pos->last_id = ids_get(&p->ids, &c, part_before(p, pos->next));
         }
         if (o->start == SEEK_BEGIN) {
-            position_adopt(sm, pos);
+            position_adopt(sm, pos, 0);
         }
         part_dirty(sm, p);
         queue_emit_woken(sm, p);
@@ -82,7 +83,7 @@ static void group_subscribe(struct queue_sm *sm, const struct topic *t, const st
         queue_snap_touch(sm, p);
         if (pos == NULL) {
             pos = position_new(sm, p, o->group);
-            position_adopt(sm, pos);
+            position_adopt(sm, pos, 0);
             created++;
         }
         pos->subscribed_as_of = o->as_of > pos->subscribed_as_of ? o->as_of : pos->subscribed_as_of;
@@ -93,6 +94,7 @@ static void group_subscribe(struct queue_sm *sm, const struct topic *t, const st
 static void group_destroy(struct queue_sm *sm, struct partition *p, struct position *pos)
 {
     uint64_t pending = position_unsettled(pos);
+    position_hand_back(sm, pos);
     position_free(sm, pos);
     part_dirty(sm, p);
     queue_emit_woken(sm, p); /* whoever waits for it is to be told */
@@ -183,6 +185,7 @@ static void forget_pends(struct queue_sm *sm, struct position *pos, uint64_t pla
         if (r->offset >= place && stays_taken) {
             r->not_before_ms = r->delivery == 0 ? r->not_before_ms : 0;
             r->deliveries = 0;
+            r->delivery = part_includes_held(sm, pos->part) ? 0 : r->delivery;
         } else {
             pend_free(sm, r);
         }
@@ -209,15 +212,15 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
         queue_reply(sm, QUEUE_NO_GROUP);
         return;
     }
-    o.offset = o.to == SEEK_ID ? part_offset_after(p, o.id) : o.offset;
-    uint64_t next = seek_target(p, o.to, o.offset);
+    uint64_t place = o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.to == SEEK_ID ? part_stored_after(sm, p, o.id) : o.offset;
+    uint64_t next = seek_target(p, SEEK_OFFSET, place);
     pos->next = next;
     position_rewind_lanes(pos);
     if (!p->topic->config.stream) {
-        forget_pends(sm, pos, o.to == SEEK_BEGIN ? 0 : o.to == SEEK_END ? p->end : o.offset);
+        forget_pends(sm, pos, place);
     }
-    if (o.to == SEEK_BEGIN) {
-        position_adopt(sm, pos);
+    if (o.to == SEEK_BEGIN || part_includes_held(sm, p)) {
+        position_adopt(sm, pos, place);
     }
     if (!p->topic->config.stream) {
         position_ready_new(sm, pos);
@@ -236,7 +239,7 @@ void queue_op_trim(struct queue_sm *sm, struct reader *r)
     struct queue_trim o;
     struct partition *p = queue_get_trim(r, &o) ? part_or_refuse(sm, o.topic, o.partition) : NULL;
     if (p != NULL) {
-        queue_reply_u64(sm, QUEUE_DONE, part_raise(sm, p, o.start));
+        queue_reply_u64(sm, QUEUE_DONE, part_trim_stored(sm, p, o.start));
     }
 }
 

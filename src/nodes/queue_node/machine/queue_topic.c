@@ -3,6 +3,7 @@
  *
  * Not responsible for names or placement: topics.h. `ordered` and `stream` of a topic never change: messages were kept for them. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -160,6 +161,7 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
 {
     uint8_t ordered = is_new ? o->config.ordered : t->config.ordered;
     uint8_t stream = is_new ? o->config.stream : t->config.stream;
+    bool was_log = topic_is_log(t);
     snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
     t->version = o->version;
     t->config = o->config;
@@ -178,6 +180,9 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
     for (uint32_t i = 0; i < t->n_parts; i++) {
         queue_snap_touch(sm, t->parts[i]);
         part_dirty(sm, t->parts[i]);
+        if (topic_is_log(t) != was_log) {
+            part_change_retention(sm, t->parts[i]);
+        }
     }
 }
 

@@ -164,7 +164,7 @@ static enum id_outcome delete_one(struct command_context *c, struct deletion *d,
     if (d->group != NULL && acknowledged <= 0) {
         return acknowledged == 0 ? ID_NOT_FOUND : ID_FAILED;
     }
-    if (d->policy == REFERENCES_ACKED && is_referenced(p, &entry)) {
+    if (d->policy == REFERENCES_ACKED && (is_referenced(p, &entry) || part_defers(d->s.sm, p, entry.offset))) {
         return ID_REFERENCED;
     }
     for (const struct list *it = p->positions_all.next; d->policy == REFERENCES_DELETE && it != &p->positions_all;

@@ -207,7 +207,7 @@ bool stream_put_list(struct command_context *c, const struct stream *s, const st
 bool stream_put_range(struct command_context *c, const struct stream *s, const struct stream_range *range)
 {
     const struct partition *p = stream_partition(s);
-    uint64_t from = queue_sm_find_id(s->sm, s->topic, 0, range->first), to = part_offset_after(p, range->last);
+    uint64_t from = queue_sm_find_id(s->sm, s->topic, 0, range->first), to = part_stored_after(s->sm, p, range->last);
     size_t start = c->reply->len, erased = part_erased_from(p, to) - part_erased_from(p, from);
     struct entry_array a = array_begin(c, s, false);
     uint64_t most = to > from ? to - from : 0;
@@ -215,12 +215,19 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
     /* The first entry of a queue may be a message below the floor that a consumer still holds. */
     bool complete = c->nested || !range->single || p->start == p->floor;
     while (complete && a.n < range->count) {
-        from = range->reverse ? from : stream_next_entry(p, from);
-        to = range->reverse ? stream_entries_end(p, to) : to;
+        if (!range->reverse) {
+            from = from < p->floor ? queue_sm_there(s->sm, s->topic, 0, from, false) : stream_next_entry(p, from);
+        } else if (to > p->floor) {
+            to = stream_entries_end(p, to);
+        } else if (from < to) {
+            to = queue_sm_there(s->sm, s->topic, 0, to - 1, true) + 1;
+        }
         if (from >= to) {
             break;
         }
-        complete = put_entry(c, s, range->reverse ? --to : from++, &a);
+        uint64_t offset = range->reverse ? --to : from++;
+        complete = (part_includes_held(s->sm, p) && queue_sm_deleted(s->sm, s->topic, 0, offset)) ||
+                   put_entry(c, s, offset, &a);
         tried++;
     }
     buf_fini(&a.reader.body);

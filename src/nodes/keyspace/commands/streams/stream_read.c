@@ -253,7 +253,7 @@ static bool read_after(struct command_context *c, const struct source *from, uin
     const struct partition *p = stream_partition(&from->s);
     struct stream_range range = {
         .first = from->after, .last = STREAM_ID_MAX, .count = from->only_last ? 1 : count, .reverse = from->only_last};
-    uint64_t offset = part_offset_after(p, from->after);
+    uint64_t offset = part_stored_after(from->s.sm, p, from->after);
     if (stream_next_entry(p, offset) == p->end) {
         return !stream_has_old_limits(c) ||
                command_charge(c, (p->erased.len - part_erased_from(p, offset)) * STEP_WORK);
@@ -343,7 +343,7 @@ static struct stream_cursor cursor_of(const struct command_context *c, const str
     if (s->topic != 0) {
         const struct partition *p = stream_partition(s);
         at.after = from->only_new ? p->last_id : from->after;
-        at.has_entries = stream_next_entry(p, part_offset_after(p, at.after)) != p->end;
+        at.has_entries = stream_next_entry(p, part_stored_after(from->s.sm, p, at.after)) != p->end;
     } else {
         /* An unused stream of an older cluster version counts as missing, but it will receive the first entry. */
         at.topic = queue_sm_topic_without_key(s->sm, s->key.name, &(struct topic_config){0});

@@ -167,6 +167,9 @@ uint64_t stream_find_offset(const struct stream *s, struct stream_id id)
 {
     const struct partition *p = stream_partition(s);
     uint64_t offset = part_skip_gap(p, queue_sm_find_id(s->sm, s->topic, 0, id));
+    if (offset < p->floor) {
+        return part_stored_after(s->sm, p, id) > offset ? offset : NO_OFFSET;
+    }
     return offset < p->end && stream_id_cmp(stream_id_at(p, offset), id) == 0 ? offset : NO_OFFSET;
 }
 

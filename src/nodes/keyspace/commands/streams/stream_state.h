@@ -7,6 +7,7 @@
 
 #include "nodes/keyspace/commands/streams/stream_arguments.h"
 #include "nodes/keyspace/engine/stream_records.h"
+#include "nodes/queue_node/machine/queue_stored.h"
 #include "utils/array.h"
 
 /* The usual flags and names of a stream command's row. */

@@ -72,10 +72,9 @@ static uint64_t stream_trim_work(const struct command_context *c, const struct s
 }
 
 /* Returns the most entries that MAXLEN and LIMIT allow to be removed. */
-static uint64_t removable_count(const struct command_context *c, const struct partition *p,
-                                const struct trim_options *o)
+static uint64_t removable_count(const struct command_context *c, uint64_t length, const struct trim_options *o)
 {
-    uint64_t length = part_live(p), kept = o->strategy == TRIM_MAXLEN ? (uint64_t)o->maxlen : 0;
+    uint64_t kept = o->strategy == TRIM_MAXLEN ? (uint64_t)o->maxlen : 0;
     uint64_t count = length > kept ? length - kept : 0;
     return o->limit > 0 && (uint64_t)o->limit < count && stream_follows_7_4(c) ? (uint64_t)o->limit : count;
 }
@@ -83,7 +82,8 @@ static uint64_t removable_count(const struct command_context *c, const struct pa
 static int64_t remove_below(struct command_context *c, const struct stream *s, uint64_t end)
 {
     struct buf op = {0};
-    if (end == stream_partition(s)->floor) {
+    const struct partition *p = stream_partition(s);
+    if (end == (part_includes_held(s->sm, p) ? p->start : p->floor)) {
         return 0;
     }
     queue_put_trim(&op, &(struct queue_trim){.topic = s->topic, .start = end});
@@ -111,14 +111,14 @@ static bool drop_references_below(struct command_context *c, const struct stream
     return done;
 }
 
-static bool is_pending(const struct partition *p, uint64_t offset)
+static bool is_pending(const struct queue_sm *sm, const struct partition *p, uint64_t offset)
 {
     list_each (it, (struct list *)&p->positions_all) {
         if (pend_find(CONTAINER_OF(it, struct position, all), offset) != NULL) {
             return true;
         }
     }
-    return false;
+    return part_defers(sm, p, offset);
 }
 
 /* Removes the oldest `count` entries below `end` that all consumer groups have read and acknowledged. Those before the
@@ -132,10 +132,10 @@ static int64_t remove_acknowledged(struct command_context *c, const struct strea
         end = unread < end ? unread : end;
     }
     struct entry_list later = {0};
-    uint64_t front_end = p->floor;
-    bool ok = true, in_front = true;
+    uint64_t front_end = part_includes_held(s->sm, p) ? p->start : p->floor;
+    bool ok = true, in_front = front_end == p->floor;
     for (uint64_t at = p->floor; ok && count > 0 && (at = stream_next_entry(p, at)) < end; at++) {
-        bool stays = is_pending(p, at);
+        bool stays = is_pending(s->sm, p, at);
         in_front = in_front && !stays;
         count -= !stays;
         if (in_front) {
@@ -160,11 +160,18 @@ static int64_t stream_trim(struct command_context *c, const struct stream *s, co
     }
     const struct partition *p = stream_partition(s);
     uint64_t end = o->strategy == TRIM_MINID ? queue_sm_find_id(s->sm, s->topic, 0, o->minid) : p->end;
-    uint64_t count = removable_count(c, p, o);
+    bool has_held = part_includes_held(s->sm, p) && p->start < p->floor;
+    uint64_t count = removable_count(c, has_held ? stream_length(s) : part_live(p), o);
     if (o->policy == REFERENCES_ACKED) {
         return remove_acknowledged(c, s, end, count);
     }
-    if (o->strategy == TRIM_MAXLEN || count < part_live(p)) {
+    if (has_held) {
+        uint64_t at = p->start;
+        for (; count > 0 && at < end; at = queue_sm_there(s->sm, s->topic, 0, at + 1, false)) {
+            count -= !queue_sm_deleted(s->sm, s->topic, 0, at);
+        }
+        end = at;
+    } else if (o->strategy == TRIM_MAXLEN || count < part_live(p)) {
         uint64_t counted_end = count > 0 ? part_floor_of_newest(p, part_live(p) - count) : p->floor;
         end = counted_end < end ? counted_end : end;
     }
