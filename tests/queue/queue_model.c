@@ -124,6 +124,9 @@ void model_retain(struct model *m, uint32_t part, uint64_t most, uint64_t floor)
         }
     }
     for (; p->floor < floor; p->floor++) {
+        if (!p->is_kept[p->floor] && test_cluster_version() >= FEATURE_STORED_MESSAGES) {
+            expire(m, p, p->floor); /* It may be waiting for its key. */
+        }
         p->expired += !p->is_kept[p->floor] && !model_consumed(p, p->floor);
         for (struct model_group *g = p->groups; g < p->groups + MODEL_GROUPS; g++) {
             if (g->made && g->next == p->floor) {
@@ -148,7 +151,7 @@ static void group_make(struct model *m, struct model_part *p, struct model_group
             set_aside(m, p, g, i);
         }
     }
-    for (uint64_t i = 0; i < p->floor && m->config.retention_bytes == 0; i++) {
+    for (uint64_t i = 0; i < p->floor && (m->config.retention_bytes == 0 || test_cluster_version() >= FEATURE_STORED_MESSAGES); i++) {
         for (int n = 0; n < MODEL_GROUPS; n++) {
             const struct model_copy *c = &p->groups[n].copy[i];
             if (p->groups[n].made && &p->groups[n] != g && c->state != M_DONE && c->state != M_BACKLOG) {
