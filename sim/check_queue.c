@@ -176,7 +176,7 @@ static void check_order(struct sim *s, const struct model_topic *t, struct model
 
 static void delivery_add(struct sim *s, const struct model_topic *t, struct model_partition *p, const struct delivery *d, uint32_t group, uint64_t consumer)
 {
-    if (d->receipt.delivery != p->n_deliveries + 1) {
+    if ((uint32_t)d->receipt.delivery != p->n_deliveries + 1) {
         sim_fail(s, "Q7: %s:%u has delivery %llu after %llu", t->name, d->receipt.partition, (unsigned long long)d->receipt.delivery,
                  (unsigned long long)p->n_deliveries);
         return;
@@ -330,7 +330,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     if (it->kind == SETTLE_ACK) {
         model_set_out(pos, x, false);
         x->state = MODEL_DONE;
-        p->deliveries[it->receipt.delivery - 1].acked = true;
+        p->deliveries[(uint32_t)it->receipt.delivery - 1].acked = true;
         e->s->r->acks++;
     } else if (it->kind == SETTLE_EXTEND) {
         x->deadline_ms = e->time_ms + it->delay_ms;

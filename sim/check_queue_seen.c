@@ -104,11 +104,11 @@ void queue_check_message(struct sim *s, struct sim_client *c, uint64_t op, slice
     if (p == NULL || !check_payload(s, a, p, partition, offset, map)) {
         return;
     }
-    if (!receipt_of(map, &r, &deliveries) || r.partition != partition || r.offset != offset || r.delivery == 0 || r.delivery > p->n_deliveries) {
+    if (!receipt_of(map, &r, &deliveries) || r.partition != partition || r.offset != offset || (uint32_t)r.delivery == 0 || (uint32_t)r.delivery > p->n_deliveries) {
         sim_fail(s, "Q5: a client is shown %u:%llu under a receipt that the log did not make", partition, (unsigned long long)offset);
         return;
     }
-    const struct model_delivery *d = &p->deliveries[r.delivery - 1];
+    const struct model_delivery *d = &p->deliveries[(uint32_t)r.delivery - 1];
     if (d->offset != offset || d->generation != r.generation || d->group != a->group || d->deliveries != deliveries ||
         d->consumer != queue_consumer_hash(a->consumer)) {
         sim_fail(s, "Q5/Q7: delivery %llu of %s:%u was of %llu to g%u, count %u; the client is told %llu, g%u, count %llu", (unsigned long long)r.delivery,
@@ -137,7 +137,7 @@ void queue_check_settled(struct sim *s, const struct sim_op *o, int64_t count, b
         return;
     }
     for (uint32_t i = 0; i < a->n_receipts; i++) {
-        const struct model_delivery *d = &s->queue->topics[a->topic].parts[a->receipts[i].partition].deliveries[a->receipts[i].delivery - 1];
+        const struct model_delivery *d = &s->queue->topics[a->topic].parts[a->receipts[i].partition].deliveries[(uint32_t)a->receipts[i].delivery - 1];
         if (d->settles > 1) {
             return;
         }

@@ -362,7 +362,7 @@ static void settle(struct sim *s, struct sim_client *c, enum ask_kind kind)
         bool fits = h.topic == first.topic && h.group == first.group && a->n_receipts < (kind == ASK_ACK ? QSIM_RECEIPTS : 1);
         if (fits) {
             a->receipts[a->n_receipts++] = (struct receipt){h.partition, h.generation, h.offset, h.delivery};
-            s->queue->topics[h.topic].parts[h.partition].deliveries[h.delivery - 1].settles += kind != ASK_EXTEND;
+            s->queue->topics[h.topic].parts[h.partition].deliveries[(uint32_t)h.delivery - 1].settles += kind != ASK_EXTEND;
         }
         if (!fits || kind == ASK_EXTEND) {
             c->held[kept++] = h;

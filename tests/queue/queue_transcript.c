@@ -217,7 +217,7 @@ static void do_claim(struct script *s)
     buf_fini(&parts);
 }
 
-/* "partition-generation-offset-delivery" */
+/* "partition-generation-offset-delivery". Transcripts omit the upper half of the last number, which names the topic. */
 static struct receipt receipt_of(const struct script *s, const char *text)
 {
     uint64_t v[4] = {0};
@@ -229,7 +229,7 @@ static struct receipt receipt_of(const struct script *s, const char *text)
         }
         text = end + 1;
     }
-    return (struct receipt){(uint32_t)v[0], v[1], v[2], v[3]};
+    return (struct receipt){(uint32_t)v[0], v[1], v[2], (1ull + WORLD_TOPIC) << 32 | v[3]};
 }
 
 static void do_settle(struct script *s, enum settle_kind kind)

@@ -137,7 +137,7 @@ static void print_delivered(struct script *s)
     for (uint32_t i = 0; i < s->q.n; i++) {
         const struct delivery *d = &s->q.got[i];
         buf_printf(&s->trace, "  = %u-%llu-%llu-%llu deliveries %u\n", d->receipt.partition, (ull)d->receipt.generation, (ull)d->receipt.offset,
-                   (ull)d->receipt.delivery, d->deliveries);
+                   (ull)(uint32_t)d->receipt.delivery, d->deliveries);
     }
 }
 
@@ -252,7 +252,7 @@ static void print_in_flight(void *arg, const struct pending_info *p)
     struct place *at = arg;
     buf_append_str(at->out, "  ");
     print_slice(at->out, at->group);
-    buf_printf(at->out, "/%u in flight: %u-%llu-%llu-%llu with ", at->partition, at->partition, (ull)p->generation, (ull)p->offset, (ull)p->delivery);
+    buf_printf(at->out, "/%u in flight: %u-%llu-%llu-%llu with ", at->partition, at->partition, (ull)p->generation, (ull)p->offset, (ull)(uint32_t)p->delivery);
     print_slice(at->out, p->consumer);
     buf_printf(at->out, " for %llu ms, deliveries %u\n", (ull)p->idle_ms, p->deliveries);
 }

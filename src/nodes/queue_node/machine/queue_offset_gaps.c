@@ -91,6 +91,8 @@ static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
         *(struct gap *)vec_push(&p->gaps, sizeof(struct gap)) = (struct gap){end, to};
     }
     p->end = to;
+    /* The old cluster's receipts must be stale too. Their numbers may have started above `to`. */
+    p->deliveries += sm->cluster_version >= FEATURE_UNIQUE_RECEIPTS ? to : 0;
     p->deliveries = p->deliveries > to ? p->deliveries : to;
     part_dirty(sm, p);
 }

@@ -95,6 +95,8 @@ struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t 
     struct partition *p = xcalloc(1, sizeof *p);
     p->topic = t;
     p->number = number;
+    /* The upper half of a delivery's number names the topic, so that no receipt fits another topic of the same name. */
+    p->deliveries = sm->cluster_version >= FEATURE_UNIQUE_RECEIPTS ? (1 + topic_root(t->id) % INT32_MAX) << 32 : 0;
     p->serial = sm->next_serial++;
     p->age.kind = QDUE_AGE;
     timer_init(&p->age.timer);
