@@ -71,3 +71,19 @@ void part_use_exact_keys(struct queue_sm *sm, struct partition *p)
         split_chains(sm, CONTAINER_OF(it, struct position, all));
     }
 }
+
+void chain_prefer_first(struct queue_sm *sm, struct key_chain *chain)
+{
+    struct pend *later = chain != NULL && sm->cluster_version >= FEATURE_REDRIVE_ORDER ? chain->active : NULL;
+    if (later == NULL || later->state == PEND_IN_FLIGHT || chain->pends.next == &later->in_chain) {
+        return;
+    }
+    if (later->state == PEND_AVAILABLE) {
+        queue_snap_pend(sm, later);
+        later->not_before_ms = 0; /* Otherwise it would count as delayed again. */
+    }
+    pend_leave(sm, later);
+    pend_set_blocked(later);
+    chain->active = NULL;
+    chain_resume(sm, chain);
+}

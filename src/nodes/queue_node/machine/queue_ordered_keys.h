@@ -27,6 +27,10 @@ struct message_key part_message_key(const struct partition *p, uint64_t offset);
 /* Returns the chain of a position's pends with this key, or NULL. */
 struct key_chain *chain_find(const struct queue_sm *sm, const struct position *pos, struct message_key key);
 
+/* Gives a key's turn to its earliest message, which may have been redriven, unless a later one is in flight. `chain`
+ * may be NULL. */
+void chain_prefer_first(struct queue_sm *sm, struct key_chain *chain);
+
 /* Begins to compare digests, and separates the pends that only shared a hash. */
 void part_use_exact_keys(struct queue_sm *sm, struct partition *p);
 

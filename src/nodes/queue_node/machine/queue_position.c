@@ -464,5 +464,6 @@ void pend_return(struct queue_sm *sm, struct pend *r, uint64_t not_before_ms)
     pend_leave(sm, r);
     r->not_before_ms = not_before_ms;
     pend_ready(sm, r);
+    chain_prefer_first(sm, r->chain);
     consumer_rest(sm, pos, c);
 }

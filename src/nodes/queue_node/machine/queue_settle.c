@@ -9,6 +9,7 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {
@@ -207,6 +208,7 @@ void pend_redrive(struct queue_sm *sm, struct pend *r)
     if (pend_take_key(sm, r)) {
         pend_ready(sm, r);
     }
+    chain_prefer_first(sm, r->chain);
 }
 
 void queue_op_redrive(struct queue_sm *sm, struct reader *r)
