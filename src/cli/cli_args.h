@@ -20,7 +20,7 @@ struct cli_options {
     uint64_t database, timeout_ms, ttl_ms, wait_ms, grace_ms, interval_ms, permits, changed;
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
-    const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered;
+    const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered, *after;
     const char *cron, *tz;
     uint64_t every_ms, concurrency, time_limit_ms;
     struct cli_list headers; /* NAME=VALUE each */

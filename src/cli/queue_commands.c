@@ -127,6 +127,10 @@ static int of_group(struct cli *c, const char *command, const char *more, enum q
         words_add(&w, more);
     }
     setting(&w, "COUNT", c->opt.count);
+    if (c->opt.after != NULL) {
+        words_add(&w, "AFTER");
+        words_add(&w, c->opt.after);
+    }
     code = queue_warn_if_new(c, &client, c->argv[0], use);
     code = code == CLI_OK ? cli_ask(c, &client, &w, 0, &reply) : code;
     if (code == CLI_OK) {

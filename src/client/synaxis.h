@@ -246,9 +246,14 @@ enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *top
                                          const char *const *ids, uint64_t *cancelled);
 
 /* Lists up to `count` dead letters (0: the server's default) of `group` (NULL: "workers"). *letters, which the caller
- * frees, is an array of maps with the fields id, key, payload, reason and deliveries. */
+ * frees, is an array of maps with the fields id, key, payload, reason, deliveries, headers and cursor. */
 enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const char *topic, const char *group,
                                                uint32_t count, struct synaxis_reply **letters);
+
+/* Lists the dead letters after the one with this `cursor` (NULL: from the first). Only an empty array marks the end. */
+enum synaxis_status synaxis_queue_dead_letters_after(struct synaxis *client, const char *topic, const char *group,
+                                                     const char *cursor, uint32_t count,
+                                                     struct synaxis_reply **letters);
 
 /* Delivers dead letters again: all if `ids` is NULL and `count` is 0, or else those with the IDs. `redriven` receives
  * their number, and may be NULL. */
@@ -258,6 +263,10 @@ enum synaxis_status synaxis_queue_redrive(struct synaxis *client, const char *to
 /* Deletes all dead letters of the group. `discarded` receives their number, and may be NULL. */
 enum synaxis_status synaxis_queue_discard_dead_letters(struct synaxis *client, const char *topic, const char *group,
                                                        uint64_t *discarded);
+
+/* Deletes only the dead letters with these IDs, and so none if `count` is 0. */
+enum synaxis_status synaxis_queue_discard_ids(struct synaxis *client, const char *topic, const char *group,
+                                              size_t count, const char *const *ids, uint64_t *discarded);
 
 /* One delivery of a message. It belongs to the library, and is valid until the handler returns. */
 struct synaxis_message {

@@ -82,6 +82,12 @@ enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *top
 enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const char *topic, const char *group,
                                                uint32_t count, struct synaxis_reply **letters)
 {
+    return synaxis_queue_dead_letters_after(client, topic, group, NULL, count, letters);
+}
+
+enum synaxis_status synaxis_queue_dead_letters_after(struct synaxis *client, const char *topic, const char *group,
+                                                     const char *cursor, uint32_t count, struct synaxis_reply **letters)
+{
     if (letters == NULL) {
         return client_fail(SYNAXIS_INVALID, "the pointer for the dead letters is NULL");
     }
@@ -89,6 +95,10 @@ enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const cha
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.DLQ", topic, group);
     words_option(&w, "COUNT", count);
+    if (cursor != NULL) {
+        words_add(&w, "AFTER");
+        words_add(&w, cursor);
+    }
     return status == SYNAXIS_OK ? client_query(client, REQUEST_READ, 0, w.v, w.n, letters) : status;
 }
 
@@ -115,4 +125,15 @@ enum synaxis_status synaxis_queue_discard_dead_letters(struct synaxis *client, c
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.DISCARD", topic, group);
     return status == SYNAXIS_OK ? count_affected(client, &w, 0, NULL, total) : status;
+}
+
+enum synaxis_status synaxis_queue_discard_ids(struct synaxis *client, const char *topic, const char *group,
+                                              size_t count, const char *const *ids, uint64_t *discarded)
+{
+    uint64_t unused = 0, *total = discarded != NULL ? discarded : &unused;
+    *total = 0;
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.DISCARD", topic, group);
+    words_add(&w, "ID");
+    return status == SYNAXIS_OK && count > 0 ? count_affected(client, &w, count, ids, total) : status;
 }

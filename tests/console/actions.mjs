@@ -57,12 +57,12 @@ async function control() {
   const card = panel.locator('.topic', { hasText: 'workers' });
   await redis(one, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', '1');
   await redis(one, 'QUEUE.PUBLISH', 'jobs', 'tomorrow', 'DELAY', '86400000');
-  for (const payload of ['a', 'b', 'c']) {
-    await redis(one, 'QUEUE.PUBLISH', 'jobs', payload);
+  for (const payload of ['a', 'b', 'c', 'd']) {
+    await redis(one, 'QUEUE.PUBLISH', 'jobs', payload, 'HEADER', 'trace', `of-${payload}`);
     const message = await redis(one, 'QUEUE.CONSUME', ...group, 'CONSUMER', 'w', 'BLOCK', '0');
     await redis(one, 'QUEUE.NACK', ...group, message.split('\n').at(-1), 'FATAL');
   }
-  for (const text of ['dead letters 3', '4 messages', 'delayed 1', 'ready 0']) {
+  for (const text of ['dead letters 4', '5 messages', 'delayed 1', 'ready 0']) {
     await card.getByText(text, { exact: true }).waitFor();
   }
   await confirm('Pause workers', 'Pause');
@@ -70,11 +70,17 @@ async function control() {
   await card.getByRole('button', { name: 'Resume workers' }).click();
   await card.getByRole('button', { name: 'Pause workers' }).waitFor();
   await card.getByRole('button', { name: 'Read dead letters' }).click();
+  await card.getByRole('button', { name: 'Next page' }).click();
+  await card.getByText('There are no more dead letters.').waitFor();
+  await card.getByRole('button', { name: 'First page' }).click();
+  await card.getByText('trace: of-d').waitFor();
+  await confirm('Discard jobs:0:4', 'Discard');
+  await card.getByText('trace: of-d').waitFor({ state: 'detached' });
   await card.getByRole('button', { name: 'Retry jobs:0:2' }).click();
   await card.getByText('ready 1, oldest').waitFor();
   await confirm('Delete message jobs:0:1', 'Delete message');
   await card.getByText('dead letters 1').waitFor();
-  await confirm('Discard', 'Discard');
+  await confirm('Discard all', 'Discard');
   await page.getByText('1 dead letter discarded.').waitFor();
   await card.getByRole('button', { name: 'Peek' }).click();
   await confirm('Delete message jobs:0:0', 'Delete message');

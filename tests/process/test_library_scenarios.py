@@ -1,6 +1,6 @@
 """The features that all four client APIs have. scenarios/__init__.py explains how a scenario reaches them."""
 from c_client import addresses
-from harness import expect_error, wait_for
+from harness import expect_error, needs_one_program, wait_for
 from scenarios.drivers import LONG
 from scenarios.stage import on_every_api, play, steady_node
 
@@ -63,6 +63,26 @@ def test_a_topic_is_created_and_its_messages_are_published_and_cancelled():
             handler.end()
         assert stage.queue('cancel', ids=[unwanted, *delayed]) == ['3']
         stage.wait_for_messages()
+        worker.stop()
+
+
+def test_dead_letters_are_paged_and_discarded_by_id():
+    needs_one_program('discarding by ID needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        worker = stage.work()
+        for payload in 'abc':
+            stage.publish(payload)
+            worker.handler(payload).end('dead', reason='no such town')
+        stage.wait_for_messages(dead=3)
+        first, second, third = stage.queue('dead_page')
+        identity, cursor = second.split()
+        assert stage.queue('discard', ids=[]) == ['0']
+        assert stage.queue('discard', ids=[identity]) == ['1']
+        assert stage.queue('dead_page') == [first, third]
+        assert stage.queue('dead_page', after=cursor) == [third]
         worker.stop()
 
 

@@ -52,7 +52,7 @@ def test_a_handler_that_ignores_its_failed_commit_has_failed():
 
 
 def test_all_of_many_dead_letters_are_redriven_and_discarded():
-    count = 1100  # QUEUE.REDRIVE moves only 1,024 by default.
+    count = 1100
 
     @on_every_api
     def scenario(stage):

@@ -164,7 +164,7 @@ def test_refusals():
             expect_error('ERR', client.cmd, 'QUEUE.CANCEL', 'jobs', kept, wrong)
         expect_error('LIMIT', client.cmd, 'QUEUE.CANCEL', 'jobs', *[kept] * 10001)
         expect_error('ERR', client.cmd, 'QUEUE.REDRIVE', *GROUP, 'ID')
-        for options in (['COUNT'], ['COUNT', 0], ['ID', kept]):
+        for options in (['COUNT'], ['COUNT', 0], ['ID'], ['COUNT', 1, 'ID', kept]):
             expect_error('ERR', client.cmd, 'QUEUE.DISCARD', *GROUP, *options)
         assert counts(client) == (1, 0, 0)
         client.cmd('QUEUE.SEEK', *GROUP, 'BEGIN', 'PARTITION', 0)
@@ -183,6 +183,7 @@ def test_a_node_notices_that_a_topic_has_replaced_a_stream():
 
 
 def test_over_http_and_on_the_command_line():
+    needs_one_program('discarding by ID needs cluster version 11', since=11)
     with started() as (cluster, client):
         node, group = cluster.nodes[0], {'topic': 'jobs', 'consumer_group': 'g'}
         http = Checked(node)
@@ -198,11 +199,16 @@ def test_over_http_and_on_the_command_line():
         publish(client, 'jobs', 'later', 'DELAY', DAY_MS)
         assert http.request('POST', '/cancel', {'topic': 'jobs', 'message_ids': ids[:2]}) == (200, {'cancelled': 2})
         assert http.request('POST', '/redrive', {**group, 'message_ids': ids[2:4]}) == (200, {'redriven': 2})
-        for path, body in (('/cancel', {'topic': 'jobs'}), ('/redrive', {**group, 'message_ids': []}), ('/discard', {**group, 'message_ids': ids}),
+        for path, body in (('/cancel', {'topic': 'jobs'}), ('/redrive', {**group, 'message_ids': []}), ('/discard', {**group, 'message_ids': []}),
                            ('/redrive', {**group, 'message_ids': ids, 'count': 1})):
             assert node.request('POST', path, body)[0] == 400, body
         assert cli('redrive', 'jobs', ids[4], '-g', 'g') == 1
-        assert cli('cancel', 'jobs', *ids[10:]) == 30
+        assert cli('cancel', 'jobs', *ids[13:]) == 27
+        first, second = http.request('GET', '/dlq?topic=jobs&group=g&count=2')[1]['messages']
+        assert http.request('GET', f'/dlq?topic=jobs&group=g&count=1&after={first["cursor"]}')[1]['messages'] == [second]
+        assert cli('dlq', 'jobs', '-g', 'g', '--after', first['cursor'])[0]['id'] == second['message_id']
+        assert http.request('POST', '/discard', {**group, 'message_ids': [ids[10]]}) == (200, {'discarded': 1})
+        assert cli('discard', 'jobs', ids[11], '-g', 'g', '--yes') == cli('discard', 'jobs', '--count', '1', '-g', 'g', '--yes') == 1
         assert http.request('POST', '/discard', {**group, 'count': 2}) == (200, {'discarded': 2})
         cli('discard', 'jobs', '-g', 'g', code=2)
         assert cli('discard', 'jobs', '-g', 'g', '--yes') == 3

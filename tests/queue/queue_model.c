@@ -27,8 +27,25 @@ static void unblock(struct model *m, struct model_part *p, struct model_group *g
 {
     for (uint64_t i = 0; i < g->next; i++) {
         if (g->copy[i].state == M_BLOCKED && !key_busy(p, g, i)) {
-            ready(m, &g->copy[i], g->copy[i].deliveries == 0 && g->copy[i].delivery == 0 ? p->not_before[i] : 0);
+            ready(m, &g->copy[i], g->copy[i].delivery == 0 ? p->not_before[i] : g->copy[i].at_ms);
         }
+    }
+}
+
+/* Gives the turn of a message's key to its earliest unfinished message, unless one is in flight. */
+static void prefer_earliest(struct model *m, struct model_part *p, struct model_group *g, const struct model_copy *of)
+{
+    bool has_earlier = false;
+    for (uint64_t i = 0; i < g->next && test_cluster_version() >= FEATURE_REDRIVE_ORDER; i++) {
+        struct model_copy *c = &g->copy[i];
+        if (p->key[i] != p->key[of - g->copy]) {
+            continue;
+        }
+        if (has_earlier && (c->state == M_AVAILABLE || c->state == M_WAITING)) {
+            c->state = M_BLOCKED;
+            unblock(m, p, g);
+        }
+        has_earlier |= c->state == M_BLOCKED;
     }
 }
 
@@ -47,6 +64,7 @@ static void fail(struct model *m, struct model_part *p, struct model_group *g, s
         delay = delay < m->config.backoff_ms_max ? delay : m->config.backoff_ms_max;
     }
     ready(m, c, delay > 0 ? m->now + delay : 0);
+    prefer_earliest(m, p, g, c);
 }
 
 void model_time(struct model *m, uint64_t now)
@@ -221,6 +239,7 @@ bool model_settle(struct model *m, uint32_t part, int group, const struct settle
     } else if (it->mode == NACK_SILENT) {
         c->deliveries--;
         ready(m, c, it->delay_ms == SETTLE_DELAY_DEFAULT ? 0 : m->now + it->delay_ms);
+        prefer_earliest(m, p, g, c);
     } else {
         fail(m, p, g, c, it->delay_ms);
     }
@@ -235,6 +254,7 @@ void model_release(struct model *m, int group, int consumer)
             if (g->copy[i].state == M_IN_FLIGHT && g->copy[i].consumer == consumer) {
                 g->copy[i].deliveries--;
                 ready(m, &g->copy[i], 0);
+                prefer_earliest(m, &m->parts[k], g, &g->copy[i]);
             }
         }
         g->owner = g->owner == consumer ? -1 : g->owner;
@@ -249,10 +269,12 @@ uint32_t model_redrive(struct model *m, int group, uint32_t count)
         for (uint64_t i = 0; i < g->next && n < count; i++) {
             if (g->copy[i].state == M_DEAD) {
                 g->copy[i].deliveries = 0;
+                g->copy[i].at_ms = 0;
                 g->copy[i].state = M_BLOCKED;
                 if (!key_busy(&m->parts[k], g, i)) {
                     ready(m, &g->copy[i], 0);
                 }
+                prefer_earliest(m, &m->parts[k], g, &g->copy[i]);
                 n++;
             }
         }

@@ -5,7 +5,7 @@ import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
 import type { Group } from './group';
 import { DeadLetter, type Handler, type Message, Retry } from './message';
 import {
-  applicationCommand, asBytes, asFields, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
+  applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
 } from './protocol';
 import { exchange, request, transact, UPKEEP } from './request';
 import { at, type Cancel, now, RETRY_PAUSE } from './time';
@@ -53,8 +53,7 @@ export class Delivery<T> implements Message<T> {
     this.id = asText(fields.id);
     this.key = fields.key ? asText(fields.key) : null;
     this.payload = asBytes(fields.payload);
-    const headers = Object.entries(asFields(fields.headers));
-    this.headers = Object.fromEntries(headers.map(([name, value]) => [name, asText(value)]));
+    this.headers = asHeaders(fields.headers);
     this.deliveries = asNumber(fields.deliveries);
     this.#terms = terms;
     this.#receipt = asText(fields.receipt);

@@ -15,6 +15,6 @@ export { Lock } from './lock';
 export { DeadLetter, type Handler, type Message, Retry } from './message';
 export type { Command, Reply, Value } from './protocol';
 export type { PublishOptions } from './publish';
-export { type DeadMessage, type GroupOptions, Queue, type TopicOptions } from './queue';
+export { type DeadMessage, type GroupOptions, type ListedDeadMessage, Queue, type TopicOptions } from './queue';
 export type { Schedule, ScheduleInfo, ScheduleOptions } from './schedule';
 export type { WorkOptions } from './worker';

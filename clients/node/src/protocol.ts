@@ -88,3 +88,8 @@ export function randomId(): string {
 export function uniqueName(): string {
   return `node:${hostname().slice(0, 63)}/${process.pid}/${randomId()}`;
 }
+
+/** Returns the headers of a message. */
+export function asHeaders(reply: Reply | undefined): Record<string, string> {
+  return Object.fromEntries(Object.entries(asFields(reply)).map(([name, value]) => [name, asText(value)]));
+}

@@ -4,7 +4,7 @@ import type { Cluster } from './cluster';
 import { SynaxisError, UnknownOutcomeError } from './errors';
 import { DEFAULT_GROUP } from './group';
 import type { Handler } from './message';
-import { asBytes, asFields, asList, asNumber, asText, type Command, type Value } from './protocol';
+import { asBytes, asFields, asHeaders, asList, asNumber, asText, type Command, type Value } from './protocol';
 import { publish, publishBatch, type PublishOptions } from './publish';
 import { request } from './request';
 import { type Schedule, type ScheduleInfo, type ScheduleOptions, ScheduleStore } from './schedule';
@@ -12,7 +12,7 @@ import { keepAlive } from './time';
 import { Worker, type WorkOptions } from './worker';
 
 const COUNT_MAX = 10_000;
-const REDRIVE_ALL = 2 ** 32 - 1; // Without COUNT, the server stops at COUNT_MAX in each Raft group.
+const REDRIVE_ALL = 2 ** 32 - 1; // Without COUNT, servers before 0.9.0 stop at COUNT_MAX in each Raft group.
 
 /** The server's defaults apply to the options that are omitted. */
 export interface TopicOptions extends Abortable {
@@ -43,6 +43,12 @@ export interface DeadMessage {
   payload: Buffer;
   reason: string;
   deliveries: number;
+}
+
+/** A dead letter as it is listed. A server before 0.9.0 leaves both of these fields empty. */
+export interface ListedDeadMessage extends DeadMessage {
+  headers: Record<string, string>;
+  cursor: string;
 }
 
 const TOPIC_NUMBERS = [
@@ -92,17 +98,23 @@ export class Queue {
     return this.#countByIds(['QUEUE.CANCEL', this.topic], typeof ids === 'string' ? [ids] : ids, options);
   }
 
-  /** Returns up to `count` dead letters, by default 100. */
-  async deadLetters(options: GroupOptions & { count?: number } = {}): Promise<DeadMessage[]> {
-    checkOptions(options, 'group', 'count');
-    const { count = 100, signal } = options;
+  /**
+   * Returns up to `count` dead letters, by default 100, in the order in which they died. For the next page, pass the
+   * last one's `cursor` as `after`. Only an empty page marks the end.
+   */
+  async deadLetters(options: GroupOptions & { count?: number; after?: string } = {}): Promise<ListedDeadMessage[]> {
+    checkOptions(options, 'group', 'count', 'after');
+    const { count = 100, after, signal } = options;
     const command = [...this.#inGroup('QUEUE.DLQ', options), 'COUNT', integer('count', count, 1, COUNT_MAX)];
+    if (after !== undefined) command.push('AFTER', nonEmpty('after', after));
     return asList(await request(this.#cluster, 'read', command, { signal })).map(asFields).map((fields) => ({
       id: asText(fields.id),
       key: fields.key ? asText(fields.key) : null,
       payload: asBytes(fields.payload),
       reason: fields.reason ? asText(fields.reason) : '',
       deliveries: asNumber(fields.deliveries),
+      headers: fields.headers ? asHeaders(fields.headers) : {},
+      cursor: fields.cursor ? asText(fields.cursor) : '',
     }));
   }
 
@@ -114,10 +126,12 @@ export class Queue {
     return this.#countByIds([...command, 'ID'], options.ids, options);
   }
 
-  /** Deletes all dead letters of the consumer group, and returns how many. */
-  async discardDeadLetters(options: GroupOptions = {}): Promise<number> {
-    checkOptions(options, 'group');
-    return this.#count(this.#inGroup('QUEUE.DISCARD', options), options);
+  /** Deletes the dead letters with these IDs, or all without `ids`, and returns how many. */
+  async discardDeadLetters(options: GroupOptions & { ids?: readonly string[] } = {}): Promise<number> {
+    checkOptions(options, 'group', 'ids');
+    const command = this.#inGroup('QUEUE.DISCARD', options);
+    if (options.ids === undefined) return this.#count(command, options);
+    return this.#countByIds([...command, 'ID'], options.ids, options);
   }
 
   /**

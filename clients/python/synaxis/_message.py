@@ -31,8 +31,7 @@ class BaseMessage:
 
 
 def message_from_reply(kind: type[_M], fields: dict[str, Any], delivery: Delivery) -> _M:
-    headers = {name: decode(value) for name, value in as_dict(fields['headers']).items()}
-    return kind(fields['payload'], delivery.id, _key(fields), headers, fields['deliveries'], delivery)
+    return kind(fields['payload'], delivery.id, _key(fields), _headers(fields), fields['deliveries'], delivery)
 
 
 @dataclass(frozen=True)
@@ -43,6 +42,8 @@ class DeadMessage:
     payload: bytes
     reason: str
     deliveries: int
+    headers: Mapping[str, str] = field(default_factory=dict, compare=False)
+    cursor: str = field(default='', compare=False)  # for dead_letters(after=...)
 
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
@@ -51,7 +52,12 @@ class DeadMessage:
 
 def dead_message_from_reply(fields: dict[str, Any]) -> DeadMessage:
     reason = (fields['reason'] or b'').decode('utf-8', 'replace')
-    return DeadMessage(decode(fields['id']), _key(fields), fields['payload'], reason, fields['deliveries'])
+    return DeadMessage(decode(fields['id']), _key(fields), fields['payload'], reason, fields['deliveries'],
+                       _headers(fields), decode(fields.get('cursor', b'')))
+
+
+def _headers(fields: dict[str, Any]) -> dict[str, str]:
+    return {name: decode(value) for name, value in as_dict(fields.get('headers', [])).items()}
 
 
 def _key(fields: dict[str, Any]) -> str | None:

@@ -122,22 +122,29 @@ class BaseQueue:
         """Deletes messages that are not in flight, for all consumer groups, and returns how many."""
         return sum(await self._send_parts(Kind.ONCE, (['QUEUE.CANCEL', self.topic, *part] for _, part in _split(ids))))
 
-    async def dead_letters(self, *, group: str = 'workers', count: int = 100) -> list[DeadMessage]:
-        """Returns at most `count` dead letters of a consumer group."""
-        reply = await request(self._cluster, Kind.READ, ['QUEUE.DLQ', self.topic, 'GROUP', group, 'COUNT', count])
+    async def dead_letters(self, *, group: str = 'workers', count: int = 100,
+                           after: str | None = None) -> list[DeadMessage]:
+        """Returns at most `count` dead letters of a consumer group, in the order in which they died.
+
+        For the next page, pass the last one's `cursor` as `after`. Only an empty page marks the end.
+        """
+        command: Command = ['QUEUE.DLQ', self.topic, 'GROUP', group, 'COUNT', count]
+        reply = await request(self._cluster, Kind.READ, command if after is None else [*command, 'AFTER', after])
         return [dead_message_from_reply(as_dict(fields)) for fields in reply]
 
     async def redrive(self, ids: Iterable[str] | None = None, *, group: str = 'workers') -> int:
         """Delivers the dead letters with these IDs again, by default all of them, and returns how many."""
-        command: Command = ['QUEUE.REDRIVE', self.topic, 'GROUP', group]
+        return await self._count_letters(['QUEUE.REDRIVE', self.topic, 'GROUP', group], ids)
+
+    async def discard_dead_letters(self, ids: Iterable[str] | None = None, *, group: str = 'workers') -> int:
+        """Deletes the dead letters with these IDs, by default all of them, and returns how many."""
+        return await self._count_letters(['QUEUE.DISCARD', self.topic, 'GROUP', group], ids)
+
+    async def _count_letters(self, command: Command, ids: Iterable[str] | None) -> int:
         selections: list[Command] = [['COUNT', COUNT_ALL]]
         if ids is not None:
             selections = [['ID', *part] for _, part in _split(_as_list('ids', ids))]
         return sum(await self._send_parts(Kind.ONCE, ([*command, *selection] for selection in selections)))
-
-    async def discard_dead_letters(self, *, group: str = 'workers') -> int:
-        """Deletes the dead letters of a consumer group, and returns how many."""
-        return int(await request(self._cluster, Kind.ONCE, ['QUEUE.DISCARD', self.topic, 'GROUP', group]))
 
     async def schedule(self, name: str, payload: Value | None = None, *, json: object = OMITTED,
                        cron: str | None = None, every: Duration | None = None, tz: str = 'UTC', priority: int = 0,

@@ -35,17 +35,23 @@ int cmd_queue_cancel(struct cli *c)
     return send_with_ids(c, head, sizeof head / sizeof *head);
 }
 
-int cmd_queue_redrive(struct cli *c)
+/* Sends a command for the dead letters that the command line selects. Unless `question` is NULL, it asks first. */
+static int send_for_letters(struct cli *c, const char *command, const char *question)
 {
-    if (c->argc == 1) {
-        return queue_ask_group(c, "QUEUE.REDRIVE");
-    }
-    if (c->opt.count != CLI_UNSET) {
-        fputs("synaxis: queue redrive: give either message IDs or --count\n", c->err);
+    if (c->argc > 1 && c->opt.count != CLI_UNSET) {
+        fprintf(c->err, "synaxis: %s: give either message IDs or --count\n", c->command->path);
         return CLI_USAGE;
     }
-    const char *head[] = {"QUEUE.REDRIVE", c->argv[0], "GROUP", c->opt.group, "ID"};
-    return queue_needs_group(c) ? send_with_ids(c, head, sizeof head / sizeof *head) : CLI_USAGE;
+    if (question != NULL && !prompt_confirm(c, question)) {
+        return CLI_USAGE;
+    }
+    const char *head[] = {command, c->argv[0], "GROUP", c->opt.group, "ID"};
+    return c->argc > 1 ? send_with_ids(c, head, sizeof head / sizeof *head) : queue_ask_group(c, command);
+}
+
+int cmd_queue_redrive(struct cli *c)
+{
+    return queue_needs_group(c) ? send_for_letters(c, "QUEUE.REDRIVE", NULL) : CLI_USAGE;
 }
 
 int cmd_queue_discard(struct cli *c)
@@ -55,8 +61,9 @@ int cmd_queue_discard(struct cli *c)
     if (!queue_needs_group(c)) {
         return CLI_USAGE;
     }
-    snprintf(question, sizeof question, "Delete all dead letters of '%.200s' in '%.200s'?", c->opt.group, c->argv[0]);
-    return prompt_confirm(c, question) ? queue_ask_group(c, "QUEUE.DISCARD") : CLI_USAGE;
+    snprintf(question, sizeof question, "Delete %s dead letters of '%.200s' in '%.200s'?",
+             c->argc > 1 || c->opt.count != CLI_UNSET ? "the selected" : "all", c->opt.group, c->argv[0]);
+    return send_for_letters(c, "QUEUE.DISCARD", question);
 }
 
 int cmd_queue_pause(struct cli *c)

@@ -98,7 +98,8 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   MEMBERS    u32 n, then (MEMBER_ROW, u32 n, u32 partitions)
  *   INFO       u32 n partitions, each: PARTITION_ROW, u32 n groups, then POSITION_ROWs
  *   RANGE      u32 n messages (reply_put_message). With a name: none, or QUEUE_NO_TOPIC when a topic has that name by now
- *   DEAD       u32 n, each: DEAD_ROW, then a message
+ *   DEAD       u32 n, each: DEAD_ROW, then a message. With by_id (FEATURE_DEAD_LETTER_ORDER), they are in the order of death,
+ *              from the place `first` (queue_sm_next_death) up to the time last.ms, and a message's id is its place
  *   SEEK       u64 offset
  *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
@@ -123,6 +124,7 @@ struct queue_query {
     uint32_t partition;         /* KEYS, KEY_COUNT: the database; KEYS: DATABASES: all */
     bool by_id, reverse;        /* RANGE: first and last are stream ids. PENDING by_id: the message `first` alone; older programs begin there.
                                  * KEYS by_id: with the streams that are no keys; older programs leave them out */
+    bool omits_bodies;          /* DEAD: every message is reported as gone. Older programs ignore this. */
     struct stream_id first, last; /* offsets in .ms unless by_id; both included. SEEK: first. PENDING: offsets. KEYS: the cursor */
     uint32_t count;
     uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long. With count 0, one

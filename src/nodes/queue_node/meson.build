@@ -84,6 +84,7 @@ service_files += files(
   'directory_streams.c',
   'doors/cmd_queue.c',
   'doors/cmd_queue_control.c',
+  'doors/dead_letters.c',
   'doors/cmd_queue_fence.c',
   'doors/cmd_queue_query.c',
   'doors/cmd_queue_settle.c',

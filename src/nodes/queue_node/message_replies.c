@@ -12,6 +12,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/service_calls.h"
@@ -319,12 +320,13 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
     const struct queue_query *q = &f->query;
     while (f->count < q->count && f->out.len < FILL_BYTES_MAX) {
         struct one_dead o = {0};
-        queue_sm_dead(queue_machine(g)->sm, f->topic, q->partition, q->name, f->next, 1, take_dead, &o);
-        if (!o.found) {
+        struct stream_id place = q->by_id ? queue_sm_next_death(queue_machine(g)->sm, f->topic, q->partition, q->name, q->first) : (struct stream_id){0, f->next};
+        queue_sm_dead(queue_machine(g)->sm, f->topic, q->partition, q->name, place.seq, 1, take_dead, &o);
+        if (!o.found || place.ms > q->last.ms) {
             break;
         }
         struct queue_message m;
-        enum queue_log_got got = read_next(g, f, q->partition, o.d.offset, &m);
+        enum queue_log_got got = q->omits_bodies ? QUEUE_LOG_GONE : read_next(g, f, q->partition, o.d.offset, &m);
         if (got == QUEUE_LOG_LOADING) {
             return false;
         }
@@ -334,10 +336,12 @@ static bool step_dead(struct node_group *g, struct message_reply *f)
         if (overflows_frame(g, f, &m)) {
             break;
         }
+        m.id = q->by_id ? place : m.id;
         dead_row_put(&f->out, &o.d);
         reply_put_message(&f->out, o.d.offset, &m);
         f->count++;
         f->next = o.d.offset + 1;
+        f->query.first = (struct stream_id){place.ms, f->next};
     }
     le32_put(f->out.ptr + f->count_at, f->count);
     return true;

@@ -19,7 +19,7 @@ void queue_query_encode(struct buf *out, const struct queue_query *q)
     buf_put_bytes(out, q->name);
     buf_put_u64(out, q->topic);
     buf_put_u32(out, q->partition);
-    buf_put_u8(out, (uint8_t)(q->by_id | q->reverse << 1));
+    buf_put_u8(out, (uint8_t)(q->by_id | q->reverse << 1 | q->omits_bodies << 2));
     stream_id_write(out, q->first);
     stream_id_write(out, q->last);
     buf_put_u32(out, q->count);
@@ -37,6 +37,7 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     uint8_t flags = reader_u8(&r);
     q->by_id = flags & 1;
     q->reverse = flags >> 1 & 1;
+    q->omits_bodies = flags >> 2 & 1;
     q->first = stream_id_read(&r);
     q->last = stream_id_read(&r);
     q->count = reader_u32(&r);

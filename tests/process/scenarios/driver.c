@@ -279,6 +279,15 @@ static enum synaxis_status do_dead_letters(struct call *call)
     return status;
 }
 
+static enum synaxis_status do_dead_page(struct call *call)
+{
+    struct synaxis_reply *letters;
+    enum synaxis_status status =
+        synaxis_queue_dead_letters_after(client, text(call, "topic"), NULL, text(call, "after"), 0, &letters);
+    put_array(call, letters, (const char *[]){"id", "cursor", NULL});
+    return status;
+}
+
 static enum synaxis_status do_redrive(struct call *call)
 {
     const char *ids[LIST_MAX];
@@ -293,7 +302,11 @@ static enum synaxis_status do_redrive(struct call *call)
 static enum synaxis_status do_discard(struct call *call)
 {
     uint64_t discarded = 0;
-    enum synaxis_status status = synaxis_queue_discard_dead_letters(client, text(call, "topic"), NULL, &discarded);
+    const char *ids[LIST_MAX];
+    size_t count = list(call, "ids", ids);
+    enum synaxis_status status =
+        text(call, "ids") ? synaxis_queue_discard_ids(client, text(call, "topic"), NULL, count, ids, &discarded)
+                          : synaxis_queue_discard_dead_letters(client, text(call, "topic"), NULL, &discarded);
     put_number(call, discarded);
     return status;
 }
@@ -432,6 +445,7 @@ static const struct {
     {"batch", do_batch},
     {"cancel", do_cancel},
     {"dead_letters", do_dead_letters},
+    {"dead_page", do_dead_page},
     {"redrive", do_redrive},
     {"discard", do_discard},
     {"schedule", do_schedule},

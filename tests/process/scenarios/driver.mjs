@@ -68,8 +68,9 @@ const FUNCTIONS = {
     const letters = await topic.deadLetters(options);
     return letters.map((dead) => [dead.id, dead.key, dead.payload, dead.deliveries, dead.reason].join(' '));
   },
+  dead_page: async ({ topic, ...options }) => (await topic.deadLetters(options)).map((dead) => `${dead.id} ${dead.cursor}`),
   redrive: ({ topic, ...options }) => topic.redrive(options),
-  discard: ({ topic }) => topic.discardDeadLetters(),
+  discard: ({ topic, ...options }) => topic.discardDeadLetters(options),
   async schedule({ topic, name, ...options }) {
     await topic.schedule(name, options);
   },

@@ -140,11 +140,14 @@ class Call:
         letters = await result(topic.dead_letters(**options))
         return [' '.join(map(text, (dead.id, dead.key, dead.payload, dead.deliveries, dead.reason))) for dead in letters]
 
+    async def dead_page(self, topic, **options):
+        return [f'{dead.id} {dead.cursor}' for dead in await result(topic.dead_letters(**options))]
+
     async def redrive(self, topic, **options):
         return [await result(topic.redrive(**options))]
 
-    async def discard(self, topic):
-        return [await result(topic.discard_dead_letters())]
+    async def discard(self, topic, **options):
+        return [await result(topic.discard_dead_letters(**options))]
 
     async def schedule(self, topic, name, **options):
         await result(topic.schedule(name, **options))

@@ -1,9 +1,9 @@
-/* Implements QUEUE.CANCEL, QUEUE.DISCARD, QUEUE.PAUSE, QUEUE.RESUME and the ID option of QUEUE.REDRIVE. Each sends
- * QUEUE_OP_CONTROL to the Raft groups that it concerns, and adds up their counts. */
+/* Implements QUEUE.CANCEL, QUEUE.PAUSE, QUEUE.RESUME and the commands on dead letters. Those that write send
+ * QUEUE_OP_CONTROL to the Raft groups that they concern, and add up their counts. */
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/dead_letters.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
@@ -13,6 +13,7 @@
 
 /* The options of these commands follow "topic GROUP group". */
 enum { ARG_OPTION = 4, ARG_VALUE = 5 };
+enum { DLQ_COUNT_DEFAULT = 100 };
 
 /* Returns true if the topic's row is recent enough to justify a refusal. Otherwise the call runs again with a new row,
  * because the topic may have been replaced. */
@@ -104,7 +105,7 @@ static void control_messages(struct call *c, enum control_action action, slice_t
         call_error(c, "LIMIT", "a command takes at most %d message IDs: send several", CONTROL_MESSAGES_MAX);
         return;
     }
-    struct topic_ref *t = control_topic(c, action == CONTROL_CANCEL ? "QUEUE.CANCEL" : "QUEUE.REDRIVE with ID");
+    struct topic_ref *t = control_topic(c, action == CONTROL_REDRIVE ? "QUEUE.REDRIVE with ID" : c->cmd->name);
     if (t == NULL) {
         return;
     }
@@ -131,56 +132,57 @@ static void handle_queue_cancel(struct call *c)
     control_messages(c, CONTROL_CANCEL, SLICE_NONE, 2);
 }
 
-void queue_redrive_by_id(struct call *c, slice_t group)
-{
-    slice_t first_id;
-    if (arg_option(c, ARG_OPTION, &first_id)) {
-        control_messages(c, CONTROL_REDRIVE, group, ARG_VALUE);
-    }
-}
-
 /* --- Dead letters */
 
-/* Sends the next batch to the topic's first Raft group from `raft_group` on. Only one batch is in flight at a time, so
- * that m->want bounds the total. */
-static void discard_from(struct multi *m, uint32_t raft_group)
+static void handle_queue_dlq(struct call *c)
 {
-    while (raft_group < m->n->opt.groups && !topic_has_group(m->topic, raft_group)) {
-        raft_group++;
+    struct letter_request request = {.action = LETTERS_LIST, .count = DLQ_COUNT_DEFAULT};
+    slice_t value;
+    bool valid = arg_group(c, 2, &request.group);
+    for (uint32_t i = ARG_OPTION; valid && i < c->argc; i += 2) {
+        if (slice_ieq(c->argv[i], "COUNT")) {
+            valid = arg_option(c, i, &value) && arg_u32(c, value, "COUNT", 1, LIMIT_CLAIM_MESSAGES, &request.count);
+        } else if (slice_ieq(c->argv[i], "AFTER")) {
+            valid = arg_option(c, i, &value) && dead_letters_parse_cursor(c, value, &request.from);
+        } else {
+            valid = arg_unknown(c, c->argv[i]);
+        }
     }
-    if (raft_group < m->n->opt.groups && m->sum < m->want) {
-        uint32_t left = m->want - (uint32_t)m->sum, count = left < CONTROL_MESSAGES_MAX ? left : CONTROL_MESSAGES_MAX;
-        send_control(m, raft_group, (struct queue_control){.action = CONTROL_DISCARD, .count = count});
+    struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
+    if (t != NULL) {
+        dead_letters_begin(c, t, &request);
     }
 }
 
-static void take_discarded(struct multi *m, uint32_t raft_group, slice_t reply)
+static void redrive_or_discard(struct call *c, bool discards)
 {
-    uint64_t before = m->sum;
-    take_count(m, raft_group, reply);
-    discard_from(m, m->sum - before == CONTROL_MESSAGES_MAX ? raft_group : raft_group + 1);
+    struct letter_request request = {.action = discards ? LETTERS_DISCARD : LETTERS_REDRIVE, .count = LETTERS_ALL};
+    if (!arg_group(c, 2, &request.group)) {
+        return;
+    }
+    bool has_count = c->argc == ARG_VALUE + 1 && slice_ieq(c->argv[ARG_OPTION], "COUNT");
+    if (c->argc > ARG_VALUE && slice_ieq(c->argv[ARG_OPTION], "ID")) {
+        if (!discards || arg_needs_version(c, "QUEUE.DISCARD with ID", FEATURE_DEAD_LETTER_ORDER)) {
+            control_messages(c, discards ? CONTROL_DISCARD : CONTROL_REDRIVE, request.group, ARG_VALUE);
+        }
+    } else if (c->argc > ARG_OPTION && !has_count) {
+        call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
+    } else if (!has_count || arg_u32(c, c->argv[ARG_VALUE], "COUNT", 1, LETTERS_ALL, &request.count)) {
+        struct topic_ref *t = discards ? control_topic(c, c->cmd->name) : call_topic(c, c->argv[1], WANT_TOPIC);
+        if (t != NULL) {
+            dead_letters_begin(c, t, &request);
+        }
+    }
+}
+
+static void handle_queue_redrive(struct call *c)
+{
+    redrive_or_discard(c, false);
 }
 
 static void handle_queue_discard(struct call *c)
 {
-    slice_t group;
-    uint64_t count = UINT32_MAX;
-    bool has_count = c->argc == ARG_VALUE + 1 && slice_ieq(c->argv[ARG_OPTION], "COUNT");
-    if (c->argc > ARG_OPTION && !has_count) {
-        call_error(c, "ERR", "syntax error: QUEUE.DISCARD topic GROUP group [COUNT count]");
-        return;
-    }
-    bool valid =
-        arg_group(c, 2, &group) && (!has_count || arg_u64(c, c->argv[ARG_VALUE], "COUNT", 1, UINT32_MAX, &count));
-    struct topic_ref *t = valid ? control_topic(c, c->cmd->name) : NULL;
-    if (t != NULL) {
-        struct multi *m = multi_new(c, t, take_discarded, reply_count);
-        m->missing_ok = true;
-        m->want = (uint32_t)count;
-        buf_append_slice(&m->name, group);
-        discard_from(m, 0);
-        multi_begin(m);
-    }
+    redrive_or_discard(c, true);
 }
 
 /* --- Pausing */
@@ -269,10 +271,19 @@ static const struct command ROWS[] = {
      "those in flight. "
      "After an error, some may have been deleted.",
      "topic id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_discard, "queue",
-     "Deletes the dead letters of a consumer group, or at most COUNT of them, and returns how many. "
-     "After an error, some may have been deleted.",
-     "topic GROUP group [COUNT count]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue",
+     "Lists up to COUNT dead letters of a consumer group (100 by default), in the order in which they died. "
+     "For the next page, pass the last one's cursor to AFTER. Only an empty page marks the end.",
+     "topic GROUP group [COUNT count] [AFTER cursor]", "0.2.0",
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue",
+     "Makes dead letters available again, and returns how many: all, the first COUNT, or those with the given IDs.",
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE),
+     handle_queue_discard, "queue",
+     "Deletes dead letters of a consumer group, and returns how many: all, those that QUEUE.DLQ lists with the same "
+     "COUNT, or those with the given IDs. After an error, some may have been deleted.",
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PAUSE", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
      "Stops deliveries to a consumer group. Messages in flight can still be acknowledged. "
      "After an error, some partitions may be paused.",

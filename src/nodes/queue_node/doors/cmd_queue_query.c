@@ -1,4 +1,4 @@
-/* QUEUE.* commands that look: topics, partitions, consumer groups, messages, the dead. Binary answers of groups (queue_node/group_queue.h) to RESP. */
+/* QUEUE.* commands that look: topics, partitions, consumer groups, messages. Binary answers of groups (queue_node/group_queue.h) to RESP. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp_fields.h"
@@ -441,68 +441,6 @@ static void handle_queue_peek(struct call *c)
     multi_begin(m);
 }
 
-static void put_dead(struct buf *b, const struct topic_ref *t, uint32_t partition, uint32_t deliveries, uint64_t died_ms, slice_t reason,
-                     const struct queue_message *m)
-{
-    struct message msg = {0};
-    if (m->flags != 255) {
-        message_get(m->body, &msg);
-    }
-    resp_map(b, 7);
-    resp_bulk_str(b, "id");
-    put_message_id(b, topic_name(t), partition, m->offset);
-    resp_bulk_str(b, "key");
-    if (msg.has_key) {
-        resp_bulk(b, msg.key);
-    } else {
-        resp_null(b);
-    }
-    resp_field_bulk(b, "payload", msg.payload);
-    resp_field_bulk(b, "reason", reason);
-    resp_field_u64(b, "deliveries", deliveries);
-    resp_field_u64(b, "timestamp", msg.wall_ms);
-    resp_field_u64(b, "died", died_ms);
-}
-
-/* Partition after partition: the oldest dead of each, until there are enough. */
-static void take_dlq(struct multi *m, uint32_t partition, slice_t reply)
-{
-    struct reader r = reader_of(reply);
-    uint32_t n = reply_head_get(&r).count;
-    for (uint32_t i = 0; i < n && m->rows < m->want; i++) {
-        struct dead_info dead = {0};
-        struct queue_message msg;
-        if (!dead_row_get(&r, &dead) || !reply_get_message(&r, &msg)) {
-            break;
-        }
-        put_dead(&m->out, m->topic, partition, dead.deliveries, dead.died_wall_ms, dead.reason, &msg);
-        m->rows++;
-    }
-    if (m->rows < m->want && partition + 1 < m->topic->config.partitions) {
-        struct queue_query q = {.kind = QQ_DEAD, .topic = m->topic->id, .partition = partition + 1, .name = buf_slice(&m->name),
-                                .count = m->want - m->rows};
-        request_submit(m->n, multi_query(m, m->topic->groups[partition + 1], partition + 1, &q));
-    }
-}
-
-static void handle_queue_dlq(struct call *c)
-{
-    slice_t group;
-    uint32_t count = 100;
-    bool valid = arg_group(c, 2, &group) && arg_final_count(c, &count);
-    struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
-    if (t == NULL) {
-        return;
-    }
-    struct multi *m = multi_new(c, t, take_dlq, end_rows);
-    m->want = count;
-    m->missing_ok = true;
-    buf_append_slice(&m->name, group);
-    struct queue_query q = {.kind = QQ_DEAD, .topic = t->id, .partition = 0, .name = group, .count = m->want};
-    request_submit(c->n, multi_query(m, t->groups[0], 0, &q));
-    multi_begin(m);
-}
-
 static const struct command ROWS[] = {
     {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics, oldest first. Unless NOSTREAMS is given, the list also has the streams, in no defined position.", "[NOSTREAMS]", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
     {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
@@ -513,7 +451,5 @@ static const struct command ROWS[] = {
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},
     {"QUEUE.PEEK", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_peek, "queue", "Reads messages of a partition without consuming them.",
      "topic partition offset [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
-    {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue", "Lists the dead letters of a consumer group, each with its delivery count and the reason.",
-     "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
 };
 const struct command_table cmd_queue_query_rows = COMMAND_TABLE(ROWS);

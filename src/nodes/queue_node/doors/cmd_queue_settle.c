@@ -1,9 +1,8 @@
-/* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, REDRIVE, SEEK, PURGE. Each asks every group that it concerns, and sums up. */
+/* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, SEEK, PURGE. Each asks every group that it concerns, and sums up. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/engine/execution.h"
-#include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "utils/alloc.h"
 
 /* Settling: items of one call, group by group. */
@@ -178,41 +177,6 @@ static void add_sum(struct multi *m, uint32_t part, slice_t reply)
     } else {
         m->stale++;
     }
-}
-
-static void handle_queue_redrive(struct call *c)
-{
-    slice_t group, v;
-    uint64_t count = LIMIT_CLAIM_MESSAGES;
-    if (!arg_group(c, 2, &group)) {
-        return;
-    }
-    if (c->argc > 4 && slice_ieq(c->argv[4], "ID")) {
-        queue_redrive_by_id(c, group);
-        return;
-    }
-    if (c->argc > 4 && (!slice_ieq(c->argv[4], "COUNT") ? !arg_unknown(c, c->argv[4])
-                                                        : !arg_option(c, 4, &v) || !arg_u64(c, v, "COUNT", 1, UINT32_MAX, &count))) {
-        return;
-    }
-    if (c->argc > 6) {
-        arg_unknown(c, c->argv[6]);
-        return;
-    }
-    struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
-    if (t == NULL) {
-        return;
-    }
-    struct multi *m = multi_new(c, t, add_sum, multi_reply_sum);
-    m->missing_ok = true;
-    for (uint32_t g = 0; g < c->n->opt.groups; g++) {
-        if (topic_has_group(t, g)) {
-            struct request *r = multi_op(m, g, QUEUE_OP_REDRIVE, 0);
-            queue_put_redrive(&r->payload, &(struct queue_redrive){.topic = t->id, .group = group, .count = (uint32_t)count});
-            request_submit(c->n, r);
-        }
-    }
-    multi_begin(m);
 }
 
 static void handle_queue_purge(struct call *c)
@@ -390,8 +354,6 @@ static const struct command ROWS[] = {
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Deletes a consumer group that has no members, with its position and the messages that were kept only for it.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again: the oldest, or those with the given IDs.",
-     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PURGE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
      "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
      "Each partition is purged separately, so a message that is published meanwhile may remain.",

@@ -271,7 +271,7 @@ static void http_topic_info(struct http_call *h)
 
 static void http_dlq(struct http_call *h)
 {
-    static const struct http_field parameters[] = {{"count", .option = "COUNT"}, {0}};
+    static const struct http_field parameters[] = {{"count", .option = "COUNT"}, {"after", .option = "AFTER"}, {0}};
     slice_t group;
     if (!http_query(h->req, "group", &group)) {
         http_refuse(h, 400, "ERR", NULL, "name the consumer group: ?group=");

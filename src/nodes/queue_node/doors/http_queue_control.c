@@ -36,23 +36,17 @@ static const struct http_field CANCEL_FIELDS[] = {
     {"message_ids", .type = message_ids, .required = true},
     {0}};
 
-static const struct http_field REDRIVE_FIELDS[] = {
+static const struct http_field LETTER_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
     {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
     {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
     {"message_ids", "ID", .type = message_ids},
     {0}};
 
-static const struct http_field DISCARD_FIELDS[] = {
-    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
-    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
-    {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
-    {0}};
-
 static const struct route ROUTES[] = {
     {"/cancel", METHOD_POST, .command = "QUEUE.CANCEL", .fields = CANCEL_FIELDS, .view = {.member = "cancelled"}},
-    {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = REDRIVE_FIELDS, .view = {.member = "redriven"}},
-    {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = DISCARD_FIELDS, .view = {.member = "discarded"}},
+    {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = LETTER_FIELDS, .view = {.member = "redriven"}},
+    {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = LETTER_FIELDS, .view = {.member = "discarded"}},
     {"/pause", METHOD_POST, .command = "QUEUE.PAUSE", .fields = GROUP_FIELDS,
      .view = {.constant = "{\"paused\":true}"}},
     {"/resume", METHOD_POST, .command = "QUEUE.RESUME", .fields = GROUP_FIELDS,

@@ -126,6 +126,7 @@ void view_messages(struct http_answer *a, slice_t reply)
         put_message_head(&a->body, one);
         put_rest(&a->body, one, "reason");
         put_rest(&a->body, one, "died");
+        put_rest(&a->body, one, "cursor");
         buf_put_u8(&a->body, '}');
     }
     buf_append_str(&a->body, "]}");

@@ -290,6 +290,7 @@ void offers_fini(struct queue_doors *d);
 void put_receipt(struct buf *b, const struct receipt *r);    /* a bulk string */
 bool get_receipt(slice_t s, struct receipt *r);
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
+void put_headers(struct buf *b, const struct message *msg); /* the field "headers" and its map */
 /* The map of one message as QUEUE.CONSUME and QUEUE.PEEK show it. */
 void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m);
 
@@ -311,6 +312,9 @@ struct multi {
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */
     bool missing, lacking;       /* a group did not know the topic; it cannot be done without that group */
     bool keep_errors;            /* an error counts in `stale` and ends nothing */
+    bool is_partly_done;         /* Something has changed, so a failed request is reported as UNCERTAIN. */
+    void *state;                 /* The handlers' own state, which free_state frees unless it is NULL. */
+    void (*free_state)(void *state);
     multi_part_fn part;
     multi_end_fn end;
     uint64_t sum, stale;

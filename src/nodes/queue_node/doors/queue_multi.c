@@ -24,6 +24,9 @@ static void multi_fini(struct gather *g)
         memcpy(&t, m->others.ptr + at, sizeof t);
         topic_release(queue_doors(m->n), t);
     }
+    if (m->state != NULL) {
+        m->free_state(m->state);
+    }
     buf_fini(&m->others);
     deferred_call_free(m->deferred);
     buf_fini(&m->out);
@@ -130,6 +133,8 @@ static void multi_refused(struct node *n, struct gather *g, uint32_t part, slice
     struct multi *m = (struct multi *)g;
     if (m->keep_errors) {
         m->stale++;
+    } else if (m->is_partly_done) {
+        gather_fail(g, SLICE_LIT("-UNCERTAIN a Raft group failed after a part of the command was done: check what is left before you repeat it\r\n"));
     } else {
         gather_fail(g, error);
     }

@@ -60,7 +60,7 @@ void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t o
     resp_bulk(b, slice_of(text, topic.len + 1 + len));
 }
 
-static void put_headers(struct buf *b, const struct message *msg)
+void put_headers(struct buf *b, const struct message *msg)
 {
     struct reader r = reader_of(msg->headers);
     slice_t name, value;

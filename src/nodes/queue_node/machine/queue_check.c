@@ -25,6 +25,7 @@ static void check_pend(const struct pend *r)
     syn_assert(c->stream || (position_has_taken(pos, r->offset) && r->offset >= pos->part->start));
     syn_assert((r->state == PEND_IN_FLIGHT) == (r->consumer != NULL));
     syn_assert((r->state == PEND_DEAD) == (r->note != NULL)); /* Q8 */
+    syn_assert(r->note == NULL || deaths_from(r->pos, death_order_ms(r->note), r->offset) == r);
     syn_assert(r->delivery <= pos->part->deliveries);
     syn_assert(r->state != PEND_IN_FLIGHT || r->delivery > 0);
     syn_assert(r->state != PEND_WAITING || timer_armed(&r->due.timer));

@@ -57,12 +57,15 @@ static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
            part_erase(sm, p, offset, false);
 }
 
-static bool redrive(struct queue_sm *sm, const struct position *pos, uint64_t offset)
+static bool redrive_or_discard(struct queue_sm *sm, const struct partition *p, const struct queue_control *o,
+                               uint64_t offset)
 {
+    const struct position *pos = position_find(sm, p, o->group);
     struct pend *r = pos != NULL ? pend_find(pos, offset) : NULL;
     bool is_dead = r != NULL && r->state == PEND_DEAD;
     if (is_dead) {
-        pend_redrive(sm, r);
+        queue_emit_woken(sm, pos->part); /* The limit of dead letters may have held up a consumer. */
+        (o->action == CONTROL_REDRIVE ? pend_redrive : pend_done)(sm, r);
     }
     return is_dead;
 }
@@ -75,8 +78,7 @@ static uint64_t control_messages(struct queue_sm *sm, const struct topic *t, con
         uint64_t offset = reader_u64(&r);
         if (p != NULL) {
             queue_snap_touch(sm, p);
-            done += o->action == CONTROL_CANCEL ? cancel(sm, p, offset)
-                                                : redrive(sm, position_find(sm, p, o->group), offset);
+            done += o->action == CONTROL_CANCEL ? cancel(sm, p, offset) : redrive_or_discard(sm, p, o, offset);
         }
     }
     return done;
@@ -129,7 +131,19 @@ void queue_op_control(struct queue_sm *sm, struct reader *r)
     } else if (o.action == CONTROL_CANCEL && has_too_many_holes(sm, t, o.messages)) {
         queue_reply_limit(sm, "cancelled messages in the backlog of a partition: let every consumer group pass them");
     } else {
-        queue_reply_u64(sm, QUEUE_DONE,
-                        (o.action <= CONTROL_REDRIVE ? control_messages : control_positions)(sm, t, &o));
+        bool has_list = o.action <= CONTROL_REDRIVE || (o.action == CONTROL_DISCARD && o.count == 0 &&
+                                                        sm->cluster_version >= FEATURE_DEAD_LETTER_ORDER);
+        queue_reply_u64(sm, QUEUE_DONE, (has_list ? control_messages : control_positions)(sm, t, &o));
     }
+}
+
+struct stream_id queue_sm_next_death(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
+                                     struct stream_id from)
+{
+    const struct topic *t = topic_live(sm, topic);
+    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
+    const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
+    const struct pend *r = pos != NULL ? deaths_from(pos, from.ms, from.seq) : NULL;
+    return r != NULL ? (struct stream_id){death_order_ms(r->note), r->offset}
+                     : (struct stream_id){UINT64_MAX, UINT64_MAX};
 }

@@ -8,8 +8,10 @@
 enum control_action {
     CONTROL_CANCEL = 1, /* Deletes the listed messages, except those in flight, and counts them. It has no `group`. */
     CONTROL_REDRIVE,    /* Makes the listed dead letters available, and counts them. */
-    CONTROL_DISCARD,    /* Finishes up to `count` dead letters, and counts them. */
-    CONTROL_PAUSE,      /* This and the next count the partitions at which they have changed something. */
+    /* Finishes the first `count` dead letters by partition and offset, and counts them. From FEATURE_DEAD_LETTER_ORDER
+     * on, a `count` of 0 selects the listed ones instead. */
+    CONTROL_DISCARD,
+    CONTROL_PAUSE, /* This and the next count the partitions at which they have changed something. */
     CONTROL_RESUME,
 };
 
@@ -27,5 +29,10 @@ struct queue_control {
 void queue_put_control(struct buf *out, const struct queue_control *o);
 
 void queue_op_control(struct queue_sm *sm, struct reader *r);
+
+/* A place in the order of death is a time (`ms`) and an offset (`seq`). Returns the place of the first dead letter at
+ * or after `from`, or the highest place if there is none. */
+struct stream_id queue_sm_next_death(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
+                                     struct stream_id from);
 
 #endif

@@ -43,13 +43,17 @@ enum pend_state { PEND_NEW = 0, PEND_IN_FLIGHT, PEND_AVAILABLE, PEND_WAITING, PE
 
 /* Why and when a message died. */
 struct dead_note {
+    struct pend *left, *right; /* in TREE_OF_DEATHS */
     uint64_t wall_ms;
     uint32_t len;
     uint8_t reason[];
 };
+/* wall_ms has this bit from FEATURE_DEAD_LETTER_ORDER on. Older letters sort as if they had died at 0, so they keep their order. */
+#define DEATH_IS_ORDERED (UINT64_C(1) << 63)
+static inline uint64_t death_order_ms(const struct dead_note *note) { return note->wall_ms & DEATH_IS_ORDERED ? note->wall_ms & ~DEATH_IS_ORDERED : 0; }
 
-/* A pend can be in two trees: that of its state or its consumer, and position.index. */
-enum pend_tree { TREE_OF_STATE, TREE_OF_POSITION, PEND_TREES };
+/* A pend can be in two trees: that of its state or its consumer, and position.index. The note of a dead pend links it into a third. */
+enum pend_tree { TREE_OF_STATE, TREE_OF_POSITION, PEND_TREES, TREE_OF_DEATHS };
 
 struct pend {
     struct queue_due due;      /* IN_FLIGHT: visibility; WAITING: not_before_ms */
@@ -124,6 +128,7 @@ struct position {
     struct map pends_by_offset;
     struct list pends;
     struct pend *available[PRIORITIES], *dead; /* roots of trees by offset */
+    struct pend *deaths;       /* the dead pends again, by death_order_ms() and then by offset */
     struct pend *index;        /* a tree of `pends`; NULL until position_seek needs it */
     uint64_t pend_bytes, consumer_bytes; /* its share of queue_sm.group_bytes; the second includes the position itself */
     uint32_t n_in_flight, n_available, n_waiting /* and blocked */, n_dead;
@@ -374,6 +379,7 @@ void queue_emit_woken(struct queue_sm *sm, struct partition *p);
 void tree_add(struct pend **root, enum pend_tree tree, struct pend *r);
 void tree_remove(struct pend **root, enum pend_tree tree, struct pend *r);
 struct pend *tree_from(struct pend *root, uint64_t offset); /* the first at or after offset; NULL: none */
+struct pend *deaths_from(const struct position *pos, uint64_t wall_ms, uint64_t offset); /* likewise, in pos->deaths */
 /* Return the first pend of a position or consumer that has at least this offset and this ID, or NULL. They build an index
  * when they first need one, so a consumer group that only reads and acknowledges does not pay for it. */
 struct pend *position_seek(const struct position *pos, uint64_t offset, struct stream_id id);

@@ -234,6 +234,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         pos->n_delayed -= r->not_before_ms != 0; break;
     case PEND_DEAD:
         tree_remove(&pos->dead, TREE_OF_STATE, r);
+        tree_remove(&pos->deaths, TREE_OF_DEATHS, r);
         pos->note_bytes -= sizeof *r->note + r->note->len;
         free(r->note);
         r->note = NULL;
@@ -322,6 +323,7 @@ void pend_set_dead(struct queue_sm *sm, struct pend *r, uint64_t wall_ms, slice_
         memcpy(r->note->reason, reason.ptr, reason.len);
     }
     tree_add(&r->pos->dead, TREE_OF_STATE, r);
+    tree_add(&r->pos->deaths, TREE_OF_DEATHS, r);
     r->pos->note_bytes += sizeof *r->note + reason.len;
     r->pos->n_dead++;
     sm->stats.dead++;
@@ -449,7 +451,8 @@ void pend_die(struct queue_sm *sm, struct pend *r, slice_t reason)
     }
     pend_leave(sm, r);
     pend_drop_key(sm, r);
-    pend_set_dead(sm, r, sm->cluster_version > CLUSTER_VERSION_FIRST ? sm->head.wall_ms : sm->age_ms, reason);
+    uint64_t flag = sm->cluster_version >= FEATURE_DEAD_LETTER_ORDER ? DEATH_IS_ORDERED : 0;
+    pend_set_dead(sm, r, sm->cluster_version > CLUSTER_VERSION_FIRST ? sm->head.wall_ms | flag : sm->age_ms, reason);
     consumer_rest(sm, pos, c);
 }
 

@@ -41,7 +41,7 @@ void position_clear_pends(struct queue_sm *sm, struct position *pos)
     map_fini(&pos->pends_by_offset);
     map_fini(&pos->keys);
     memset(pos->available, 0, sizeof pos->available);
-    pos->dead = pos->index = NULL;
+    pos->dead = pos->deaths = pos->index = NULL;
     sm->stats.in_flight -= pos->n_in_flight;
     sm->stats.dead -= pos->n_dead;
     pos->n_in_flight = pos->n_available = pos->n_waiting = pos->n_dead = pos->n_delayed = pos->n_retrying = 0;

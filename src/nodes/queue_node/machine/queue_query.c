@@ -203,7 +203,7 @@ void queue_sm_dead(const struct queue_sm *sm, uint64_t topic, uint32_t partition
     const struct position *pos = pos_find(sm, topic, partition, group);
     const struct pend *r = pos != NULL ? tree_from(pos->dead, from) : NULL;
     for (uint32_t i = 0; i < max && r != NULL; i++) {
-        struct dead_info d = {.offset = r->offset, .id = r->id, .deliveries = r->deliveries, .died_wall_ms = r->note->wall_ms};
+        struct dead_info d = {.offset = r->offset, .id = r->id, .deliveries = r->deliveries, .died_wall_ms = r->note->wall_ms & ~DEATH_IS_ORDERED};
         d.reason = slice_of(r->note->reason, r->note->len);
         fn(arg, &d);
         r = tree_from(pos->dead, r->offset + 1);

@@ -12,24 +12,44 @@ static bool above(const struct pend *a, const struct pend *b)
     return x != y ? x > y : a->offset < b->offset;
 }
 
+static inline struct pend **left_of(struct pend *r, enum pend_tree tree)
+{
+    return tree == TREE_OF_DEATHS ? &r->note->left : &r->left[tree];
+}
+
+static inline struct pend **right_of(struct pend *r, enum pend_tree tree)
+{
+    return tree == TREE_OF_DEATHS ? &r->note->right : &r->right[tree];
+}
+
+static inline bool died_before(const struct pend *r, uint64_t wall_ms, uint64_t offset)
+{
+    return death_order_ms(r->note) != wall_ms ? death_order_ms(r->note) < wall_ms : r->offset < offset;
+}
+
+static inline bool precedes(const struct pend *a, const struct pend *b, enum pend_tree tree)
+{
+    return tree == TREE_OF_DEATHS ? died_before(a, death_order_ms(b->note), b->offset) : a->offset < b->offset;
+}
+
 void tree_add(struct pend **root, enum pend_tree tree, struct pend *r)
 {
     struct pend **link = root;
     while (*link != NULL && above(*link, r)) {
         syn_assert((*link)->offset != r->offset);
-        link = r->offset < (*link)->offset ? &(*link)->left[tree] : &(*link)->right[tree];
+        link = precedes(r, *link, tree) ? left_of(*link, tree) : right_of(*link, tree);
     }
-    struct pend *rest = *link, **lower = &r->left[tree], **higher = &r->right[tree];
+    struct pend *rest = *link, **lower = left_of(r, tree), **higher = right_of(r, tree);
     *link = r;
     while (rest != NULL) { /* what was there is split into what is below and what is above r */
-        if (rest->offset < r->offset) {
+        if (precedes(rest, r, tree)) {
             *lower = rest;
-            lower = &rest->right[tree];
-            rest = rest->right[tree];
+            lower = right_of(rest, tree);
+            rest = *right_of(rest, tree);
         } else {
             *higher = rest;
-            higher = &rest->left[tree];
-            rest = rest->left[tree];
+            higher = left_of(rest, tree);
+            rest = *left_of(rest, tree);
         }
     }
     *lower = *higher = NULL;
@@ -40,22 +60,31 @@ void tree_remove(struct pend **root, enum pend_tree tree, struct pend *r)
     struct pend **link = root;
     while (*link != r) {
         syn_assert(*link != NULL);
-        link = r->offset < (*link)->offset ? &(*link)->left[tree] : &(*link)->right[tree];
+        link = precedes(r, *link, tree) ? left_of(*link, tree) : right_of(*link, tree);
     }
-    struct pend *a = r->left[tree], *b = r->right[tree];
+    struct pend *a = *left_of(r, tree), *b = *right_of(r, tree);
     while (a != NULL && b != NULL) {
         if (above(a, b)) {
             *link = a;
-            link = &a->right[tree];
-            a = a->right[tree];
+            link = right_of(a, tree);
+            a = *right_of(a, tree);
         } else {
             *link = b;
-            link = &b->left[tree];
-            b = b->left[tree];
+            link = left_of(b, tree);
+            b = *left_of(b, tree);
         }
     }
     *link = a != NULL ? a : b;
-    r->left[tree] = r->right[tree] = NULL;
+    *left_of(r, tree) = *right_of(r, tree) = NULL;
+}
+
+struct pend *deaths_from(const struct position *pos, uint64_t wall_ms, uint64_t offset)
+{
+    struct pend *found = NULL;
+    for (struct pend *r = pos->deaths; r != NULL; r = r == found ? r->note->left : r->note->right) {
+        found = died_before(r, wall_ms, offset) ? found : r;
+    }
+    return found;
 }
 
 /* IDs ascend with offsets, so one tree serves both. */

@@ -1,0 +1,331 @@
+/* Implements dead_letters.h. A command has one request in flight at a time, and works in batches. It reads one
+ * partition after another, keeps the letters with the lowest keys, and then lists them or sends them to their Raft
+ * groups. */
+#include "nodes/queue_node/doors/dead_letters.h"
+
+#include "communication/resp_fields.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/reply_rows.h"
+#include "utils/array.h"
+#include "utils/number.h"
+#include "utils/settings/units.h"
+
+/* A page takes no further letter once it has this size. */
+enum { PAGE_BYTES = 16 * 1024 * 1024 };
+
+_Static_assert((int)LIMIT_CLAIM_MESSAGES == (int)CONTROL_MESSAGES_MAX, "a page must be one batch");
+
+struct letter {
+    struct letter_key key;
+    struct buf row; /* its part of QUEUE.DLQ's reply; empty unless the selection is a page */
+};
+
+struct selection {
+    struct letter_request request; /* `from` advances with each batch */
+    bool by_death;                 /* Otherwise letters are sorted only by partition and offset. */
+    bool is_page;                  /* There is only one batch, which PAGE_BYTES limits. */
+    bool sends_ids;                /* Otherwise a Raft group is only told how many of its letters were selected. */
+    uint64_t began_wall_ms;
+
+    /* These fields describe the current batch. */
+    struct letter *letters;
+    uint32_t n_letters, cap_letters, wanted;
+    size_t bytes;
+    struct letter_key last; /* the highest key that can still be selected */
+    bool is_full, is_second_pass;
+
+    /* The topic's placement is copied, because its row may be replaced meanwhile. */
+    uint32_t n_partitions, raft_groups[];
+};
+
+static int compare_keys(const void *left, const void *right)
+{
+    const struct letter_key *a = left, *b = right;
+    if (a->died_ms != b->died_ms) {
+        return a->died_ms < b->died_ms ? -1 : 1;
+    }
+    if (a->partition != b->partition) {
+        return a->partition < b->partition ? -1 : 1;
+    }
+    return a->offset < b->offset ? -1 : a->offset > b->offset;
+}
+
+static struct letter_key key_after(struct letter_key key)
+{
+    key.offset++;
+    return key;
+}
+
+bool dead_letters_parse_cursor(struct call *c, slice_t cursor, struct letter_key *from)
+{
+    slice_t died, rest = SLICE_NONE;
+    if (!get_message_id(cursor, &died, &from->partition, &from->offset) || !units_digits(died, &from->died_ms, &rest) ||
+        rest.len > 0) {
+        call_error(c, "ERR", "AFTER needs the field 'cursor' of a dead letter that QUEUE.DLQ has listed");
+        return false;
+    }
+    *from = key_after(*from);
+    return from->died_ms == 0 || arg_needs_version(c, "this cursor", FEATURE_DEAD_LETTER_ORDER);
+}
+
+static void put_row(struct letter *letter, slice_t topic, const struct dead_info *dead, slice_t body)
+{
+    struct buf *b = &letter->row;
+    struct message message;
+    message_get(body, &message);
+    enum { FIELDS = 9 };
+    resp_map(b, FIELDS);
+    resp_bulk_str(b, "id");
+    put_message_id(b, topic, letter->key.partition, letter->key.offset);
+    resp_bulk_str(b, "key");
+    if (message.has_key) {
+        resp_bulk(b, message.key);
+    } else {
+        resp_null(b);
+    }
+    resp_field_bulk(b, "payload", message.payload);
+    resp_field_bulk(b, "reason", dead->reason);
+    resp_field_u64(b, "deliveries", dead->deliveries);
+    resp_field_u64(b, "timestamp", message.wall_ms);
+    resp_field_u64(b, "died", dead->died_wall_ms);
+    put_headers(b, &message);
+    resp_bulk_str(b, "cursor");
+    uint8_t died[NUMBER_DIGITS_MAX];
+    put_message_id(b, slice_of(died, number_digits(died, letter->key.died_ms)), letter->key.partition,
+                   letter->key.offset);
+}
+
+static void truncate_letters(struct selection *s, uint32_t count)
+{
+    while (s->n_letters > count) {
+        buf_fini(&s->letters[--s->n_letters].row);
+    }
+}
+
+static void free_selection(void *state)
+{
+    struct selection *s = state;
+    truncate_letters(s, 0);
+    free(s->letters);
+    free(s);
+}
+
+/* Sorts the letters, of which there is at least one, and drops those that do not fit into the batch. */
+static void keep_lowest(struct selection *s)
+{
+    qsort(s->letters, s->n_letters, sizeof *s->letters, compare_keys);
+    uint32_t kept = 0;
+    s->bytes = 0;
+    do {
+        s->bytes += s->letters[kept++].row.len;
+        s->is_full = kept == s->wanted || s->bytes >= PAGE_BYTES;
+    } while (kept < s->n_letters && !s->is_full);
+    truncate_letters(s, kept);
+    s->last = s->is_full ? s->letters[kept - 1].key : s->last;
+}
+
+/* Returns the lowest key of a partition that the batch has yet to read. */
+static struct letter_key next_key(const struct selection *s, uint32_t partition)
+{
+    for (uint32_t i = s->n_letters; i-- > 0;) {
+        if (s->letters[i].key.partition == partition) {
+            return key_after(s->letters[i].key);
+        }
+    }
+    struct letter_key from = s->request.from;
+    return partition == from.partition ? from
+                                       : (struct letter_key){from.died_ms + (partition < from.partition), partition, 0};
+}
+
+/* Queries the first partition from `partition` on that can add to the batch. Returns false if there is none. */
+static bool read_from(struct multi *m, uint32_t partition)
+{
+    const struct selection *s = m->state;
+    for (; partition < s->n_partitions; partition++) {
+        struct letter_key next = next_key(s, partition);
+        if (compare_keys(&next, &s->last) <= 0) {
+            struct queue_query q = {.kind = QQ_DEAD,
+                                    .topic = m->topic_id,
+                                    .partition = partition,
+                                    .name = s->request.group,
+                                    .by_id = s->by_death,
+                                    .omits_bodies = !s->is_page,
+                                    .first = {s->by_death ? next.died_ms : next.offset, next.offset},
+                                    .last = {.ms = s->last.died_ms},
+                                    .count = s->by_death ? s->wanted : s->wanted - s->n_letters};
+            request_submit(m->n, multi_query(m, s->raft_groups[partition], partition, &q));
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Redrives or discards the batch's letters in one Raft group. Returns false if nothing had to be sent. */
+static bool send_letters(struct multi *m, uint32_t raft_group)
+{
+    const struct selection *s = m->state;
+    bool discards = s->request.action == LETTERS_DISCARD;
+    struct buf ids = {0};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < s->n_letters; i++) {
+        if (s->raft_groups[s->letters[i].key.partition] == raft_group) {
+            buf_put_u32(&ids, s->letters[i].key.partition);
+            buf_put_u64(&ids, s->letters[i].key.offset);
+            count++;
+        }
+    }
+    /* Only an operation shows whether a consumer group without dead letters exists. */
+    bool seeks_group = discards && s->n_letters == 0 && m->rows == 0 && topic_has_group(m->topic, raft_group);
+    if (count == 0 && !seeks_group) {
+        return false;
+    }
+    if (discards && s->request.count == LETTERS_ALL) {
+        count = CONTROL_MESSAGES_MAX; /* Without IDs, newer letters could otherwise take the place of selected ones. */
+    }
+    bool is_control = discards || s->sends_ids;
+    struct request *r = multi_op(m, raft_group, is_control ? QUEUE_OP_CONTROL : QUEUE_OP_REDRIVE, raft_group);
+    if (is_control) {
+        queue_put_control(&r->payload, &(struct queue_control){
+                                           m->topic_id, discards ? CONTROL_DISCARD : CONTROL_REDRIVE, s->request.group,
+                                           s->sends_ids ? 0 : count, s->sends_ids ? buf_slice(&ids) : SLICE_NONE});
+    } else {
+        queue_put_redrive(&r->payload, &(struct queue_redrive){m->topic_id, s->request.group, count});
+    }
+    buf_fini(&ids);
+    request_submit(m->n, r);
+    return true;
+}
+
+static void take_letters(struct multi *m, uint32_t partition, slice_t reply);
+
+static void begin_batch(struct multi *m, uint64_t died_until_ms)
+{
+    struct selection *s = m->state;
+    uint64_t left = s->request.count - m->sum;
+    truncate_letters(s, 0);
+    s->wanted = left < CONTROL_MESSAGES_MAX ? (uint32_t)left : CONTROL_MESSAGES_MAX;
+    s->last = (struct letter_key){s->by_death ? died_until_ms : 0, UINT32_MAX, 0};
+    s->is_full = s->is_second_pass = false;
+    m->part = take_letters;
+    read_from(m, 0);
+}
+
+/* Sends the batch to its first Raft group from `raft_group` on. After the last one, it begins the next batch. */
+static void send_from(struct multi *m, uint32_t raft_group)
+{
+    struct selection *s = m->state;
+    for (; raft_group < m->n->opt.groups; raft_group++) {
+        if (send_letters(m, raft_group)) {
+            return;
+        }
+    }
+    if (s->is_full && !s->is_page && m->sum < s->request.count) {
+        if (s->sends_ids || s->request.action == LETTERS_REDRIVE) {
+            s->request.from = key_after(s->last);
+        }
+        begin_batch(m, s->began_wall_ms); /* A redriven letter that has died again is not selected twice. */
+    }
+}
+
+/* Adds a Raft group's count to m->sum. m->rows counts the replies that know the consumer group. */
+static void take_count(struct multi *m, uint32_t raft_group, slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    if (reader_u8(&r) == QUEUE_DONE) {
+        m->sum += reader_u64(&r);
+        m->rows++;
+        m->is_partly_done = m->sum > 0;
+        m->row_is_new |= m->is_partly_done; /* The command must not run again. */
+    }
+    send_from(m, raft_group + 1);
+}
+
+/* Adds the letters of a reply to the batch. Returns false if it had none that could be selected. */
+static bool add_letters(struct multi *m, uint32_t partition, slice_t reply)
+{
+    struct selection *s = m->state;
+    struct letter_key first = next_key(s, partition), next = first;
+    struct reader r = reader_of(reply);
+    struct dead_info dead;
+    struct queue_message message;
+    for (uint32_t left = reply_head_get(&r).count;
+         left > 0 && dead_row_get(&r, &dead) && reply_get_message(&r, &message); left--) {
+        struct letter letter = {.key = {s->by_death ? message.id.ms : 0, partition, message.offset}};
+        if (compare_keys(&letter.key, &next) < 0 || compare_keys(&letter.key, &s->last) > 0) {
+            break;
+        }
+        if (s->is_page) {
+            put_row(&letter, topic_name(m->topic), &dead, message.body);
+        }
+        *array_push(s->letters, s->n_letters, s->cap_letters) = letter;
+        next = key_after(letter.key);
+    }
+    return compare_keys(&first, &next) != 0;
+}
+
+static void take_letters(struct multi *m, uint32_t partition, slice_t reply)
+{
+    struct selection *s = m->state;
+    if (add_letters(m, partition, reply)) {
+        keep_lowest(s); /* The partition is queried again, because its leader may have cut the reply short. */
+    } else {
+        partition++;
+    }
+    if (s->is_page && !gather_hold(m->n, &m->g, m->g.conn, s->bytes)) {
+        multi_fail(m, SLICE_LIT("-OOM the dead letters do not fit into CLIENT_MEMORY: use a smaller COUNT\r\n"));
+        return;
+    }
+    if (read_from(m, partition)) {
+        return;
+    }
+    if (s->is_page && s->by_death && s->n_letters > 0 && !s->is_second_pass) {
+        /* A letter may have died after its partition was read, and yet before the last one of the page. */
+        s->is_second_pass = true;
+        s->last = s->letters[s->n_letters - 1].key;
+        if (read_from(m, 0)) {
+            return;
+        }
+    }
+    if (s->request.action != LETTERS_LIST) {
+        m->part = take_count;
+        send_from(m, 0);
+    }
+}
+
+static void put_reply(struct multi *m, struct buf *reply)
+{
+    const struct selection *s = m->state;
+    if (s->request.action == LETTERS_LIST) {
+        resp_array(reply, s->n_letters);
+        for (uint32_t i = 0; i < s->n_letters; i++) {
+            buf_append_slice(reply, buf_slice(&s->letters[i].row));
+        }
+    } else if (s->request.action == LETTERS_DISCARD && m->rows == 0) {
+        topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
+    } else {
+        multi_reply_sum(m, reply);
+    }
+}
+
+void dead_letters_begin(struct call *c, struct topic_ref *t, const struct letter_request *request)
+{
+    struct multi *m = multi_new(c, t, take_letters, put_reply);
+    struct selection *s = xcalloc(1, sizeof *s + t->config.partitions * sizeof *t->groups);
+    m->missing_ok = true;
+    m->state = s;
+    m->free_state = free_selection;
+    buf_append_slice(&m->name, request->group);
+    s->request = *request;
+    s->request.group = buf_slice(&m->name);
+    s->n_partitions = t->config.partitions;
+    memcpy(s->raft_groups, t->groups, s->n_partitions * sizeof *t->groups);
+    bool redrives = request->action == LETTERS_REDRIVE;
+    uint32_t version = t->config.stream ? CLUSTER_VERSION_FIRST : c->n->cluster_version; /* CONTROL ignores streams. */
+    s->sends_ids = version >= (redrives ? FEATURE_QUEUE_CONTROL : FEATURE_DEAD_LETTER_ORDER);
+    s->by_death = version >= FEATURE_DEAD_LETTER_ORDER && request->count != LETTERS_ALL;
+    s->is_page = !redrives && request->count <= LIMIT_CLAIM_MESSAGES;
+    s->began_wall_ms = c->n->wall_ms;
+    begin_batch(m, UINT64_MAX);
+    multi_begin(m);
+}
