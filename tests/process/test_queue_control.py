@@ -182,6 +182,16 @@ def test_a_node_notices_that_a_topic_has_replaced_a_stream():
             client.cmd('QUEUE.DELETE', 'jobs')
 
 
+def test_a_node_notices_that_a_recreated_topic_has_more_partitions():
+    needs_one_program('earlier releases refuse the new partitions', since=11)
+    with started(3) as (cluster, client), cluster.nodes[1].client(timeout=60) as other:
+        for last, command in enumerate((('QUEUE.LAG', *GROUP), ('QUEUE.PEEK', 'jobs', 1, 0), ('QUEUE.SEEK', *GROUP, 'END', 'PARTITION', 2),
+                                        ('QUEUE.DISCARD', *GROUP, 'ID', 'jobs:3:0'))):
+            create(client, last + 1)
+            other.cmd(*command)
+            client.cmd('QUEUE.DELETE', 'jobs')
+
+
 def test_over_http_and_on_the_command_line():
     needs_one_program('discarding by ID needs cluster version 11', since=11)
     with started() as (cluster, client):

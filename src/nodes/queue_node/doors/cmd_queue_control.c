@@ -22,6 +22,16 @@ static bool may_refuse(struct call *c)
     return call_topic(c, c->argv[1], WANT_FRESH) != NULL;
 }
 
+bool call_has_partition(struct call *c, const struct topic_ref *t, uint32_t partition)
+{
+    bool exists = partition < t->config.partitions;
+    if (!exists && may_refuse(c)) {
+        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", shown_length(topic_name(t)), t->name,
+                   t->config.partitions - 1);
+    }
+    return exists;
+}
+
 /* Returns the call's topic, or NULL if the call was refused or deferred. */
 static struct topic_ref *control_topic(struct call *c, const char *feature)
 {

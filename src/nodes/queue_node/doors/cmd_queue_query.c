@@ -426,11 +426,7 @@ static void handle_queue_peek(struct call *c)
     bool valid = arg_u32(c, c->argv[2], "the partition", 0, LIMIT_PARTITIONS - 1, &partition) &&
                  arg_u64(c, c->argv[3], "the offset", 0, UINT64_MAX / 2, &offset) && arg_final_count(c, &count);
     struct topic_ref *t = valid ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
-    if (t == NULL) {
-        return;
-    }
-    if (partition >= t->config.partitions) {
-        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", (int)t->name_len, t->name, t->config.partitions - 1);
+    if (t == NULL || !call_has_partition(c, t, partition)) {
         return;
     }
     struct multi *m = multi_new(c, t, take_peek, end_rows);

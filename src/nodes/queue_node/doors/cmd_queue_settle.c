@@ -269,11 +269,7 @@ static void handle_queue_seek(struct call *c)
 {
     struct seek_args s;
     struct topic_ref *t = seek_args(c, &s) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
-    if (t == NULL) {
-        return;
-    }
-    if (s.only != UINT32_MAX && s.only >= t->config.partitions) {
-        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", (int)t->name_len, t->name, t->config.partitions - 1);
+    if (t == NULL || (s.only != UINT32_MAX && !call_has_partition(c, t, s.only))) {
         return;
     }
     struct multi *m = multi_new(c, t, sought, end_seek);

@@ -102,6 +102,9 @@ extern const struct command queue_publish_many; /* for the HTTP door */
 /* cmd_queue_query.c: a consumer group as one map: members, generation, lag; topic GROUP group */
 extern const struct command queue_group_info;
 
+/* cmd_queue_control.c: returns false if `t`, the topic argv[1], lacks the partition. The call was then refused or deferred. */
+bool call_has_partition(struct call *c, const struct topic_ref *t, uint32_t partition);
+
 /* queue_settle_by_id.c: command, topic, GROUP, group or "", message id, receipt or "", and what follows a receipt */
 extern const struct command queue_settle_by_id;
 bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *offset); /* topic:partition:offset */

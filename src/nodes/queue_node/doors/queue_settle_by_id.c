@@ -164,12 +164,7 @@ static void handle_settle_by_id(struct call *c)
     bool valid = c->argc >= ARGS_MIN && get_message_id(c->argv[ARG_ID], &topic, &partition, &offset);
     syn_assert(valid);
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
-    if (t == NULL) {
-        return;
-    }
-    if (partition >= t->config.partitions) {
-        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", shown_length(topic), t->name,
-                   t->config.partitions - 1);
+    if (t == NULL || !call_has_partition(c, t, partition)) {
         return;
     }
     struct multi *m = multi_new(c, t, on_reply, reply_error);
