@@ -180,9 +180,7 @@ struct node {
     /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
     struct reply_transfers transfers;
-    /* The last time at which a write was parked or resent, or 0 if that has never happened
-     * (doors/connections/pipeline_order.c). */
-    uint64_t rerouted_ms;
+    uint64_t n_resent; /* The number of outstanding requests that have been resent and do not block. */
     uint64_t peers_check_ms;
     struct timer_wheel wheel;
 

@@ -47,6 +47,7 @@ test('recorded_log', executable('test_recorded_log', 'test_recorded_log.c', link
 
 four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencies : [nodes_dep, storage_dep, pbft_dep])
 test('locks_bft', executable('test_locks_bft', 'test_locks_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('write_queue', executable('test_write_queue', 'test_write_queue.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('lock_batches', executable('test_lock_batches', 'test_lock_batches.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('unwell_disks', executable('test_unwell_disks', 'test_unwell_disks.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('log_batching', executable('test_log_batching', 'test_log_batching.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

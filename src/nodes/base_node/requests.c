@@ -76,6 +76,7 @@ void request_detach(struct node *n, struct request *r)
     wheel_cancel(&n->wheel, &r->timer);
     syn_assert(n->n_requests > 0);
     n->n_requests--;
+    n->n_resent -= r->tries > 0 && !r->waits;
     n->pending_work -= r->work;
 }
 
@@ -148,9 +149,6 @@ static void request_set_state(struct node *n, struct request *r, enum request_st
     if (state == REQUEST_PARKED) {
         n->n_parked++;
         n->groups[r->group].held_chains |= (uint8_t)(list_empty(&r->in_chain) ? 0 : 1u << r->chain);
-    }
-    if (r->kind == REQUEST_WRITE && (state == REQUEST_PARKED || r->tries > 0)) {
-        n->rerouted_ms = n->now_ms;
     }
     r->state = state;
 }
@@ -375,6 +373,7 @@ static void route_again(struct node *n, struct request *r)
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;
     }
+    n->n_resent += r->tries == 0 && !r->waits;
     r->tries++;
     route_try(n, r);
 }

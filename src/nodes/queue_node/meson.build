@@ -113,6 +113,7 @@ service_files += files(
   'doors/queue_view.c',
   'doors/queue_waiting.c',
   'doors/readiness_view.c',
+  'doors/write_queue.c',
   'doors/xread.c',
   'group_log.c',
   'group_queue.c',

@@ -60,24 +60,11 @@ void write_order_resend(struct node *n, const struct node_group *g, bool only_pa
     free(items);
 }
 
-/* Returns true if messages that were given back before the claim was made still have to be sent. */
-static bool follows_parked_give_back(const struct node_group *g, const struct request *claim)
-{
-    list_each (it, &g->pending[false]) {
-        const struct request *r = CONTAINER_OF(it, struct request, in_group);
-        if (r->chain == CHAIN_SETTLE && r->is_cleanup && r->state == REQUEST_PARKED) {
-            return r->seq < claim->seq;
-        }
-    }
-    return false;
-}
-
 bool write_order_holds(const struct node *n, const struct request *r, node_id_t to)
 {
     const struct node_group *g = &n->groups[r->group];
     if (r->chain == CHAIN_NONE) {
-        return n->n_parked > 0 && g->held_chains & 1u << CHAIN_SETTLE && r->kind == REQUEST_WRITE &&
-               r->payload.ptr[0] == SERVICE_CLAIM && follows_parked_give_back(g, r);
+        return false;
     }
     bool is_held = g->held_chains & 1u << r->chain;
     for (struct list *it = r->in_chain.prev; it != &g->chained && it != &r->in_chain; it = it->prev) {
@@ -88,6 +75,11 @@ bool write_order_holds(const struct node *n, const struct request *r, node_id_t 
         }
     }
     return r->tries > 0 && is_held;
+}
+
+bool write_order_is_retrying(const struct node *n)
+{
+    return n->n_parked > 0 || n->n_resent > 0;
 }
 
 uint8_t write_order_waiting_chains(const struct node_group *g)

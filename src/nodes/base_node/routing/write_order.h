@@ -22,6 +22,9 @@ void write_order_resend(struct node *n, const struct node_group *g, bool only_pa
 /* Returns true if `r` must be parked, because it could overtake an earlier write if it went to node `to` now. */
 bool write_order_holds(const struct node *n, const struct request *r, node_id_t to);
 
+/* Returns true while a request is parked, or one that does not block has been resent and is unanswered. */
+bool write_order_is_retrying(const struct node *n);
+
 /* Returns a bit for each chain in which a parked write is followed by one that is still unanswered. */
 uint8_t write_order_waiting_chains(const struct node_group *g);
 

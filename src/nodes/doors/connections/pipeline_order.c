@@ -4,14 +4,12 @@
  * connection is paused until all of them are answered. This file lists the cases that may proceed. */
 #include "nodes/doors/connections/pipeline_order.h"
 
+#include "nodes/base_node/routing/write_order.h"
 #include "nodes/doors/transactions/multi.h"
 
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/door.h"
-
-/* For this long after a write had to wait for a leader or was sent again, a newer request could overtake it. */
-enum { REROUTED_MS = 1000 };
 
 /* Commands are sorted into "lanes" by the kind of data that they use. Commands of different lanes are never in flight
  * together, except for LANE_NONE and the case in passes_blocked_commands(). */
@@ -114,14 +112,14 @@ static bool is_independent(const struct call *c)
 static bool may_overtake_retry(const struct call *c)
 {
     const struct node *n = c->n;
-    bool rerouted = n->rerouted_ms != 0 && n->now_ms - n->rerouted_ms < REROUTED_MS;
-    return rerouted && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no && !pipeline_is_blocked(c->conn);
+    return write_order_is_retrying(n) && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no &&
+           !pipeline_is_blocked(c->conn);
 }
 
 static bool may_overlap(const struct call *c, enum lane lane)
 {
     const struct conn_pipeline *o = &c->conn->order;
-    if (lane != o->lane || (lane != LANE_ENGINE && may_overtake_retry(c))) {
+    if (lane != o->lane || (lane != LANE_ENGINE && lane != LANE_MESSAGES && may_overtake_retry(c))) {
         return false;
     }
     if (lane == LANE_ENGINE && pipeline_is_blocked(c->conn)) {

@@ -3,38 +3,33 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/queue_node/doors/write_queue.h"
 #include "utils/alloc.h"
 
-/* Settling: items of one call, group by group. */
-static void settled(struct multi *m, uint32_t part, slice_t reply)
+/* Counts the results of receipts, each of which is one byte of enum settle_status. */
+static void settled(struct multi *m, uint32_t part, slice_t results)
 {
     (void)part;
-    struct reader r = reader_of(reply);
-    uint8_t code = reader_u8(&r);
-    uint32_t n = code == QUEUE_DONE ? reader_u32(&r) : 0;
-    for (uint32_t i = 0; i < n; i++) {
-        enum settle_status st = (enum settle_status)reader_u8(&r);
-        m->sum += st == SETTLE_OK;
-        m->stale += st != SETTLE_OK;
+    for (size_t i = 0; i < results.len; i++) {
+        m->sum += results.ptr[i] == SETTLE_OK;
     }
-    m->stale += code != QUEUE_DONE;
 }
 
 static void end_settled(struct multi *m, struct buf *reply)
 {
-    if (m->sum == 0 && m->stale > 0) {
+    if (m->sum == 0) {
         resp_error(reply, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was given to another consumer; nothing was done");
     } else {
         resp_int(reply, (int64_t)m->sum);
     }
 }
 
-/* All receipts must be well formed before anything is sent. */
+/* All receipts must be well formed before anything is sent. One whose delivery number names its topic may have any partition. */
 static bool parse_receipts(struct call *c, uint32_t partitions, uint32_t from, uint32_t to, struct receipt *out)
 {
     for (uint32_t i = from; i < to; i++) {
         struct receipt *r = &out[i - from];
-        if (!get_receipt(c->argv[i], r) || r->partition >= partitions) {
+        if (!get_receipt(c->argv[i], r) || r->partition >= (r->delivery > UINT32_MAX && c->script == NULL ? LIMIT_PARTITIONS : partitions)) {
             call_error(c, "ERR", "'%.*s' is not a receipt of topic '%.*s'", shown_length(c->argv[i]),
                        (const char *)c->argv[i].ptr, (int)c->argv[1].len, (const char *)c->argv[1].ptr);
             return false;
@@ -43,33 +38,25 @@ static bool parse_receipts(struct call *c, uint32_t partitions, uint32_t from, u
     return true;
 }
 
+/* A receipt may name a partition of an earlier or later topic with this name. Any Raft group of `t` can tell which. */
 static void settle(struct call *c, struct topic_ref *t, slice_t group, const struct receipt *receipts, uint32_t n, const struct settle_item *like)
 {
-    struct multi *m = multi_new(c, t, settled, end_settled);
-    uint8_t *sent = xcalloc(n, 1);
-    struct buf items = {0};
+    struct multi *m = multi_new(c, NULL, settled, end_settled);
+    buf_append_slice(&m->name, group);
+    buf_append_slice(&m->side, like->reason);
+    gather_expect(&m->g, n);
     for (uint32_t i = 0; i < n; i++) {
-        if (sent[i]) {
-            continue;
-        }
-        uint32_t g = t->groups[receipts[i].partition], count = 0;
-        buf_clear(&items);
-        for (uint32_t k = i; k < n; k++) {
-            if (t->groups[receipts[k].partition] == g) {
-                struct settle_item it = *like;
-                it.receipt = receipts[k];
-                queue_put_settle_item(&items, &it);
-                sent[k] = 1;
-                count++;
-            }
-        }
-        struct request *r = multi_op(m, g, QUEUE_OP_SETTLE, 0);
-        queue_put_settle(&r->payload, t->id, group, count);
-        buf_append_slice(&r->payload, buf_slice(&items));
-        call_send(c, r);
+        struct queued_write *w = xmalloc(sizeof *w);
+        w->target = (struct write_target){.topic = t, .all = &m->g, .partition = receipts[i].partition % t->config.partitions};
+        w->consumer_group = buf_slice(&m->name);
+        w->settlement = *like;
+        w->settlement.receipt = receipts[i];
+        w->settlement.reason = buf_slice(&m->side);
+        write_queue_add(c, w);
     }
-    buf_fini(&items);
-    free(sent);
+    if (c->transaction != NULL) {
+        write_batches_submit(c->n, c);
+    }
     multi_begin(m);
 }
 
@@ -85,7 +72,8 @@ static void settle_in_script(struct call *c, const struct topic *t, slice_t grou
         queue_put_settle_item(&op, &it);
     }
     execution_apply_op(c->script->run, SERVICE_QUEUE, buf_slice(&op), &result);
-    settled(&counts, 0, buf_slice(&result));
+    struct reader r = reader_of(buf_slice(&result));
+    settled(&counts, 0, reader_u8(&r) == QUEUE_DONE ? reader_take(&r, reader_u32(&r)) : SLICE_NONE);
     end_settled(&counts, c->reply);
     buf_fini(&op);
     buf_fini(&result);
@@ -103,6 +91,9 @@ static void settle_range(struct call *c, uint32_t from, uint32_t to, slice_t gro
         struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
         if (t != NULL && parse_receipts(c, t->config.partitions, from, to, receipts)) {
             settle(c, t, group, receipts, to - from, like);
+        } else if (t != NULL && c->deferred == NULL && c->transaction == NULL && parse_receipts(c, LIMIT_PARTITIONS, from, to, receipts)) {
+            topic_invalidate(t, t->id); /* The topic may have been created again, with more partitions. */
+            call_topic(c, c->argv[1], WANT_TOPIC);
         }
     }
     free(receipts);

@@ -3,7 +3,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/keyspace/commands/command_tables.h"
-#include "nodes/queue_node/doors/queue_publish.h"
+#include "nodes/queue_node/doors/write_queue.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 
 static const struct command_table *const COMMANDS[] = {&cmd_queue_rows,
@@ -19,14 +19,16 @@ static const struct route_table *const ROUTES[] = {&http_queue_routes, &http_que
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,    &d->batches_sent,
-                            &d->publish_retries, &d->members_all,   &d->joins,      &d->consumes,
-                            &d->topics_all,      &d->multi_reads,   &d->offers_all, &d->offers_changed};
+    struct list *lists[] = {&d->put_off,       &d->put_off_fresh,    &d->open_batches, &d->writes_ready,
+                            &d->writes_paused, &d->writes_in_flight, &d->members_all,  &d->joins,
+                            &d->consumes,      &d->topics_all,       &d->multi_reads,  &d->offers_all,
+                            &d->offers_changed};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
     map_init(&d->topics);
     map_init(&d->topics_by_id);
+    map_init(&d->filling_batches);
     map_init(&d->fence_rounds);
     list_init(&d->fence_rounds_waiting);
     map_init(&d->members);
@@ -42,7 +44,7 @@ static void close_doors(struct node *n)
     queue_consume_fini(d);
     local_members_fini(d);
     offers_fini(d);
-    queue_publish_fini(d);
+    write_queues_fini(d);
     map_fini(&d->fence_rounds);
     queue_topics_fini(d);
     buf_fini(&d->body);
@@ -57,7 +59,7 @@ static void timers(struct node *n)
 {
     put_off_timers(n);
     multi_read_timers(n);
-    publish_timers(n);
+    write_queues_timers(n);
     fence_rounds_start(n);
 }
 
@@ -72,5 +74,6 @@ const struct service_api queue_api = {
     .close = close_doors,
     .conn_closed = conn_closed,
     .timers = timers,
-    .turn = publish_flush,
+    .turn = write_queues_flush,
+    .has_pending_work = write_queues_are_ready,
 };

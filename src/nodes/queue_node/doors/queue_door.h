@@ -31,10 +31,10 @@ struct queue_doors {
     struct list put_off_fresh; /* calls that wait for a row of their own */
     struct hash_ring *rings;   /* keys to partitions, by number of partitions */
     uint32_t n_rings;
-    struct publish_batch **publishing; /* by group: what this turn publishes */
-    struct publish_batch *free_batches;
-    struct list batches, batches_sent, publish_retries;
-    bool walking_items;        /* of the batch that is answered now */
+    uint64_t topics_replaced;  /* how often a known name has got another topic's ID */
+    struct list writes_ready, writes_paused, writes_in_flight, open_batches; /* write_queue.c, as are the next two */
+    struct map filling_batches;
+    uint64_t writes_resume_ms;
     struct map fence_rounds;   /* queue_fence_rounds.c, as are the next two */
     struct list fence_rounds_waiting;
     uint32_t n_fence_rounds_running;
@@ -56,6 +56,7 @@ static inline struct queue_doors *queue_doors(const struct node *n) { return n->
 /* ... and of a connection. */
 struct queue_conn {
     struct buf txn_topics;       /* struct topic_ref *, held: what its transaction or XREAD has asked for, until it has all */
+    struct write_queue *writes[2]; /* its publishes and its settlements, or NULL */
     uint8_t stream_kind;     /* of its newest command on streams (cmd_stream.h) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
 };
@@ -77,6 +78,7 @@ struct topic_ref {
     bool is_collection;        /* A list, set, hash or sorted set has the name, which matters only to stream commands. */
     struct topic_config config;
     uint32_t *groups;           /* owned; config.partitions of them */
+    uint64_t open_groups[LIMIT_PARTITIONS / 64]; /* a bit for each Raft group that has executed a write for this ID */
     uint32_t turn;              /* partition of messages without a key ... */
     uint64_t turn_no;           /* ... that come in this loop turn */
     uint32_t held;              /* by whoever keeps a pointer to it beyond the turn ... */
@@ -140,7 +142,7 @@ void topics_release_txn(struct node *n, struct conn *c);                   /* a 
 bool groups_need_notify(const struct node *n);
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group); /* OPEN for a group of its */
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
-void topic_make(struct node *n, struct topic_ref *t, bool stream); /* asks for its row, and for the topic if there is none */
+void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want); /* Requests its row, unless that is under way. */
 void topic_send_create(struct node *n, struct topic_ref *t, bool stream); /* of one that is TOPIC_ASKED, with the default options */
 void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
@@ -178,17 +180,14 @@ void put_off_timers(struct node *n);
 enum publish_view { VIEW_MESSAGE_ID, VIEW_STREAM_ID, VIEW_STREAM_ID_IF_THERE /* XADD NOMKSTREAM */ };
 /* n messages of one command, answered as an array; gather_go when all are added. */
 struct gather *publish_array_new(struct call *c, uint32_t n);
-/* Adds one message to this turn's batch; its reply goes to place `at` of all (NULL: it is the reply). */
+/* Adds one message to its connection's queue; its reply goes to place `at` of all (NULL: it is the reply). */
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at);
 /* Returns the topic argv[1] of a script's call, as the script's group has it, or NULL with an error in the call. */
 const struct topic *script_topic(struct call *c);
 /* Publishes a script's message and replies. Without a key or an ID, it goes to a partition of the script's group. */
 void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key);
-void publish_flush(struct node *n);
 /* Returns false, with an error in c->reply, if a copy of the headers for each message would take too much memory. */
 bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages);
-void publish_timers(struct node *n);
-void queue_publish_fini(struct queue_doors *d);
 
 /* local_members.c */
 struct local_member_part {

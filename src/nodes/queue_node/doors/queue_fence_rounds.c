@@ -2,7 +2,7 @@
  *
  * A round raises the token in each group, and then confirms it there, so that later publishes need no round. It holds
  * back only the replies to messages that are already stored, and therefore cannot change their order. */
-#include "nodes/queue_node/doors/queue_publish.h"
+#include "nodes/queue_node/doors/write_queue.h"
 
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "utils/alloc.h"
@@ -20,7 +20,7 @@ enum round_state {
 };
 
 struct held_reply {
-    struct publish_target target;
+    struct write_target target;
     uint64_t offset;
 };
 
@@ -188,7 +188,7 @@ static struct fence_round *find_or_add_round(struct node *n, struct topic_ref *t
     return round;
 }
 
-void fence_round_await(struct node *n, const struct publish_target *t, const struct publish_item *it, uint64_t offset)
+void fence_round_await(struct node *n, const struct write_target *t, const struct publish_item *it, uint64_t offset)
 {
     struct fence_round *round = find_or_add_round(n, t->topic, it);
     *array_push(round->replies, round->n_replies, round->cap_replies) = (struct held_reply){*t, offset};

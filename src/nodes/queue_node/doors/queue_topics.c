@@ -144,6 +144,8 @@ static void topic_learn(struct node *n, struct topic_ref *t, const struct topic_
     if (t->id != row->id) {
         if (t->id != 0) {
             map_remove(&queue_doors(n)->topics_by_id, &t->by_id);
+            memset(t->open_groups, 0, sizeof t->open_groups);
+            queue_doors(n)->topics_replaced++;
         }
         t->id = row->id;
         map_insert(&queue_doors(n)->topics_by_id, &t->by_id, hash_u64(t->id));
@@ -431,10 +433,10 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
     }
 }
 
-void topic_make(struct node *n, struct topic_ref *t, bool stream)
+void topic_ask(struct node *n, struct topic_ref *t, enum topic_want want)
 {
     if (t->state != TOPIC_ASKED) {
-        ask(n, t, stream ? WANT_OR_CREATE_STREAM : WANT_OR_CREATE, false);
+        ask(n, t, want, false);
     }
 }
 
@@ -531,6 +533,10 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
         r->arg2 = (uintptr_t)k;
         c->later = true;
         request_submit(c->n, r);
+        return NULL;
+    }
+    if (t->state == TOPIC_KNOWN && !list_empty(&t->put_off)) { /* Another command has brought the row for which earlier calls still wait. */
+        call_defer(c, t);
         return NULL;
     }
     if (t->state == TOPIC_KNOWN) {

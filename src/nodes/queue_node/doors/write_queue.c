@@ -1,0 +1,385 @@
+/* Implements write_queue.h. A queue has one set of requests in flight, and the writes that were not executed return to
+ * its front when the whole set is answered. Later writes may join the set only if they cannot overtake it. */
+#include "nodes/queue_node/doors/write_queue.h"
+
+#include "nodes/base_node/routing/write_order.h"
+#include "nodes/doors/transactions/multi.h"
+#include "nodes/queue_node/machine/reply_rows.h"
+#include "utils/array.h"
+#include "utils/hash.h"
+
+enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_WRITES_MAX = 8192 };
+
+/* The unanswered publishes, or the unanswered settlements, of one connection. It is freed when there are none. */
+struct write_queue {
+    struct list link; /* in queue_doors.writes_ready, .writes_paused or .writes_in_flight */
+    conn_id_t conn;
+    bool settles;
+    struct list sent; /* the writes of the current set that are in flight or were not executed, in order */
+    struct list waiting;
+    uint32_t n_in_flight;
+    bool may_return;          /* A Raft group may lack the topic of a write in the set, and have it for a later one. */
+    uint64_t topics_replaced; /* queue_doors.topics_replaced when the set began */
+};
+
+/* The writes of one request: publishes to one Raft group, or one consumer group's settlements there. */
+struct write_batch {
+    struct gather gather;
+    struct list link;       /* in queue_doors.open_batches, until it is submitted */
+    struct map_node by_key; /* in queue_doors.filling_batches, until it is submitted or full */
+    bool is_full;
+    uint32_t group;
+    struct buf items;
+    struct queued_write **writes;
+    uint32_t n_writes, cap_writes;
+};
+
+static uint64_t work_of(const struct queued_write *w)
+{
+    return 1 + (w->queue->settles ? 0 : w->message.body.len / WORK_UNIT_BYTES);
+}
+
+static void move_to(struct list *list, struct list *link)
+{
+    list_remove(link);
+    list_push_back(list, link);
+}
+
+static void free_write(struct queued_write *take_w)
+{
+    list_remove(&take_w->link);
+    free(take_w);
+}
+
+static void free_if_empty(struct node *n, struct write_queue *q)
+{
+    if (list_empty(&q->sent) && list_empty(&q->waiting)) {
+        struct conn *c = conn_find(n, q->conn);
+        if (c != NULL) {
+            queue_conn(c)->writes[q->settles] = NULL;
+        }
+        list_remove(&q->link);
+        free(q);
+    }
+}
+
+static void pause_queue(struct node *n, struct write_queue *q)
+{
+    struct queue_doors *d = queue_doors(n);
+    if (list_empty(&d->writes_paused)) {
+        d->writes_resume_ms = n->now_ms + RETRY_TOPIC_MS;
+        doors_wake(n, d->writes_resume_ms);
+    }
+    move_to(&d->writes_paused, &q->link);
+}
+
+/* --- Results */
+
+static void fail_write(struct node *n, const struct queued_write *w, slice_t error)
+{
+    if (w->queue->settles) {
+        gather_fail(w->target.all, error);
+        gather_cancel(n, w->target.all, 1);
+        topic_release(queue_doors(n), w->target.topic);
+    } else {
+        target_reply(n, &w->target, error);
+    }
+}
+
+static void count_answer(struct node *n, struct write_queue *q)
+{
+    if (--q->n_in_flight > 0) {
+        return;
+    }
+    if (list_empty(&q->sent)) {
+        move_to(&queue_doors(n)->writes_ready, &q->link);
+        free_if_empty(n, q);
+        return;
+    }
+    while (!list_empty(&q->sent)) {
+        struct queued_write *last = CONTAINER_OF(q->sent.prev, struct queued_write, link);
+        list_remove(&last->link);
+        list_push_front(&q->waiting, &last->link);
+        n->pending_work += work_of(last);
+    }
+    pause_queue(n, q);
+}
+
+static void on_result(struct node *n, struct gather *g, uint32_t group, slice_t result)
+{
+    struct write_batch *b = (struct write_batch *)g;
+    struct reader rows = reader_of(result);
+    bool has_rows = reply_head_get(&rows).code == QUEUE_DONE;
+    struct buf scratch = {0};
+    for (uint32_t i = 0; i < b->n_writes; i++) {
+        struct queued_write *w = b->writes[i];
+        struct write_queue *q = w->queue;
+        struct topic_ref *t = w->target.topic;
+        uint64_t bit = t->id == w->topic_id ? UINT64_C(1) << group % 64 : 0;
+        t->open_groups[group / 64] |= bit; /* The reply may free `t`. */
+        if (has_rows && q->settles) {
+            gather_answer(n, w->target.all, 0, reader_take(&rows, 1));
+            topic_release(queue_doors(n), t);
+            free_write(w);
+        } else if (has_rows && publish_finish(n, w, &rows, &scratch)) {
+            free_write(w);
+        } else {
+            t->open_groups[group / 64] &= ~bit;
+            q->may_return = w->was_returned = true;
+            topic_refresh(n, t);
+        }
+        count_answer(n, q);
+    }
+    buf_fini(&scratch);
+}
+
+static void on_error(struct node *n, struct gather *g, uint32_t group, slice_t error)
+{
+    (void)group;
+    struct write_batch *b = (struct write_batch *)g;
+    for (uint32_t i = 0; i < b->n_writes; i++) {
+        struct write_queue *q = b->writes[i]->queue;
+        fail_write(n, b->writes[i], error);
+        free_write(b->writes[i]);
+        count_answer(n, q);
+    }
+}
+
+/* --- Batches */
+
+static void batch_end(struct node *n, struct gather *g, struct buf *reply)
+{
+    (void)n, (void)g, (void)reply;
+}
+
+static void batch_fini(struct gather *g)
+{
+    free(((struct write_batch *)g)->writes);
+}
+
+static const struct gather_kind BATCH = {
+    .size = sizeof(struct write_batch), .take = on_result, .refused = on_error, .end = batch_end, .fini = batch_fini};
+
+static uint32_t group_of(const struct queued_write *w)
+{
+    return w->target.topic->groups[w->target.partition];
+}
+
+static bool is_batch_for(const struct map_node *node, const void *key)
+{
+    const struct write_batch *b = CONTAINER_OF(node, struct write_batch, by_key);
+    const struct queued_write *w = key, *first = b->writes[0];
+    return b->group == group_of(w) && slice_eq(first->consumer_group, w->consumer_group) &&
+           (!w->queue->settles || first->topic_id == w->topic_id);
+}
+
+/* Moves a waiting write into a batch. Returns false if that would take a second request and `may_split` is false. */
+static bool add_to_batch(struct node *n, struct queued_write *w, bool may_split)
+{
+    struct queue_doors *d = queue_doors(n);
+    struct write_queue *q = w->queue;
+    uint32_t group = group_of(w);
+    uint64_t hash = group + (q->settles ? hash_bytes(n->hash_key ^ w->topic_id, w->consumer_group) : 0);
+    struct map_node *found = map_find(&d->filling_batches, hash, w, is_batch_for);
+    struct write_batch *b = found != NULL ? CONTAINER_OF(found, struct write_batch, by_key) : NULL;
+    size_t bytes = q->settles ? 0 : w->message.body.len;
+    if (b != NULL && (b->n_writes == BATCH_WRITES_MAX || b->items.len + bytes > BATCH_BYTES_MAX)) {
+        if (!may_split) {
+            return false;
+        }
+        map_remove(&d->filling_batches, &b->by_key);
+        b->is_full = true;
+    }
+    if (b == NULL || b->is_full) {
+        b = gather_new(n, &BATCH, NULL);
+        b->group = group;
+        list_push_back(&d->open_batches, &b->link);
+        map_insert(&d->filling_batches, &b->by_key, hash);
+    }
+    *array_push(b->writes, b->n_writes, b->cap_writes) = w;
+    q->settles ? queue_put_settle_item(&b->items, &w->settlement) : queue_put_item(&b->items, &w->message);
+    q->may_return |= !(w->target.topic->open_groups[group / 64] >> group % 64 & 1);
+    q->n_in_flight++;
+    n->pending_work -= work_of(w);
+    move_to(&q->sent, &w->link);
+    return true;
+}
+
+void write_batches_submit(struct node *n, struct call *c)
+{
+    struct queue_doors *d = queue_doors(n);
+    while (!list_empty(&d->open_batches)) {
+        struct write_batch *b = CONTAINER_OF(d->open_batches.next, struct write_batch, link);
+        const struct queued_write *first = b->writes[0];
+        bool settles = first->queue->settles;
+        list_remove(&b->link);
+        if (!b->is_full) {
+            map_remove(&d->filling_batches, &b->by_key);
+        }
+        struct request *r = queue_request(n, b->group, settles ? QUEUE_OP_SETTLE : QUEUE_OP_PUBLISH, gather_done);
+        if (settles) {
+            queue_put_settle(&r->payload, first->topic_id, first->consumer_group, b->n_writes);
+        } else {
+            queue_put_publish(&r->payload, b->n_writes);
+            r->items = b->n_writes;
+        }
+        buf_append_slice(&r->payload, buf_slice(&b->items));
+        buf_fini(&b->items);
+        gather_await(&b->gather, r, b->group);
+        gather_go(n, &b->gather);
+        c != NULL ? transaction_add_request(c, r) : request_submit(n, r);
+    }
+}
+
+/* --- Queues */
+
+void write_queue_add(struct call *c, struct queued_write *take_w)
+{
+    bool settles = take_w->consumer_group.len > 0;
+    struct write_queue *q = queue_conn(c->conn)->writes[settles];
+    if (q == NULL) {
+        q = queue_conn(c->conn)->writes[settles] = xmalloc(sizeof *q);
+        *q = (struct write_queue){.conn = c->conn->id, .settles = settles};
+        list_init(&q->link);
+        list_init(&q->sent);
+        list_init(&q->waiting);
+    }
+    if (list_empty(&q->waiting)) {
+        move_to(&queue_doors(c->n)->writes_ready, &q->link);
+    }
+    take_w->queue = q;
+    take_w->was_returned = false;
+    take_w->topic_id = take_w->target.topic->id;
+    take_w->target.began_ms = c->began_ms != 0 ? c->began_ms : c->n->now_ms;
+    topic_hold(take_w->target.topic);
+    list_push_back(&q->waiting, &take_w->link);
+    c->n->pending_work += work_of(take_w);
+    c->later = true;
+    if (c->transaction != NULL) {
+        add_to_batch(c->n, take_w, true);
+    }
+}
+
+/* Directs a write to the topic that has its topic's name now. A receipt for a partition that it lacks is stale in any
+ * Raft group. */
+static void redirect(struct node *n, struct queued_write *w)
+{
+    struct topic_ref *t = w->target.topic;
+    struct publish_item *it = &w->message;
+    struct message m;
+    w->topic_id = t->id;
+    if (w->queue->settles) {
+        w->target.partition = w->settlement.receipt.partition % t->config.partitions;
+        return;
+    }
+    bool has_key = it->key_hash != 0 && message_get(it->body, &m);
+    w->target.partition = has_key || it->dedup.len > 0 ? topic_partition_of(n, t, has_key ? &m.key : NULL, it->dedup)
+                                                       : it->partition % t->config.partitions;
+    it->topic = t->id;
+    it->partition = w->target.partition;
+}
+
+static enum topic_want want_of(const struct queued_write *w)
+{
+    if (w->queue->settles || w->target.view == VIEW_STREAM_ID_IF_THERE) {
+        return WANT_TOPIC;
+    }
+    return w->target.view == VIEW_MESSAGE_ID ? WANT_OR_CREATE : WANT_OR_CREATE_STREAM;
+}
+
+/* Fails a waiting write if its topic cannot be had, or its time is up. Returns true if it did. */
+static bool give_up(struct node *n, struct queued_write *w)
+{
+    const struct topic_ref *t = w->target.topic;
+    struct buf error = {0};
+    if (t->state == TOPIC_MISSING && (want_of(w) == WANT_TOPIC || t->asked_create)) {
+        buf_append_slice(&error,
+                         w->target.view == VIEW_STREAM_ID_IF_THERE ? SLICE_LIT("$-1\r\n") : buf_slice(&t->error));
+    } else if (n->now_ms == w->target.began_ms || busy_waited_ms(n, w->target.began_ms) < n->opt.request_timeout_ms) {
+        return false;
+    } else if (w->was_returned) {
+        resp_error(
+            &error, "LOADING",
+            "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
+    } else {
+        route_no_leader(n, &error);
+    }
+    n->pending_work -= work_of(w);
+    fail_write(n, w, buf_slice(&error));
+    free_write(w);
+    buf_fini(&error);
+    return true;
+}
+
+static void take_writes(struct node *n, struct write_queue *q)
+{
+    struct queue_doors *d = queue_doors(n);
+    move_to(&d->writes_in_flight, &q->link);
+    if (q->n_in_flight == 0) {
+        q->may_return = false;
+        q->topics_replaced = d->topics_replaced;
+    } else if (q->may_return || q->topics_replaced != d->topics_replaced || write_order_is_retrying(n)) {
+        return;
+    }
+    while (!list_empty(&q->waiting)) {
+        struct queued_write *w = CONTAINER_OF(q->waiting.next, struct queued_write, link);
+        if (give_up(n, w)) {
+            continue;
+        }
+        if (w->target.topic->state != TOPIC_KNOWN) {
+            pause_queue(n, q);
+            topic_ask(n, w->target.topic, want_of(w));
+            return;
+        }
+        if (w->topic_id != w->target.topic->id) {
+            redirect(n, w);
+        }
+        if (!add_to_batch(n, w, !q->may_return || q->n_in_flight == 0)) {
+            return;
+        }
+    }
+    free_if_empty(n, q);
+}
+
+bool write_queues_are_ready(const struct node *n)
+{
+    return !list_empty(&queue_doors(n)->writes_ready);
+}
+
+void write_queues_flush(struct node *n)
+{
+    while (write_queues_are_ready(n)) {
+        take_writes(n, CONTAINER_OF(queue_doors(n)->writes_ready.next, struct write_queue, link));
+    }
+    write_batches_submit(n, NULL);
+}
+
+void write_queues_timers(struct node *n)
+{
+    struct queue_doors *d = queue_doors(n);
+    if (n->now_ms < d->writes_resume_ms) {
+        doors_wake(n, d->writes_resume_ms);
+        return;
+    }
+    while (!list_empty(&d->writes_paused)) {
+        move_to(&d->writes_ready, d->writes_paused.next);
+    }
+}
+
+void write_queues_fini(struct queue_doors *d)
+{
+    struct list *lists[] = {&d->writes_ready, &d->writes_paused, &d->writes_in_flight};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        list_each_safe (it, lists[i]) {
+            struct write_queue *q = CONTAINER_OF(it, struct write_queue, link);
+            list_each_safe (link, &q->sent) {
+                free(CONTAINER_OF(link, struct queued_write, link));
+            }
+            list_each_safe (link, &q->waiting) {
+                free(CONTAINER_OF(link, struct queued_write, link));
+            }
+            free(q);
+        }
+    }
+    map_fini(&d->filling_batches);
+}

@@ -1,0 +1,81 @@
+"""Tests the order and the partitions of messages whose node has cached a topic that was deleted since."""
+from harness import SLOW, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_raised
+from openapi import Checked, load
+from queue_help import ack, consume, position_of, publish
+from resp import encode
+from support.gateways import behind_gateways
+
+KEYS = [f'key{number}' for number in range(8)]
+OLD_FAULT = 'it resends a message to the partition that it had in the deleted topic'
+
+
+def replace(producer, admin, topic, before, after):
+    """Makes the producer's node cache a topic, and replaces it. If `after` is None, the next publish creates it."""
+    retry(admin.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', before)
+    for key in KEYS:
+        publish(producer, topic, 'old', 'KEY', key)
+    retry(admin.cmd, 'QUEUE.DELETE', topic)
+    if after is not None:
+        retry(admin.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', after, 'ORDERED', 'key')
+
+
+def check_places(admin, topic, option, sent):
+    """Checks pairs of a KEY or ID and the resulting message ID, which are in the order of publishing."""
+    partitions = {name: position_of(publish(admin, topic, 'probe', option, name))[0] for name in dict(sent)}
+    ends = {}
+    for name, message_id in sent:
+        partition = partitions[name]
+        assert position_of(message_id) == (partition, ends.get(partition, 0)), (name, message_id, sent)
+        ends[partition] = ends.get(partition, 0) + 1
+
+
+def check_pipelines(producer, admin):
+    for before, after in ((1, 5), (5, 2), (2, None)):
+        for number, (command, arguments, option, names) in enumerate((
+                ('QUEUE.PUBLISH', ['x'], 'KEY', KEYS * 10),
+                ('QUEUE.PUBLISH', ['x'], 'ID', KEYS),
+                ('QUEUE.PUBLISH', ['x', 'FENCE', 'lock', 7], 'KEY', KEYS * 2),
+                ('QUEUE.PUBLISHBATCH', [3, *['x' * 200_000] * 3], 'KEY', KEYS[:1] * 2))):  # Each needs two requests.
+            topic = f'jobs-{before}-{number}'
+            replace(producer, admin, topic, before, after)
+            for name in names:
+                producer.send(encode(command, topic, *arguments, option, name))
+            sent = []
+            for name in names:
+                reply = producer.cmd_reply()
+                sent += [(name, each) for each in (reply if isinstance(reply, list) else [reply])]
+            check_places(admin, topic, option, sent)
+
+
+def test_pipelines_and_http_batches_follow_a_recreated_topic():
+    needs_one_program(OLD_FAULT, since=11)
+    with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
+        producer, admin = (cluster.nodes[i].client(timeout=60 * SLOW) for i in (0, 1))
+        check_pipelines(producer, admin)
+        replace(producer, admin, 'web', 1, 5)
+        body = {'topic': 'web', 'messages': [{'payload': 'x', 'key': key} for key in KEYS * 2]}
+        status, reply = Checked(cluster.nodes[0], load()).request('POST', '/publish', body, timeout=60)
+        assert status == 200, reply
+        check_places(admin, 'web', 'KEY', [(key, reply['messages'][i]['message_id']) for i, key in enumerate(KEYS * 2)])
+
+
+def test_pipelines_through_a_gateway_follow_a_recreated_topic():
+    needs_one_program(OLD_FAULT, since=11)
+    needs_raft('there are no gateways')
+    with behind_gateways() as (cluster, gateway):
+        check_pipelines(gateway.client(timeout=60 * SLOW), cluster.nodes[0].client(timeout=60 * SLOW))
+
+
+def test_receipts_follow_a_change_in_the_number_of_partitions():
+    needs_one_program('it compares a receipt with the partitions of the cached topic', since=11)
+    with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
+        wait_raised(cluster)
+        worker, admin = (cluster.nodes[i].client(timeout=60 * SLOW) for i in (0, 1))
+        replace(worker, admin, 'jobs', 1, 5)
+        for key in KEYS:
+            publish(admin, 'jobs', 'new', 'KEY', key)
+        messages = [consume(admin, 'jobs', block=0, visibility=600_000)[0] for _ in KEYS]
+        assert ack(worker, 'jobs', messages) == len(KEYS)
+        retry(admin.cmd, 'QUEUE.DELETE', 'jobs')
+        retry(admin.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+        expect_error('STALERECEIPT', ack, worker, 'jobs', messages)
