@@ -67,20 +67,23 @@ USES_ALL_CORES = """
 
 EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').read_text('utf-8').splitlines() if not line.startswith('#')]
 
-# CI has no time for the extended tests of these modules, so only ./test --full runs them. Their default tests stay in CI.
+# CI has no time for the extended tests among these, so only ./test --full runs them. A module's default tests stay in CI.
 # The same applies to any extended test that builds a release before the last one.
 SECONDARY = """
-    test_acl test_archiver test_backup_pbft test_cache test_cache_bcast test_cache_coherence test_cache_drivers test_cache_faults
-    test_cache_memory test_cache_metrics test_cache_ops test_cache_replaced_disk test_cache_state test_cache_track test_can_stop
-    test_catch_up test_ceiling test_certificates test_chart test_command_sizes test_console_jobs test_crash test_databases test_disk
-    test_disk_space test_downtime test_dump test_eval test_eviction test_export test_geo test_growth test_hashes_zsets
-    test_huge_arguments test_import test_import_append_only test_import_file test_import_follow test_inspect test_job_sizes
-    test_keyspace_layout test_large_elements test_large_strings test_large_units test_large_values test_layouts test_long_commands
-    test_many_keys test_maxmemory test_memory_returns test_node_types test_peer_keys test_programs test_pubsub_counts
-    test_pubsub_sizes test_redis_outages test_redis_state test_rescue test_resharding test_restore_cluster test_rotation
-    test_run_script test_script_control test_script_limits test_script_table test_sentinel_master test_sentinel_port test_settings
-    test_setup_script test_shared_memory test_sick_disks test_strict_redis test_tls test_tracking_own_writes test_web_applications
-    test_zones
+    test_access_rules test_acl test_acl_databases test_archiver test_backup_pbft test_cache test_cache_bcast test_cache_coherence
+    test_cache_drivers test_cache_faults test_cache_memory test_cache_metrics test_cache_ops test_cache_replaced_disk test_cache_state
+    test_cache_track test_can_stop test_catch_up test_ceiling test_certificates test_chart test_checkout test_command_sizes
+    test_compat_data.test_a_replay_keeps_the_pauses_of_its_version_under_pbft test_compat_queues.test_workers_continue_before_the_upgrade
+    test_compose test_console_jobs test_crash test_databases test_disk test_disk_space test_downtime test_drivers test_dump test_eval
+    test_eviction test_examples_go test_export test_gateway_deployment test_geo test_growth test_hashes_zsets test_huge_arguments
+    test_import test_import_append_only test_import_file test_import_follow test_inspect test_job_sizes test_keyspace_events
+    test_keyspace_layout test_large_elements test_large_strings test_large_units test_large_values test_layout_scripts test_layouts
+    test_library_scenarios_names test_long_commands test_manifests test_many_keys test_maxmemory test_members test_memory_returns
+    test_node_types test_old_copy test_partition test_peer_keys test_programs test_pubsub_counts test_pubsub_sizes test_python_testing
+    test_random_commands test_redis_outages test_redis_state test_replay test_rescue test_resharding test_restore_cluster test_rotation
+    test_run_script test_script_control test_script_limits test_script_table test_scripts test_sentinel test_sentinel_master
+    test_sentinel_port test_settings test_setup_script test_shared_memory test_shop test_short_writes test_sick_disks test_strict_redis
+    test_switch test_tls test_tracking_own_writes test_user_commands test_verify test_web_applications test_zones
 """.split()
 
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs

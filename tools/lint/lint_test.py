@@ -151,5 +151,18 @@ class Cache(unittest.TestCase):
         self.assertEqual(self.linted_again(settings=b'another version'), list(self.SOURCES))
 
 
+class Since(unittest.TestCase):
+    def test_only_c_files_that_were_linted_in_the_commit_are_omitted(self):
+        with tempfile.TemporaryDirectory() as root:
+            def shell(script):
+                subprocess.run(['sh', '-ec', script], cwd=root, check=True, capture_output=True)
+            shell(f'git init; mkdir -p tools/lint; echo exempt.c >{lint.EXEMPT}; touch same.c same.py edited.h exempt.c .clang-tidy; git add .;'
+                  'git -c user.name=test -c user.email=test@example.org commit -m release; echo >edited.h; touch new.c')
+            self.assertEqual(lint.unchanged_c_files(root, 'HEAD'), {'same.c'})
+            self.assertEqual(lint.unchanged_c_files(root, 'unknown'), set())
+            shell('echo >.clang-tidy')
+            self.assertEqual(lint.unchanged_c_files(root, 'HEAD'), set())
+
+
 if __name__ == '__main__':
     unittest.main()

@@ -72,7 +72,7 @@ class Selection(unittest.TestCase):
         run = [(step, targets) for step, targets in run if step.build != tiers.ASAN]
         self.assertEqual([targets for step, targets in run if step.name == 'unit'], [['tests/utils/test_map'], ['tests/queue/test_model']])
         seeds = [seed for step, _ in run if step.name == 'simulator-mixed' for seed in range(step.first, step.first + step.count)]
-        self.assertEqual(seeds, list(range(1, 101)))
+        self.assertEqual(seeds, list(range(1, 51)))
         self.assertLessEqual({'structure', 'lint', 'browser', 'simulator-regressions'}, {step.name for step, _ in run})
 
     def test_ci_tests_the_main_claims_and_builds_only_the_last_release(self):
@@ -86,6 +86,9 @@ class Selection(unittest.TestCase):
         programs = {step.build: len(targets) for step, targets in selected('--full') if step.name == 'unit'}
         self.assertEqual(programs, {tiers.RELEASE: len(UNIT_TESTS), tiers.ASAN: 1})
         self.assertEqual([step.build for step, _ in selected('--full', '--filter', '^map$')], [tiers.RELEASE])
+
+    def test_the_full_tier_lints_every_file(self):
+        self.assertEqual([step.since for step in tiers.FULL if step.name == 'lint'], [''])
 
     def test_the_default_tier_installs_no_large_packages(self):
         self.assertEqual({name for step in tiers.DEFAULT for name in step.packages()}, {'process', 'drivers', 'prometheus', 'helm'})

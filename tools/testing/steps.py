@@ -152,14 +152,15 @@ class Structure(Step):
 
 @dataclass(frozen=True)
 class Lint(Step):
-    """The linters. Each file with findings is one failure."""
+    """The linters. Each file with findings is one failure. C files are omitted if they are the same in the commit `since`."""
+    since: str = ''
     background = True
 
     def packages(self) -> list[str]:
         return ['lint']
 
     def run(self, shell: Shell) -> Result:
-        code, output = shell.run([sys.executable, 'tools/lint/lint.py'])
+        code, output = shell.run([sys.executable, 'tools/lint/lint.py', '--since', self.since])
         findings: dict[str, str] = {}
         for line, name in re.findall(r'^(([^\s:]+):\d+: .*\n)', output, re.M):
             findings[name] = findings.get(name, '') + line

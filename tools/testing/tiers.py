@@ -8,44 +8,45 @@ from shell import ROOT
 from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
                    Structure, ToolTest, Unit)
 
+LAST_RELEASE = '0f1b047'
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
 # The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
 SEED_COLUMNS = ('quick', 'default', 'extended', 'full', 'asan', 'long')
 SEEDS = {
-    'simulator-mixed':             ('',                                (4, 20, 80, 600, 60, 50000)),
-    'simulator-cache':             ('--work cache',                    (4, 20, 80, 600, 60, 50000)),
-    'simulator-transactions':      ('--work transactions',             (2, 6, 24, 150, 15, 12500)),
+    'simulator-mixed':             ('',                                (4, 20, 30, 600, 60, 50000)),
+    'simulator-cache':             ('--work cache',                    (4, 20, 10, 600, 60, 50000)),
+    'simulator-transactions':      ('--work transactions',             (2, 6, 6, 150, 15, 12500)),
     'simulator-streams':           ('--work streams',                  (2, 3, 12, 75, 7, 6250)),
-    'simulator-keyspace':          ('--work keyspace',                 (2, 8, 32, 300, 20, 12500)),
-    'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 2, 8, 80, 5, 3000)),
+    'simulator-keyspace':          ('--work keyspace',                 (2, 8, 8, 300, 20, 12500)),
+    'simulator-keyspace-pbft':     ('--work keyspace --consensus pbft', (1, 2, 2, 80, 5, 3000)),
     'simulator-keyspace-upgrade':  ('--work keyspace --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
-    'simulator-collections':       ('--work collections',              (2, 3, 12, 300, 20, 12500)),
-    'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 1, 4, 80, 5, 3000)),
+    'simulator-collections':       ('--work collections',              (2, 3, 6, 300, 20, 12500)),
+    'simulator-collections-pbft':  ('--work collections --consensus pbft', (1, 1, 2, 80, 5, 3000)),
     'simulator-collections-upgrade': ('--work collections --on op_upgrade', (0, 1, 5, 100, 6, 5000)),
     'simulator-collections-upgrade-pbft': ('--work collections --consensus pbft --on op_upgrade', (0, 0, 2, 20, 2, 1000)),
     'simulator-collections-calm':  ('--work collections --only client_dies,client_flood,client_split,op_snapshot --operators none',
                                     (0, 1, 1, 30, 2, 1000)),
-    'simulator-pbft':              ('--consensus pbft',                (2, 12, 48, 500, 30, 25000)),
-    'simulator-layouts':           ('--work keyspace --types --lite',  (0, 2, 10, 60, 6, 2500)),
-    'simulator-layouts-upgrade':   ('--work streams --types --lite --on op_upgrade', (0, 2, 10, 60, 6, 2500)),
+    'simulator-pbft':              ('--consensus pbft',                (2, 12, 8, 500, 30, 25000)),
+    'simulator-layouts':           ('--work keyspace --types --lite',  (0, 2, 3, 60, 6, 2500)),
+    'simulator-layouts-upgrade':   ('--work streams --types --lite --on op_upgrade', (0, 2, 5, 60, 6, 2500)),
     'simulator-watches':           ('--work queues --nodes 5 --groups 14 --partitions 150', (0, 1, 1, 60, 4, 2500)),
-    'simulator-recovery':          ('--recovery --work queues --nodes 3 --on wipe,disk_flip', (0, 2, 8, 200, 10, 5000)),
-    'simulator-recovery-pbft':     ('--recovery --work queues --consensus pbft --nodes 4', (0, 1, 4, 100, 5, 2000)),
-    'simulator-gateways':          ('--gateways --work all',           (0, 2, 12, 200, 10, 12500)),
-    'simulator-gateways-collections': ('--gateways --work collections', (1, 2, 12, 200, 10, 12500)),
+    'simulator-recovery':          ('--recovery --work queues --nodes 3 --on wipe,disk_flip', (0, 2, 4, 200, 10, 5000)),
+    'simulator-recovery-pbft':     ('--recovery --work queues --consensus pbft --nodes 4', (0, 1, 2, 100, 5, 2000)),
+    'simulator-gateways':          ('--gateways --work all',           (0, 2, 6, 200, 10, 12500)),
+    'simulator-gateways-collections': ('--gateways --work collections', (1, 2, 4, 200, 10, 12500)),
     'simulator-gateways-streams':  ('--gateways --work streams',       (0, 0, 3, 30, 2, 2500)),
     'simulator-gateways-transactions': ('--gateways --work transactions', (0, 0, 4, 50, 3, 2500)),
-    'simulator-gateways-unwell':   ('--gateways --unwell any --lite --seconds 23', (0, 0, 4, 64, 2, 1600)),
-    'simulator-two-voters':        ('--work locks --lite --operators remove --on wipe --off op_upgrade', (0, 0, 20, 100, 10, 400)),
+    'simulator-gateways-unwell':   ('--gateways --unwell any --lite --seconds 23', (0, 0, 1, 64, 2, 1600)),
+    'simulator-two-voters':        ('--work locks --lite --operators remove --on wipe --off op_upgrade', (0, 0, 5, 100, 10, 400)),
     'simulator-large':             (LARGE_CLUSTER,                       (0, 0, 0, 2, 0, 50)),
     'simulator-steady':            ('--costs --nodes 5 --partitions 1000', (0, 1, 0, 2, 1, 0)),
-    'simulator-unwell':            ('--unwell any --lite --seconds 23', (0, 4, 12, 256, 16, 6400)),
-    'simulator-unwell-pbft':       ('--unwell any --lite --seconds 23 --consensus pbft', (0, 2, 6, 144, 4, 3600)),
-    'simulator-unwell-lies':       ('--unwell lies --consensus pbft',  (0, 1, 4, 32, 2, 800)),
-    'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 2, 8, 10, 10, 0)),
-    'simulator-diverged-follower': ('--work locks --diverge follower', (0, 2, 8, 10, 10, 0)),
+    'simulator-unwell':            ('--unwell any --lite --seconds 23', (0, 4, 4, 256, 16, 6400)),
+    'simulator-unwell-pbft':       ('--unwell any --lite --seconds 23 --consensus pbft', (0, 2, 2, 144, 4, 3600)),
+    'simulator-unwell-lies':       ('--unwell lies --consensus pbft',  (0, 1, 1, 32, 2, 800)),
+    'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 2, 2, 10, 10, 0)),
+    'simulator-diverged-follower': ('--work locks --diverge follower', (0, 2, 2, 10, 10, 0)),
 }
 ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
@@ -54,8 +55,9 @@ SEED_PARTS, ADVERSARY_PARTS = 10, 4
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
 
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
-SLOW_UNITS_IN_CI = r'queue/|consensus/raft_random|storage/store crash|nodes/(doors|mixed_versions|.*(pipeline|pops|queue|stream|block|consum|wait))'
-SANITIZED_UNITS_IN_CI = r'(communication|fuzz|rdb|storage)/|nodes/.*(consum|block|stream|wait)'
+SLOW_UNITS_IN_CI = r'queue/|nodes/(doors|mixed_versions|.*(pipeline|pops|queue|stream|block|consum|wait|publish))'
+SANITIZED_UNITS_IN_CI = (r'communication/|rdb/|storage/(?!store log_read)|nodes/.*(consum|block|stream|wait|publish)|'
+                         r'fuzz/corpus_(binary|client|http|json|log|pbft|peer_frames|raft|rdb|resp|snapshot)')
 
 LARGEST_SIZES = {'SYN_FULL': '1'}
 SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
@@ -105,7 +107,7 @@ LINT: list[Step] = [
     ToolTest('structure-selftest', ('tools/lint/check_structure_test.py',)),
     ToolTest('layers-selftest', ('tools/lint/structure_layers_test.py',)),
     ToolTest('runner-selftest', ('tools/testing/runner_test.py',)),
-    Lint('lint'),
+    Lint('lint', since=LAST_RELEASE),
     ToolTest('lint-selftest', ('tools/lint/lint_test.py',), needs=('lint',)),
 ]
 
@@ -132,14 +134,14 @@ EXTENDED: list[Step] = [
 BROWSER: list[Step] = [Processes('browser', '--tier browser', needs=('browser',), mode='--browser')]
 
 FULL: list[Step] = [
-    *LINT,
+    *(replace(step, since='') if isinstance(step, Lint) else step for step in LINT),
     Unit('unit'),
     *simulator('full'),
     *new_seeds(),
     Costs('simulator-costs'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
-    Processes('process-beside', '--tier default extended secondary --beside 0f1b047'),
+    Processes('process-beside', f'--tier default extended secondary --beside {LAST_RELEASE}'),
     Processes('process-beside-older', '--tier default extended secondary --beside f38ca02'),
     Processes('process-beside-legacy', '--tier default extended secondary --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
@@ -170,7 +172,7 @@ TIERS: dict[str, list[Step]] = {
 
 # The CPU minutes that each tier of CI may take without any cache. Only 'default' includes the optimised build.
 # A run reports an excess but does not fail, because machines differ. Move tests to --full instead of raising a budget.
-BUDGET_MINUTES = {'default': 25, 'lint': 9, 'browser': 2, 'extended': 24, 'sanitized': 14}
+BUDGET_MINUTES = {'default': 27, 'lint': 6, 'browser': 2, 'extended': 24, 'sanitized': 13}
 
 # The parts of ./test --long, each with its description for --help.
 LONG: dict[str, tuple[str, list[Step]]] = {
