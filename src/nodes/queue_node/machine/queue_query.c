@@ -124,7 +124,7 @@ bool queue_sm_partition(const struct queue_sm *sm, uint64_t topic, uint32_t part
     if (p == NULL) {
         return false;
     }
-    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = delays_count(p, false, part_includes_held(sm, p) ? 0 : p->floor)};
+    *out = (struct partition_info){.start = p->start, .end = p->end, .bytes = part_bytes(p), .delayed = delays_count(p, false, p->floor)};
     out->deleted = p->end - p->start - part_depth(p) - part_held(p);
     out->published = p->published;
     out->expired = p->expired;
