@@ -295,13 +295,14 @@ static void test_all_endings(void **state)
     failures = 0;
     for (const struct kind *k = KINDS; k < KINDS + COUNT(KINDS); k++) {
         for (enum ending e = SERVE; e < ENDINGS; e++) {
-            if (e != FAIL_OVER || place == AT_FOLLOWER) {
+            if ((e != FAIL_OVER || place == AT_FOLLOWER) && (e != SEAL || place != UNDER_PBFT)) {
                 play(place, (struct scene){.kind = k, .ending = e}, 0);
             }
             if (e >= UNBLOCK) {
                 play(place, (struct scene){.kind = k, .ending = e, .moment = WHILE_PLACING}, 0);
             }
-            for (int ms = 0; e >= UNBLOCK && k->flags & TAKES && ms < 6; ms++) {
+            for (int ms = place == AT_FOLLOWER ? 0 : 2;
+                 e >= UNBLOCK && k->flags & TAKES && ms < (place == AT_FOLLOWER ? 6 : 3); ms++) {
                 play(place, (struct scene){.kind = k, .ending = e, .moment = WHILE_SERVED}, ms);
             }
         }

@@ -43,6 +43,46 @@ static void test_a_blocked_xread_survives_a_short_outage(void **state)
     }
 }
 
+static void shorten_polls(int n, struct node_options *options)
+{
+    (void)n;
+    options->request_timeout_ms = 200;
+    options->sim_checks = false;
+}
+
+static void remove_entries_at_every_point_of_a_poll(struct four *f)
+{
+    four_run(f, 10000);
+    int leader = leader_of(f), reader = (leader + 1) % FOUR;
+    for (uint64_t blocked_ms = 40; blocked_ms < 200; blocked_ms++) {
+        four_send(f, reader, 1, "XREAD BLOCK 0 STREAMS t s 0 0");
+        four_run(f, blocked_ms);
+        four_send(f, leader, 0, "XADD s 1-1 f v\r\nXADD t 2-2 f v\r\nDEL s t");
+        four_run(f, 40);
+        assert_non_null(strstr(four_take(f, reader, 1), "1-1"));
+    }
+    four_stop(f);
+}
+
+static void test_no_entry_is_missed_between_two_polls(void **state)
+{
+    (void)state;
+    remove_entries_at_every_point_of_a_poll(four_start_raft_with(shorten_polls));
+    remove_entries_at_every_point_of_a_poll(four_start_with(shorten_polls));
+}
+
+static void test_streams_that_are_created_together_are_read_together(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_send(f, 1, 1, "XREAD BLOCK 0 STREAMS t s $ $");
+    four_run(f, 1000);
+    four_send(f, 0, 0, "MULTI\r\nXADD s 1-1 f v\r\nXADD t 2-2 f v\r\nEXEC");
+    four_run(f, 1000);
+    assert_memory_equal(four_take(f, 1, 1), "*2\r\n", 4);
+    four_stop(f);
+}
+
 /* Each reads the stream `s` or the topic `q` with a timeout. */
 static const char *const POLLS[] = {"XREAD BLOCK 200 STREAMS s 0", "XREADGROUP GROUP g c BLOCK 200 STREAMS s >",
                                     "QUEUE.CONSUME q GROUP g CONSUMER c BLOCK 200"};
@@ -106,6 +146,8 @@ static void test_a_poll_that_expires_in_a_short_outage_gets_its_message(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_streams_that_are_created_together_are_read_together),
+        cmocka_unit_test(test_no_entry_is_missed_between_two_polls),
         cmocka_unit_test(test_a_blocked_xread_survives_a_short_outage),
         cmocka_unit_test(test_a_poll_that_reaches_no_leader_fails),
         cmocka_unit_test(test_a_poll_that_expires_in_a_short_outage_gets_its_message),

@@ -48,6 +48,9 @@ struct group_queue {
     uint32_t n_parked;
     uint32_t n_watches;         /* how many of n_parked are watches */
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
+    struct list *readers_by_key;  /* owned, or NULL: a hash table of the replies to blocked XREADs */
+    struct list captured;         /* those that replies_capture has filled, oldest first */
+    uint64_t captured_bytes;
     uint32_t n_waiting_replies;
     uint32_t n_long_replies;      /* those that are being built, and may exceed FILL_BYTES_MAX by any amount */
     uint64_t replies_at_ms;       /* when the first of those that wait has waited enough */
@@ -97,7 +100,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   GROUPS     u32 n, then GROUP_ROWs; with by_id, newer programs add a u8 for each: 1 if shared
  *   MEMBERS    u32 n, then (MEMBER_ROW, u32 n, u32 partitions)
  *   INFO       u32 n partitions, each: PARTITION_ROW, u32 n groups, then POSITION_ROWs
- *   RANGE      u32 n messages (reply_put_message). With a name: none, or QUEUE_NO_TOPIC when a topic has that name by now
+ *   RANGE      u32 n messages (reply_put_message). With a name: those of its stream, or QUEUE_NO_TOPIC when another topic has it by now
  *   DEAD       u32 n, each: DEAD_ROW, then a message. With by_id (FEATURE_DEAD_LETTER_ORDER), they are in the order of death,
  *              from the place `first` (queue_sm_next_death) up to the time last.ms, and a message's id is its place
  *   SEEK       u64 offset
@@ -130,7 +133,7 @@ struct queue_query {
     uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long. With count 0, one
                                  * MESSAGE_GONE says that there is (from FEATURE_LONG_COMMANDS on) */
     slice_t ids;                /* RESOLVE: u64 ms, u64 seq each. FETCH: u64 offset each. PENDING: this consumer's alone. HELD: u32 partition, u64 offset, u64 delivery each.
-                                 * RANGE: if not empty, the key that must still hold the stream */
+                                 * RANGE: if not empty, the key that must still hold the stream. A query that waits follows that key instead. */
 };
 void queue_query_encode(struct buf *out, const struct queue_query *q);
 bool queue_query_decode(slice_t bytes, struct queue_query *q);
@@ -194,6 +197,9 @@ bool reply_get_message(struct reader *r, struct queue_message *m);
 void reply_with_deliveries(struct node *n, struct node_group *g, const struct queue_result *r, slice_t reply);
 /* A query that reads messages. from as in pending_read. */
 void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_t from, const struct queue_query *q);
+/* Fills the replies that wait for these keys, each with a length prefix, before a later command can remove their entries.
+ * It may be called while an entry is applied, and leaves the sending to replies_go_on. */
+void replies_capture(struct node_group *g, slice_t keys);
 void replies_go_on(struct node *n, struct node_group *g);
 uint64_t replies_deadline(const struct group_queue *q);
 void replies_free(struct group_queue *q);

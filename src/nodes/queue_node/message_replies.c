@@ -20,11 +20,14 @@
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
+#include "utils/hash.h"
 #include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 /* A group builds so many long replies at a time. The others check again at this interval. */
 enum { LONG_REPLIES_MAX = 2, LONG_RETRY_MS = 5 };
+/* Readers beyond CAPTURED_BYTES_MAX get only the entries that remain after the log entry. */
+enum { READER_BUCKETS = 1024, CAPTURED_BYTES_MAX = 16 * 1024 * 1024 };
 enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
 
 struct message_reply {
@@ -44,6 +47,10 @@ struct message_reply {
     bool resolved;
     bool waiting;            /* counted in n_waiting_replies, because it has waited for a message to come or for its turn */
     uint64_t until_ms;
+    uint64_t remind_ms;      /* when its node is reminded to send the next query, or 0 */
+    slice_t key;             /* XREAD: the key whose stream it reads, whichever that is; otherwise empty */
+    struct list of_key;      /* with a key: in readers_by_key, or in `captured` */
+    bool is_captured;
     struct buf out;
     size_t count_at;
     uint32_t count;
@@ -72,6 +79,9 @@ static void reply_free(struct group_queue *q, struct message_reply *f)
     q->n_waiting_replies -= f->waiting;
     q->n_long_replies -= f->length == LONG_ADMITTED;
     list_remove(&f->link);
+    if (f->key.len > 0) {
+        list_remove(&f->of_key);
+    }
     buf_fini(&f->in);
     buf_fini(&f->out);
     buf_fini(&f->rest);
@@ -238,6 +248,14 @@ static void range_leap(struct node_group *g, struct message_reply *f)
     }
 }
 
+static void range_end_read(struct node_group *g, struct message_reply *f)
+{
+    group_queue(g)->n_long_replies -= f->length == LONG_ADMITTED; /* It may wait again, if its message was deleted. */
+    f->length = SHORT_SO_FAR;
+    buf_fini(&f->reader.body);
+    f->reader.fragments = 0;
+}
+
 static bool step_range(struct node_group *g, struct message_reply *f, const struct partition_info *p)
 {
     const struct queue_query *q = &f->query;
@@ -276,10 +294,7 @@ static bool step_range(struct node_group *g, struct message_reply *f, const stru
         }
     }
     le32_put(f->out.ptr + f->count_at, f->count);
-    group_queue(g)->n_long_replies -= f->length == LONG_ADMITTED; /* It may wait again, if its message was deleted. */
-    f->length = SHORT_SO_FAR;
-    buf_fini(&f->reader.body);
-    f->reader.fragments = 0;
+    range_end_read(g, f);
     return f->count > 0 || f->until_ms == 0;
 }
 
@@ -355,11 +370,11 @@ static bool step_seek(struct node_group *g, struct message_reply *f)
 }
 
 /* A name that no topic had when the directory was asked. Once one has it, the asker is to look there again. */
-static bool step_name(struct node_group *g, struct message_reply *f)
+static bool step_name(struct node_group *g, struct message_reply *f, slice_t name)
 {
-    bool there = queue_topic_named(queue_machine(g)->sm, f->query.name) != NULL;
+    bool there = queue_topic_named(queue_machine(g)->sm, name) != NULL;
     if (there && queue_machine(g)->n->cluster_version >= FEATURE_STREAM_CURSORS) { /* A key of another type hides the topic from XREAD. */
-        there = !cache_has_string(g, f->query.name) && !stream_name_is_collection(g, f->query.name);
+        there = !cache_has_string(g, name) && !stream_name_is_collection(g, name);
     }
     if (there) {
         buf_clear(&f->out);
@@ -381,10 +396,17 @@ static bool lost_its_key(struct node_group *g, const struct message_reply *f)
 static bool step_query(struct node_group *g, struct message_reply *f)
 {
     struct partition_info p;
-    if (f->query.kind == QQ_RANGE && f->query.name.len > 0) {
-        return step_name(g, f);
+    bool follows_key = f->key.len > 0 && f->count == 0;
+    const struct topic *t = follows_key ? queue_topic_named(queue_machine(g)->sm, f->key) : NULL;
+    uint64_t version = 0;
+    if (t != NULL && queue_sm_topic(queue_machine(g)->sm, queue_topic_id(t), NULL, NULL, &version) && version == STREAM_ATTACHED) {
+        f->topic = queue_topic_id(t);
     }
-    if (lost_its_key(g, f) || !queue_sm_partition(queue_machine(g)->sm, f->topic, f->query.partition, &p)) {
+    if ((version != STREAM_ATTACHED && lost_its_key(g, f)) || !queue_sm_partition(queue_machine(g)->sm, f->topic, f->query.partition, &p)) {
+        if (follows_key || (f->query.kind == QQ_RANGE && f->topic == 0 && f->query.name.len > 0)) {
+            range_end_read(g, f);
+            return step_name(g, f, follows_key ? f->key : f->query.name);
+        }
         buf_clear(&f->out);
         buf_put_u8(&f->out, QUEUE_NO_TOPIC);
         return true;
@@ -410,13 +432,13 @@ static void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t 
 /* Returns true if the reply is finished with, and must be freed. */
 static bool reply_step(struct node *n, struct node_group *g, struct message_reply *f)
 {
-    if (!(f->is_query ? step_query(g, f) : step_deliveries(g, f))) {
+    if (!f->is_captured && !(f->is_query ? step_query(g, f) : step_deliveries(g, f))) {
         if (f->length == LONG_WAITING && f->is_query && f->from != 0 && !reply_transfers_have_room(n, f->from)) {
             reads_redirect(n, f->seq, f->from); /* That node then knows why it waits, and does not time out. */
             return true;
         }
         if (f->length == LONG_WAITING || f->until_ms != 0) {
-            reply_wake(group_queue(g), f, f->length == LONG_WAITING ? n->now_ms + LONG_RETRY_MS : f->until_ms);
+            reply_wake(group_queue(g), f, f->length == LONG_WAITING ? n->now_ms + LONG_RETRY_MS : f->remind_ms != 0 ? f->remind_ms : f->until_ms);
         }
         return false;
     }
@@ -485,6 +507,43 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     }
 }
 
+static struct list *readers_of(struct node_group *g, slice_t key)
+{
+    struct group_queue *q = group_queue(g);
+    if (q->readers_by_key == NULL) {
+        q->readers_by_key = xcalloc(READER_BUCKETS, sizeof *q->readers_by_key);
+        for (uint32_t i = 0; i < READER_BUCKETS; i++) {
+            list_init(&q->readers_by_key[i]);
+        }
+    }
+    return &q->readers_by_key[hash_bytes(queue_machine(g)->n->hash_key, key) % READER_BUCKETS];
+}
+
+void replies_capture(struct node_group *g, slice_t keys)
+{
+    struct group_queue *q = group_queue(g);
+    for (struct reader r = reader_of(keys); q->n_waiting_replies > 0 && reader_left(&r) > 0;) {
+        slice_t key = reader_bytes(&r);
+        struct list *readers = readers_of(g, key);
+        list_each_safe(it, readers) {
+            struct message_reply *f = CONTAINER_OF(it, struct message_reply, of_key);
+            uint32_t count = f->query.count;
+            if (q->captured_bytes >= CAPTURED_BYTES_MAX) {
+                return;
+            }
+            f->query.count += count == 0; /* Its node would come too late to fetch the first entry. */
+            f->is_captured = slice_eq(f->key, key) && step_query(g, f);
+            f->query.count = count;
+            if (f->is_captured) {
+                list_remove(it);
+                list_push_back(&q->captured, it);
+                q->captured_bytes += f->out.len;
+                reply_wake(q, f, 0);
+            }
+        }
+    }
+}
+
 void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_t from, const struct queue_query *q)
 {
     struct message_reply *f = xcalloc(1, sizeof *f);
@@ -498,6 +557,13 @@ void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_
     syn_assert(ok);
     f->next = q->first.ms;
     f->until_ms = q->wait_ms > 0 ? n->now_ms + q->wait_ms : 0;
+    if (q->kind == QQ_RANGE && n->cluster_version >= FEATURE_STREAM_CURSORS) {
+        f->key = q->topic != 0 && q->wait_ms > 0 ? f->query.ids : f->query.name;
+    }
+    if (f->key.len > 0) {
+        list_push_back(readers_of(g, f->key), &f->of_key);
+        f->remind_ms = f->until_ms - q->wait_ms / 4;
+    }
     buf_put_u8(&f->out, QUEUE_DONE);
     count_begin(f);
     if (reply_step(n, g, f)) {
@@ -505,6 +571,9 @@ void reply_to_query(struct node *n, struct node_group *g, uint64_t req, node_id_
         return;
     }
     list_push_back(&group_queue(g)->message_replies, &f->link);
+    if (f->remind_ms != 0) {
+        reads_report_waiting(n, req, from);
+    }
 }
 
 uint64_t replies_deadline(const struct group_queue *q)
@@ -515,8 +584,17 @@ uint64_t replies_deadline(const struct group_queue *q)
 void replies_go_on(struct node *n, struct node_group *g)
 {
     group_queue(g)->replies_at_ms = UINT64_MAX;
+    group_queue(g)->captured_bytes = 0;
+    list_each_safe(it, &group_queue(g)->captured) { /* A reader of several streams takes the first reply. */
+        reply_step(n, g, CONTAINER_OF(it, struct message_reply, of_key));
+        reply_free(group_queue(g), CONTAINER_OF(it, struct message_reply, of_key));
+    }
     list_each_safe(it, &group_queue(g)->message_replies) {
         struct message_reply *f = CONTAINER_OF(it, struct message_reply, link);
+        if (f->remind_ms != 0 && n->now_ms >= f->remind_ms) {
+            f->remind_ms = 0;
+            reads_report_waiting(n, f->seq, f->from);
+        }
         if (f->until_ms != 0 && n->now_ms >= f->until_ms) {
             f->until_ms = 0; /* it has waited enough */
         }
@@ -531,6 +609,7 @@ void replies_free(struct group_queue *q)
     while (!list_empty(&q->message_replies)) {
         reply_free(q, CONTAINER_OF(q->message_replies.next, struct message_reply, link));
     }
+    free(q->readers_by_key);
 }
 
 void replies_drop(struct node *n, struct node_group *g, node_id_t from, bool reads_only)

@@ -1,5 +1,5 @@
 /* Makes the clients of blocking pops wait at their node: asks the leader on their behalf, ends the wait at the timeout,
- * and delivers or returns what was popped (docs/internals/blocking.md, "Waiting"). */
+ * and delivers or returns what was popped (docs/internals/blocking.md, "Waiting pops"). */
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/access/freshness.h"

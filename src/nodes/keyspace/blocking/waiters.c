@@ -1,5 +1,5 @@
 /* Keeps the waiters of blocking pops at a group's leader, and proposes a pop for each element, oldest waiter first
- * (docs/internals/blocking.md, "Waiting"). Under PBFT every node does this for its own clients, and the waiters of
+ * (docs/internals/blocking.md, "Waiting pops"). Under PBFT every node does this for its own clients, and the waiters of
  * other nodes, called foreign, only hold places in its queues. */
 #include "nodes/keyspace/blocking/waiter_table.h"
 

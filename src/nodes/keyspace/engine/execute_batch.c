@@ -5,6 +5,7 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/queue_node/group_queue.h"
 #include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -174,6 +175,9 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         charge_unit(x, &budget, status);
         x->client_fetches |= status == UNIT_NEEDS_ENTRIES;
         execution_note_cause(x, written);
+        if (x->entry != NULL && x->current.services & 1u << SERVICE_QUEUE && x->other_writes.len > written) {
+            replies_capture(x->g, slice_of(x->other_writes.ptr + written, x->other_writes.len - written));
+        }
         if (x->attached != NULL) {
             budget.work += attached_pops_serve(x, b, written, budget.unit_work);
         }

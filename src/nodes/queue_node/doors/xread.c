@@ -4,7 +4,8 @@
  * stream. This file fetches the entries after those cursors in pages, or waits for them at the leaders. If the streams
  * are too many for one run, or in several groups, it runs the command function once for each of them.
  *
- * Requests are sent in rounds. The first collects the entries that exist, and the later ones wait. */
+ * Requests are sent in rounds. The first collects the entries that exist, and the later ones wait. A request
+ * waits for a limited time, and is renewed shortly before that, so that the leader is never without one. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -20,13 +21,17 @@ enum stream_request {
     EXECUTE, /* runs the command function */
     FETCH,   /* returns a page of entries */
     WAIT,    /* waits for a page of entries */
-    WATCH,   /* waits for entries without returning them, because too many streams could reply at once */
+    WATCH,   /* waits for one entry or only the news of it, because too many streams could reply at once */
+    MORE,    /* returns the entries that follow those of a WAIT or WATCH */
 };
-enum { KIND_SHIFT = 30, ID_TEXT_BYTES = 44 };
+enum { KIND_SHIFT = 29, ID_TEXT_BYTES = 44 };
+/* From this cluster version on, every leader reports the requests that wait. */
+#define FEATURE_REPORTED_READERS 11
 
 struct xread_stream {
     struct xread *of;
-    bool has_cursor;
+    bool has_cursor, has_place;
+    uint32_t waits; /* its WAIT and WATCH requests in flight */
     struct stream_cursor cursor;
     struct buf entries;       /* as they appear in the reply */
     uint32_t found;           /* the number of `entries` */
@@ -35,7 +40,7 @@ struct xread_stream {
 
 struct xread {
     struct gather g;
-    /* An owned copy of the command. It has `row_is_new` after a restart, and `topic_gone` if it had blocked by then. */
+    /* An owned copy of the command. It has `row_is_new` after a restart, and `topic_gone` once it has blocked. */
     struct deferred_call *call;
     struct read_options o;
     struct xread_stream *streams; /* owned */
@@ -43,6 +48,9 @@ struct xread {
     int proto;
     uint32_t started;       /* the streams that the first round has dealt with */
     uint32_t found;         /* the streams that have entries */
+    uint32_t placed;        /* the streams at whose leaders a request has waited */
+    uint32_t more;          /* the MORE requests in flight */
+    bool waits;             /* the first round has ended */
     bool woken;             /* a WATCH of this round has led to a WAIT */
     bool full;              /* the reply has no room for further entries */
     uint64_t until_ms;      /* when BLOCK times out; 0 without BLOCK */
@@ -92,10 +100,12 @@ static void execute(struct node *n, struct xread *x, uint32_t i)
     buf_fini(&step);
 }
 
+static void on_waiting(struct node *n, struct request *r);
+
 /* Requests the next entries of stream `i`. If it does not exist, the leader waits for a stream of its name. */
 static void request_page(struct node *n, struct xread *x, uint32_t i, enum stream_request kind)
 {
-    const struct xread_stream *s = &x->streams[i];
+    struct xread_stream *s = &x->streams[i];
     uint32_t count = reads_last(x, i) ? 1 : x->o.count - s->found;
     struct queue_query q = {.kind = QQ_RANGE,
                             .topic = s->cursor.topic,
@@ -105,15 +115,43 @@ static void request_page(struct node *n, struct xread *x, uint32_t i, enum strea
                             .count = kind == WATCH ? 0 : count,
                             .reverse = reads_last(x, i)};
     q.last = stream_id_next(&q.first) ? STREAM_ID_MAX : q.first;
-    if (kind != FETCH && s->found == 0) {
+    if (kind == WAIT || kind == WATCH) {
         uint64_t left = x->until_ms > n->now_ms ? x->until_ms - n->now_ms : 1, most = n->opt.request_timeout_ms / 2;
         q.wait_ms = (uint32_t)(left < most ? left : most);
+        q.ids = q.topic != 0 && n->cluster_version >= FEATURE_STREAM_CURSORS ? key_of(x, i) : SLICE_NONE;
+        s->waits++;
     }
     struct request *r = gather_ask(n, &x->g, s->cursor.group, i | (uint32_t)kind << KIND_SHIFT);
     buf_put_u8(&r->payload, SERVICE_QUEUE);
     queue_query_encode(&r->payload, &q);
     r->wait_ms = 2 * (uint64_t)q.wait_ms; /* If the request is resent after an outage, the next leader waits again. */
+    x->more += kind == MORE;
+    r->on_waiting = on_waiting;
     request_submit(n, r);
+}
+
+/* Sends a request that waits for stream `i`, unless the round is ending. */
+static void await_entries(struct node *n, struct xread *x, uint32_t i)
+{
+    if (!x->g.over && x->g.error.len == 0 && x->found == 0 && !x->woken && n->now_ms < x->until_ms) {
+        request_page(n, x, i, x->o.n_keys > STREAMS_IN_FLIGHT ? WATCH : WAIT);
+    }
+}
+
+/* The leader reports a request when it begins to wait, and again after three quarters of its time. */
+static void on_waiting(struct node *n, struct request *r)
+{
+    struct xread *x = (struct xread *)(uintptr_t)r->arg;
+    uint32_t i = (uint32_t)r->arg2 % (1U << KIND_SHIFT);
+    uint64_t wait_ms = r->wait_ms / 2;
+    x->placed += !x->streams[i].has_place;
+    x->streams[i].has_place = true;
+    if (x->placed == x->o.n_keys) {
+        blocked_confirm(n, x->g.conn, x->g.slot);
+    }
+    if (x->streams[i].waits == 1 && n->now_ms >= r->began_ms + wait_ms / 2 && r->began_ms + wait_ms < x->until_ms) {
+        await_entries(n, x, i);
+    }
 }
 
 /* Reads the entries that stream `i` already has. */
@@ -266,39 +304,56 @@ static void take_result(struct node *n, struct xread *x, uint32_t i, slice_t res
     }
 }
 
-static void take_page(struct node *n, struct xread *x, uint32_t i, enum stream_request kind, slice_t page)
+/* Adds the entries of a page to the reply, and requests those that may follow. */
+static void take_entries(struct node *n, struct xread *x, uint32_t i, enum stream_request kind, slice_t page)
 {
     struct xread_stream *s = &x->streams[i];
     struct reader r = reader_of(page);
+    uint32_t count = reply_head_get(&r).count;
+    size_t before = s->entries.len;
+    struct queue_message m;
+    for (uint32_t left = count; left > 0 && reply_get_message(&r, &m); left--) {
+        put_stream_entry(&s->entries, &m);
+        s->last_id = m.id;
+    }
+    count_entries(n, s, count, s->entries.len - before);
+    if ((page.len >= FILL_BYTES_MAX || kind == WATCH) && s->found < x->o.count && !reads_last(x, i) && !x->full &&
+        doors_limits(n)->runs_to_end) {
+        request_page(n, x, i, kind == FETCH ? FETCH : MORE);
+    }
+    /* A transaction that has created this stream may have written to the others too. */
+    for (uint32_t k = 0; kind == WAIT && s->cursor.topic == 0 && k < x->o.n_keys && k < STREAMS_IN_FLIGHT; k++) {
+        if (k != i && x->streams[k].cursor.group == s->cursor.group) {
+            request_page(n, x, k, MORE);
+        }
+    }
+}
+
+static void take_page(struct node *n, struct xread *x, uint32_t i, enum stream_request kind, slice_t page)
+{
+    struct reader r = reader_of(page);
     struct reply_head head = reply_head_get(&r);
-    if (head.code == QUEUE_NO_TOPIC) {
-        x->call->topic_gone |= kind != FETCH;
+    struct queue_message first;
+    x->streams[i].waits -= kind == WAIT || kind == WATCH;
+    x->more -= kind == MORE;
+    x->call->topic_gone |= kind != FETCH;
+    if ((kind == WAIT && x->found > 0) || (kind == WATCH && (x->found > 0 || x->woken))) {
+        return; /* Another request has found entries first. */
+    }
+    if (head.code == QUEUE_NO_TOPIC && kind != MORE) {
         restart(n, x);
         return;
     }
-    if (kind == WATCH) {
-        if (head.count > 0 && !x->woken) {
-            x->woken = true;
-            request_page(n, x, i, WAIT);
-        }
-        return;
+    if (kind == WATCH && head.count > 0 && reply_get_message(&r, &first) && first.flags == MESSAGE_GONE) {
+        x->woken = true;
+        request_page(n, x, i, WAIT);
+    } else if (head.count > 0 && accepts_entries(x, i, page.len)) {
+        take_entries(n, x, i, kind, page);
     }
-    if (head.count > 0 && accepts_entries(x, i, page.len)) {
-        size_t before = s->entries.len;
-        struct queue_message m;
-        for (uint32_t left = head.count; left > 0 && reply_get_message(&r, &m); left--) {
-            put_stream_entry(&s->entries, &m);
-            s->last_id = m.id;
-        }
-        count_entries(n, s, head.count, s->entries.len - before);
-        if (page.len >= FILL_BYTES_MAX && s->found < x->o.count && !reads_last(x, i) && !x->full &&
-            doors_limits(n)->runs_to_end) {
-            request_page(n, x, i, kind);
-            return;
-        }
-    }
-    if (kind == WAIT && s->found > 0) {
+    if (kind != FETCH && x->found > 0 && x->more == 0) {
         reply_now(n, x);
+    } else if (kind != FETCH && x->streams[i].waits == 0) {
+        await_entries(n, x, i);
     }
 }
 
@@ -322,10 +377,13 @@ static void end_round(struct node *n, struct gather *g, struct buf *reply)
         put_reply(x, reply);
         return;
     }
-    blocked_confirm(n, g->conn, g->slot); /* All IDs are fixed, so the reader cannot miss a later entry. */
+    if (n->cluster_version < FEATURE_REPORTED_READERS) {
+        blocked_confirm(n, g->conn, g->slot);
+    }
+    x->waits = true;
     x->woken = false;
-    for (uint32_t i = 0; i < x->o.n_keys && !g->over; i++) {
-        request_page(n, x, i, x->o.n_keys > STREAMS_IN_FLIGHT ? WATCH : WAIT);
+    for (uint32_t i = 0; i < x->o.n_keys; i++) {
+        await_entries(n, x, i);
     }
 }
 
@@ -343,12 +401,13 @@ static void xread_fini(struct gather *g)
 static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner, enum unblock why)
 {
     struct xread *x = owner;
+    (void)c, (void)slot;
     x->until_ms = n->now_ms;
     if (why == UNBLOCK_CLOSED) {
         gather_leave(&x->g);
     } else if (why >= UNBLOCK_ERROR) {
         gather_reply(n, &x->g, UNBLOCKED_REPLY);
-    } else if (why == UNBLOCK_TIMEOUT || conn_slot(c, slot)->blocked.state == BLOCKED_WAITING) {
+    } else if (why == UNBLOCK_TIMEOUT || x->waits) {
         reply_now(n, x);
     }
 }
