@@ -140,9 +140,31 @@ static void a_claim_that_has_moved_neither_strands_nor_gives_back_a_message(void
     }
 }
 
+static void an_idle_consumer_claims_before_the_publish_is_committed(void **state)
+{
+    (void)state;
+    char command[80];
+    for (int key = 0; key < MESSAGES; key++) {
+        assert_string_equal(one_ask(&o, WORKER, ASSIGNED " BLOCK 0"), "");
+        o.slow_disk = true;
+        snprintf(command, sizeof command, "QUEUE.PUBLISH t m KEY k%d", key);
+        one_ask(&o, PRODUCER, command);
+        uint64_t proposed = 0;
+        for (uint32_t group = 0; group < GROUPS; group++) {
+            struct consensus_status status;
+            consensus_status(o.node->groups[group].consensus, &status);
+            proposed += status.last;
+        }
+        assert_true(proposed >= applied_entries() + 2);
+        one_disk_catches_up(&o);
+        assert_non_null(strstr(one_take(&o, WORKER), "receipt"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_idle_consumer_claims_before_the_publish_is_committed, begin, end),
         cmocka_unit_test_setup_teardown(one_idle_worker_gets_a_message_of_any_raft_group, begin, end),
         cmocka_unit_test_setup_teardown(a_shared_consumer_follows_priorities_across_raft_groups, begin, end),
         cmocka_unit_test_setup_teardown(an_assigned_consumer_follows_priorities_across_raft_groups, begin, end),

@@ -37,6 +37,8 @@ struct wait_queue {
     struct parked_at *at;
     struct list waiting;  /* parked_link.in_queue of the claims that are not in the log, oldest first */
     struct list offers;   /* the same for the watches with CLAIM_OFFERS, which take no turn */
+    struct list expecting; /* in group_queue.queues_expecting, which counts as one of n_claims */
+    uint64_t expected_index; /* a PUBLISH whose message is on offer although it is not applied yet, or 0 */
     uint32_t n_claims;
     uint64_t requested;   /* the sum of COUNT over its claims that are in the log */
     uint64_t publish_no;  /* the last PUBLISH operation that it had a message in (group_queue.publishes) */
@@ -140,8 +142,11 @@ static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
     return w;
 }
 
-static void wait_queue_free(struct group_queue *q, struct wait_queue *w)
+static void wait_queue_release(struct group_queue *q, struct wait_queue *w)
 {
+    if (--w->n_claims > 0) {
+        return;
+    }
     struct parked_at *a = w->at;
     list_remove(&w->of_partition);
     list_remove(&w->to_check);
@@ -173,6 +178,30 @@ static void wait_queue_check_later(struct group_queue *q, struct wait_queue *w)
     }
 }
 
+static void end_expectations(struct group_queue *q, uint64_t applied)
+{
+    list_each_safe(it, &q->queues_expecting) {
+        struct wait_queue *w = CONTAINER_OF(it, struct wait_queue, expecting);
+        if (w->expected_index > applied) {
+            break;
+        }
+        w->expected_index = 0;
+        list_remove(it);
+        wait_queue_check_later(q, w);
+        wait_queue_release(q, w);
+    }
+}
+
+/* Returns true if a message for the claim is in the log, and no claim is there to take it. */
+static bool parked_expects_message(const struct parked *p)
+{
+    bool expects = false;
+    for (uint32_t i = 0; i < p->n_links; i++) {
+        expects |= p->links[i].queue->expected_index != 0 && p->links[i].queue->requested == 0;
+    }
+    return expects;
+}
+
 /* The claim has left the log. It returns to its place in its queues, which are checked again (C3). */
 static void parked_left_log(struct group_queue *q, struct parked *p)
 {
@@ -195,9 +224,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
     for (uint32_t i = 0; i < p->n_links; i++) {
         struct wait_queue *w = p->links[i].queue;
         list_remove(&p->links[i].in_queue);
-        if (--w->n_claims == 0) {
-            wait_queue_free(q, w);
-        }
+        wait_queue_release(q, w);
     }
     map_remove(&q->parked_by_requester, &p->by_requester);
     list_remove(&p->all);
@@ -295,6 +322,7 @@ static bool report_offer(struct node *n, struct node_group *g, struct parked *p)
 {
     const struct queue_sm *sm = queue_machine(g)->sm;
     struct queue_offer offer = queue_sm_offer(sm, &p->claim);
+    offer = offer.level == 0 && parked_expects_message(p) ? (struct queue_offer){1, 1} : offer;
     if (!p->claim.shared) { /* Older releases want only priorities for a member with its own partitions. */
         offer = (struct queue_offer){offer.level > 1 ? offer.level : 0, 1};
     }
@@ -421,6 +449,7 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
      * therefore ordered like any read, even if nothing is available here. */
     bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait && !p->watch;
     bool has_turn = must_order || queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p));
+    has_turn |= p->wait && !p->watch && parked_expects_message(p);
     p->registers = queue_sm_note_poll(queue_machine(g)->sm, &p->claim, group_log_now(n, g)) && !has_turn;
     if (has_turn || p->registers) {
         switch (parked_propose(n, g, p)) {
@@ -503,6 +532,7 @@ void queue_claims_serve(struct node *n, struct node_group *g)
 {
     struct list *queues = &group_queue(g)->queues_to_check;
     bool accepts = true;
+    end_expectations(group_queue(g), g->applied);
     while (accepts && g->ready && !list_empty(queues)) {
         accepts = wait_queue_step(n, g, CONTAINER_OF(queues->next, struct wait_queue, to_check));
     }
@@ -519,6 +549,22 @@ void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition)
     }
 }
 
+/* Offers the message that was just proposed, so that a claim can travel while it is being replicated. */
+static void wait_queue_expect(struct node *n, struct node_group *g, struct wait_queue *w)
+{
+    if (w->expected_index != 0 || w->requested > 0 || list_empty(&w->offers) || consensus_is_bft(n->opt.protocol) ||
+        queue_sm_backlog(queue_machine(g)->sm, w->at->topic, w->at->partition, buf_slice(&w->group)) > 0) {
+        return;
+    }
+    struct consensus_status status;
+    consensus_status(g->consensus, &status);
+    w->expected_index = status.last;
+    w->n_claims++;
+    list_push_back(&group_queue(g)->queues_expecting, &w->expecting);
+    while (wait_queue_report(n, g, w)) {
+    }
+}
+
 /* One more message of the PUBLISH that was just proposed is meant for this queue. A claim that follows an earlier
  * PUBLISH in the log cannot take it, so spare capacity counts within one operation only. */
 static void wait_queue_follow_publish(struct node *n, struct node_group *g, struct wait_queue *w)
@@ -532,6 +578,7 @@ static void wait_queue_follow_publish(struct node *n, struct node_group *g, stru
         w->spare = p->claim.count;
     }
     w->spare -= w->spare > 0;
+    wait_queue_expect(n, g, w);
 }
 
 void queue_claims_follow(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition, bool new_entry)
@@ -565,6 +612,7 @@ void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
 
 void claims_free(struct group_queue *q)
 {
+    end_expectations(q, UINT64_MAX);
     while (!list_empty(&q->parked)) {
         parked_free(q, CONTAINER_OF(q->parked.next, struct parked, all));
     }
@@ -572,6 +620,7 @@ void claims_free(struct group_queue *q)
 
 void queue_claims_drop(struct node_group *g, node_id_t from)
 {
+    end_expectations(group_queue(g), UINT64_MAX);
     list_each_safe(it, &group_queue(g)->parked) {
         struct parked *p = CONTAINER_OF(it, struct parked, all);
         if (from == 0 || p->from == from) {

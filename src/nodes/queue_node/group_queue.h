@@ -44,6 +44,7 @@ struct group_queue {
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
     struct map parked_by_req, parked_by_requester, parked_at;
     struct list queues_to_check; /* wait queues whose first claim may have something to take */
+    struct list queues_expecting; /* wait queues with an expected_index, in its order */
     uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
     uint32_t n_watches;         /* how many of n_parked are watches */
@@ -87,7 +88,7 @@ enum {
     /* Its reply may have been forgotten. The operation is followed by a u64 log time at which the claim did not exist yet.
      * From cluster version 9 on. */
     CLAIM_LATE = 4,
-    CLAIM_RENEWS = 8,  /* Only older releases set this, and the leader ignores it. */
+    /* Older releases set the flag 8, which the leader ignores. */
     /* A watch that ends when the queue_offer has another level than the one in the upper bits of these flags, or twice as
      * many messages as its count. Its reply is a struct offer_row. From FEATURE_SHARED_GROUPS on. */
     CLAIM_OFFERS = 16,
@@ -113,7 +114,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
-    QQ_HELD,                                  /* from FEATURE_HELD_QUERY on; only older releases send it */
+    QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
     QQ_MAX
 };

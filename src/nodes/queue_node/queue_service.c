@@ -130,6 +130,7 @@ static void open_replica(struct node *n, struct node_group *g)
     list_init(&q->captured);
     list_init(&q->chunk_reads);
     list_init(&q->queues_to_check);
+    list_init(&q->queues_expecting);
     map_init(&q->parked_by_req);
     map_init(&q->parked_by_requester);
     map_init(&q->parked_at);
