@@ -37,6 +37,7 @@ struct consume {
     struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
     bool waited_there;        /* its topic was there after it had begun */
     uint32_t tried;
+    uint32_t offers_tried;     /* The number of claims that have followed an offer instead of the rotation. */
     uint32_t first;            /* of the groups that are asked, in turn */
     bool skipped;             /* It has left out a silent Raft group, so it cannot reply that there are no messages. */
     bool over;                /* its time is up ... */

@@ -176,10 +176,19 @@ void consume_claim_at(struct node *n, struct consume *x, uint32_t group, bool wa
     consume_send_next(n, x);
 }
 
+/* Sends a claim that does not wait. Offers come first, but only asking every Raft group proves that all are empty. */
 static void try_next(struct node *n, struct consume *x)
 {
     uint32_t groups = member_groups(x->member);
-    const struct offers *offers = x->member->offers;
+    struct offers *offers = x->member->offers;
+    bool may_follow = offers != NULL && groups > 1 && x->offers_tried < groups && !x->skipped;
+    struct offer *best = may_follow ? offers_best(offers, OFFER_OLDEST) : NULL;
+    if (best != NULL && (x->offers_tried == 0 || best->group != x->next.group)) {
+        x->offers_tried++;
+        offer_asked(n, best);
+        consume_claim_at(n, x, best->group, false);
+        return;
+    }
     for (; offers != NULL && x->tried < groups && offer_is_silent(n, &offers->groups[(x->first + x->tried) % groups]); x->tried++) {
         x->skipped = true;
     }
@@ -227,7 +236,7 @@ void consume_start(struct node *n, struct consume *x)
     struct local_member *m = x->member;
     offers_dequeue(n, x);
     x->skipped = false;
-    x->tried = 0;
+    x->tried = x->offers_tried = 0;
     x->first = m->rotate;
     if (!m->joined || m->rejoin || !m->subscription.admits) {
         x->state = CONSUME_JOINING;
@@ -245,11 +254,6 @@ void consume_start(struct node *n, struct consume *x)
     if (x->o.block && !x->over && (offers != NULL || m->idle)) {
         waiting_begin(n, x);
         return;
-    }
-    struct offer *best = offers != NULL ? offers_best(offers, OFFER_OLDEST) : NULL;
-    if (best != NULL) {
-        offer_asked(n, best);
-        x->first = (uint32_t)(best - offers->groups);
     }
     try_next(n, x);
 }
