@@ -372,7 +372,12 @@ static enum propose_result parked_propose(struct node *n, struct node_group *g, 
         return PROPOSE_OK;
     }
     buf_put_u8(&payload, SERVICE_QUEUE);
-    buf_append_slice(&payload, buf_slice(&p->op));
+    struct reader op = reader_of(buf_slice(&p->op));
+    struct queue_head head;
+    queue_get_head(&op, &head);
+    head.wall_ms = n->wall_ms; /* A claim can make dead letters, which are sorted by this time. */
+    queue_put_head(&payload, &head);
+    buf_append(&payload, op.p, reader_left(&op));
     if (claim_needs_max_bytes(queue_machine(g)->sm, &p->claim)) { /* It is the operation's last field. */
         buf_put_u32(&payload, (uint32_t)bound_of(n->opt.bounds, BOUND_CLAIM_BYTES));
     }
