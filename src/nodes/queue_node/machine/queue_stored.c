@@ -168,10 +168,24 @@ void part_raise_expiring(struct queue_sm *sm, struct partition *p, uint64_t to)
     }
 }
 
+uint64_t part_trim_steps(const struct queue_sm *sm, const struct partition *p)
+{
+    if (!part_includes_held(sm, p)) {
+        return 0;
+    }
+    uint64_t steps = p->n_delayed + delays_count(p, true, 0), removable = steps;
+    list_each (it, &p->positions_all) {
+        const struct position *pos = CONTAINER_OF(it, struct position, all);
+        removable += pos->n_available + pos->n_waiting - pos->n_retrying;
+        steps += pos->pends_by_offset.count;
+    }
+    return removable > 0 ? steps : 0;
+}
+
 uint64_t part_trim_stored(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
     uint64_t floor = p->floor, removed = part_raise(sm, p, to), end = to < p->floor ? to : p->floor;
-    for (uint64_t at = part_includes_held(sm, p) ? p->start : end; at < end;
+    for (uint64_t at = part_trim_steps(sm, p) > 0 ? p->start : end; at < end;
          at = queue_sm_there(sm, p->topic->id, p->number, at + 1, false)) {
         removed += part_drop_undelivered(sm, p, at) && at < floor;
     }

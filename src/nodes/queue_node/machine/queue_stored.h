@@ -40,6 +40,9 @@ bool part_drop_undelivered(struct queue_sm *sm, struct partition *p, uint64_t of
 /* Raises the floor for MAXAGE or RETENTION, which also expires the messages that waited for their ORDERED keys. */
 void part_raise_expiring(struct queue_sm *sm, struct partition *p, uint64_t to);
 
+/* Returns an upper bound of the held messages that a trim must visit, or 0 if it could remove none of them. */
+uint64_t part_trim_steps(const struct queue_sm *sm, const struct partition *p);
+
 /* Implements XTRIM, and returns the number of removed messages. A consumer group keeps those that it has received. */
 uint64_t part_trim_stored(struct queue_sm *sm, struct partition *p, uint64_t to);
 

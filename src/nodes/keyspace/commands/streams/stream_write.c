@@ -68,7 +68,9 @@ static bool trim_options_agree(struct command_context *c, const struct trim_opti
 static uint64_t stream_trim_work(const struct command_context *c, const struct stream *s, const struct trim_options *o)
 {
     uint64_t groups = s->topic != 0 && o->strategy != TRIM_NOTHING ? stream_partition(s)->n_positions : 0;
-    return groups * (command_limits(c)->trimmed_group_work + (o->policy > REFERENCES_KEEP ? ENTRY_WORK : 0));
+    uint64_t held = groups > 0 ? part_trim_steps(s->sm, stream_partition(s)) : 0;
+    return held * STEP_WORK +
+           groups * (command_limits(c)->trimmed_group_work + (o->policy > REFERENCES_KEEP ? ENTRY_WORK : 0));
 }
 
 /* Returns the most entries that MAXLEN and LIMIT allow to be removed. */
@@ -160,7 +162,7 @@ static int64_t stream_trim(struct command_context *c, const struct stream *s, co
     }
     const struct partition *p = stream_partition(s);
     uint64_t end = o->strategy == TRIM_MINID ? queue_sm_find_id(s->sm, s->topic, 0, o->minid) : p->end;
-    bool has_held = part_includes_held(s->sm, p) && p->start < p->floor;
+    bool has_held = part_trim_steps(s->sm, p) > 0 && p->start < p->floor;
     uint64_t count = removable_count(c, has_held ? stream_length(s) : part_live(p), o);
     if (o->policy == REFERENCES_ACKED) {
         return remove_acknowledged(c, s, end, count);
