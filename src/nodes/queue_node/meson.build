@@ -118,6 +118,7 @@ service_files += files(
   'group_log.c',
   'group_queue.c',
   'message_replies.c',
+  'stream_readers.c',
   'queries.c',
   'queue_compaction.c',
   'queue_inspect.c',

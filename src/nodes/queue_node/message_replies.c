@@ -11,7 +11,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/legacy_handlers.h"
-#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/message_reply.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -20,46 +20,11 @@
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
-#include "utils/hash.h"
 #include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
 /* A group builds so many long replies at a time. The others check again at this interval. */
 enum { LONG_REPLIES_MAX = 2, LONG_RETRY_MS = 5 };
-/* Readers beyond CAPTURED_BYTES_MAX get only the entries that remain after the log entry. */
-enum { READER_BUCKETS = 1024, CAPTURED_BYTES_MAX = 16 * 1024 * 1024 };
-enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
-
-struct message_reply {
-    struct list link;
-    bool is_query;
-    node_id_t from;          /* the node that gets it; 0: this one */
-    uint64_t seq;            /* query: the request's number */
-    struct request_id req;   /* deliveries: whom to answer */
-    enum queue_op_kind kind;
-    uint64_t topic;
-    struct buf in;           /* the result as applied, or the query's bytes */
-    size_t at;               /* how far it was read */
-    uint32_t left;           /* deliveries to come */
-    struct queue_query query;
-    uint64_t next;           /* RANGE: the offset to look at */
-    uint64_t last;           /* RANGE: the bound, resolved from an id */
-    bool resolved;
-    bool waiting;            /* counted in n_waiting_replies, because it has waited for a message to come or for its turn */
-    uint64_t until_ms;
-    uint64_t remind_ms;      /* when its node is reminded to send the next query, or 0 */
-    slice_t key;             /* XREAD: the key whose stream it reads, whichever that is; otherwise empty */
-    struct list of_key;      /* with a key: in readers_by_key, or in `captured` */
-    bool is_captured;
-    struct buf out;
-    size_t count_at;
-    uint32_t count;
-    struct buf rest;         /* SETTLE items of deliveries that did not fit */
-    uint32_t n_rest;
-    enum reply_length length;
-    bool gives_back;         /* deliveries: those that do not fit go into `rest` */
-    struct message_reader reader;
-};
 
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
@@ -393,7 +358,7 @@ static bool lost_its_key(struct node_group *g, const struct message_reply *f)
     return t == NULL || queue_topic_id(t) != f->topic;
 }
 
-static bool step_query(struct node_group *g, struct message_reply *f)
+bool reply_step_query(struct node_group *g, struct message_reply *f)
 {
     struct partition_info p;
     bool follows_key = f->key.len > 0 && f->count == 0;
@@ -422,7 +387,7 @@ static bool step_query(struct node_group *g, struct message_reply *f)
 }
 
 /* Makes sure that replies_go_on is called for this reply by that time. */
-static void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms)
+void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms)
 {
     q->replies_at_ms = q->n_waiting_replies == 0 || at_ms < q->replies_at_ms ? at_ms : q->replies_at_ms;
     q->n_waiting_replies += !f->waiting;
@@ -432,7 +397,7 @@ static void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t 
 /* Returns true if the reply is finished with, and must be freed. */
 static bool reply_step(struct node *n, struct node_group *g, struct message_reply *f)
 {
-    if (!f->is_captured && !(f->is_query ? step_query(g, f) : step_deliveries(g, f))) {
+    if (!f->is_captured && !(f->is_query ? reply_step_query(g, f) : step_deliveries(g, f))) {
         if (f->length == LONG_WAITING && f->is_query && f->from != 0 && !reply_transfers_have_room(n, f->from)) {
             reads_redirect(n, f->seq, f->from); /* That node then knows why it waits, and does not time out. */
             return true;
@@ -504,43 +469,6 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
         reply_free(group_queue(g), f);
     } else {
         list_push_back(&group_queue(g)->message_replies, &f->link);
-    }
-}
-
-static struct list *readers_of(struct node_group *g, slice_t key)
-{
-    struct group_queue *q = group_queue(g);
-    if (q->readers_by_key == NULL) {
-        q->readers_by_key = xcalloc(READER_BUCKETS, sizeof *q->readers_by_key);
-        for (uint32_t i = 0; i < READER_BUCKETS; i++) {
-            list_init(&q->readers_by_key[i]);
-        }
-    }
-    return &q->readers_by_key[hash_bytes(queue_machine(g)->n->hash_key, key) % READER_BUCKETS];
-}
-
-void replies_capture(struct node_group *g, slice_t keys)
-{
-    struct group_queue *q = group_queue(g);
-    for (struct reader r = reader_of(keys); q->n_waiting_replies > 0 && reader_left(&r) > 0;) {
-        slice_t key = reader_bytes(&r);
-        struct list *readers = readers_of(g, key);
-        list_each_safe(it, readers) {
-            struct message_reply *f = CONTAINER_OF(it, struct message_reply, of_key);
-            uint32_t count = f->query.count;
-            if (q->captured_bytes >= CAPTURED_BYTES_MAX) {
-                return;
-            }
-            f->query.count += count == 0; /* Its node would come too late to fetch the first entry. */
-            f->is_captured = slice_eq(f->key, key) && step_query(g, f);
-            f->query.count = count;
-            if (f->is_captured) {
-                list_remove(it);
-                list_push_back(&q->captured, it);
-                q->captured_bytes += f->out.len;
-                reply_wake(q, f, 0);
-            }
-        }
     }
 }
 

@@ -1,0 +1,49 @@
+/* A reply with messages that is being built. Only message_replies.c and stream_readers.c use it. */
+#ifndef SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
+#define SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
+
+#include "nodes/queue_node/group_queue.h"
+
+enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
+
+struct message_reply {
+    struct list link;
+    bool is_query;
+    node_id_t from;        /* the node that gets it; 0: this one */
+    uint64_t seq;          /* query: the request's number */
+    struct request_id req; /* deliveries: whom to answer */
+    enum queue_op_kind kind;
+    uint64_t topic;
+    struct buf in; /* the result as applied, or the query's bytes */
+    size_t at;     /* how far it was read */
+    uint32_t left; /* deliveries to come */
+    struct queue_query query;
+    uint64_t next; /* RANGE: the offset to look at */
+    uint64_t last; /* RANGE: the bound, resolved from an id */
+    bool resolved;
+    bool waiting; /* counted in n_waiting_replies */
+    uint64_t until_ms;
+    uint64_t remind_ms; /* when its node is reminded to send the next query, or 0 */
+    slice_t key;        /* XREAD: the key whose stream it reads, whichever that is; otherwise empty */
+    struct list of_key; /* with a key: in readers_by_key, or in `captured` */
+    bool is_captured;
+    struct buf out;
+    size_t count_at;
+    uint32_t count;
+    struct buf rest; /* SETTLE items of deliveries that did not fit */
+    uint32_t n_rest;
+    enum reply_length length;
+    bool gives_back; /* deliveries: those that do not fit go into `rest` */
+    struct message_reader reader;
+};
+
+/* Continues the reply to a query. Returns true if it is complete. */
+bool reply_step_query(struct node_group *g, struct message_reply *f);
+
+/* Makes replies_go_on() continue the reply at this time, or earlier. */
+void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms);
+
+/* Returns the list of the replies that wait for this key. Other keys share it. */
+struct list *readers_of(struct node_group *g, slice_t key);
+
+#endif
