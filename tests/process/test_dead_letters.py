@@ -185,3 +185,22 @@ def test_a_redriven_message_goes_before_later_ones_of_its_key():
             assert ids(again) == [first], later
             ack(client, 'jobs', again)
             assert consume(client, 'jobs') == [] and lag(client, 'jobs')['delayed'] == number + 1
+
+
+def test_a_message_that_dies_in_a_waiting_claim_sorts_after_the_listed_ones():
+    needs_one_program('the order of death needs cluster version 11', since=11)
+    # With one Raft group, QUEUE.ALTER reaches the partition before the later commands.
+    with Cluster(1, {**ENV, 'GROUPS': '1'}) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client() as waiter:
+        wait_raised(cluster)
+        create(client, 'PARTITIONS', 1)
+        unlisted, listed = deliver(client, 2)
+        client.cmd('QUEUE.PAUSE', *GROUP)
+        waiter.send(encode('QUEUE.CONSUME', *GROUP, 'CONSUMER', 'c', 'BLOCK', 0))
+        wait_for('the consumer to wait', lambda: 'blocked_clients:1' in client.cmd('INFO', 'clients'))
+        client.cmd('QUEUE.NACK', *GROUP, unlisted['receipt'], 'DELAY', 0)
+        client.cmd('QUEUE.ALTER', 'jobs', 'MAXDELIVER', 1)
+        reject(client, [listed])
+        wait_for('a later millisecond', lambda: time.time() * 1000 > page(client, 1)[0]['died'] + 2)
+        client.cmd('QUEUE.RESUME', *GROUP)
+        wait_for('the claim to exceed MAXDELIVER', lambda: lag(client, 'jobs')['dead'] == 2)
+        assert ids(page(client, 2)) == ids([listed, unlisted])
