@@ -94,7 +94,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"queue info", cmd_queue_info, "TOPIC", 1, 1, false, "", "Shows a topic's settings and partitions.", "synaxis queue info orders"},
     {"queue peek", cmd_queue_peek, "TOPIC PARTITION OFFSET", 3, 3, false, "count", "Shows the messages at an offset without consuming them.",
      "synaxis queue peek orders 0 4711 --count 3"},
-    {"queue seek", cmd_queue_seek, "TOPIC OFFSET|TIME|BEGIN|END", 2, 2, false, "group", "Moves a consumer group to another offset or time.",
+    {"queue seek", cmd_queue_seek, "TOPIC OFFSET|UNIX_MS|BEGIN|END", 2, 2, false, "group", "Moves a consumer group to another offset or time.",
      "synaxis queue seek orders BEGIN --group billing"},
     {"queue dlq", cmd_queue_dlq, "TOPIC", 1, 1, false, "group count after", "Lists a consumer group's dead letters, with their reasons.",
      "synaxis queue dlq orders --group billing"},

@@ -7,8 +7,10 @@
 #include "cli/commands.h"
 #include "cli/terminal/prompt.h"
 #include "communication/resp_fields.h"
+#include "utils/settings/units.h"
 
 #include <strings.h>
+#include <time.h>
 
 static void setting(struct words *w, const char *name, uint64_t value)
 {
@@ -147,6 +149,12 @@ int cmd_queue_lag(struct cli *c)
 
 int cmd_queue_seek(struct cli *c)
 {
+    enum { DAY_S = 24 * 60 * 60, YEAR_S = 365 * DAY_S };
+    uint64_t number, now_s = (uint64_t)time(NULL);
+    if (units_number(slice_str(c->argv[1]), &number) && number < now_s + DAY_S && number + YEAR_S > now_s) {
+        fprintf(c->err, "synaxis: %s looks like a time in seconds, and as an offset it would skip every message: nothing was done, use %s000\n", c->argv[1], c->argv[1]);
+        return CLI_USAGE;
+    }
     return of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP);
 }
 

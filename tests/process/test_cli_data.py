@@ -3,6 +3,7 @@ import json
 import os
 import signal
 import subprocess
+import time
 
 from harness import BINARY, CALM, SLOW, Cluster, acquire, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
@@ -125,6 +126,7 @@ def test_new_topics_are_reported_and_keys_are_listed():
         assert "topic 'ordrs', which does not exist yet (did you mean 'orders'?)" in said('consume', 'ordrs', '-g', 'g', '--block', 0)
         assert "did you mean 'billing'" in said('consume', 'orders', '-g', 'biling', '--block', 0)
         assert "group 'billings', which does not exist yet (did you mean 'billing'?)" in said('seek', 'orders', 'END', '-g', 'billings')
+        assert synaxis(cluster, 'queue', 'seek', 'orders', int(time.time()) - 3600, '-g', 'billing').returncode == 2
         assert said('seek', 'orders', 'END', '-g', 'billing') == said('lag', 'orders', '-g', 'billings') == ''
         for command in 'lag', 'dlq', 'redrive', 'forget':
             assert "consumer group 'audit' does not exist" in said(command, 'orders', '-g', 'audit')

@@ -210,7 +210,7 @@ def test_over_http_and_on_the_command_line():
         assert http.request('POST', '/cancel', {'topic': 'jobs', 'message_ids': ids[:2]}) == (200, {'cancelled': 2})
         assert http.request('POST', '/redrive', {**group, 'message_ids': ids[2:4]}) == (200, {'redriven': 2})
         for path, body in (('/cancel', {'topic': 'jobs'}), ('/redrive', {**group, 'message_ids': []}), ('/discard', {**group, 'message_ids': []}),
-                           ('/redrive', {**group, 'message_ids': ids, 'count': 1})):
+                           ('/redrive', {**group, 'message_ids': ids, 'count': 1}), ('/discard', {**group, 'message_ids': None})):
             assert node.request('POST', path, body)[0] == 400, body
         assert cli('redrive', 'jobs', ids[4], '-g', 'g') == 1
         assert cli('cancel', 'jobs', *ids[13:]) == 27

@@ -3,6 +3,8 @@
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/machine/queue_control.h"
 
+#include <jansson.h>
+
 /* A message ID is a topic's name and two numbers. */
 enum { MESSAGE_ID_BYTES = LIMIT_KEY_BYTES + 32 };
 
@@ -31,22 +33,38 @@ static bool message_ids(struct json_in *in, const struct http_field *f, struct h
     return !f->required || http_invalid(in, "message_ids is missing: a list of topic:partition:offset");
 }
 
+/* Some languages encode an empty list as null, which must not delete every dead letter. */
+static bool discarded_ids(struct json_in *in, const struct http_field *f, struct http_args *a)
+{
+    if (json_is_null(json_object_get(in->root, f->name)) && !json_is_given(in, "count")) {
+        return http_invalid(in, "message_ids is null: leave it out to discard all dead letters");
+    }
+    return message_ids(in, f, a);
+}
+
 static const struct http_field CANCEL_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
     {"message_ids", .type = message_ids, .required = true},
     {0}};
 
-static const struct http_field LETTER_FIELDS[] = {
+static const struct http_field REDRIVE_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
     {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
     {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
     {"message_ids", "ID", .type = message_ids},
     {0}};
 
+static const struct http_field DISCARD_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+    {"count", "COUNT", .type = http_count, .min = 1, .max = UINT32_MAX},
+    {"message_ids", "ID", .type = discarded_ids},
+    {0}};
+
 static const struct route ROUTES[] = {
     {"/cancel", METHOD_POST, .command = "QUEUE.CANCEL", .fields = CANCEL_FIELDS, .view = {.member = "cancelled"}},
-    {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = LETTER_FIELDS, .view = {.member = "redriven"}},
-    {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = LETTER_FIELDS, .view = {.member = "discarded"}},
+    {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = REDRIVE_FIELDS, .view = {.member = "redriven"}},
+    {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = DISCARD_FIELDS, .view = {.member = "discarded"}},
     {"/pause", METHOD_POST, .command = "QUEUE.PAUSE", .fields = GROUP_FIELDS,
      .view = {.constant = "{\"paused\":true}"}},
     {"/resume", METHOD_POST, .command = "QUEUE.RESUME", .fields = GROUP_FIELDS,
