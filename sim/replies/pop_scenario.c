@@ -96,8 +96,11 @@ static void push_and_serve(struct pop_model *p, uint32_t count)
     buf_fini(&elements);
     while (first < end) {
         uint32_t connection = p->queue[0], element = p->forms[connection]->takes_last ? --end : first++;
-        expect_if_healthy(e, popped_element(episode_receive(e, connection)) == element,
-                          "RP-waiters: connection %u did not get element %u", connection, element);
+        uint64_t popped = popped_element(episode_receive(e, connection));
+        /* Under PBFT the oldest waiters may get their elements in any order (docs/internals/blocking.md). */
+        bool is_right = consensus_is_bft(e->sim->o.protocol) ? popped >= p->pushed - count && popped < p->pushed
+                                                             : popped == element;
+        expect_if_healthy(e, is_right, "RP-waiters: connection %u did not get element %u", connection, element);
         remove_waiter(p, connection);
     }
 }

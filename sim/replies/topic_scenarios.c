@@ -141,7 +141,7 @@ void scenario_full_replies(struct episode *e)
     struct topic_model *t = draw_topic(e);
     t->is_ordered = false;
     t->partitions = 1 + episode_draw(e, 2);
-    t->padding_max = e->sim->o.ample && e->sim->o.scenario != NULL ? 600 * 1000 : 600;
+    t->padding_max = 600;
     run(t, 1, ACTIONS);
 }
 

@@ -25,7 +25,8 @@ static const struct {
     {"The checker of the cache relies on fencing tokens that never fall.", "CACHE.RESETFENCE"},
     {"It waits for no other client, and the disk model checks durability directly.", "WAITAOF"},
     {"Only faults and operators change the cluster, and this test runs without them.",
-     "CLUSTER.ADD CLUSTER.REMOVE CLUSTER.TRANSFER CLUSTER.REBALANCE CLUSTER.UPGRADE"},
+     "CLUSTER.ADD CLUSTER.REMOVE CLUSTER.TRANSFER CLUSTER.UPGRADE"},
+    {"It concerns the placement, which the simulator checks after every change of the members.", "CLUSTER.REBALANCE"},
     {"It needs a second cluster.", "CLUSTER.SWITCH"},
 };
 
