@@ -120,7 +120,8 @@ static void record_deliveries(struct episode *e, struct stream_model *stream, ui
 }
 
 /* Blocks the readers, adds entries, and unblocks those that still wait when the first has its reply. */
-static void group_round(struct episode *e, struct stream_model streams[STREAMS], struct stream_model *stream)
+static void group_round(struct episode *e, struct stream_model streams[STREAMS], struct stream_model *stream,
+                        bool reads_both)
 {
     uint32_t count = 1 + episode_draw(e, ADDED_MAX);
     bool no_ack = episode_draw(e, 4) == 0;
@@ -128,7 +129,7 @@ static void group_round(struct episode *e, struct stream_model streams[STREAMS],
         char command[80];
         snprintf(command, sizeof command, "XREADGROUP GROUP g c%u COUNT %u BLOCK 0%s", i, count,
                  no_ack ? " NOACK" : "");
-        if (episode_draw(e, 2)) {
+        if (!reads_both || episode_draw(e, 2)) {
             episode_send(e, i, "%s STREAMS %s >", command, stream->key);
         } else {
             episode_send(e, i, "%s STREAMS %s %s > >", command, streams[0].key, streams[1].key);
@@ -150,7 +151,9 @@ static void group_round(struct episode *e, struct stream_model streams[STREAMS],
             record_deliveries(e, &streams[k], i, entries, no_ack);
         }
     }
-    for (uint32_t number = 1; number <= stream->delivered; number++) {
+    /* A read of several streams gives back the entries that arrive after its reply, and others may pass those. */
+    episode_sleep(e, reads_both ? PLACING_US : 0);
+    for (uint32_t number = 1; !reads_both && number <= stream->delivered; number++) {
         expect_if_healthy(e, stream->entries[number].is_delivered, "RP-stream: entry %u is skipped", number);
     }
 }
@@ -184,9 +187,17 @@ void scenario_stream_groups(struct episode *e)
     for (uint32_t i = 0; i < STREAMS; i++) {
         expect_reply(e, episode_retry(e, CONTROL, "XGROUP CREATE %s g 0 MKSTREAM", streams[i].key), "+OK");
     }
+    bool reads_both = episode_draw(e, 2);
     for (uint32_t round = 0; round < ROUNDS && episode_active(e); round++) {
         struct stream_model *stream = &streams[episode_draw(e, STREAMS)];
-        group_round(e, streams, stream);
+        group_round(e, streams, stream, reads_both);
         check_pending(e, stream, episode_draw(e, READERS));
+    }
+    for (struct stream_model *stream = streams; stream < streams + STREAMS; stream++) {
+        for (uint64_t since_us = e->sim->now_us;
+             stream->delivered < stream->last && episode_poll(e, since_us, "the remaining entries");) {
+            slice_t reply = episode_call(e, 0, "XREADGROUP GROUP g c0 STREAMS %s >", stream->key);
+            record_deliveries(e, stream, 0, reply_field(reply, stream->key), false);
+        }
     }
 }

@@ -8,7 +8,12 @@
 
 #include "replies/topic_model.h"
 
-enum { MONTH_S = 30 * 24 * 3600 };
+enum {
+    MONTH_S = 30 * 24 * 3600,
+    /* QUEUE.SEEK compares the time at which a message was sent to its leader, which can be later than its timestamp. A
+     * target is therefore this long before a pipeline of publishes, and at least as long after the previous one. */
+    PIPELINE_MARGIN_MS = 2,
+};
 
 /* `group` is the consumer group that acts or is acted on. Actions on the whole topic ignore it. */
 typedef void topic_action(struct topic_model *t, uint32_t group);
@@ -27,7 +32,7 @@ topic_action act_wait;
 topic_action act_settle;
 /* Turns the messages in flight into dead letters. */
 topic_action act_reject;
-/* Pipelines a settlement behind a blocked QUEUE.CONSUME, which it must overtake. */
+/* Pipelines an acknowledgement behind a blocked QUEUE.CONSUME, which it must overtake. */
 topic_action act_settle_behind_wait;
 /* Tries to settle with stale receipts. */
 topic_action act_settle_stale;

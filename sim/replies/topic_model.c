@@ -100,6 +100,17 @@ void topic_remove(struct topic_model *t, struct topic_message *m)
     m->is_stored = false;
 }
 
+/* The manual does not promise to keep a message that died before the topic had a MAXAGE, so the model asks. */
+static bool is_kept_for_replay(struct topic_model *t, const struct topic_message *m)
+{
+    struct episode *e = t->episode;
+    if (!t->has_max_age || !m->died_without_max_age) {
+        return t->has_max_age;
+    }
+    slice_t page = episode_retry(e, CONTROL, "QUEUE.PEEK %s %u %" PRIu64, e->name, m->partition, m->offset);
+    return slice_eq(reply_text(reply_field(reply_element(page, 0), "id")), slice_str(m->id));
+}
+
 void topic_remove_finished(struct topic_model *t)
 {
     stored_each (m, t) {
@@ -108,7 +119,7 @@ void topic_remove_finished(struct topic_model *t)
             groups += t->groups[group].exists;
             finished += t->groups[group].exists && m->groups[group].state == PROGRESS_FINISHED;
         }
-        m->is_stored = t->has_max_age || groups == 0 || finished < groups;
+        m->is_stored = groups == 0 || finished < groups || is_kept_for_replay(t, m);
     }
 }
 
@@ -223,9 +234,7 @@ void topic_check_round(struct topic_model *t, uint32_t group)
 
 /* --- Queries */
 
-/* Returns the reply to QUEUE.LAG once only those messages are in flight that consumers hold. Others may still be on
- * their way back, and after a fault they may stay in flight until their visibility timeout. */
-static slice_t settled_lag(struct topic_model *t, uint32_t group)
+slice_t topic_settled_lag(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
     uint32_t held = topic_count(t, group, PROGRESS_IN_FLIGHT);
@@ -242,7 +251,7 @@ static slice_t settled_lag(struct topic_model *t, uint32_t group)
 
 static void check_lag(struct topic_model *t, uint32_t group)
 {
-    slice_t lag = settled_lag(t, group);
+    slice_t lag = topic_settled_lag(t, group);
     uint32_t dead = topic_count(t, group, PROGRESS_DEAD), waiting = topic_count(t, group, PROGRESS_WAITING);
     uint64_t reported = reply_number(reply_field(lag, "ready")) + reply_number(reply_field(lag, "delayed"));
     expect(t->episode, reply_number(reply_field(lag, "dead")) == dead, "RP-count: expected %u dead letters", dead);

@@ -34,7 +34,9 @@ struct progress {
 
 struct topic_message {
     bool is_stored;
-    uint32_t key; /* From 1, or 0 if the message has none. */
+    bool begins_pipeline;
+    bool died_without_max_age; /* It was a dead letter when the topic got its MAXAGE. */
+    uint32_t key;              /* From 1, or 0 if the message has none. */
     uint32_t priority, padding, partition;
     uint64_t offset, timestamp;
     uint64_t due_us; /* The earliest end of its DELAY, or 0 if it has none. */
@@ -97,6 +99,9 @@ struct topic_message *topic_identify(struct topic_model *t, slice_t element);
 void topic_on_consumed(struct topic_model *t, uint32_t group, uint32_t consumer, slice_t reply);
 /* Checks the order of the round's deliveries, once all its replies are recorded. */
 void topic_check_round(struct topic_model *t, uint32_t group);
+/* Returns the reply to QUEUE.LAG once only those messages are in flight that consumers hold. Others may still be on
+ * their way back, and after a fault they may stay in flight until their visibility timeout. */
+slice_t topic_settled_lag(struct topic_model *t, uint32_t group);
 /* Compares QUEUE.INFO and QUEUE.LAG with the model. */
 void topic_check_counts(struct topic_model *t);
 /* Checks that QUEUE.PEEK returns every stored message, and if `is_exact`, no other. It records their timestamps. */

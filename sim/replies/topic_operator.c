@@ -60,6 +60,12 @@ void act_alter(struct topic_model *t, uint32_t group)
     (void)group;
     struct episode *e = t->episode;
     t->has_max_age = !t->has_max_age;
+    stored_each (m, t) {
+        m->died_without_max_age = false;
+        for (uint32_t i = 0; i < TOPIC_GROUPS; i++) {
+            m->died_without_max_age |= m->groups[i].state == PROGRESS_DEAD;
+        }
+    }
     expect_reply(e, episode_retry(e, any_connection(e), "QUEUE.ALTER %s MAXAGE %" PRIu64, e->name, max_age_ms(t)),
                  "+OK");
 }
@@ -122,7 +128,11 @@ static struct seek_target draw_target(struct topic_model *t, uint32_t group)
         snprintf(to.text, sizeof to.text, "OFFSET %" PRIu64 " PARTITION %u", to.offset, to.partition);
     } else if (form <= 5) {
         topic_check_stored(t, true);
-        to.timestamp = form < 5 && m != NULL && m->is_stored ? m->timestamp : WALL_BASE_S * 1000ull - HOUR_MS;
+        while (m != NULL && !m->begins_pipeline) {
+            m--;
+        }
+        bool is_recent = form < 5 && m != NULL && m->is_stored && t->episode->is_faultless; /* The clocks agree. */
+        to.timestamp = is_recent ? m->timestamp - PIPELINE_MARGIN_MS : WALL_BASE_S * 1000ull / 2;
         snprintf(to.text, sizeof to.text, "TIME %" PRIu64, to.timestamp);
     } else {
         snprintf(to.text, sizeof to.text, "%s", form == 6 ? "BEGIN" : "OFFSET 0");

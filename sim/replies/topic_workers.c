@@ -49,9 +49,11 @@ void act_publish(struct topic_model *t, uint32_t group)
     uint32_t counts[PIPELINE_MAX], sent = 0, wanted = 1 + episode_draw(e, PIPELINE_MAX);
     uint32_t gap_us = episode_draw(e, 3) * (e->sim->latency_us_mean + e->sim->disk_us_mean);
     struct topic_message *m = &t->messages[t->count];
+    episode_sleep(e, 2 * PIPELINE_MARGIN_MS * MS);
     for (; sent < wanted && t->count + BATCH_MAX <= TOPIC_MESSAGES; sent++) {
         counts[sent] = episode_draw(e, 4) == 0 ? 1 + episode_draw(e, BATCH_MAX) : 1;
         send_publish(t, connection, counts[sent]);
+        m->begins_pipeline = true;
         episode_sleep(e, draw_exp(&e->prng, gap_us));
     }
     for (uint32_t i = 0; i < sent; i++) {
@@ -231,9 +233,9 @@ void act_settle_behind_wait(struct topic_model *t, uint32_t group)
     stored_each (m, t) {
         if (m->groups[group].state == PROGRESS_IN_FLIGHT && !t->is_ordered && topic_deliverable(t, group) == NULL) {
             send_consume(t, group, 0, 1, HOUR_MS);
-            send_settlement(e, 0, group, m->groups[group].receipt, NACK_FATAL);
-            apply_settlement(t, m, group, NACK_FATAL);
-            topic_check_counts(t);
+            send_settlement(e, 0, group, m->groups[group].receipt, ACK);
+            apply_settlement(t, m, group, ACK);
+            topic_settled_lag(t, group);
             expect_unblocked(e, 0, "*0");
             expect_integer(e, episode_receive(e, 0), 1);
             return;
