@@ -1,6 +1,5 @@
-/* Implements dead_letters.h. A command has one request in flight at a time, and works in batches. It reads one
- * partition after another, keeps the letters with the lowest keys, and then lists them or sends them to their Raft
- * groups. */
+/* Implements dead_letters.h. A command works in batches. It reads all partitions, keeps the letters with the lowest
+ * keys, and then lists them or sends them to one Raft group after another. */
 #include "nodes/queue_node/doors/dead_letters.h"
 
 #include "communication/resp_fields.h"
@@ -13,6 +12,7 @@
 
 /* A page takes no further letter once it has this size. */
 enum { PAGE_BYTES = 16 * 1024 * 1024 };
+enum { READS_IN_FLIGHT = 32 };
 
 _Static_assert((int)LIMIT_CLAIM_MESSAGES == (int)CONTROL_MESSAGES_MAX, "a page must be one batch");
 
@@ -32,7 +32,8 @@ struct selection {
     struct letter *letters;
     uint32_t n_letters, cap_letters, wanted;
     size_t bytes;
-    struct letter_key last; /* the highest key that can still be selected */
+    struct letter_key last;         /* the highest key that can still be selected */
+    uint32_t next_partition, reads; /* the first partition that was not queried, and the queries in flight */
     bool is_full, is_second_pass;
 
     /* The topic's placement is copied, because its row may be replaced meanwhile. */
@@ -138,27 +139,24 @@ static struct letter_key next_key(const struct selection *s, uint32_t partition)
                                        : (struct letter_key){from.died_ms + (partition < from.partition), partition, 0};
 }
 
-/* Queries the first partition from `partition` on that can add to the batch. Returns false if there is none. */
-static bool read_from(struct multi *m, uint32_t partition)
+/* Queries a partition, if it can add to the batch. */
+static void read_partition(struct multi *m, uint32_t partition)
 {
-    const struct selection *s = m->state;
-    for (; partition < s->n_partitions; partition++) {
-        struct letter_key next = next_key(s, partition);
-        if (compare_keys(&next, &s->last) <= 0) {
-            struct queue_query q = {.kind = QQ_DEAD,
-                                    .topic = m->topic_id,
-                                    .partition = partition,
-                                    .name = s->request.group,
-                                    .by_id = s->by_death,
-                                    .omits_bodies = !s->is_page,
-                                    .first = {s->by_death ? next.died_ms : next.offset, next.offset},
-                                    .last = {.ms = s->last.died_ms},
-                                    .count = s->by_death ? s->wanted : s->wanted - s->n_letters};
-            request_submit(m->n, multi_query(m, s->raft_groups[partition], partition, &q));
-            return true;
-        }
+    struct selection *s = m->state;
+    struct letter_key next = next_key(s, partition);
+    if (compare_keys(&next, &s->last) <= 0) {
+        struct queue_query q = {.kind = QQ_DEAD,
+                                .topic = m->topic_id,
+                                .partition = partition,
+                                .name = s->request.group,
+                                .by_id = s->by_death,
+                                .omits_bodies = !s->is_page,
+                                .first = {s->by_death ? next.died_ms : next.offset, next.offset},
+                                .last = {.ms = s->last.died_ms},
+                                .count = s->wanted};
+        s->reads++;
+        request_submit(m->n, multi_query(m, s->raft_groups[partition], partition, &q));
     }
-    return false;
 }
 
 /* Redrives or discards the batch's letters in one Raft group. Returns false if nothing had to be sent. */
@@ -198,6 +196,7 @@ static bool send_letters(struct multi *m, uint32_t raft_group)
 }
 
 static void take_letters(struct multi *m, uint32_t partition, slice_t reply);
+static void read_on(struct multi *m);
 
 static void begin_batch(struct multi *m, uint64_t died_until_ms)
 {
@@ -208,7 +207,9 @@ static void begin_batch(struct multi *m, uint64_t died_until_ms)
     s->last = (struct letter_key){s->by_death ? died_until_ms : 0, UINT32_MAX, 0};
     s->is_full = s->is_second_pass = false;
     m->part = take_letters;
-    read_from(m, 0);
+    s->next_partition = 0;
+    s->reads = 1;
+    read_on(m);
 }
 
 /* Sends the batch to its first Raft group from `raft_group` on. After the last one, it begins the next batch. */
@@ -268,26 +269,36 @@ static void take_letters(struct multi *m, uint32_t partition, slice_t reply)
 {
     struct selection *s = m->state;
     if (add_letters(m, partition, reply)) {
-        keep_lowest(s); /* The partition is queried again, because its leader may have cut the reply short. */
-    } else {
-        partition++;
+        keep_lowest(s);
+        if (reply.len >= FILL_BYTES_MAX || s->n_partitions == 1 || m->n->cluster_version < FEATURE_LONG_COMMANDS) {
+            read_partition(m, partition); /* Its leader may have cut the reply short, or before a long entry. */
+        }
     }
     if (s->is_page && !gather_hold(m->n, &m->g, m->g.conn, s->bytes)) {
         multi_fail(m, SLICE_LIT("-OOM the dead letters do not fit into CLIENT_MEMORY: use a smaller COUNT\r\n"));
         return;
     }
-    if (read_from(m, partition)) {
-        return;
-    }
-    if (s->is_page && s->by_death && s->n_letters > 0 && !s->is_second_pass) {
+    read_on(m);
+}
+
+/* Queries further partitions, and ends the batch after the last reply. The caller counts as one of s->reads until then,
+ * because a reply can arrive before request_submit() returns. */
+static void read_on(struct multi *m)
+{
+    struct selection *s = m->state;
+    for (;;) {
+        while (s->next_partition < s->n_partitions && s->reads <= READS_IN_FLIGHT) {
+            read_partition(m, s->next_partition++);
+        }
+        if (s->reads > 1 || !s->is_page || !s->by_death || s->n_letters == 0 || s->is_second_pass) {
+            break;
+        }
         /* A letter may have died after its partition was read, and yet before the last one of the page. */
         s->is_second_pass = true;
         s->last = s->letters[s->n_letters - 1].key;
-        if (read_from(m, 0)) {
-            return;
-        }
+        s->next_partition = 0;
     }
-    if (s->request.action != LETTERS_LIST) {
+    if (--s->reads == 0 && s->request.action != LETTERS_LIST) {
         m->part = take_count;
         send_from(m, 0);
     }
