@@ -128,6 +128,8 @@ export class Queue {
 
   /** Deletes the dead letters with these IDs, or all without `ids`, and returns how many. */
   async discardDeadLetters(options: GroupOptions & { ids?: readonly string[] } = {}): Promise<number> {
+    // Ignoring a second argument would delete the letters of the default consumer group instead.
+    if (arguments.length > 1) throw new TypeError('discardDeadLetters takes one argument: { ids, group }');
     checkOptions(options, 'group', 'ids');
     const command = this.#inGroup('QUEUE.DISCARD', options);
     if (options.ids === undefined) return this.#count(command, options);

@@ -212,6 +212,7 @@ const cases = {
       () => queue.redrive([]),
       () => queue.schedule('a', { cron: '@daily', every: 1000 }),
     ];
+    await assert.rejects(client.queue('jobs').discardDeadLetters(undefined, { group: 'g' }), TypeError);
     for (const call of wrongTypes) await assert.rejects(call(), TypeError);
     await assert.rejects(client.lock('a', { ttl: 30 }), RangeError);
     await assert.rejects(queue.work(() => {}, { concurrency: NaN }), RangeError);

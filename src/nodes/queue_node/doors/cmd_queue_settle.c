@@ -337,7 +337,7 @@ static const struct command ROWS[] = {
     {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present.",
      "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
-     "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds).",
+     "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time.",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Deletes a consumer group that has no members, with its position and the messages that were kept only for it.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
