@@ -9,6 +9,8 @@
 #include "utils/hash.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_WRITES_MAX = 8192 };
+/* The usual size of a write's fixed fields. Even with the largest, a full batch stays below LIMIT_COMMAND_BYTES. */
+enum { WRITE_HEAD_BYTES = 40 };
 
 /* The unanswered publishes, or the unanswered settlements, of one connection. It is freed when there are none. */
 struct write_queue {
@@ -29,7 +31,7 @@ struct write_batch {
     struct map_node by_key; /* in queue_doors.filling_batches, until it is submitted or full */
     bool is_full;
     uint32_t group;
-    struct buf items;
+    size_t bytes; /* an estimate of the encoded writes */
     struct queued_write **writes;
     uint32_t n_writes, cap_writes;
 };
@@ -173,17 +175,36 @@ static bool is_batch_for(const struct map_node *node, const void *key)
            (!w->queue->settles || first->topic_id == w->topic_id);
 }
 
+static uint64_t batch_hash(const struct node *n, const struct queued_write *w)
+{
+    return group_of(w) + (w->queue->settles ? hash_bytes(n->hash_key ^ w->topic_id, w->consumer_group) : 0);
+}
+
+/* Returns the batch that is being filled with such writes, or NULL. That is usually the newest one. */
+static struct write_batch *find_batch(const struct node *n, const struct queued_write *w)
+{
+    struct queue_doors *d = queue_doors(n);
+    if (list_empty(&d->open_batches)) {
+        return NULL;
+    }
+    struct map_node *found = &CONTAINER_OF(d->open_batches.prev, struct write_batch, link)->by_key;
+    if (!is_batch_for(found, w)) {
+        found = map_find(&d->filling_batches, batch_hash(n, w), w, is_batch_for);
+    }
+    return found != NULL ? CONTAINER_OF(found, struct write_batch, by_key) : NULL;
+}
+
 /* Moves a waiting write into a batch. Returns false if that would take a second request and `may_split` is false. */
 static bool add_to_batch(struct node *n, struct queued_write *w, bool may_split)
 {
     struct queue_doors *d = queue_doors(n);
     struct write_queue *q = w->queue;
     uint32_t group = group_of(w);
-    uint64_t hash = group + (q->settles ? hash_bytes(n->hash_key ^ w->topic_id, w->consumer_group) : 0);
-    struct map_node *found = map_find(&d->filling_batches, hash, w, is_batch_for);
-    struct write_batch *b = found != NULL ? CONTAINER_OF(found, struct write_batch, by_key) : NULL;
-    size_t bytes = q->settles ? 0 : w->message.body.len;
-    if (b != NULL && (b->n_writes == BATCH_WRITES_MAX || b->items.len + bytes > BATCH_BYTES_MAX)) {
+    struct write_batch *b = find_batch(n, w);
+    const struct publish_item *it = &w->message;
+    size_t bytes =
+        WRITE_HEAD_BYTES + (q->settles ? w->settlement.reason.len : it->body.len + it->dedup.len + it->guard.len);
+    if (b != NULL && (b->n_writes == BATCH_WRITES_MAX || b->bytes + bytes > BATCH_BYTES_MAX)) {
         if (!may_split) {
             return false;
         }
@@ -194,10 +215,10 @@ static bool add_to_batch(struct node *n, struct queued_write *w, bool may_split)
         b = gather_new(n, &BATCH, NULL);
         b->group = group;
         list_push_back(&d->open_batches, &b->link);
-        map_insert(&d->filling_batches, &b->by_key, hash);
+        map_insert(&d->filling_batches, &b->by_key, batch_hash(n, w));
     }
     *array_push(b->writes, b->n_writes, b->cap_writes) = w;
-    q->settles ? queue_put_settle_item(&b->items, &w->settlement) : queue_put_item(&b->items, &w->message);
+    b->bytes += bytes;
     q->may_return |= !(w->target.topic->open_groups[group / 64] >> group % 64 & 1);
     q->n_in_flight++;
     n->pending_work -= work_of(w);
@@ -223,8 +244,11 @@ void write_batches_submit(struct node *n, struct call *c)
             queue_put_publish(&r->payload, b->n_writes);
             r->items = b->n_writes;
         }
-        buf_append_slice(&r->payload, buf_slice(&b->items));
-        buf_fini(&b->items);
+        buf_reserve(&r->payload, b->bytes);
+        for (uint32_t i = 0; i < b->n_writes; i++) {
+            const struct queued_write *w = b->writes[i];
+            settles ? queue_put_settle_item(&r->payload, &w->settlement) : queue_put_item(&r->payload, &w->message);
+        }
         gather_await(&b->gather, r, b->group);
         gather_go(n, &b->gather);
         c != NULL ? transaction_add_request(c, r) : request_submit(n, r);
