@@ -371,7 +371,7 @@ void episode_open(struct episode *e)
     e->slept_us = s->slept_us;
     /* An episode that uses fewer nodes is more likely to survive the failure of one. */
     uint32_t spread = 1 + episode_draw(e, e->is_faultless ? EPISODE_CONNECTIONS : 2);
-    uint32_t nodes[EPISODE_CONNECTIONS];
+    uint32_t nodes[EPISODE_CONNECTIONS] = {0};
     for (uint32_t i = 0; i < EPISODE_CONNECTIONS; i++) {
         struct sim_client *c = &s->clients[s->n_clients + i];
         *c = (struct sim_client){.index = s->n_clients + i, .conn = -1, .state = CLIENT_IN_EPISODE};
