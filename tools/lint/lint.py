@@ -215,21 +215,21 @@ def lint_changed(root: str, build: str, names: list[str], cache: CleanFiles) -> 
 
 
 def unchanged_c_files(root: str, commit: str) -> set[str]:
-    """Returns the C files that are the same in the commit. It returns none if the commit is unknown, or had other settings for them."""
+    """Returns the C files that are the same in the commit. It returns none if the commit is unknown, or had other checks."""
     try:
         known, changed = (set(subprocess.run(['git', *words], cwd=root, check=True, capture_output=True, text=True).stdout.splitlines())
                           for words in (['ls-tree', '-r', '--name-only', commit], ['diff', '--name-only', commit]))
         exempt = subprocess.run(['git', 'show', f'{commit}:{EXEMPT}'], cwd=root, check=True, capture_output=True, text=True).stdout.split()
     except (OSError, subprocess.CalledProcessError):
         return set()
-    return set() if changed & {'.clang-format', '.clang-tidy'} else {name for name in known - changed - set(exempt) if name.endswith(('.c', '.h'))}
+    return set() if '.clang-tidy' in changed else {name for name in known - changed - set(exempt) if name.endswith(('.c', '.h'))}
 
 
 def parse(arguments: list[str]) -> tuple[list[str], str]:
     """Returns the files named on the command line, relative to ROOT, and the commit of --since. Exits on --help or on a wrong argument."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('files', nargs='*', metavar='FILE', help='lint only these files, even if they are exempt')
-    parser.add_argument('--since', default='', metavar='COMMIT', help='omit the C files that are the same in this commit')
+    parser.add_argument('--since', default='', metavar='COMMIT', help='check only the format of the C files that are the same in this commit')
     options = parser.parse_args(arguments)
     for name in options.files:
         if os.path.isdir(name):
@@ -246,8 +246,9 @@ def main() -> int:
         print(f"lint: {', '.join(missing)} missing: tools/setup.sh lint")
         return 2
     names, findings = (files, []) if files else select(ROOT, list_files(ROOT))
-    if since:
-        names = sorted(set(names) - unchanged_c_files(ROOT, since))
+    if since and (unchanged := sorted(unchanged_c_files(ROOT, since).intersection(names))):
+        findings += run(ROOT, clang_format(ROOT, '', unchanged), unchanged)
+        names = [name for name in names if name not in unchanged]
     left = [] if has_eslint() else [name for name in names if kind_of(ROOT, name) == 'javascript']
     if left:
         print(f'lint: {len(left)} files of JavaScript are left out: tools/setup.sh lint could not fetch eslint')

@@ -3,7 +3,7 @@
 
   ./test --quick         fast unit tests and a few simulator seeds: under a minute after an edit
   ./test                 every feature and every layer: under 8 minutes after ./run
-  ./test --lint          the structure check and the linters, omitting C files unchanged since the last release: under 5 minutes
+  ./test --lint          the structure check and the linters, which analyse the C files changed since the last release: under 5 minutes
   ./test --browser       the web console in Chromium: under 2 minutes
   ./test --extended      slower tests, more seeds and drivers, and the upgrade from the last release: under 15 minutes
   ./test --sanitized     parsers, storage and a few seeds under AddressSanitizer and UndefinedBehaviorSanitizer: under 10 minutes

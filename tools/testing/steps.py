@@ -152,7 +152,7 @@ class Structure(Step):
 
 @dataclass(frozen=True)
 class Lint(Step):
-    """The linters. Each file with findings is one failure. C files are omitted if they are the same in the commit `since`."""
+    """The linters. Each file with findings is one failure. C files are not analysed if they are the same in the commit `since`."""
     since: str = ''
     background = True
 
