@@ -29,7 +29,7 @@ static bool receipt_number(slice_t s, size_t *at, uint64_t max, uint64_t *out)
     uint64_t v = 0;
     for (; *at < s.len && s.ptr[*at] >= '0' && s.ptr[*at] <= '9'; (*at)++) {
         uint64_t d = (uint64_t)(s.ptr[*at] - '0');
-        if (v > (max - d) / 10) {
+        if (v >= max / 10 && v > (max - d) / 10) {
             return false;
         }
         v = v * 10 + d;
