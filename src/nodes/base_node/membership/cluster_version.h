@@ -48,7 +48,6 @@ enum {
     /* Large cache values are stored in parts. Adds CACHE_ENTRY_PART, CACHE_MULTI_ONE and placeholders for such values
      * in items. */
     FEATURE_LARGE_VALUES = 6,
-    FEATURE_HELD_QUERY = 6,     /* Adds QQ_HELD, which checks whether a consumer still holds its deliveries. */
     FEATURE_AWAIT_STREAM = 6,   /* A blocking XREAD can wait at a group for a stream that does not exist yet. */
     FEATURE_SCOPED_IDS = 7,     /* IDEM ids and message IDs are scoped to their user (state_machine/idem.h). */
     FEATURE_VERIFY_HOLDER = 7,  /* Adds LOCK_Q_VERIFY, the query for LOCK.VERIFY. */
@@ -134,6 +133,7 @@ enum {
     FEATURE_DEAD_LETTER_ORDER = 11, /* Dead letters are listed, redriven and discarded in one order, or by ID. */
     FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
+    FEATURE_REPORTED_READERS = 11,  /* Every leader reports that the query of a blocked XREAD waits. */
     CLUSTER_VERSION_NEWEST = 11,
 };
 

@@ -25,8 +25,6 @@ enum stream_request {
     MORE,    /* returns the entries that follow those of a WAIT or WATCH */
 };
 enum { KIND_SHIFT = 29, ID_TEXT_BYTES = 44 };
-/* From this cluster version on, every leader reports the requests that wait. */
-#define FEATURE_REPORTED_READERS 11
 
 struct xread_stream {
     struct xread *of;
