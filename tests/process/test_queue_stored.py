@@ -74,7 +74,7 @@ def test_stream_commands_see_the_same_messages():
         assert client.cmd('XTRIM', 'jobs', 'MAXLEN', 0, 'ACKED') == 0
         assert client.cmd('XDELEX', 'jobs', 'ACKED', 'IDS', 1, ids[1]) == [2]
         assert client.cmd('XDEL', 'jobs', ids[1]) == 1
-        assert client.cmd('XTRIM', 'jobs', 'MAXLEN', 3) == 1
+        assert client.cmd('XTRIM', 'jobs', 'MAXLEN', 1) == 1  # Delivered messages neither count nor are trimmed.
         assert client.cmd('XGROUP', 'SETID', 'jobs', 'g', ids[1]) == 'OK'
         assert client.cmd('EVAL', "return redis.call('XREVRANGE', KEYS[1], '+', '-')", 1, 'jobs') == entries[:1:-1]
 

@@ -168,25 +168,33 @@ void part_raise_expiring(struct queue_sm *sm, struct partition *p, uint64_t to)
     }
 }
 
+uint64_t part_count_trimmable(const struct partition *p)
+{
+    return part_depth(p) + (p->topic->config.ordered ? part_held(p) : delays_held(p));
+}
+
+uint64_t part_next_trimmable(const struct queue_sm *sm, const struct partition *p, uint64_t offset)
+{
+    if (offset >= p->floor || p->topic->config.ordered) {
+        return queue_sm_there(sm, p->topic->id, p->number, offset, false);
+    }
+    const struct delayed *d = delayed_next(p, &(struct delayed_cursor){offset, 0});
+    return d != NULL && d->offset < p->floor ? d->offset : p->floor;
+}
+
 uint64_t part_trim_steps(const struct queue_sm *sm, const struct partition *p)
 {
-    if (!part_includes_held(sm, p)) {
-        return 0;
-    }
-    uint64_t steps = p->n_delayed + delays_count(p, true, 0), removable = steps;
+    uint64_t steps = 0;
     list_each (it, &p->positions_all) {
-        const struct position *pos = CONTAINER_OF(it, struct position, all);
-        removable += pos->n_available + pos->n_waiting - pos->n_retrying;
-        steps += pos->pends_by_offset.count;
+        steps += CONTAINER_OF(it, struct position, all)->pends_by_offset.count;
     }
-    return removable > 0 ? steps : 0;
+    return part_includes_held(sm, p) && p->topic->config.ordered ? steps : 0;
 }
 
 uint64_t part_trim_stored(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
     uint64_t floor = p->floor, removed = part_raise(sm, p, to), end = to < p->floor ? to : p->floor;
-    for (uint64_t at = part_trim_steps(sm, p) > 0 ? p->start : end; at < end;
-         at = queue_sm_there(sm, p->topic->id, p->number, at + 1, false)) {
+    for (uint64_t at = 0; part_includes_held(sm, p) && (at = part_next_trimmable(sm, p, at)) < end; at++) {
         removed += part_drop_undelivered(sm, p, at) && at < floor;
     }
     return removed;

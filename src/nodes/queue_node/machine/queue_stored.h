@@ -40,7 +40,12 @@ bool part_drop_undelivered(struct queue_sm *sm, struct partition *p, uint64_t of
 /* Raises the floor for MAXAGE or RETENTION, which also expires the messages that waited for their ORDERED keys. */
 void part_raise_expiring(struct queue_sm *sm, struct partition *p, uint64_t to);
 
-/* Returns an upper bound of the held messages that a trim must visit, or 0 if it could remove none of them. */
+/* These count the messages that XTRIM considers, and return the first offset of one from `offset` on. They require
+ * part_includes_held(). Pends count only in an ORDERED topic, because elsewhere an empty claim creates none. */
+uint64_t part_count_trimmable(const struct partition *p);
+uint64_t part_next_trimmable(const struct queue_sm *sm, const struct partition *p, uint64_t offset);
+
+/* Returns an upper bound of the pends that a trim visits. */
 uint64_t part_trim_steps(const struct queue_sm *sm, const struct partition *p);
 
 /* Implements XTRIM, and returns the number of removed messages. A consumer group keeps those that it has received. */

@@ -69,7 +69,7 @@ static uint64_t stream_trim_work(const struct command_context *c, const struct s
 {
     uint64_t groups = s->topic != 0 && o->strategy != TRIM_NOTHING ? stream_partition(s)->n_positions : 0;
     uint64_t held = groups > 0 ? part_trim_steps(s->sm, stream_partition(s)) : 0;
-    return held * STEP_WORK +
+    return held * ENTRY_WORK +
            groups * (command_limits(c)->trimmed_group_work + (o->policy > REFERENCES_KEEP ? ENTRY_WORK : 0));
 }
 
@@ -162,17 +162,17 @@ static int64_t stream_trim(struct command_context *c, const struct stream *s, co
     }
     const struct partition *p = stream_partition(s);
     uint64_t end = o->strategy == TRIM_MINID ? queue_sm_find_id(s->sm, s->topic, 0, o->minid) : p->end;
-    bool has_held = part_trim_steps(s->sm, p) > 0 && p->start < p->floor;
-    uint64_t count = removable_count(c, has_held ? stream_length(s) : part_live(p), o);
+    bool has_held = part_includes_held(s->sm, p) && p->start < p->floor;
+    uint64_t count = removable_count(c, has_held ? part_count_trimmable(p) : part_live(p), o);
     if (o->policy == REFERENCES_ACKED) {
         return remove_acknowledged(c, s, end, count);
     }
     if (has_held) {
         uint64_t at = p->start;
-        for (; count > 0 && at < end; at = queue_sm_there(s->sm, s->topic, 0, at + 1, false)) {
+        for (; count > 0 && (at = part_next_trimmable(s->sm, p, at)) < end; at++) {
             count -= !queue_sm_deleted(s->sm, s->topic, 0, at);
         }
-        end = at;
+        end = at < end ? at : end;
     } else if (o->strategy == TRIM_MAXLEN || count < part_live(p)) {
         uint64_t counted_end = count > 0 ? part_floor_of_newest(p, part_live(p) - count) : p->floor;
         end = counted_end < end ? counted_end : end;
