@@ -129,7 +129,7 @@ enum {
     FEATURE_PBFT_CLOCKS = 10,    /* PBFT nodes sample each other's wall clocks (wall_clock.h). */
     /* Seeks, new consumer groups and retention agree on which messages are stored (docs/internals/queue.md). */
     FEATURE_STORED_MESSAGES = 11,
-    FEATURE_UNIQUE_RECEIPTS = 11,   /* A new position numbers its deliveries above those of all earlier topics. */
+    FEATURE_UNIQUE_RECEIPTS = 11,   /* A new partition derives its delivery numbers from its topic's ID. */
     FEATURE_DEAD_LETTER_ORDER = 11, /* Dead letters are listed, redriven and discarded in one order, or by ID. */
     FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */

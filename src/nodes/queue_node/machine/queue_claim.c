@@ -64,7 +64,7 @@ static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery
 static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
 {
     bool again = r->deliveries > 0;
-    r->was_passed &= again;
+    r->was_overtaken &= again;
     r->deliveries += MUTANT("Q7") && again ? 0 : 1;
     r->delivery = ++cl->pos->part->deliveries;
     r->generation = cl->pos->generation;

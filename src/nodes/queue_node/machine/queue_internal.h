@@ -81,7 +81,7 @@ struct pend {
     uint8_t state;
     uint8_t priority;
     uint16_t size : 15;        /* see queue_claim_size.h */
-    bool was_passed : 1;       /* `deliveries` includes a first one that was given back, and that is not an attempt. */
+    bool was_overtaken : 1;       /* `deliveries` includes a first one that was given back, and that is not an attempt. */
 };
 
 /* The pends of one key: at most one is not BLOCKED (Q4). */
@@ -333,7 +333,7 @@ static inline slice_t position_name(const struct position *p) { return slice_of(
 static inline slice_t consumer_name(const struct consumer *c) { return slice_of(c->name, c->name_len); }
 static inline uint32_t position_unsettled(const struct position *p) { return p->n_in_flight + p->n_available + p->n_waiting; }
 /* Returns the number of deliveries that count towards MAXDELIVER and the backoff. */
-static inline uint32_t pend_attempts(const struct pend *r) { return r->deliveries - (r->was_passed && r->deliveries > 0); }
+static inline uint32_t pend_attempts(const struct pend *r) { return r->deliveries - (r->was_overtaken && r->deliveries > 0); }
 static inline struct message_key pend_key(const struct pend *r) { return (struct message_key){r->key, r->key_digest}; }
 /* Returns the log time since which a pend is available. It is an estimate if that was before the upgrade. */
 static inline uint64_t pend_ready_ms(const struct pend *r) { return r->ready_ms != 0 ? r->ready_ms : r->not_before_ms != 0 ? r->not_before_ms : r->delivery != 0 ? r->delivered_ms : UINT64_MAX; }

@@ -32,7 +32,7 @@ static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t
 }
 
 /* Returns true if a first delivery could not be repeated in order, because a later message has been delivered. */
-static bool is_passed(const struct queue_sm *sm, struct pend *r)
+static bool is_overtaken(const struct queue_sm *sm, struct pend *r)
 {
     if (sm->cluster_version < FEATURE_SIZED_CLAIMS || !r->pos->part->is_upgraded || r->deliveries != 1 || r->key != 0) {
         return false;
@@ -55,8 +55,8 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     } else {
         bool at_once = it->delay_ms == SETTLE_DELAY_DEFAULT || it->delay_ms == 0;
         queue_snap_pend(sm, r);
-        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_passed(sm, r);
-        r->was_passed |= stays_counted;
+        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r);
+        r->was_overtaken |= stays_counted;
         r->deliveries -= r->deliveries > 0 && !stays_counted;
         pend_return(sm, r, at_once ? 0 : add_sat(sm->time_ms, it->delay_ms));
     }

@@ -293,7 +293,7 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     }
     uint16_t tail = reader_left(in) > 0 ? reader_u16(in) : 0;
     r->size = tail >> 1 & SIZE_MAX_UNITS;
-    r->was_passed = tail & 1;
+    r->was_overtaken = tail & 1;
     return ok && reader_done(in);
 }
 

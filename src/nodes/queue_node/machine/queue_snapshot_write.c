@@ -161,8 +161,8 @@ static void put_pend(const struct pend *r, struct buf *out)
         buf_put_u64(out, r->note->wall_ms);
         buf_put_bytes(out, slice_of(r->note->reason, r->note->len));
     }
-    if (r->size > 0 || r->was_passed) {
-        buf_put_u16(out, (uint16_t)(r->size << 1 | r->was_passed));
+    if (r->size > 0 || r->was_overtaken) {
+        buf_put_u16(out, (uint16_t)(r->size << 1 | r->was_overtaken));
     }
     record_end(out, at);
 }
