@@ -22,7 +22,7 @@ from ._outcome import DeadLetter, Retry
 from ._schedule import ScheduleInfo
 from ._time import Duration
 
-__version__ = '0.8.0'
+__version__ = '0.9.0'
 __all__ = ['Cache', 'Client', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration', 'Election', 'Error', 'Leader',
            'Lock', 'LockLostError', 'LockedError', 'Message', 'Queue', 'RefusedError', 'Retry', 'Schedule',
            'ScheduleInfo', 'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
