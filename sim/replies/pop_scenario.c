@@ -89,10 +89,10 @@ static void push_and_serve(struct pop_model *p, uint32_t count)
         }
         buf_printf(&elements, " %u", p->pushed);
     }
-    expect_reply(e,
-                 episode_retry(e, CONTROL, "%s {%s}%.*s", p->is_sorted ? "ZADD" : "RPUSH", e->name, (int)elements.len,
-                               (const char *)elements.ptr),
-                 ":");
+    buf_put_u8(&elements, 0);
+    expect_reply(
+        e, episode_retry(e, CONTROL, "%s {%s}%s", p->is_sorted ? "ZADD" : "RPUSH", e->name, (const char *)elements.ptr),
+        ":");
     buf_fini(&elements);
     while (first < end) {
         uint32_t connection = p->queue[0], element = p->forms[connection]->takes_last ? --end : first++;
