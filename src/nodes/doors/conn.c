@@ -436,13 +436,13 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     return used;
 }
 
-/* Any of them, whatever stands behind it in the pipeline. */
-static bool waits_for_others(struct conn *c)
+/* This includes a request without WAIT, whose lock or lease must be given back if its client has gone. */
+static bool waits_for_others(const struct doors *d, struct conn *c)
 {
     bool waits = false;
     for (uint64_t i = c->first_slot; i < c->next_slot && !waits; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        waits = !s->done && slot_may_block(s);
+        waits = !s->done && (slot_may_block(s) || (s->stats != NULL && d->table[s->stats - d->stats]->flags & CMD_BLOCKING));
     }
     return waits;
 }
@@ -460,7 +460,7 @@ bool doors_input_ended(struct node *n, conn_id_t id)
         return true; /* The commands that have not begun may block. */
     }
     end_input(n, c);
-    return waits_for_others(c);
+    return waits_for_others(n->doors, c);
 }
 
 void doors_closed(struct node *n, conn_id_t id)
