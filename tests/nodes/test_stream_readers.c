@@ -71,6 +71,7 @@ static void a_publish_to_a_stale_id_that_runs_out_of_time_can_be_retried(void **
     one_run(o, attempt_ms);
     one_disk_catches_up(o);
     assert_string_equal(one_take(o, 2), ":1\r\n");
+    one_run(o, 100); /* A write that was not executed fails when its next attempt is due. */
     const char *reply = one_take(o, 1);
     if (strncmp(reply, "-LOADING ", 9) != 0) {
         fail_msg("the publisher was told: %s", reply);
