@@ -111,7 +111,7 @@ class CommandLine(unittest.TestCase):
     def test_help_prints_the_usage(self):
         done = self.run_lint('--help')
         self.assertEqual((done.returncode, done.stderr), (0, ''))
-        self.assertIn('usage: lint.py [-h] [FILE', done.stdout)
+        self.assertIn('usage: lint.py [-h] [--since COMMIT] [FILE', done.stdout)
 
     def test_a_path_that_is_not_a_file_is_an_error(self):
         for name, reason in (('absent', 'does not exist'), ('absent.c', 'does not exist'), ('tools', 'is a directory')):
