@@ -7,6 +7,7 @@
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/array.h"
 #include "utils/hash.h"
+#include "utils/prefetch.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_WRITES_MAX = 8192 };
 /* The usual size of a write's fixed fields. Even with the largest, a full batch stays below LIMIT_COMMAND_BYTES. */
@@ -39,6 +40,16 @@ struct write_batch {
 static uint64_t work_of(const struct queued_write *w)
 {
     return 1 + (w->queue->settles ? 0 : w->message.body.len / WORK_UNIT_BYTES);
+}
+
+/* Returns a batch's write, and prefetches a later one, because each is a separate allocation. */
+static struct queued_write *visit(const struct write_batch *b, uint32_t i)
+{
+    enum { LOOKAHEAD = 4, CACHE_LINE_BYTES = 64 };
+    for (size_t at = 0; i + LOOKAHEAD < b->n_writes && at < sizeof(struct queued_write); at += CACHE_LINE_BYTES) {
+        prefetch_memory((const char *)b->writes[i + LOOKAHEAD] + at);
+    }
+    return b->writes[i];
 }
 
 static void move_to(struct list *list, struct list *link)
@@ -114,7 +125,7 @@ static void on_result(struct node *n, struct gather *g, uint32_t group, slice_t 
     bool has_rows = reply_head_get(&rows).code == QUEUE_DONE;
     struct buf scratch = {0};
     for (uint32_t i = 0; i < b->n_writes; i++) {
-        struct queued_write *w = b->writes[i];
+        struct queued_write *w = visit(b, i);
         struct write_queue *q = w->queue;
         struct topic_ref *t = w->target.topic;
         uint64_t bit = t->id == w->topic_id ? UINT64_C(1) << group % 64 : 0;
@@ -246,7 +257,7 @@ void write_batches_submit(struct node *n, struct call *c)
         }
         buf_reserve(&r->payload, b->bytes);
         for (uint32_t i = 0; i < b->n_writes; i++) {
-            const struct queued_write *w = b->writes[i];
+            const struct queued_write *w = visit(b, i);
             settles ? queue_put_settle_item(&r->payload, &w->settlement) : queue_put_item(&r->payload, &w->message);
         }
         gather_await(&b->gather, r, b->group);
