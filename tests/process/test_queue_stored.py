@@ -94,3 +94,18 @@ def test_a_receipt_is_stale_at_a_later_topic_or_stream_of_the_same_name():
             assert ack(client, 'jobs', got) == 1
             earlier += got
             client.cmd('QUEUE.DELETE', 'jobs')
+
+
+def test_a_consumer_without_partitions_joins_a_recreated_topic():
+    needs_one_program('older releases answer from the deleted topic', since=11)
+    with Cluster(3, {**CALM, 'REQUEST_TIMEOUT': '30000'}) as cluster:
+        wait_raised(cluster)
+        with cluster.nodes[0].client(timeout=60) as admin, cluster.nodes[1].client(timeout=60) as spare:
+            retry(admin.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+            for client, name in (admin, 'a'), (spare, 'c'):
+                retry(client.cmd, 'QUEUE.JOIN', 'jobs', 'GROUP', 'g', 'CONSUMER', name, 'TTL', HOUR_MS)
+            assert consume(spare, 'jobs') == []
+            retry(admin.cmd, 'QUEUE.DELETE', 'jobs')
+            retry(admin.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+            assert consume(spare, 'jobs') == []
+            assert len(retry(admin.cmd, 'QUEUE.GROUPS', 'jobs')) == 1

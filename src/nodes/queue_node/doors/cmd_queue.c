@@ -525,8 +525,10 @@ static void handle_queue_consume(struct call *c)
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], c->deferred != NULL && c->deferred->topic_gone ? WANT_TOPIC : WANT_OR_CREATE); /* who deletes it need not end its consumers first */
-    if (t != NULL) {
-        consume_begin(c, member_of(c->n, t, &m), &m.o);
+    struct local_member *member = t != NULL ? member_of(c->n, t, &m) : NULL;
+    /* A member without partitions sends no claim, so only the directory can tell it that its topic was replaced. */
+    if (member != NULL && (!member->joined || member->n_parts > 0 || call_topic(c, c->argv[1], WANT_FRESH) != NULL)) {
+        consume_begin(c, member, &m.o);
     }
 }
 
