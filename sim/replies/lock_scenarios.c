@@ -276,6 +276,27 @@ void scenario_lock_waiters(struct episode *e)
     }
 }
 
+void scenario_restarted_owner(struct episode *e)
+{
+    struct lock_model l = {.episode = e};
+    uint64_t sessions[OBSERVER];
+    for (uint32_t i = 0; i < OBSERVER && episode_active(e); i++) {
+        struct lock_request *r = &l.requests[l.count++];
+        *r = (struct lock_request){.owner = 1 + episode_draw(e, 2), .connection = i, .is_exclusive = true};
+        sessions[i] = reply_number(episode_retry(e, i, "SESSION.CREATE TTL %u", HOUR_MS));
+        episode_send(e, i, "LOCK.ACQUIRE {%s} EXCLUSIVE OWNER %u.%s SESSION %" PRIu64 " WAIT FOREVER", e->name,
+                     r->owner, e->name, sessions[i]);
+        receive_grants(&l);
+        check_info(&l);
+    }
+    while (l.count > 0 && episode_active(e)) {
+        episode_retry(e, CONTROL, "SESSION.END %" PRIu64, sessions[l.requests[0].connection]);
+        remove_request(&l, 0);
+        receive_grants(&l);
+        check_info(&l);
+    }
+}
+
 /* The resource is no lock, so only the token that the topic has recorded decides. */
 void scenario_fences(struct episode *e)
 {

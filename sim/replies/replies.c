@@ -24,6 +24,7 @@ static const struct sim_scenario {
     {"full-replies", scenario_full_replies},
     {"ordered-keys", scenario_ordered_keys},
     {"lock-waiters", scenario_lock_waiters},
+    {"restarted-owner", scenario_restarted_owner},
     {"fences", scenario_fences},
     {"pop-order", scenario_pop_order},
     {"stream-reads", scenario_stream_reads},

@@ -21,6 +21,8 @@ void scenario_ordered_keys(struct episode *e);
 
 /* Pipelines waiters for a lock, observes it, and ends holds and waits in every way. */
 void scenario_lock_waiters(struct episode *e);
+/* An owner that returns with a new session waits for its turn, and then keeps the lock. */
+void scenario_restarted_owner(struct episode *e);
 /* Publishes with rising and falling fencing tokens, and resets them. */
 void scenario_fences(struct episode *e);
 /* Blocks pops on a list or sorted set one after another, and serves or cancels them. */

@@ -1,4 +1,4 @@
-/* Tests how long a lock lasts when its owner acquires it again. */
+/* Tests whether an owner may acquire its lock again, and how long the lock then lasts. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -53,11 +53,75 @@ static void an_upgrade_gets_the_longer_ttl(void **state)
     LASTS(100, 100, "a acquire r S session s ttl 100", "b acquire r S", "a convert r X wait", "b release r");
 }
 
+/* Runs pairs of a step and a part of its results, which is empty if there must be none. */
+static void check_steps(uint32_t version, const char *const *steps)
+{
+    struct world w;
+    world_init(&w, 0, version);
+    world_do(&w, "session old ttl 1000");
+    world_do(&w, "session new ttl 9000");
+    for (; *steps != NULL; steps += 2) {
+        const char *results = world_do(&w, steps[0]);
+        if (steps[1][0] == '\0' ? results[0] != '\0' : strstr(results, steps[1]) == NULL) {
+            fail_msg("%s: expected \"%s\", got \"%s\"", steps[0], steps[1], results);
+        }
+        world_reincarnate(&w, 50, 3);
+    }
+    world_fini(&w);
+}
+
+#define STEPS(...) check_steps(FEATURE_BOUND_REENTRY, (const char *[]){__VA_ARGS__, NULL})
+#define GRANTS(step) step, "granted"
+#define WAITS(step) step " wait", ""
+
+static void another_session_is_refused(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r X session old"), "a acquire r X session new", "another SESSION");
+    STEPS(GRANTS("a acquire r S session old"), "a acquire r S session new", "-LOCKED");
+    STEPS(GRANTS("a acquire r S session old"), "a acquire r X session new", "-LOCKED");
+    STEPS(GRANTS("a acquire r X session old"), "a acquire q+r X session new wait 5", "", "time 5", "-TIMEOUT r held");
+}
+
+static void other_reentries_and_retries_are_granted(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire r X session old"), GRANTS("a acquire r X"));
+    STEPS(GRANTS("a acquire r X"), GRANTS("a acquire r X session new"));
+    STEPS(GRANTS("a acquire r X session old idem k"), GRANTS("a acquire r X session new idem k"));
+    check_steps(FEATURE_BOUND_REENTRY - 1,
+                (const char *[]){GRANTS("a acquire r X session old"), GRANTS("a acquire r X session new"), NULL});
+}
+
+static void another_session_waits_for_its_turn(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r S session old"), WAITS("b acquire r X"), WAITS("a acquire r X session new"),
+          WAITS("c acquire r X"), "time 1000", "b granted", "b release r", "a granted", "time 7999", "", "time 1",
+          "c granted");
+    STEPS(GRANTS("b acquire r X"), WAITS("a acquire r X session old"), WAITS("c acquire r X"),
+          WAITS("d acquire r X owner a session new"), "b release r", "a granted", "time 1000", "c granted",
+          "c release r", "d granted");
+}
+
+static void deadlocks_of_sessions_are_refused(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire q X session new"), WAITS("a acquire q X session old"),
+          "b acquire r X owner a session new wait", "b -DEADLOCK");
+    STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire q X session new"), WAITS("b acquire r+q X"),
+          WAITS("a acquire r X session new"), "time 1000", "a -DEADLOCK");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_longer_ttl_applies),
         cmocka_unit_test(an_upgrade_gets_the_longer_ttl),
+        cmocka_unit_test(another_session_is_refused),
+        cmocka_unit_test(other_reentries_and_retries_are_granted),
+        cmocka_unit_test(another_session_waits_for_its_turn),
+        cmocka_unit_test(deadlocks_of_sessions_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 """Lock ownership: shared owner names, locks with a secret key, and clients that disconnect or are cut off."""
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import BINARY, SLOW, Cluster, acquire, expect_error, needs_one_program, wait_for
 from resp import as_map, encode
@@ -114,3 +115,22 @@ def test_a_connection_that_was_cut_off_learns_that_its_locks_are_gone():
         assert holder.closed_by_server(10 * SLOW)
         fresh = cut.client(timeout=60)
         acquire(fresh, 'mine', 'OWNER', 'b', 'CONNECTION', 'WAIT', 60000)
+
+
+def test_connections_of_one_owner_exclude_each_other_and_their_deadlock_is_refused():
+    needs_one_program('it lets any connection re-enter', since=11)
+    with Cluster(3, sharded=True) as cluster:
+        ring, options = ['{one}r', '{two}r', '{three}r', '{four}r', '{five}r'], ('OWNER', 'host', 'CONNECTION')
+        clients = [cluster.nodes[i % 3].client() for i in range(len(ring))]
+        for client, name in zip(clients, ring):
+            acquire(client, name, *options)
+        expect_error('LOCKED', clients[1].cmd, 'LOCK.ACQUIRE', ring[0], 'EXCLUSIVE', *options)
+
+        def take_next(i):
+            clients[i].send(encode('LOCK.ACQUIRE', ring[i - 1], 'EXCLUSIVE', *options, 'WAIT', 600000))
+            reply = clients[i].read(60 * SLOW)
+            clients[i].close()
+            return getattr(reply, 'word', 'granted')
+
+        with ThreadPoolExecutor(len(ring)) as pool:
+            assert set(pool.map(take_next, range(len(ring)))) == {'DEADLOCK', 'granted'}

@@ -105,8 +105,8 @@ static bool same_node(const struct wait_node *a, const struct wait_node *b)
     return a->key == b->key && a->req.origin == b->req.origin && a->req.seq == b->req.seq;
 }
 
-/* Returns the index of an owner or request node, adding the node if it is new. *added says whether it was new. */
-static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *added)
+/* Returns the index of an owner or request node, adding the node if it is new. */
+static uint32_t node_get(struct deadlock_graph *g, struct wait_node node)
 {
     if (g->table == NULL || g->n_nodes >= g->mask / 2) {
         table_grow(g);
@@ -114,13 +114,11 @@ static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *
     for (uint64_t at = hash_of(&node);; at++) {
         uint32_t i = g->table[at & g->mask];
         if (i == NO_NODE) {
-            *added = true;
             i = node_add(g, node);
             table_put(g, i);
             return i;
         }
         if (same_node(&g->nodes[i], &node)) {
-            *added = false;
             return i;
         }
     }
@@ -128,8 +126,7 @@ static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *
 
 static uint32_t owner_get(struct deadlock_graph *g, uint64_t key)
 {
-    bool added;
-    return node_get(g, (struct wait_node){.key = key != 0 ? key : 1}, &added);
+    return node_get(g, (struct wait_node){.key = key != 0 ? key : 1});
 }
 
 static void edge_add(struct deadlock_graph *g, uint32_t from, uint32_t to)
@@ -201,12 +198,9 @@ static void add_waiter(struct deadlock_graph *g, struct resource_report *t, stru
     if (!r->ok) {
         return;
     }
-    bool added;
-    uint32_t owner = owner_get(g, key), request = node_get(g, node, &added);
-    if (added) {
-        edge_add(g, owner, request);
-        note_group(&g->nodes[owner].waits, t->group);
-    }
+    uint32_t owner = owner_get(g, key), request = node_get(g, node);
+    edge_add(g, owner, request);
+    note_group(&g->nodes[owner].waits, t->group);
     if (!(flags & WAIT_REENTRANT)) {
         add_holder_edges(g, t, request, owner, flags);
         if (*ahead != NO_NODE && !MUTANT("K8")) {

@@ -9,14 +9,32 @@
  * to three times as large. */
 enum { WAITS_BYTES = 1024 * 1024 };
 
-static uint8_t flags_of(struct resource *r, const struct waiter *w)
+static uint8_t flags_of(const struct lock_sm *sm, struct resource *r, const struct waiter *w)
 {
     const struct holder *own = holder_of(r, w->owner);
+    bool has_no_edges = own != NULL && (own->mode >= w->mode || holder_bars_reentry(sm, own, w->session));
     return (uint8_t)((w->mode == LOCK_EXCLUSIVE ? WAIT_EXCLUSIVE : 0) | (own != NULL ? WAIT_HOLDS : 0) |
-                     (own != NULL && own->mode >= w->mode ? WAIT_REENTRANT : 0));
+                     (has_no_edges ? WAIT_REENTRANT : 0));
 }
 
-static void put_resource(struct resource *r, uint64_t key, struct buf *out)
+static uint64_t owner_session_hash(uint64_t key, const struct owner *o, const struct session *s)
+{
+    return hash_u64(owner_hash(key, o) ^ s->id);
+}
+
+/* Writes the wait for another session of the same owner, as an exclusive resource with one holder and one waiter. */
+static void put_session_wait(const struct holder *h, const struct waiter *w, uint64_t key, struct buf *out)
+{
+    buf_put_u8(out, true);
+    buf_put_u32(out, 1);
+    buf_put_u64(out, owner_session_hash(key, h->owner, h->session));
+    buf_put_u32(out, 1);
+    request_id_put(out, w->req);
+    buf_put_u64(out, owner_session_hash(key, w->owner, w->session));
+    buf_put_u8(out, WAIT_EXCLUSIVE);
+}
+
+static void put_resource(const struct lock_sm *sm, struct resource *r, uint64_t key, struct buf *out)
 {
     buf_put_u8(out, r->mode == LOCK_EXCLUSIVE);
     buf_put_u32(out, r->n_holders);
@@ -28,7 +46,7 @@ static void put_resource(struct resource *r, uint64_t key, struct buf *out)
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         request_id_put(out, w->req);
         buf_put_u64(out, owner_hash(key, w->owner));
-        buf_put_u8(out, flags_of(r, w));
+        buf_put_u8(out, flags_of(sm, r, w));
     }
 }
 
@@ -50,7 +68,11 @@ void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, 
             struct place *p = &w->places[i];
             /* Write each resource only once, when its first waiter is visited. */
             if (p->resource->places.next == &p->in_resource) {
-                put_resource(p->resource, q->token, &out);
+                put_resource(sm, p->resource, q->token, &out);
+            }
+            const struct holder *own = holder_of(p->resource, w->owner);
+            if (holder_bars_reentry(sm, own, w->session)) {
+                put_session_wait(own, w, q->token, &out);
             }
         }
     }
@@ -71,9 +93,14 @@ void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct loc
 
 /* Returns the owner that blocks waiter `w` at queue position `p`, if the blocker is the request or holder that step `s`
  * names. Otherwise returns NULL. */
-static const struct owner *blocker(const struct waiter *w, struct place *p, const struct wait_step *s, uint64_t key)
+static const struct owner *blocker(const struct lock_sm *sm, const struct waiter *w, struct place *p,
+                                   const struct wait_step *s, uint64_t key)
 {
-    if (flags_of(p->resource, w) & WAIT_REENTRANT) {
+    const struct holder *own = holder_of(p->resource, w->owner);
+    if (holder_bars_reentry(sm, own, w->session)) {
+        return owner_session_hash(key, own->owner, own->session) == s->holder ? own->owner : NULL;
+    }
+    if (flags_of(sm, p->resource, w) & WAIT_REENTRANT) {
         return NULL;
     }
     if (s->ahead.origin != 0) {
@@ -102,7 +129,7 @@ void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, s
     struct buf out = {0};
     struct waiter *w = reader_done(&r) ? waiter_find((struct lock_sm *)sm, s.req) : NULL;
     for (uint32_t i = 0; w != NULL && i < w->n && out.len == 0; i++) {
-        const struct owner *o = blocker(w, &w->places[i], &s, q->token);
+        const struct owner *o = blocker(sm, w, &w->places[i], &s, q->token);
         if (o != NULL) {
             buf_put_bytes(&out, owner_name(w->owner));
             buf_put_bytes(&out, resource_name(w->places[i].resource));

@@ -7,7 +7,8 @@
  * - u32 n, then n holders: u64 owner;
  * - u32 n, then n waiters in queue order: u64 origin and u64 seq (the request's ID), u64 owner, u8 enum wait_flag bits.
  *
- * An owner is given as the hash of its name, keyed with the query's `token`. */
+ * An owner is given as the hash of its name, keyed with the query's `token`. A request that waits for another
+ * session of its own owner is also written as a resource of its own, with hashes that include the two sessions. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_DEADLOCK_QUERY_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_DEADLOCK_QUERY_H
 
@@ -19,7 +20,8 @@ enum wait_flag {
     WAIT_EXCLUSIVE = 1,
     /* The waiter's owner already holds the resource. */
     WAIT_HOLDS = 2,
-    /* The owner holds the resource in the requested mode or a stronger one, so nothing blocks the waiter here. */
+    /* The owner holds the resource in the requested mode or a stronger one, or through another session, so the waiter
+       has no edges here. */
     WAIT_REENTRANT = 4,
 };
 

@@ -43,11 +43,12 @@ void expire_holder(struct lock_sm *sm, struct holder *h)
 }
 
 /* The first of its places that is not free for it. */
-static uint32_t blocked_place(struct waiter *w)
+static uint32_t blocked_place(const struct lock_sm *sm, struct waiter *w)
 {
     for (uint32_t i = 0; i < w->n; i++) {
         struct place *p = &w->places[i];
-        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->permits, w->owner)) {
+        if (p->resource->places.next != &p->in_resource || !lock_compatible(p->resource, w->mode, w->permits, w->owner) ||
+            holder_bars_reentry(sm, holder_of(p->resource, w->owner), w->session)) {
             return i;
         }
     }
@@ -58,7 +59,7 @@ void expire_wait(struct lock_sm *sm, struct waiter *w)
 {
     struct buf text = {0};
     sm->stats.timeouts++;
-    describe_blocked(sm, w->places[blocked_place(w)].resource, w->owner, &text);
+    describe_blocked(sm, w->places[blocked_place(sm, w)].resource, w->owner, w->session, &text);
     buf_printf(&text, "; not granted within %llu ms, retry or wait longer", (unsigned long long)(w->until_ms - w->began_ms));
     buf_put_u8(&text, 0);
     waiter_refuse(sm, w, "TIMEOUT", (const char *)text.ptr);

@@ -18,6 +18,7 @@ bool holder_blocks(const struct holder *h, const struct waiter *w)
 }
 
 struct search {
+    const struct lock_sm *sm;
     uint64_t number;
     struct graph_node *start;
     struct graph_node *tail; /* of the nodes still to visit */
@@ -78,6 +79,16 @@ static bool visit_waiter(struct search *s, struct waiter *w)
         struct place *p = &w->places[i];
         struct resource *r = p->resource;
         struct holder *own = holder_of(r, w->owner);
+        if (holder_bars_reentry(s->sm, own, w->session)) {
+            /* It waits for the other session. An edge to its owner, or to a request that waits for its owner, would lead back to it. */
+            list_each(it, &own->session->waiters) {
+                struct waiter *other = CONTAINER_OF(it, struct waiter, in_session);
+                if (other->owner == w->owner && edge(s, &w->node, &other->node, r, false)) {
+                    return true;
+                }
+            }
+            continue;
+        }
         if (own != NULL && own->mode >= w->mode) {
             continue; /* re-entrance waits for nobody */
         }
@@ -170,7 +181,7 @@ bool graph_cycle(struct lock_sm *sm, struct waiter *w, bool newest, struct buf *
     if (newest && !is_awaited(w->owner)) {
         return false; /* nor does anybody stand behind it */
     }
-    struct search s = {.number = ++sm->search, .start = &w->node, .tail = &w->node, .looks = &sm->stats.looks};
+    struct search s = {.sm = sm, .number = ++sm->search, .start = &w->node, .tail = &w->node, .looks = &sm->stats.looks};
     w->node = (struct graph_node){.mark = s.number};
     for (struct graph_node *next = s.start; next != NULL; next = next->next) {
         if (visit(&s, next)) {

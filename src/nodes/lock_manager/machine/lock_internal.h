@@ -283,6 +283,10 @@ void lock_op_renew(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_convert(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_force(struct lock_sm *sm, const struct lock_op *op);
 /* lock_reentry.c */
+/* Returns true if a request by h's owner with session `s` (or NULL) must wait until h is freed. h may be NULL. */
+bool holder_bars_reentry(const struct lock_sm *sm, const struct holder *h, const struct session *s);
+/* Returns the holder that a request by `o` with session `s` (or NULL) re-enters or upgrades, or NULL if there is none. */
+struct holder *holder_to_reenter(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s);
 /* This TTL stands for the life of the holder's session. It is longer than any other. */
 #define TTL_OF_SESSION UINT32_MAX
 /* Returns the TTL that h's owner asks for by acquiring the lock again with this TTL (or 0) and session (or NULL). */
@@ -331,8 +335,8 @@ void owner_waits_rest(struct owner *o);                             /* freed whe
 /* The cycle that w is on, as text into out; false: none. */
 bool graph_cycle(struct lock_sm *sm, struct waiter *w, bool newest, struct buf *out);
 bool holder_blocks(const struct holder *h, const struct waiter *w);
-/* lock_summary.c: Like holder_blocks, but also true if h has one of the permits that w waits for. It serves only for
- * display, because w needs just some of these holders to leave. */
+/* lock_summary.c: Like holder_blocks, but also true if h has one of the permits that w waits for, or belongs to another
+ * session of w's owner. It serves only for display, because neither makes w wait for h's owner as a whole. */
 bool holder_delays(const struct holder *h, const struct waiter *w);
 /* lock_session.c */
 struct session *session_find(struct lock_sm *sm, uint64_t id);
@@ -377,7 +381,7 @@ void lock_end_due(struct lock_sm *sm, slice_t items);
 /* The result of req: what was granted, as a map, or for ACQUIREALL (n > 1) an array of maps. */
 void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms);
 /* Who stands in the way of o at r, as the end of a sentence: "r held by b EXCLUSIVE token 7 (+ 0 more), 2 waiting". */
-void describe_blocked(const struct lock_sm *sm, const struct resource *r, const struct owner *o, struct buf *out);
+void describe_blocked(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s, struct buf *out);
 /* lock_snapshot.c: before it changes in what a snapshot has of it. */
 void snap_resource(struct lock_sm *sm, struct resource *r);         /* its token or its queue, not its holders */
 void snap_holder(struct lock_sm *sm, struct holder *h);

@@ -1,5 +1,18 @@
-/* Decides how long a lock lasts when its owner acquires it again (docs/internals/locks.md, "Acquiring a lock"). */
+/* Decides whether an owner may acquire its lock again, and how long the lock then lasts (docs/internals/locks.md,
+ * "Acquiring a lock"). */
 #include "nodes/lock_manager/machine/lock_internal.h"
+
+bool holder_bars_reentry(const struct lock_sm *sm, const struct holder *h, const struct session *s)
+{
+    return h != NULL && s != NULL && h->session != NULL && h->session != s &&
+           sm->cluster_version >= FEATURE_BOUND_REENTRY;
+}
+
+struct holder *holder_to_reenter(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s)
+{
+    struct holder *h = holder_of(r, o);
+    return holder_bars_reentry(sm, h, s) ? NULL : h;
+}
 
 uint64_t reentry_ttl_ms(const struct lock_sm *sm, const struct holder *h, uint64_t ttl_ms, const struct session *s)
 {

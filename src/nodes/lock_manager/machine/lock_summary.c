@@ -66,11 +66,14 @@ static void put_edge(struct buf *b, const struct owner *waiter, const struct res
 
 /* Writes the wait-for edges of a resource. Each waiter gets an edge to every holder that conflicts with it, and to the
  * waiter directly ahead of it unless that has the same owner. */
-static void put_edges(struct buf *b, const struct resource *r)
+static void put_edges(const struct lock_sm *sm, struct buf *b, struct resource *r)
 {
     uint32_t n = 0;
     for (const struct list *it = r->places.next; it != &r->places && n < OWNERS_SHOWN; it = it->next, n++) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
+        if (holder_bars_reentry(sm, holder_of(r, w->owner), w->session)) {
+            continue; /* Its edges would lead back to its owner, which the console shows as a deadlock. */
+        }
         uint32_t holders = 0;
         for (const struct list *at = r->holders.next; at != &r->holders && holders < OWNERS_SHOWN;
              at = at->next, holders++) {
@@ -104,7 +107,7 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
             /* Write each resource only once, when its first waiter is visited. */
             if (p->resource->places.next == &p->in_resource) {
                 put_resource(out, p->resource, now);
-                put_edges(&out->graph, p->resource);
+                put_edges(sm, &out->graph, p->resource);
             }
         }
     }
@@ -123,5 +126,8 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
 
 bool holder_delays(const struct holder *h, const struct waiter *w)
 {
-    return holder_blocks(h, w) || (w->permits != 0 && h->resource->n_holders >= w->permits && h->owner != w->owner);
+    if (h->owner == w->owner) {
+        return h->session != NULL && w->session != NULL && h->session != w->session;
+    }
+    return holder_blocks(h, w) || (w->permits != 0 && h->resource->n_holders >= w->permits);
 }

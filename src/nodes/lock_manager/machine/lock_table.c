@@ -219,7 +219,7 @@ static const struct holder *first_holder(const struct resource *r, const struct 
     return h->owner == o && r->n_holders > 1 ? CONTAINER_OF(h->in_resource.next, struct holder, in_resource) : h;
 }
 
-void describe_blocked(const struct lock_sm *sm, const struct resource *r, const struct owner *o, struct buf *out)
+void describe_blocked(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s, struct buf *out)
 {
     if (sm->paused_until_ms != 0) {
         buf_printf(out, "%.*s may still be in use: this cluster was promoted after a disaster, and grants no lock for another %llu ms", (int)r->name_len,
@@ -234,12 +234,15 @@ void describe_blocked(const struct lock_sm *sm, const struct resource *r, const 
     buf_printf(out, "%.*s held by %.*s %s token %llu (+ %u more), %u waiting", (int)r->name_len, (const char *)r->name,
                (int)h->owner->name_len, (const char *)h->owner->name, mode_name(h->mode), (unsigned long long)h->token,
                r->n_holders - 1, r->n_places);
+    if (holder_bars_reentry(sm, holder_of(r, o), s)) {
+        buf_append_str(out, "; this OWNER holds it through another SESSION or CONNECTION, which must release it or end first");
+    }
 }
 
-static void refuse_locked(struct lock_sm *sm, const struct lock_op *op, const struct resource *r, const struct owner *o)
+static void refuse_locked(struct lock_sm *sm, const struct lock_op *op, struct resource *r, struct owner *o, const struct session *s)
 {
     struct buf text = {0};
-    describe_blocked(sm, r, o, &text);
+    describe_blocked(sm, r, o, s, &text);
     reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s; retry or use WAIT", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
 }
@@ -324,10 +327,14 @@ void lock_upgrade(struct lock_sm *sm, struct holder *h)
 }
 
 /* The first resource that cannot be had at once, or NULL. Re-entrance passes the queue (K6). */
-static struct resource *first_blocked(struct resource **rs, uint32_t n, uint8_t mode, uint32_t permits, struct owner *o)
+static struct resource *first_blocked(const struct lock_sm *sm, struct resource **rs, uint32_t n, uint8_t mode, uint32_t permits, struct owner *o,
+                                      const struct session *s)
 {
     for (uint32_t i = 0; i < n; i++) {
         struct holder *own = holder_of(rs[i], o);
+        if (holder_bars_reentry(sm, own, s)) {
+            return rs[i];
+        }
         bool again = own != NULL && (own->mode >= mode || rs[i]->n_holders == 1);
         bool barging = MUTANT("S46") && mode == LOCK_SHARED;
         if (!again && ((rs[i]->n_places > 0 && !barging && !MUTANT("K6")) || !lock_compatible(rs[i], mode, permits, o))) {
@@ -386,7 +393,7 @@ static void wait_or_refuse(struct lock_sm *sm, const struct lock_op *op, struct 
 {
     uint64_t most = 0;
     const char *limit = acquire_limit(sm, rs, op, &most);
-    struct holder *own = op->n == 1 ? holder_of(rs[0], o) : NULL;
+    struct holder *own = op->n == 1 ? holder_to_reenter(sm, rs[0], o, s) : NULL;
     if (own != NULL) {
         struct lock_op upgrade = *op;
         upgrade.ttl_ms = reentry_ttl_ms(sm, own, op->ttl_ms, s);
@@ -441,7 +448,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         rs[i] = resource_get(sm, op->resources[i]);
     }
     o->n_holds++; /* keeps it while the operation runs */
-    struct resource *blocked = sm->paused_until_ms != 0 ? rs[0] : first_blocked(rs, op->n, (uint8_t)op->mode, op->permits, o);
+    struct resource *blocked = sm->paused_until_ms != 0 ? rs[0] : first_blocked(sm, rs, op->n, (uint8_t)op->mode, op->permits, o, s);
     const struct resource *has = op->once ? owner_has(o, rs, op->n) : NULL;
     if (has != NULL) {
         reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,
@@ -451,7 +458,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
     } else if (blocked == NULL) {
         grant_now(sm, op, rs, o, s);
     } else if (op->wait_ms == 0 || (sm->paused_until_ms != 0 && holder_of(blocked, o) != NULL)) { /* A re-entry cannot wait. */
-        refuse_locked(sm, op, blocked, o);
+        refuse_locked(sm, op, blocked, o, s);
     } else {
         wait_or_refuse(sm, op, rs, o, s);
     }
@@ -521,7 +528,7 @@ static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder 
 {
     struct resource *r = h->resource;
     if (sm->paused_until_ms != 0) {
-        refuse_locked(sm, op, r, h->owner);
+        refuse_locked(sm, op, r, h->owner, h->session);
     } else if (h->mode == op->mode) {
         reply_converted(sm, op, h);
     } else if (op->mode == LOCK_SHARED) {
@@ -536,7 +543,7 @@ static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder 
         lock_upgrade(sm, h);
         reply_converted(sm, op, h);
     } else if (op->wait_ms == 0) {
-        refuse_locked(sm, op, r, h->owner);
+        refuse_locked(sm, op, r, h->owner, h->session);
     } else {
         lock_wait(sm, op, h->owner, h->session, &r, h);
     }

@@ -99,7 +99,7 @@ static void waiter_enter(struct lock_sm *sm, struct waiter *w, struct resource *
     waits_changed(sm);
     for (uint32_t i = 0; i < w->n; i++) {
         struct place *p = &w->places[i];
-        *p = (struct place){.waiter = w, .resource = rs[i], .ahead = holder_of(rs[i], w->owner) != NULL};
+        *p = (struct place){.waiter = w, .resource = rs[i], .ahead = holder_to_reenter(sm, rs[i], w->owner, w->session) != NULL};
         snap_resource(sm, rs[i]);
         if (p->ahead) {
             place_ahead(rs[i], p);
@@ -237,9 +237,11 @@ void waiters_of_holder_gone(struct lock_sm *sm, struct holder *h)
         }
         for (uint32_t i = 0; i < w->n; i++) {
             struct place *p = &w->places[i];
-            if (p->resource == h->resource && p->ahead) {
-                snap_resource(sm, p->resource);
-                place_in_turn(sm, p->resource, p);
+            if (p->resource == h->resource && (p->ahead || holder_bars_reentry(sm, h, w->session))) {
+                if (p->ahead) {
+                    snap_resource(sm, p->resource);
+                    place_in_turn(sm, p->resource, p);
+                }
                 waits_changed(sm);
                 recheck_mark(sm, h->owner);
             }
@@ -278,6 +280,9 @@ bool waiter_grantable(const struct lock_sm *sm, struct waiter *w)
     for (uint32_t i = 0; i < w->n; i++) {
         struct place *p = &w->places[i];
         struct holder *own = holder_of(p->resource, w->owner);
+        if (holder_bars_reentry(sm, own, w->session)) {
+            return false;
+        }
         if (own != NULL && own->mode >= w->mode) {
             continue;
         }
