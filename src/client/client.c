@@ -363,6 +363,8 @@ static struct synaxis *client_new(void)
         client->pid = getpid();
         client->references = 1;
         pthread_mutex_init(&client->mutex, NULL);
+        pthread_cond_init(&client->load_ended, NULL);
+        list_init(&client->fill_calls);
     }
     return client;
 }
@@ -437,6 +439,7 @@ void synaxis_close(struct synaxis *client)
     free((char *)client->login.user);
     free((char *)client->login.name);
     tls_context_release(client->tls);
+    pthread_cond_destroy(&client->load_ended);
     pthread_mutex_destroy(&client->mutex);
     free(client);
 }

@@ -6,6 +6,7 @@
 #include "client/synaxis.h"
 #include "client/words.h"
 #include "communication/resp.h"
+#include "utils/list.h"
 
 #include <pthread.h>
 
@@ -27,6 +28,9 @@ struct synaxis {
     uint32_t preferred;    /* the index of the address that the latest failover went to */
     struct connection *idle[CLIENT_IDLE_MAX];
     uint32_t n_idle;
+    struct list fill_calls;    /* the running calls of synaxis_cache_get_or_fill() */
+    uint64_t fill_calls_begun; /* This numbers those calls. */
+    pthread_cond_t load_ended;
 };
 
 /* A connection of the pool, which one thread at a time uses. */

@@ -188,9 +188,21 @@ typedef char *synaxis_loader(const char *key, size_t *len, void *arg);
 
 /* Reads `key` as synaxis_cache_get() does. If it is missing, one caller in the cluster runs `load` on its own thread
  * and stores the result for ttl_ms (0: without limit), while the others wait for it. A loaded value is returned even if
- * it is not stored, because it is too large, the key was written meanwhile, or the cluster is full or unavailable. */
+ * it is not stored, because it is too large, the key was written meanwhile, or the cluster is full or unavailable.
+ * The callers of one client share a load, even if it fails. Its lease is renewed for up to 60 s (docs/cache.md). */
 enum synaxis_status synaxis_cache_get_or_fill(struct synaxis *client, const char *key, uint64_t ttl_ms,
                                               synaxis_loader *load, void *arg, char **value, size_t *len);
+
+struct synaxis_fill_options {
+    uint64_t ttl_ms; /* default: the key does not expire */
+    bool fallback;   /* Calls the loader instead of returning SYNAXIS_UNAVAILABLE. Its value is then not stored. */
+    uint64_t reserved[8];
+};
+
+/* Does the same as synaxis_cache_get_or_fill(), with options. */
+enum synaxis_status synaxis_cache_get_or_fill_with(struct synaxis *client, const char *key,
+                                                   const struct synaxis_fill_options *options, synaxis_loader *load,
+                                                   void *arg, char **value, size_t *len);
 
 /* --- Queues */
 

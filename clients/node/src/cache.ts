@@ -1,24 +1,24 @@
 /** Reads, writes and fills keys. */
 import { type Abortable, checkFunction, checkOptions, duration } from './arguments';
 import type { Cluster } from './cluster';
-import { describe, hasCode, ignore, isTransient } from './errors';
+import { hasCode } from './errors';
+import { type Callers, FillCall } from './fill';
 import { fenceOption, type Lock } from './lock';
-import {
-  asBytes, asFields, asList, asNumber, checked, type Command, encode, type Fields, type Value,
-} from './protocol';
-import { exchange, request, type RequestOptions, transact, UPKEEP } from './request';
-import { now, watch } from './time';
+import { asBytes, asList, checked, type Command, encode, type Value } from './protocol';
+import { exchange, request, type RequestOptions, transact } from './request';
+import { now } from './time';
 
-const ABANDON_TIMEOUT = 2000;
 // A transaction needs copies of its value in the server.
 const GUARDED_BYTES_MAX = 16 << 20;
 
 export interface FillOptions extends Abortable {
   /** How long the value is kept. The default is no limit. */
   ttl?: number;
+  /** Calls the loader instead of rejecting with UnavailableError. Its value is then not stored. */
+  fallback?: boolean;
 }
 
-export interface SetOptions extends FillOptions {
+export interface SetOptions extends Omit<FillOptions, 'fallback'> {
   /** The write is refused with LockLostError if this lock is lost, or if a later holder has written the key. */
   fence?: Lock;
 }
@@ -30,8 +30,7 @@ function ttlOption(ttl: number | undefined): Command {
 /** The keys of a cluster. */
 export class Cache {
   readonly #cluster: Cluster;
-  /** These requests wait at the server for another caller to fill their keys. */
-  readonly #waits = new Map<string, Promise<unknown>>();
+  readonly #callers = new Map<string, Callers>();
 
   /** @internal */
   constructor(cluster: Cluster) {
@@ -60,30 +59,24 @@ export class Cache {
   /**
    * Returns the value of `key`. If it is missing, one caller in the cluster stores `load(key)`, and the others wait.
    *
-   * If `load` fails, so does this call, and the next caller loads. A loaded value is returned even if it is not stored,
+   * Its lease is renewed for up to 60 seconds. The callers of this client share its value or error, unless the key was
+   * written before their call began. A loaded value is returned even if it is not stored,
    * because it exceeds 1 MiB, the key was written meanwhile, or the cluster is full or has become unavailable.
    */
   async getOrFill(
     key: string, load: (key: string) => Value | PromiseLike<Value>, options: FillOptions = {},
   ): Promise<Buffer> {
-    checkOptions(options, 'ttl');
+    checkOptions(options, 'ttl', 'fallback');
     checkFunction('load', load);
-    const { signal } = options;
-    const expiry = ttlOption(options.ttl);
-    const lease = await this.#lease(key, signal).catch(async (error: unknown): Promise<Fields> => {
-      // Only GET returns a value of more than 1 MiB, and a full cache has no room for a lease.
-      if (hasCode(error, 'LIMIT', 'OOM', 'FULL')) return { value: await this.get(key, { signal }) };
-      throw error;
-    });
-    if (lease.value) return asBytes(lease.value);
-    const token = lease.token ? asNumber(lease.token) : undefined;
-    let isFilled = false;
+    const { signal, fallback = false } = options;
+    if (typeof fallback !== 'boolean') throw new TypeError('fallback must be a boolean');
+    const given = { key, loader: load, expiry: ttlOption(options.ttl), fallback, signal };
+    const callers = this.#callers.get(key) ?? { begun: 0, ended: 0 };
+    this.#callers.set(key, callers);
     try {
-      const value = Buffer.from(encode(await watch(Promise.resolve(load(key)), [signal])));
-      if (token) isFilled = await this.#fill(key, [value, ...expiry, 'FILL', token], signal);
-      return value;
+      return await new FillCall(this.#cluster, callers, given).run(++callers.begun);
     } finally {
-      if (token && !isFilled) this.#abandon(key, token);
+      if (++callers.ended === callers.begun) this.#callers.delete(key);
     }
   }
 
@@ -107,44 +100,5 @@ export class Cache {
       if (isDone) return;
     }
     await request(this.#cluster, 'once', encoded, { ...options, timeout: deadline - now() });
-  }
-
-  /** Returns the `value` or a fill `token`, or neither if others have held the lease for the whole timeout. */
-  async #lease(key: string, signal: AbortSignal | undefined): Promise<Fields> {
-    const cluster = this.#cluster;
-    const deadline = now() + cluster.timeout;
-    for (;;) {
-      const lease = asFields(await request(cluster, 'read', ['CACHE.LEASE', key], { signal }));
-      const left = Math.ceil(deadline - now());
-      if (lease.value || lease.token || left <= 0) return lease;
-      // Only one caller of a key takes a connection to wait. The others ask again when it has its reply.
-      const earlier = this.#waits.get(key);
-      if (!earlier) {
-        const options: RequestOptions = { lane: 'waiting', timeout: left + cluster.timeout, signal };
-        const reply = request(cluster, 'read', ['CACHE.LEASE', key, 'WAIT', left], options);
-        this.#waits.set(key, reply.catch(ignore).finally(() => this.#waits.delete(key)));
-        return asFields(await reply);
-      }
-      await watch(earlier, [signal]);
-    }
-  }
-
-  /** Returns whether the value was stored. It throws only what the application must correct, such as a permission. */
-  async #fill(key: string, rest: Command, signal: AbortSignal | undefined): Promise<boolean> {
-    try {
-      await request(this.#cluster, 'idempotent', ['SET', key, ...rest], { signal });
-      return true;
-    } catch (error) {
-      if (hasCode(error, 'STALEFILL')) return false;
-      if (!isTransient(error) && !hasCode(error, 'LIMIT', 'OOM', 'FULL')) throw error;
-      this.#cluster.warn(`caching the key '${key}' failed: ${describe(error)}`);
-      return false;
-    }
-  }
-
-  /** Gives up a lease in the background, so that the next caller need not wait for it to expire. */
-  #abandon(key: string, token: number): void {
-    const command = ['CACHE.LEASE', key, 'ABANDON', token];
-    this.#cluster.finishBeforeClose(request(this.#cluster, 'read', command, { ...UPKEEP, timeout: ABANDON_TIMEOUT }));
   }
 }

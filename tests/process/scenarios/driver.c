@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <synaxis.h>
 
 enum { FIELDS_MAX = 16, LIST_MAX = 4096, CALLS_MAX = 1 << 18, HOUR_MS = 3600000 };
@@ -197,16 +198,29 @@ static enum synaxis_status do_delete(struct call *call)
 
 static char *load(const char *key, size_t *len, void *arg)
 {
-    (void)key;
-    *len = strlen(arg);
-    return strdup(arg);
+    const struct call *call = arg;
+    (void)len;
+    if (text(call, "gate") != NULL) {
+        printf("%s\tEVENT\tload\n", call->fields[0]);
+        while (access(text(call, "gate"), F_OK) != 0) {
+            usleep(20000);
+        }
+    }
+    char *value = text(call, "value");
+    if (strcmp(value, "recursive") == 0) {
+        struct call inner = {.fields = {(char[]){""}, (char[]){""}, (char[]){"value=inner"}}};
+        synaxis_cache_get_or_fill(client, key, 0, load, &inner, &value, NULL);
+        return value;
+    }
+    return strcmp(value, "fail") == 0 ? NULL : strdup(value);
 }
 
 static enum synaxis_status do_fill(struct call *call)
 {
     char *value;
+    struct synaxis_fill_options options = {.fallback = number(call, "fallback")};
     enum synaxis_status status =
-        synaxis_cache_get_or_fill(client, text(call, "key"), 0, load, text(call, "value"), &value, NULL);
+        synaxis_cache_get_or_fill_with(client, text(call, "key"), &options, load, call, &value, NULL);
     fprintf(call->result, "\t%s", or_empty(value));
     free(value);
     return status;

@@ -1,7 +1,9 @@
 // The driver of the Node.js library, whose folder is its argument. __init__.py describes the protocol.
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 const synaxis = createRequire(import.meta.url)(process.argv[2]);
 
@@ -59,7 +61,18 @@ const FUNCTIONS = {
   },
   set: ({ key, value, ...options }) => client.cache.set(key, value, options),
   delete: ({ key }) => client.cache.delete(key),
-  fill: ({ key, value }) => client.cache.getOrFill(key, () => value),
+  fill: ({ key, value, gate, fallback }, call) => client.cache.getOrFill(key, async () => {
+    if (gate) {
+      say(call, 'EVENT', 'load');
+    }
+    while (gate && !existsSync(gate)) {
+      await sleep(20);
+    }
+    if (value === 'fail') {
+      throw Object.assign(new Error('no such row'), { code: 'LOAD_FAILED' });
+    }
+    return value === 'recursive' ? client.cache.getOrFill(key, () => 'inner') : value;
+  }, { fallback: fallback === '1', signal: call.stop.signal }),
   create: ({ topic, ...options }) => topic.create(options),
   publish: ({ topic, payload, ...options }) => topic.publish(payload, options),
   batch: ({ topic, payloads, ...options }) => topic.publishBatch(payloads, options),

@@ -11,6 +11,7 @@ import pathlib
 import queue
 import sys
 import threading
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / 'clients' / 'python'))
 sys.path.append('/usr/lib/python3/dist-packages')  # An interpreter without redis-py uses Debian's.
@@ -48,8 +49,10 @@ async def result(value):
 
 
 def run_blocking(coroutine):
-    with contextlib.suppress(StopIteration):
-        coroutine.send(None)
+    try:
+        return coroutine.send(None)
+    except StopIteration as end:
+        return end.value
 
 
 def leader_fields(leader):
@@ -121,8 +124,17 @@ class Call:
     async def delete(self, key):
         await result(self.client.cache.delete(key))
 
-    async def fill(self, key, value):
-        return [await result(self.client.cache.get_or_fill(key, lambda _: asyncio.sleep(0, value) if ASYNC else value))]
+    async def fill(self, key, value, gate=None, fallback='0'):
+        async def load(_):
+            if gate:
+                self.say('EVENT', 'load')
+            while gate and not os.access(gate, os.F_OK):
+                await result((asyncio if ASYNC else time).sleep(0.02))
+            if value == 'fail':
+                raise synaxis.Error('no such row', 'LOAD_FAILED')
+            return (await self.fill(key, 'inner'))[0] if value == 'recursive' else value
+        loader = load if ASYNC else lambda _: run_blocking(load(key))
+        return [await result(self.client.cache.get_or_fill(key, loader, fallback=fallback == '1'))]
 
     async def create(self, topic, **options):
         await result(topic.create(**options))

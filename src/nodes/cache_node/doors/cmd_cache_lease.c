@@ -1,7 +1,8 @@
-/* CACHE.LEASE: its options, and ABANDON (docs/internals/cache.md, "Filling a miss").
+/* CACHE.LEASE: its options, ABANDON and RENEW (docs/internals/cache.md, "Filling a miss").
  *
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/cache_node/machine/cache_sm_fill.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -18,13 +19,21 @@ static bool right_words(struct call *c, struct right_words *o)
 {
     const struct { const char *word; uint64_t *to, min, max; } words[] = {
         {"WAIT", &o->wait_ms, 0, LIMIT_WAIT_MS_MAX}, {"STALE", &o->stale_ms, 0, LIMIT_TTL_MS}, {"FILL", &o->fill_ms, 1, CACHE_FILL_MS_MAX}, {"ABANDON", &o->token, 0, UINT64_MAX}};
-    for (uint32_t i = 2; i < c->argc; i += 2) {
+    o->renew = c->argc == 6 && slice_ieq(c->argv[2], "RENEW") && slice_ieq(c->argv[4], "FILL");
+    if (o->renew && c->n->cluster_version < FEATURE_FILL_RENEWAL) { /* Clients would retry LOADING, and earlier releases reply ERR. */
+        call_error(c, "ERR", "RENEW needs version %d of the cluster: upgrade every node and send CLUSTER.UPGRADE", FEATURE_FILL_RENEWAL);
+        return false;
+    }
+    if (o->renew && !arg_u64(c, c->argv[3], "RENEW", 0, UINT64_MAX, &o->token)) {
+        return false;
+    }
+    for (uint32_t i = o->renew ? 4 : 2; i < c->argc; i += 2) {
         uint32_t k = 0;
         while (k < 4 && !slice_ieq(c->argv[i], words[k].word)) {
             k++;
         }
         if (k == 4 || i + 1 == c->argc || (k == 3 && c->argc != 4)) {
-            call_error(c, "ERR", "syntax error: CACHE.LEASE key [WAIT ms] [STALE ms] [FILL ms], or CACHE.LEASE key ABANDON token");
+            call_error(c, "ERR", "syntax error: CACHE.LEASE key [WAIT ms] [STALE ms] [FILL ms], or CACHE.LEASE key ABANDON token, or CACHE.LEASE key RENEW token FILL ms");
             return false;
         }
         if (!arg_u64(c, c->argv[i + 1], words[k].word, words[k].min, words[k].max, words[k].to)) {
@@ -35,11 +44,16 @@ static bool right_words(struct call *c, struct right_words *o)
     return true;
 }
 
-/* Only ABANDON is a command of the engine. */
-static void abandon_command(struct command_context *c)
+/* Executes ABANDON and RENEW, which are the only forms that reach the engine. */
+static void lease_command(struct command_context *c)
 {
-    uint64_t token;
-    if (c->nested || c->argc != 4 || !digits_u64(c->argv[3], &token)) {
+    uint64_t token, fill_ms;
+    if (!c->nested && c->argc == 6 && c->run->g->cluster_version >= FEATURE_FILL_RENEWAL && slice_ieq(c->argv[2], "RENEW") &&
+        digits_u64(c->argv[3], &token) && digits_u64(c->argv[5], &fill_ms) && fill_ms <= CACHE_FILL_MS_MAX) {
+        if (command_needs_store(c) && !command_lacks_entry(c)) {
+            resp_int(c->reply, cache_sm_renew_fill(cache_machine(c->run->g), c->argv[1], token, fill_ms));
+        }
+    } else if (c->nested || c->argc != 4 || !digits_u64(c->argv[3], &token)) {
         command_error(c, "ERR", "This Redis command is not allowed from script: 'CACHE.LEASE'");
     } else if (!cache_sm_holds_fill(cache_machine(c->run->g), c->argv[1], token)) {
         resp_int(c->reply, 0);
@@ -90,9 +104,9 @@ static void handle_cache_lease(struct call *c)
     }
     if (o.abandon && !c->n->doors->use_engine) {
         c->n->legacy->submit_abandon(c, o.token);
-    } else if (o.abandon && call_alone(c)) {
+    } else if ((o.abandon || o.renew) && call_alone(c)) {
         engine_handle(c);
-    } else if (!o.abandon && !answered_here(c, c->argv[1])) {
+    } else if (!o.abandon && !o.renew && !answered_here(c, c->argv[1])) {
         right_join(c, &o);
     }
 }
@@ -100,6 +114,6 @@ static void handle_cache_lease(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns the value of a key. If the key is missing, one caller gets a lease to fill it with SET ... FILL, and the others can wait for the value.",
-     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), abandon_command, TRAIT_OWN_HANDLER},
+     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token] [RENEW token FILL milliseconds]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), lease_command, TRAIT_OWN_HANDLER},
 };
 const struct command_table cmd_cache_lease_rows = COMMAND_TABLE(ROWS);

@@ -31,7 +31,7 @@ static inline slice_t right_key(const struct right_wait *w) { return slice_of(w-
 /* What memory said of a right that somebody has. */
 struct right_held { uint64_t left_ms, age_ms, version; bool has_stale; slice_t value; };
 
-struct right_words { uint64_t wait_ms, stale_ms, fill_ms, token; bool abandon; };
+struct right_words { uint64_t wait_ms, stale_ms, fill_ms, token; bool abandon, renew; };
 
 /* fill_right.c */
 void right_join(struct call *c, const struct right_words *o); /* the caller stands with those who ask for argv[1] */

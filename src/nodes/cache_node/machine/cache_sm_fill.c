@@ -11,6 +11,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/machine/cache_sm_fill.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
@@ -147,6 +148,16 @@ static void fill_pass_on(struct cache_sm *m, struct fill *f, slice_t key, uint64
     uint64_t first_token = f->first_token;
     fill_free(m, f);
     fill_add(m, key, first_token, token, until_ms);
+}
+
+bool cache_sm_renew_fill(struct cache_sm *m, slice_t key, uint64_t token, uint64_t fill_ms)
+{
+    struct fill *f = fill_find(m, key);
+    bool is_newest = f != NULL && f->token == token;
+    if (is_newest && f->until_ms < m->now_ms + fill_ms) {
+        fill_pass_on(m, f, key, token, m->now_ms + fill_ms);
+    }
+    return is_newest;
 }
 
 void cache_sm_abandon_fill(struct cache_sm *m, slice_t key)
