@@ -58,11 +58,11 @@ class Running:
 
 def list_tests():
     """Names module.function, in file order, found without importing a test. Each page of the manual with examples adds one."""
-    names = []
+    names = []  # An async test gets its arguments from the decorator that runs it.
     for name in sorted(os.listdir(HERE)):
         if name.startswith('test_') and name.endswith('.py'):
             with open(os.path.join(HERE, name), encoding='utf-8') as stream:
-                names += [f'{name[:-3]}.{m}' for m in re.findall(r'^def (test_\w+)\(\)', stream.read(), re.M)]
+                names += [f'{name[:-3]}.{m}' for m in re.findall(r'^(?:async def |def (?=\w+\(\)))(test_\w+)', stream.read(), re.M)]
     return names + [f'test_manual_examples.{test}' for test in manual_pages.tested_pages()]
 
 

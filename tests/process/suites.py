@@ -94,6 +94,7 @@ FULL_ONLY = [
     'test_unwell_node',
     'test_full_disks',
     'test_gateway_input',
+    'test_python_asyncio.test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each',
     'test_queue_compaction.test_compaction_frees_a_full_disk_without_using_up_its_reserve',
     'test_gateway_job_queues',
     'test_gateway_deployment.test_compose_merges_the_example',

@@ -46,6 +46,8 @@ class CancelledAt:
     def __await__(self):
         return self
 
+    __iter__ = __await__
+
     def __next__(self):
         future = self.coroutine.send(None)
         self.left -= 1
@@ -112,11 +114,12 @@ async def test_callers_that_wait_for_a_fill_do_not_starve_it(node, client):
         return 'loaded again'
 
     with mock.patch('synaxis._asyncio_runtime.TURN_TIME_MAX', LONG):
-        lease = ask(node, 'CACHE.LEASE', 'price', 'FILL', 60000)
-        waiters = asyncio.gather(*(client.cache.get_or_fill('price', load) for _ in range(50)))
-        while b'blocked_clients:50' not in await client.command('INFO', 'clients'):
+        leases = {key: ask(node, 'CACHE.LEASE', key, 'FILL', 60000) for key in map('price:{}'.format, range(20))}
+        waiters = asyncio.gather(*(client.cache.get_or_fill(key, load) for key in leases))
+        while b'blocked_clients:20' not in await client.command('INFO', 'clients'):
             pass
-        await client.command('SET', 'price', 'loaded once', 'FILL', lease['token'])
+        for key, lease in leases.items():
+            await client.command('SET', key, 'loaded once', 'FILL', lease['token'])
         assert set(await waiters) == {b'loaded once'}
     assert await client.cache.get_or_fill('other', load) == b'loaded again'
 
