@@ -1,7 +1,8 @@
 """Workers of all four client APIs, with handlers that are slow or hang, and processes that stop, pause or die."""
 from c_client import addresses
 from harness import wait_for
-from scenarios.stage import GROUP, SHORT, happens, on_every_api
+from scenarios.drivers import PATIENCE
+from scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 
 
 def test_a_hung_handler_does_not_block_its_key_beyond_the_time_limit():
@@ -154,3 +155,118 @@ def test_a_busy_worker_stays_a_member():
         handler.end()
         worker.stop()
         stage.wait_for_messages()
+
+
+def time_out(stage, payload, times):
+    """Publishes a message and lets that many deliveries time out, except that the last one is still in flight.
+
+    Returns a function that makes it time out too.
+    """
+    def expire():
+        stage.raw.cmd('QUEUE.EXTEND', stage.name, *GROUP, receipt, 1)
+
+    stage.publish(payload)
+    receipt = stage.take()['receipt']
+    for _ in range(times - 1):
+        expire()
+        receipt = stage.take()['receipt']
+    return expire
+
+
+def test_a_crash_in_a_last_delivery_takes_no_other_message_with_it():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        for expire in [time_out(stage, payload, 4) for payload in 'abcd']:
+            expire()
+        wait_for('the deliveries to time out', lambda: stage.lag()['in_flight'] == 0)
+        worker = stage.work(concurrency=8)
+        worker.handler(deliveries=5).end()
+        crashing = worker.handler(deliveries=5)
+        assert stage.lag()['in_flight'] == 1
+        stage.kill()
+        for message in stage.take(), stage.take():
+            assert message['deliveries'] >= 5 and message['id'] != crashing.id
+
+
+def test_a_last_delivery_waits_for_running_handlers_and_holds_up_new_ones():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        expire = time_out(stage, 'last', 4)
+        stage.publish('running')
+        worker = stage.work(concurrency=4)
+        running = worker.handler('running')
+        expire()
+        wait_for('both deliveries to be extended', lambda: len({words[-2] for words in stage.relay.sent('QUEUE.EXTEND')}) == 2)
+        assert worker.events.empty()
+        running.end()
+        last = worker.handler('last', 5)
+        stage.publish('new')
+        stage.wait_for_messages(in_flight=1, ready=1)
+        last.end()
+        worker.handler('new', 1).end()
+        worker.stop()
+        stage.wait_for_messages()
+
+
+def test_a_last_delivery_is_not_held_beside_a_job_that_may_crash():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        expire = time_out(stage, 'last', 4)
+        time_out(stage, 'suspect', 1)()
+        worker = stage.work(concurrency=2)
+        suspect = worker.handler('suspect', 2)
+        expire()
+        wait_for('the message to be returned', lambda: stage.relay.sent('QUEUE.NACK'))
+        suspect.end()
+        worker.handler('last', 5).end()
+        worker.stop()
+        stage.wait_for_messages()
+
+
+def test_a_last_delivery_does_not_wait_forever():
+    @on_every_api
+    def scenario(stage):
+        for visibility in stage.attempts('a last delivery beside a handler that hangs'):
+            stage.create()
+            expire = time_out(stage, 'last', 4)
+            stage.publish('hangs')
+            worker = stage.work(concurrency=2, visibility=visibility)
+            worker.handler('hangs')
+            expire()
+            if happens(worker.events.qsize, 2.5 * visibility) and worker.handler().payload == 'last':
+                break
+        stage.kill()
+
+
+def test_a_job_that_fails_without_a_crash_does_not_pause_its_worker():
+    @on_every_api
+    def scenario(stage):
+        stage.create('fails', max_deliveries=2)
+        worker = stage.work(concurrency=2)
+        worker.handler('fails', 1).end('throw', reason='no')
+        last = worker.handler('fails', 2)
+        stage.publish('other')
+        worker.handler('other').end()
+        last.end()
+        worker.stop()
+
+
+def test_a_commit_on_an_untagged_topic_says_how_to_name_it():
+    def scenario(stage):
+        stage.create(partitions=6, max_deliveries=1)
+        worker = stage.work()
+        for number in range(100):
+            stage.publish('job', key=number)
+            handler = worker.handler('job')
+            status, *fields = handler.commit('{shop}done').results.get(timeout=PATIENCE)
+            handler.end()
+            if status != 'OK':
+                break
+        assert status == 'CROSSGROUP' and f"the topic '{{shop}}{stage.name}' and the key '{{shop}}done'" in fields[0], fields
+        worker.stop()
+
+    with steady_node(GROUPS='4') as (node, _):
+        play(scenario, node)

@@ -16,6 +16,12 @@ _TIMER_MAX = 365 * DAY  # Not every event loop accepts an infinite delay.
 _tasks: set[asyncio.Task[None]] = set()  # An event loop keeps only weak references to its tasks.
 
 
+def keep_alive(task: asyncio.Task[None]) -> None:
+    """Protects a task from the garbage collector until it is done."""
+    _tasks.add(task)
+    task.add_done_callback(_tasks.discard)
+
+
 def _wake(future: asyncio.Future[None]) -> None:
     if not future.done():
         future.set_result(None)
@@ -60,6 +66,9 @@ class _Turns:
         self._waiting.pop(ticket, None)
         self._admitted.discard(ticket)
         self._admit()
+
+    def tickets(self) -> set[object]:
+        return {*self._admitted, *self._waiting}
 
     def _admit(self) -> None:
         while self._waiting and len(self._admitted) < TURNS:
@@ -120,8 +129,11 @@ class AsyncioRuntime(Runtime):
         except RuntimeError:
             work.close()
             raise
-        _tasks.add(task)
-        task.add_done_callback(_tasks.discard)
+        keep_alive(task)
+
+    def urgent_requests(self) -> set[object]:
+        """Returns a token for each urgent request that has its turn or waits for it."""
+        return self._urgent.tickets()
 
     def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
         return _Turn(self._urgent if urgent else self._ordinary, deadline)

@@ -12,6 +12,7 @@ from typing import Any
 from . import _cache, _schedule
 from ._client import BaseClient, connected
 from ._cluster import Cluster
+from ._delivery import Delivery
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
 from ._errors import StoppedError
@@ -22,7 +23,7 @@ from ._queue import BaseQueue
 from ._runtime import BlockingRuntime, blocking, run
 from ._signals import set_on_signal
 from ._time import TICK, Duration, now, seconds
-from ._worker import Delivery, Worker
+from ._worker import Worker
 
 
 class Lock(BaseLock):
@@ -98,14 +99,18 @@ class Cache:
 class Message(BaseMessage):
     """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
 
-    def commit(self, *commands: Command) -> list[Any]:
-        """Executes commands such as ('INCR', 'count') in one transaction with the acknowledgement, so exactly once.
+    def commit(self, *commands: Command, raise_on_error: bool = False) -> list[Any]:
+        """Executes commands in one transaction with the acknowledgement, so exactly once, and returns their replies.
 
-        It returns their replies. As in Redis, a command that fails does not undo the others, and its reply is an Error.
+            message.commit(('INCR', '{shop}sold'), raise_on_error=True)
+
+        Give the topic and the keys the same hash tag, as in '{shop}orders', so that they are in one Raft group.
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
-        Give the topic and the keys the same hash tag, so that they are in one Raft group.
+
+        As in Redis, a command that fails does not undo the others, so the message is not delivered again. The failure
+        is logged, and its reply is an Error. With `raise_on_error`, the call raises CommitError instead of returning.
         """
-        return run(self._delivery.commit(commands))
+        return run(self._delivery.commit(commands, raise_on_error))
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""

@@ -1,4 +1,6 @@
 """The library's exceptions. A wrong argument raises TypeError or ValueError instead, before anything is sent."""
+from collections.abc import Sequence
+from typing import Any
 
 
 class Error(Exception):
@@ -31,6 +33,17 @@ class DeniedError(Error):
 
 class RefusedError(Error):
     """The server replied with another error, which `code` names."""
+
+
+class CommitError(Error):
+    """A command of Message.commit() has failed. The others took effect, and the message is not delivered again.
+
+    `code` is that of the first failure. `replies` has each command's reply, which is an Error if it has failed.
+    """
+
+    def __init__(self, message: str, code: str = '', replies: Sequence[Any] = ()) -> None:
+        super().__init__(message, code)
+        self.replies = list(replies)
 
 
 class StoppedError(Error):

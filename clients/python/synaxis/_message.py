@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
+from ._delivery import Delivery
 from ._protocol import as_dict, decode
-from ._worker import Delivery
 
 _M = TypeVar('_M', bound='BaseMessage')
 

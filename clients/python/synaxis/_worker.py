@@ -8,16 +8,18 @@ import logging
 import math
 import os
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
-from ._errors import Error, RefusedError, StoppedError, UnknownOutcomeError, may_pass
+from ._delivery import Delivery
+from ._errors import Error, StoppedError, UnknownOutcomeError, may_pass
+from ._isolation import Isolation
 from ._outcome import check_result, exit_child, nack_options
-from ._protocol import Command, Value, as_dict, check_integer, decode, transaction_command, unique_name
-from ._runtime import Stop
+from ._protocol import Command, Value, as_dict, check_integer, decode, unique_name
+from ._runtime import Stop, Work
 from ._sockets import fork_guard
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
@@ -32,83 +34,13 @@ LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
 EXTEND_TIMEOUT = 3.0  # how long one extension may hold up the others
 FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
 VISIBILITY_MIN = 0.1
-VISIBILITY_AGE_MAX = 5.0  # how long a reading of the topic's visibility timeout is used
+OPTIONS_AGE_MAX = 5.0  # how long a reading of the topic's options is used
 FALLBACK_VISIBILITY = 30.0  # the length of extensions if the topic's visibility timeout cannot be read
+FALLBACK_MAX_DELIVERIES = 5  # the server's default, which is assumed if the topic's limit cannot be read
 PAUSE_MAX = 1.0  # the longest pause between errors
 
 # This runs the application's handler on the fields of a message, and returns its result and its exception.
-Invoke: TypeAlias = Callable[[dict[str, Any], 'Delivery'], Awaitable[tuple[object, BaseException | None]]]
-
-
-class Delivery:
-    """A worker's claim to a message. The defaults are for a message that a test has constructed."""
-
-    def __init__(self, worker: 'Worker | None' = None, id: str = '', receipt: bytes = b'', visibility: float = math.inf,
-                 expires_at: float = math.inf, extend_at: float = math.inf) -> None:
-        self.worker = worker
-        self.id = id
-        self.receipt = receipt
-        self.visibility = visibility
-        self.expires_at = expires_at
-        self.extend_at = extend_at
-        self.limit_at = math.inf
-        self.cancel: Callable[[], object] | None = None  # This cancels the handler's task.
-        self.stale = self.abandoned = self.committing = self.committed = False
-        self.is_excused = False  # Its worker was cancelled, so the delivery does not count as a failed one.
-        self.commit_failure: BaseException | None = None
-
-    @contextlib.contextmanager
-    def timed(self) -> Iterator[None]:
-        """Applies the time limit to the block, which runs the handler."""
-        assert self.worker
-        self.limit_at = min(self.limit_at, now() + self.worker.time_limit)
-        try:
-            yield
-        finally:
-            if not self.is_overdue:
-                self.limit_at = math.inf
-
-    @property
-    def is_overdue(self) -> bool:
-        return now() >= self.limit_at
-
-    @property
-    def lost(self) -> bool:
-        return self.is_overdue or (not self.committed and (self.stale or now() >= self.expires_at))
-
-    def __getstate__(self) -> dict[str, Any]:
-        """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
-        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None}
-
-    def signal_cancellation(self) -> None:
-        cancel, self.cancel = self.cancel, None
-        if cancel:
-            cancel()
-
-    def commit(self, commands: Sequence[Command]) -> Coroutine[Any, Any, list[Any]]:
-        """Returns a coroutine that executes commands with the acknowledgement. Unless it succeeds, the delivery fails."""
-        if not self.worker or self.committed or self.committing:
-            raise ValueError('only a message from a worker can be committed, and only once')
-        self.commit_failure = RuntimeError('the commit was not awaited')
-        return self._commit(self.worker, commands)
-
-    async def _commit(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
-        self.committing = True
-        try:
-            transaction = [*map(transaction_command, commands), worker.command('QUEUE.ACK', self.receipt)]
-            if self.is_overdue:
-                raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
-            with contextlib.closing(Channel(worker.cluster, Lane.ORDINARY)) as channel:
-                *replies, ack = await channel.request(Kind.TRANSACTION, *transaction)
-            if isinstance(ack, Error):
-                raise UnknownOutcomeError(f'the commands were executed without the acknowledgement: {ack}', ack.code)
-            self.committed = True
-            return list(replies)
-        except BaseException as error:
-            self.commit_failure = error
-            raise
-        finally:
-            self.committing = False
+Invoke: TypeAlias = Callable[[dict[str, Any], Delivery], Awaitable[tuple[object, BaseException | None]]]
 
 
 @dataclass(eq=False)
@@ -133,14 +65,17 @@ class Worker:
         self.pid = os.getpid()
         self.stopping = cluster.runtime.event()
         self.is_cancelled = False
+        self.isolation = Isolation(cluster.runtime)
         self.consumers: set[_Consumer] = set()
-        self._topic = topic
+        self.topic = topic
         self._group = group
         self._stop = stop
         self._is_stopping = False
         self._failure: BaseException | None = None
         self._visibility = self.given_visibility
-        self._visibility_read_at = -math.inf if visibility is None else math.inf
+        self._max_deliveries = FALLBACK_MAX_DELIVERIES
+        self._options_read_at = -math.inf
+        self._give_up_at = math.inf
 
     async def run(self) -> None:
         runtime = self.cluster.runtime
@@ -153,7 +88,7 @@ class Worker:
             raise
         except BaseException as error:
             if not runtime.is_blocking:
-                self._cancel()
+                self.cancel()
                 await runtime.clean_up(self._supervise())
                 raise
             if self.should_stop():  # A second interruption does not wait for the handlers.
@@ -164,7 +99,7 @@ class Worker:
             raise self._failure
 
     def command(self, name: str, *arguments: Value) -> Command:
-        return [name, self._topic, 'GROUP', self._group, *arguments]
+        return [name, self.topic, 'GROUP', self._group, *arguments]
 
     def should_stop(self) -> bool:
         """Passes a request to stop on to the waiting consumers, and returns whether the worker is stopping."""
@@ -181,21 +116,52 @@ class Worker:
     def report(self, error: Error) -> None:
         """Logs an error that will pass, and stops the worker after any other."""
         if may_pass(error):
-            log.warning('the worker of %r continues after an error: %s', self._topic, error)
+            log.warning('the worker of %r continues after an error: %s', self.topic, error)
         elif not isinstance(error, StoppedError):
             self.fail(error)
 
-    async def visibility(self, channel: Channel) -> float | None:
-        """Returns the visibility timeout of the deliveries that have just arrived, or None if it is not known."""
-        if now() >= self._visibility_read_at + VISIBILITY_AGE_MAX:
+    def cancel(self) -> None:
+        """Stops the worker and its handlers, and has their messages returned without counting the deliveries."""
+        if self.is_cancelled:
+            return
+        self.is_cancelled, self._give_up_at = True, now() + LEAVE_TIMEOUT
+        self._begin_stopping()
+        for delivery in self.deliveries():
+            if not delivery.has_returned:
+                delivery.limit_at, delivery.is_excused = -math.inf, True
+                delivery.signal_cancellation()
+
+    def should_give_up(self) -> bool:
+        """Returns True if a request from before the worker's cancellation has delayed the shutdown long enough."""
+        return now() >= self._give_up_at
+
+    def deliveries(self) -> list[Delivery]:
+        return [delivery for consumer in list(self.consumers) for delivery in list(consumer.deliveries)]
+
+    def spawn(self, work: Work, name: str) -> None:
+        """Starts a thread or a task that is responsible for messages."""
+        self.cluster.runtime.spawn(work, name)
+
+    async def dispatch(self, work: Work, name: str) -> None:
+        """Processes a delivery. A consumer with a thread of its own does that itself."""
+        await work
+
+    async def topic_options(self, channel: Channel, has_redelivery: bool) -> tuple[float | None, int]:
+        """Returns the visibility timeout and the delivery limit for the messages that have just arrived.
+
+        The timeout is None if it is not known. The limit is 0 if none of them can need to be isolated.
+        """
+        needs_limit = has_redelivery and self._concurrency > 1
+        if (needs_limit or not self.given_visibility) and now() >= self._options_read_at + OPTIONS_AGE_MAX:
             timeout = min(self._visibility / 6, PAUSE_MAX) if self._visibility else EXTEND_TIMEOUT
             try:
-                info = as_dict(await channel.request(Kind.READ, ['QUEUE.INFO', self._topic], timeout=timeout))
-                self._visibility = max(info['visibility_ms'] / 1000, VISIBILITY_MIN) if info['visibility_ms'] else None
+                info = as_dict(await channel.request(Kind.READ, ['QUEUE.INFO', self.topic], timeout=timeout))
+                visibility = max(info['visibility_ms'] / 1000, VISIBILITY_MIN) if info['visibility_ms'] else None
+                self._visibility, self._max_deliveries = self.given_visibility or visibility, info['max_deliver']
             except Error as error:
-                log.info('the visibility timeout of %r could not be read: %s', self._topic, error)
-            self._visibility_read_at = now()
-        return self._visibility
+                log.info('the options of %r could not be read: %s', self.topic, error)
+            self._options_read_at = now()
+        return self._visibility, self._max_deliveries if needs_limit else 0
 
     async def park_in_child(self) -> None:
         """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
@@ -206,20 +172,11 @@ class Worker:
         self._is_stopping = True
         self.stopping.set()
 
-    def _cancel(self) -> None:
-        """Stops the worker and its handlers, as if they had all reached their time limit."""
-        self.is_cancelled = True
-        self._begin_stopping()
-        for consumer in self.consumers:
-            for delivery in consumer.deliveries:
-                delivery.limit_at, delivery.is_excused = -math.inf, True
-                delivery.signal_cancellation()
-
     def _start_consumer(self, slots: int) -> None:
         consumer = _Consumer(self, slots)
         self.consumers.add(consumer)
         try:
-            self.cluster.runtime.spawn(consumer.run(), 'synaxis-worker')
+            self.spawn(consumer.run(), 'synaxis-worker')
         except BaseException:
             self.consumers.discard(consumer)
             raise
@@ -252,9 +209,10 @@ class Worker:
 
     def _abandon(self, consumer: '_Consumer', delivery: Delivery) -> None:
         """Moves the slot of a handler that ignores its time limit to a new consumer."""
-        count = sum(other.abandoned for each in list(self.consumers) for other in list(each.deliveries))
+        count = sum(other.abandoned for other in self.deliveries())
         if (count < ABANDONED_MAX or self._is_stopping) and consumer.give_up_slot(delivery):
             log.error('the handler of the message %s still runs after its time limit, and is abandoned', delivery.id)
+            self.isolation.release(delivery)
             if not self._is_stopping:
                 self._start_consumer(1)
 
@@ -330,8 +288,13 @@ class _Consumer:
         worker, pause = self._worker, RETRY_PAUSE
         while self.slots and not worker.should_stop():
             try:
-                if count := self._idle_slots():
-                    await self._receive(count)
+                if (count := self._idle_slots()) and worker.isolation.begin_request():
+                    try:
+                        received = await self._receive(count)
+                    finally:
+                        worker.isolation.end_request()
+                    for delivery, fields in received:
+                        await worker.dispatch(self._process(self.member, delivery, fields), 'synaxis-delivery')
                 else:
                     await self._wait_for_slot()
                 pause = RETRY_PAUSE
@@ -342,8 +305,8 @@ class _Consumer:
             except Exception as error:
                 worker.fail(error)
 
-    async def _receive(self, count: int) -> None:
-        """Waits for at most `count` messages, and starts their handlers."""
+    async def _receive(self, count: int) -> list[tuple[Delivery, dict[str, Any]]]:
+        """Waits for at most `count` messages, and returns the delivery and the fields of each."""
         worker, member, asked_at = self._worker, self.member, now()
         option: Command = ['VISIBILITY', milliseconds(worker.given_visibility)] if worker.given_visibility else []
         command = worker.command('QUEUE.CONSUME', 'CONSUMER', member.name, 'COUNT', count,
@@ -351,33 +314,42 @@ class _Consumer:
         member.join_at = math.inf
         try:
             reply = await self._channel.request(Kind.ONCE, command, timeout=BLOCK_TIME + worker.cluster.timeout,
-                                                stop=worker.should_stop)
-        except UnknownOutcomeError:
+                                                stop=self._should_withdraw)
+        except (UnknownOutcomeError, StoppedError) as error:
+            if isinstance(error, StoppedError) and worker.should_stop():
+                raise
             # With a new name, a delayed copy of QUEUE.LEAVE cannot take back a later message.
             if not member.deliveries:
                 await self._leave(self._channel, member, worker.cluster.timeout, worker.should_stop)
             self.member = _Member()
-            return
+            return []
         finally:
             if member.deliveries:
                 member.join_at = now() + JOIN_INTERVAL
         if not reply:
-            return
+            return []
         received_at = now()
         member.join_at = received_at + JOIN_INTERVAL
-        known = await worker.visibility(self._channel)
+        messages = [as_dict(fields) for fields in reply]
+        known, limit = await worker.topic_options(self._channel, any(fields['deliveries'] > 1 for fields in messages))
+        if worker.is_cancelled:
+            return []
         visibility = known or FALLBACK_VISIBILITY
         # The delivery may be as old as the request, because another client's long command can hold up the reply. The
         # topic's timeout may also have been lowered since it was read.
         extend_at = received_at + (min(visibility / 3, FIRST_EXTEND_DELAY) if known else 0)
         if worker.given_visibility:
             extend_at = max(extend_at, asked_at + visibility / 3)
-        for fields in map(as_dict, [] if worker.is_cancelled else reply):
-            delivery = Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
-                                extend_at)
-            self.deliveries.add(delivery)
-            member.deliveries.add(delivery)
-            await self._runtime.dispatch(self._process(member, delivery, fields), 'synaxis-delivery')
+        deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
+                               extend_at, fields['deliveries']) for fields in messages]
+        worker.isolation.admit(deliveries, limit)
+        self.deliveries.update(deliveries)
+        member.deliveries.update(deliveries)
+        return list(zip(deliveries, messages))
+
+    def _should_withdraw(self) -> bool:
+        """Returns True if the wait for messages should end. QUEUE.LEAVE would also return those that are running."""
+        return self._worker.should_stop() or (self._worker.isolation.is_paused and not self.member.deliveries)
 
     async def _process(self, member: _Member, delivery: Delivery, fields: dict[str, Any]) -> None:
         """Handles a delivery, and then frees its slot."""
@@ -396,6 +368,8 @@ class _Consumer:
         finally:
             with self._mutex:
                 self.deliveries.remove(delivery)
+            if worker.pid == os.getpid():  # In the child of a fork, a thread that is gone may hold the mutex.
+                worker.isolation.release(delivery)
             self._slot_freed.set()
 
     def _side_channel(self) -> contextlib.AbstractContextManager[Channel]:
@@ -407,7 +381,11 @@ class _Consumer:
     async def _handle(self, delivery: Delivery, fields: dict[str, Any]) -> None:
         """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
         worker = self._worker
+        if not await worker.isolation.wait_to_start(delivery, worker.should_stop):
+            await self._give_back(delivery)
+            return
         result, failure = await worker.invoke(fields, delivery)
+        delivery.is_settling = True
         if worker.pid != os.getpid() and fork_guard.forked_by == threading.get_ident():
             exit_child(failure)
         await worker.park_in_child()
@@ -417,7 +395,7 @@ class _Consumer:
                 log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
             return
         if delivery.is_excused:
-            await self._report('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', 0)
+            await self._give_back(delivery)
             return
         if delivery.is_overdue and (failure is None or not worker.is_cancelled):
             cause, failure = failure, TimeoutError('the handler exceeded its time limit')
@@ -427,7 +405,12 @@ class _Consumer:
         if failure is None:
             await self._acknowledge(delivery.receipt)
         else:
-            await self._report('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, fields['deliveries']))
+            worker.isolation.note_failure(delivery)
+            await self._report('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, delivery.number))
+
+    async def _give_back(self, delivery: Delivery) -> None:
+        """Returns a message to its topic without using up a delivery."""
+        await self._report('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', milliseconds(delivery.return_delay))
 
     async def _acknowledge(self, receipt: bytes) -> None:
         """Sends one QUEUE.ACK for the handlers that have finished in the same turn of the event loop."""
@@ -445,9 +428,9 @@ class _Consumer:
             done.set()
 
     async def _report(self, name: str, *arguments: Value) -> None:
-        timeout = LEAVE_TIMEOUT if self._worker.is_cancelled else None
+        timeout, stop = (LEAVE_TIMEOUT, None) if self._worker.is_cancelled else (None, self._worker.should_give_up)
         with self._side_channel() as channel:
-            await channel.request(Kind.IDEMPOTENT, self._worker.command(name, *arguments), timeout=timeout)
+            await channel.request(Kind.IDEMPOTENT, self._worker.command(name, *arguments), timeout=timeout, stop=stop)
 
     async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
         """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""

@@ -8,19 +8,17 @@
 Any call may be cancelled. A write may then still take effect. One event loop at a time may use a client.
 """
 import asyncio
-import functools
-import inspect
-import signal
 import ssl
-import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
 from typing import Any, TypeVar
 
 from ._asyncio_runtime import AsyncioRuntime
+from ._asyncio_worker import AsyncioWorker
 from ._cache import Cache
 from ._client import BaseClient, connected
 from ._cluster import Cluster
+from ._delivery import Delivery
 from ._election import BaseElection, Leader
 from ._endpoint import FilePath, endpoints
 from ._errors import StoppedError
@@ -30,7 +28,6 @@ from ._protocol import Command, Value
 from ._queue import BaseQueue
 from ._schedule import Schedule
 from ._time import Duration
-from ._worker import Delivery, Worker
 
 __all__ = ['Cache', 'Client', 'Election', 'Lock', 'Message', 'Queue', 'Schedule', 'connect']
 _T = TypeVar('_T', 'Lock', 'Client')
@@ -144,45 +141,9 @@ class Election(BaseElection):
 class Message(BaseMessage):
     """One delivery of a message. To test a handler, construct one yourself: Message(b'payload')."""
 
-    def commit(self, *commands: Command) -> Coroutine[Any, Any, list[Any]]:
+    def commit(self, *commands: Command, raise_on_error: bool = False) -> Coroutine[Any, Any, list[Any]]:
         """Executes commands in one transaction with the acknowledgement, as synaxis.Message.commit() does."""
-        return self._delivery.commit(commands)
-
-
-def _may_be_from_keyboard(error: BaseException) -> bool:
-    """Returns True if Ctrl-C may have raised this in a handler. From Python 3.11 on, asyncio.run() prevents that."""
-    return (isinstance(error, KeyboardInterrupt) and threading.current_thread() is threading.main_thread()
-            and signal.getsignal(signal.SIGINT) is signal.default_int_handler)
-
-
-async def _invoke(handler: Callable[[Message], object], fields: dict[str, Any],
-                  delivery: Delivery) -> tuple[object, BaseException | None]:
-    """Runs a handler in a task of its own, and returns its result and its exception."""
-    async def call() -> tuple[object, BaseException | None]:
-        try:
-            with delivery.timed():
-                result = handler(message_from_reply(Message, fields, delivery))
-                while inspect.isawaitable(result):
-                    result = await result
-            return result, None
-        except BaseException as error:  # SystemExit would otherwise end the event loop.
-            if isinstance(error, asyncio.CancelledError) or _may_be_from_keyboard(error):
-                raise
-            return None, error
-
-    task = asyncio.create_task(call(), name='synaxis-handler')
-    delivery.cancel = task.cancel
-    try:
-        await asyncio.wait([task])
-    except asyncio.CancelledError:
-        # All tasks are being cancelled. A subtask of this handler may have caused that with sys.exit(), so it counts.
-        await asyncio.wait([task])
-        delivery.is_excused = False
-        return None, RuntimeError('the event loop was shut down')
-    try:
-        return task.result()
-    except asyncio.CancelledError as error:
-        return None, error
+        return self._delivery.commit(commands, raise_on_error)
 
 
 class Queue(BaseQueue):
@@ -194,13 +155,17 @@ class Queue(BaseQueue):
         """Runs `handler` in a task for each message, as synaxis.Queue.work() does on threads. It handles no signals.
 
         A handler is cancelled at `time_limit`, or when the server has taken its message back. Setting `stop` lets the
-        running handlers finish. Cancelling this call cancels them, and returns their messages.
+        running handlers finish. Cancelling this call, or all tasks, cancels them and returns their messages uncounted.
         """
         if not callable(handler):
             raise TypeError('handler must be an async function')
 
-        await Worker(self._cluster, self.topic, group, functools.partial(_invoke, handler), concurrency, visibility,
-                     time_limit, stop.is_set if stop else None).run()
+        async def invoke(fields: dict[str, Any], delivery: Delivery) -> tuple[object, BaseException | None]:
+            return await worker.run_handler(lambda: handler(message_from_reply(Message, fields, delivery)), delivery)
+
+        worker: AsyncioWorker = AsyncioWorker(self._cluster, self.topic, group, invoke, concurrency, visibility,
+                                              time_limit, stop.is_set if stop else None)
+        await worker.run()
 
 
 class Client(BaseClient):
