@@ -85,6 +85,9 @@ static uint64_t renewed(struct lock_keeper *k, const struct renewal *r)
         k->base_ms = r->base_ms; /* I1 */
         alarm_fd_set(k->lost_fd, give_up_at(k));
         next_ms = r->base_ms + ttl_ms / 4;
+        if (k->opt.on_renewed != NULL) {
+            k->opt.on_renewed(k->opt.renewed_arg, r->base_ms + ttl_ms);
+        }
     }
     pthread_mutex_unlock(&k->mutex);
     return next_ms;
@@ -93,7 +96,7 @@ static uint64_t renewed(struct lock_keeper *k, const struct renewal *r)
 static void *keep(void *arg)
 {
     struct lock_keeper *k = arg;
-    uint64_t next_ms = k->opt.renew_at_once ? ALARM_NOW : k->base_ms + k->opt.ttl_ms / 4;
+    uint64_t next_ms = k->base_ms + k->opt.ttl_ms / 4;
     while (next_ms != 0 && !stopped_by(k, next_ms)) {
         struct renewal r = {.base_ms = now_ms()};
         uint64_t third_ms = r.base_ms + k->opt.ttl_ms / 3, give_up_ms = give_up_at(k); /* this thread alone changes base_ms */

@@ -20,11 +20,13 @@ struct lock_keeper_options {
     const char *key; /* the lock's KEY, or NULL */
     uint64_t ttl_ms;
     uint64_t granted_ms; /* a now_ms() at or before the moment the lock's TTL began */
-    bool renew_at_once;
     /* If not NULL, this decides the result of each renewal by deadline_ms, and the reply of the renewing node counts for nothing. It may lower
      * r->base_ms. After RENEWAL_UNKNOWN, the next renewal goes to another node. */
     void (*verify)(void *arg, uint64_t ttl_ms, uint64_t deadline_ms, struct renewal *r);
     void *verify_arg;
+    /* If not NULL, the keeper's thread calls this after each renewal, until the lock is lost. It must not block. */
+    void (*on_renewed)(void *arg, uint64_t expires_ms);
+    void *renewed_arg;
 };
 
 /* Takes over the connected client *take_client (emptied). The lock is believed in until granted_ms + ttl_ms and no longer, whatever the network

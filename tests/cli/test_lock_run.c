@@ -15,6 +15,7 @@
 struct script {
     uint32_t acquires, waits, renews, releases;
     bool locked_first, stale, silent_renewals;
+    const char *const *refusals; /* the replies to the first acquires, ending with NULL */
     pid_t signal_at_renew; /* send SIGTERM to this process at the first renewal */
 };
 
@@ -25,6 +26,10 @@ static enum fake_verdict scripted(void *arg, uint32_t argc, const slice_t *argv,
         s->acquires++;
         for (uint32_t i = 3; i < argc; i++) {
             s->waits += slice_ieq(argv[i], "WAIT");
+        }
+        if (s->refusals != NULL && *s->refusals != NULL) {
+            buf_printf(out, "-%s\r\n", *s->refusals++);
+            return FAKE_REPLY;
         }
         if (s->locked_first && s->acquires == 1) {
             resp_error(out, "LOCKED", "job is held by alice");
@@ -90,6 +95,25 @@ static void a_wait_is_announced_unless_none_is_wanted(void **state)
     fake_output_free(&o);
 }
 
+static void a_wait_without_a_limit_ends_only_with_a_final_error(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *refusals[7];
+        int code;
+    } cases[] = {
+        {{"LOCKED job", "TIMEOUT after a day", "UNCERTAIN job", "UNBLOCKED job", "UNBLOCKED job", "STALE job"}, CLI_OK},
+        {{"LOCKED job", "UNBLOCKED client unblocked via CLIENT UNBLOCK"}, CLI_NOT_ACQUIRED},
+        {{"LOCKED job", "DEADLOCK job"}, CLI_NOT_ACQUIRED},
+        {{"LOCKED job", "NOPERM job"}, CLI_FAILED},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct fake_output o = run(&(struct script){.refusals = cases[i].refusals}, "lock run job true");
+        assert_int_equal(o.code, cases[i].code);
+        fake_output_free(&o);
+    }
+}
+
 static void a_stale_lock_ends_the_command(void **state)
 {
     (void)state;
@@ -148,6 +172,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_exit_code_is_the_commands),
         cmocka_unit_test(a_wait_is_announced_unless_none_is_wanted),
+        cmocka_unit_test(a_wait_without_a_limit_ends_only_with_a_final_error),
         cmocka_unit_test(a_stale_lock_ends_the_command),
         cmocka_unit_test(a_command_that_ignores_term_is_killed),
         cmocka_unit_test(a_cut_off_holder_stops_before_its_time),

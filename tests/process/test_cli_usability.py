@@ -53,7 +53,7 @@ def test_an_ignored_option_gets_a_warning_and_the_command_still_runs():
                                (['inspect', path, '--nodes', 'localhost', '--json'], ['nodes']),
                                (['healthcheck', '--nodes', 'localhost'], ['nodes']),
                                (['status', '--interval', '1s'], ['interval']),
-                               (['lock', 'run', 'a', '--json', '--warn', '--grace', '1s', 'true'], ['json', 'grace']),
+                               (['lock', 'run', 'a', '--json', '--warn', '--grace', '1s', 'true'], ['json']),
                                (['lock', 'run', 'a', '--db', 3, '--grace', '1s', 'true'], [])):
             done = synaxis(cluster, *words)
             assert done.returncode == 0 and re.findall(r'ignores --(\w+): ', done.stderr) == ignored, done

@@ -1,25 +1,22 @@
 /* Implements `synaxis queue work` as a handler for the library's worker (client/worker.c), which receives, extends and
- * acknowledges the messages. Each command leads a process group, so Ctrl-C lets it finish, and a time limit also
- * terminates its children. */
+ * acknowledges the messages. Each command leads a process group, so Ctrl-C lets it finish. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
+#include "cli/process/supervisor.h"
 #include "cli/queue_output.h"
-#include "client/client.h"
+#include "client/worker.h"
 #include "utils/array.h"
 #include "utils/limits.h"
 
 #include <ctype.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -77,97 +74,96 @@ static struct environment environment_for(const char *topic, const struct synaxi
     return e;
 }
 
-/* Runs in the child, where it must not allocate. It writes errno to `errors` if the command cannot be executed. */
-static _Noreturn void execute(char **argv, char **environment, const struct synaxis_message *m, pid_t parent,
-                              int errors)
+struct job {
+    char **argv;
+    struct environment environment;
+    const struct synaxis_message *message;
+    sigset_t blocked;
+};
+
+/* Runs in the command's process, where it must not allocate. */
+static void execute(void *arg)
 {
-    setpgid(0, 0);
+    const struct job *job = arg;
+    const struct synaxis_message *m = job->message;
     signal(SIGTERM, SIG_DFL);
     signal(SIGPIPE, SIG_DFL);
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    sigprocmask(SIG_SETMASK, &job->blocked, NULL);
     /* Unlike a pipe, a file in memory cannot be cut short by the worker's death, and need not be read. */
     int input = memfd_create("payload", 0);
-    if (input >= 0 && pwrite(input, m->payload, m->len, 0) == (ssize_t)m->len && getppid() == parent &&
+    if (input >= 0 && pwrite(input, m->payload, m->len, 0) == (ssize_t)m->len &&
         (input == STDIN_FILENO || (dup2(input, STDIN_FILENO) >= 0 && close(input) == 0))) {
-        execvpe(argv[0], argv, environment);
+        execvpe(job->argv[0], job->argv, job->environment.v);
     }
-    int error = errno != 0 ? errno : EIO;
-    _exit(write(errors, &error, sizeof error) < 0 ? CLI_FAILED : CLI_CANNOT_EXECUTE);
+}
+
+static struct supervisor_lease lease_of(const struct synaxis_message *m)
+{
+    struct worker_delivery d = consumer_delivery((const struct consumer *)m);
+    uint64_t expires_ms = d.extended_ms + d.visibility_ms;
+    return (struct supervisor_lease){.stop_ms = expires_ms, .expires_ms = d.stale ? 0 : expires_ms};
 }
 
 /* Starts the command. Returns 0 or an errno. */
-static int start(const struct cli *c, const struct synaxis_message *m, pid_t *child)
+static int start(const struct cli *c, const struct synaxis_message *m, struct supervisor *s)
 {
-    int errors[2];
-    if (pipe2(errors, O_CLOEXEC) != 0) {
-        return errno;
+    struct job job = {.argv = c->argv + 1, .environment = environment_for(c->argv[0], m), .message = m};
+    pthread_sigmask(SIG_BLOCK, NULL, &job.blocked);
+    const struct supervisor_options options = {
+        .execute = execute, .arg = &job, .own_group = true, .grace_ms = c->opt.grace_ms, .lease = lease_of(m)};
+    int error = supervisor_start(s, &options);
+    while (job.environment.n > 0) {
+        free(job.environment.v[--job.environment.n]);
     }
-    struct environment e = environment_for(c->argv[0], m);
-    pid_t parent = getpid();
-    *child = fork();
-    if (*child == 0) {
-        execute(c->argv + 1, e.v, m, parent, errors[1]);
-    }
-    int error = *child < 0 ? errno : 0;
-    close(errors[1]);
-    if (TEMP_FAILURE_RETRY(read(errors[0], &error, sizeof error)) > 0) {
-        waitpid(*child, NULL, 0);
-    }
-    close(errors[0]);
-    while (e.n > 0) {
-        free(e.v[--e.n]);
-    }
-    free(e.v);
+    free(job.environment.v);
     return error;
 }
 
-/* Sends SIGTERM to the command's process group, and SIGKILL to whatever is left of it after the grace period. */
-static void terminate(pid_t child, uint64_t grace_ms)
+/* Returns true, and sets m->reason, if the command has to be stopped. */
+static bool must_stop(const struct cli_options *o, struct synaxis_message *m, uint64_t began_ms)
 {
-    uint64_t deadline_ms = now_ms() + grace_ms;
-    kill(-child, SIGTERM);
-    while (now_ms() < deadline_ms) {
-        poll(NULL, 0, TICK_MS);
-        waitpid(-child, NULL, WNOHANG);
-        if (kill(-child, 0) != 0) {
-            return;
-        }
+    if (o->time_limit_ms > 0 && now_ms() - began_ms >= o->time_limit_ms) {
+        snprintf(m->reason, sizeof m->reason, "the command exceeded the time limit of %" PRIu64 " ms",
+                 o->time_limit_ms);
+    } else if (synaxis_message_lost(m)) {
+        snprintf(m->reason, sizeof m->reason, "the delivery was lost, so the command was terminated");
+    } else if (__atomic_load_n(&queue_stop, __ATOMIC_RELAXED) == QUEUE_STOP_NOW) {
+        snprintf(m->reason, sizeof m->reason, "the command was interrupted");
+        worker_give_up(m);
     }
-    kill(-child, SIGKILL);
-    while (waitpid(-child, NULL, 0) > 0 || errno == EINTR) {
-    }
+    return m->reason[0] != '\0';
 }
 
-/* Waits until the command has ended, and sets m->reason unless it has succeeded. */
-static void supervise(const struct cli_options *o, struct synaxis_message *m, pid_t child)
+/* Runs the command, and sets m->reason unless it has succeeded. Returns an errno if it cannot be started, or else 0. */
+static int run_job(const struct cli *c, struct synaxis_message *m)
 {
-    /* Where the kernel has no pidfd, poll ignores the descriptor and only pauses. */
-    struct pollfd exited = {.fd = (int)syscall(SYS_pidfd_open, child, 0), .events = POLLIN};
+    struct supervisor s;
+    int error = start(c, m, &s);
+    if (error != 0) {
+        return error;
+    }
     uint64_t began_ms = now_ms();
-    int status = 0;
-    while (m->reason[0] == '\0' && waitpid(child, &status, WNOHANG) != child) {
-        if (o->time_limit_ms > 0 && now_ms() - began_ms >= o->time_limit_ms) {
-            snprintf(m->reason, sizeof m->reason, "the command exceeded the time limit of %" PRIu64 " ms",
-                     o->time_limit_ms);
-        } else if (synaxis_message_lost(m)) {
-            snprintf(m->reason, sizeof m->reason, "the delivery was lost, so the command was terminated");
-        } else if (__atomic_load_n(&queue_stop, __ATOMIC_RELAXED) == QUEUE_STOP_NOW) {
-            snprintf(m->reason, sizeof m->reason, "the command was interrupted");
-            worker_give_up(m);
-        } else {
-            poll(&exited, 1, TICK_MS);
+    for (bool ended = false; !ended;) {
+        bool readable = poll(&(struct pollfd){.fd = s.fd, .events = POLLIN}, 1, TICK_MS) > 0;
+        supervisor_set_lease(&s, lease_of(m));
+        if (readable) {
+            ended = supervisor_has_ended(&s, false);
+        } else if (m->reason[0] == '\0' && must_stop(&c->opt, m, began_ms)) {
+            supervisor_stop(&s);
         }
     }
-    if (m->reason[0] != '\0') {
-        terminate(child, o->grace_ms);
-    } else if (WIFSIGNALED(status)) {
-        snprintf(m->reason, sizeof m->reason, "the command was killed by signal %d", WTERMSIG(status));
-    } else if (WEXITSTATUS(status) != 0) {
-        snprintf(m->reason, sizeof m->reason, "the command exited with %d", WEXITSTATUS(status));
+    struct supervisor_result result = supervisor_finish(&s);
+    if (result.error != 0 || m->reason[0] != '\0' || (result.stopped && must_stop(&c->opt, m, began_ms))) {
+        return result.error;
     }
-    if (exited.fd >= 0) {
-        close(exited.fd);
+    if (result.stopped || result.escaped) {
+        snprintf(m->reason, sizeof m->reason, "the command was terminated, because its supervision failed");
+    } else if (WIFSIGNALED(result.status)) {
+        snprintf(m->reason, sizeof m->reason, "the command was killed by signal %d", WTERMSIG(result.status));
+    } else if (WEXITSTATUS(result.status) != 0) {
+        snprintf(m->reason, sizeof m->reason, "the command exited with %d", WEXITSTATUS(result.status));
     }
+    return 0;
 }
 
 /* Prints one line, from any thread. */
@@ -191,14 +187,12 @@ static int cannot_start(const struct cli *c, int error)
 static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
 {
     struct work *w = arg;
-    pid_t child = -1;
-    int error = start(w->c, m, &child);
+    int error = run_job(w->c, m);
     if (error != 0) { /* Continuing would turn every message into a dead letter. */
         w->code = cannot_start(w->c, error);
         worker_give_up(m);
         return SYNAXIS_RETRY;
     }
-    supervise(&w->c->opt, m, child);
     if (m->reason[0] == '\0') {
         return SYNAXIS_DONE;
     }
@@ -280,7 +274,6 @@ static int run(struct cli *c, struct resp_client *model)
                                                  .stop = &queue_stop};
     const struct worker_extras extras = {.count = c->opt.count, .idle_ms = c->opt.block_ms, .on_failure = on_failure};
     struct synaxis *client = client_like(model, c->opt.timeout_given ? c->opt.timeout_ms : REQUEST_MS);
-    signal(SIGCHLD, SIG_DFL); /* If it were ignored, the commands' exit codes would be lost. */
     queue_catch_signals(&before);
     enum synaxis_status status =
         client != NULL ? worker_run(client, c->argv[0], handle, &w, &options, &extras) : client_out_of_memory();
@@ -299,6 +292,7 @@ int cmd_queue_work(struct cli *c)
         fprintf(c->err, "synaxis: queue work: --visibility must be at least %dms\n", VISIBILITY_MS_MIN);
         return CLI_USAGE;
     }
+    supervisor_act_as_init();
     int error = check_program(c->argv[1]);
     return error != 0 ? cannot_start(c, error) : cli_with_client(c, run);
 }

@@ -16,11 +16,6 @@ static bool with_can_stop(const struct cli *c)
     return c->opt.can_stop != NULL && !c->opt.check; /* With --check, the command refuses these options itself. */
 }
 
-static bool with_warn(const struct cli *c)
-{
-    return c->opt.warn;
-}
-
 static bool with_dot(const struct cli *c)
 {
     return c->opt.dot;
@@ -92,7 +87,6 @@ static const struct ignored {
     {"status,cluster,session,user,cache stats", "db", NULL, "the command concerns no particular database"},
     {"status,cluster status", "watch interval json", with_can_stop, "--can-stop answers once, with its exit code"},
     {"status,cluster status", "interval", without_watch, "it applies only to --watch"},
-    {"lock run", "grace", with_warn, "with --warn, the command receives no signal"},
     {"lock graph", "json", with_dot, "--dot selects another format"},
     {"queue tail", "interval", without_follow, "it applies only to --follow"},
     {"keygen", "days", without_tls, "only the certificates of --tls expire"},

@@ -35,6 +35,7 @@ static bool is_for_other_software(slice_t variable)
         "TOKEN=*",
         "LOCK_ID=*",
         "RESOURCE=*",
+        "HELD_LOCKS=*",
         /* Kubernetes and Docker set these for a service or container whose name begins with "synaxis". */
         "*SERVICE_HOST=*",
         "*SERVICE_PORT=*",
