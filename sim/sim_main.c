@@ -26,6 +26,8 @@ extern const char sim_commit[];
 enum { JOBS_MAX = 16, TRACE_TAIL_BYTES = 6000, ENOUGH_SEEDS = 500, OPTIONS_BYTES = 4096 };
 
 struct command {
+    uint64_t only_faults; /* The faults of every --only. */
+    bool only_given;
     struct sim_options o;
     uint64_t from, to;
     double minutes;
@@ -242,7 +244,8 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--only") == 0) {
         bool ok = fault_bits(v, &bits);
         c->o.faults_on |= bits;
-        c->o.faults_off |= ~bits;
+        c->only_faults |= bits;
+        c->only_given = true;
         return ok ? NULL : "--only names no such fault";
     } else if (strcmp(a, "--operators") == 0) {
         c->o.acts_given = true;
@@ -269,6 +272,24 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     return NULL;
 }
 
+static const char *canonical_option(const char *name)
+{
+    return strcmp(name, "--seed") == 0 ? "--seeds" : name;
+}
+
+/* Warns if the option at argv[at] replaces the value of an earlier one. Lists of faults and operators accumulate. */
+static void warn_of_repeat(char **argv, int at)
+{
+    const char *name = canonical_option(argv[at]);
+    bool accumulates = strcmp(name, "--on") == 0 || strcmp(name, "--off") == 0 || strcmp(name, "--only") == 0 || strcmp(name, "--operators") == 0;
+    for (int i = 1; i < at && !accumulates; i++) {
+        if (strcmp(canonical_option(argv[i]), name) == 0 && strcmp(argv[i + 1], argv[at + 1]) != 0) {
+            fprintf(stderr, "synaxis: %s is given more than once: only the last value is used\n", argv[at]);
+            return;
+        }
+    }
+}
+
 static const char *parse(struct command *c, int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -283,9 +304,11 @@ static const char *parse(struct command *c, int argc, char **argv)
         if (why != NULL) {
             return why;
         }
+        warn_of_repeat(argv, i);
         keep_option(c, argv[i], argv[i + 1]);
         i++;
     }
+    c->o.faults_off |= c->only_given ? ~c->only_faults : 0;
     if (consensus_is_bft(c->o.protocol) && (c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
         return "--consensus pbft has one group on up to 9 nodes, and no --costs";
     }

@@ -4,29 +4,31 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
+#include "cli/terminal/match_option.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 
 enum { SCAN_COUNT = 1000 };
 
 struct scan {
-    const char *pattern;
     char cursor[48];
     uint64_t printed;
 };
 
 static void print_key(struct cli *c, struct scan *scan, slice_t element)
 {
-    struct reader r = reader_of(element);
-    struct resp_value key;
+    slice_t key = resp_first_value(element).str;
+    if (!match_keeps_listed(&c->opt.match, key)) {
+        return;
+    }
     if (c->opt.json) {
         struct buf json = {0};
         buf_append_str(&json, scan->printed == 0 ? "[" : ",");
         resp_to_json(&json, element, NULL);
         fwrite(json.ptr, 1, json.len, c->out);
         buf_fini(&json);
-    } else if (resp_next(&r, &key)) {
-        output_text(c->out, key.str);
+    } else {
+        output_text(c->out, key);
         fputc('\n', c->out);
     }
     scan->printed++;
@@ -39,7 +41,7 @@ static int print_page(struct cli *c, struct resp_client *client, struct scan *sc
     slice_t reply;
     struct words w = WORDS("SCAN", scan->cursor, "COUNT");
     words_number(&w, SCAN_COUNT);
-    words_text_option(&w, "MATCH", scan->pattern);
+    words_text_option(&w, "MATCH", match_server_pattern(&c->opt.match));
     words_text_option(&w, "TYPE", c->opt.type);
     int code = cli_ask(c, client, &w, 0, &reply);
     if (code != CLI_OK) {
@@ -71,11 +73,14 @@ static bool is_type(const char *type)
 
 int cmd_cache_keys(struct cli *c)
 {
-    struct scan scan = {.pattern = c->argc > 0 ? c->argv[0] : c->opt.match, .cursor = "0"};
+    struct scan scan = {.cursor = "0"};
     struct resp_client client;
-    if (c->argc > 0 && c->opt.match != NULL) {
+    if (c->argc > 0 && c->opt.match.n > 0) {
         fputs("synaxis: cache keys: give the pattern either as an operand or with --match\n", c->err);
         return CLI_USAGE;
+    }
+    if (c->argc > 0) {
+        c->opt.match.v[c->opt.match.n++] = c->argv[0];
     }
     if (c->opt.type != NULL && !is_type(c->opt.type)) {
         fprintf(c->err, "synaxis: --type %s: it takes string, list, set, zset, hash or stream\n", c->opt.type);

@@ -40,7 +40,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"warn", 0, OPT_FLAG, AT(warn), 0, 0, NULL, "if the lock is lost, print a warning and let the command continue"},
     {"grace", 0, OPT_DURATION, AT(grace_ms), 0, 3600000, "TIME", "the time between SIGTERM and SIGKILL (default 5s)"},
     {"quiet", 'q', OPT_FLAG, AT(quiet), 0, 0, NULL, "print only errors on standard error"},
-    {"match", 0, OPT_TEXT, AT(match), 0, 0, "PATTERN", "only names that match, as in 'orders*'"},
+    {"match", 0, OPT_LIST, AT(match), 0, CLI_LIST_MAX, "PATTERN", "only names that match, as in 'orders*'; repeat it to select more"},
     {"dot", 0, OPT_FLAG, AT(dot), 0, 0, NULL, "print the graph for Graphviz"},
     {"name", 0, OPT_TEXT, AT(name), 0, 0, "TEXT", "session: its name; bench queue: an existing topic to use; bench cache: the prefix of all keys"},
     {"reason", 0, OPT_TEXT, AT(reason), 0, 0, "TEXT", "the reason, which is written to the log"},
@@ -83,7 +83,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"id-prefix", 0, OPT_TEXT, AT(id_prefix), 0, 0, "TEXT", "give line n the ID TEXTn, so that a rerun within 2 minutes and 100,000 IDs creates no duplicates"},
     {"delay", 0, OPT_DURATION, AT(delay_ms), 0, INT64_MAX, "TIME", "deliver no earlier than this, which is at most 366d"},
     {"priority", 0, OPT_NUMBER, AT(priority), 0, 3, "N", "from 0 (default) to 3; messages of a higher priority are delivered first"},
-    {"header", 'H', OPT_LIST, AT(headers), 0, 0, "NAME=VALUE", "header of every message; may be repeated"},
+    {"header", 'H', OPT_LIST, AT(headers), 0, 16, "NAME=VALUE", "header of every message; may be repeated"},
     {"file", 'f', OPT_TEXT, AT(file), 0, 0, "FILE", "read lines from FILE instead of standard input"},
     {"follow", 'f', OPT_FLAG, AT(follow), 0, 0, NULL, "continue until interrupted: print new messages, replicate the source, write or replay an archive"},
     {"batch", 'B', OPT_NUMBER, AT(batch), 1, 10000, "N", "messages in one QUEUE.PUBLISHBATCH (default: one in a QUEUE.PUBLISH)"},
@@ -127,7 +127,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"source-cert-key", 0, OPT_TEXT, AT(source_cert_key), 0, 0, "FILE", "its key (default: in the same file)"},
     {"type", 0, OPT_TEXT, AT(type), 0, 0, "TYPE", "only keys of this type: string, list, set, zset, hash or stream"},
     {"role", 0, OPT_TEXT, AT(role), 0, 0, "ROLE", "what the user may do: app, readonly, locks, producer, consumer or admin"},
-    {"rules", 0, OPT_TEXT, AT(rules), 0, 0, "RULES", "ACL rules that follow those of the role, as in '-lock.list &news'"},
+    {"rules", 0, OPT_LIST, AT(rules), 0, CLI_LIST_MAX, "RULES", "ACL rules that follow those of the role, as in '-lock.list &news'; may be repeated"},
     {"new-password-file", 0, OPT_TEXT, AT(new_password_file), 0, 0, "FILE", "read the user's password from FILE (default: a prompt, or standard input)"},
     {"replace", 0, OPT_FLAG, AT(replace), 0, 0, NULL, "if the user exists, replace its rights and passwords; export: overwrite keys of the same name"},
     {"keep-old", 0, OPT_FLAG, AT(keep_old), 0, 0, NULL, "the user's other passwords stay valid, so that clients can change over"},
@@ -277,8 +277,8 @@ static void say_unknown(struct cli *c, const char *word)
 
 static bool add_to_list(struct cli *c, const struct cli_option *o, struct cli_list *list, const char *value)
 {
-    if (list->n == CLI_LIST_MAX) {
-        fprintf(c->err, "synaxis: --%s: at most %d of them\n", o->name, CLI_LIST_MAX);
+    if (list->n == o->max) {
+        fprintf(c->err, "synaxis: --%s: at most %u of them\n", o->name, list->n);
         return false;
     }
     list->v[list->n++] = value;
@@ -289,8 +289,9 @@ static bool set_option(struct cli *c, const struct cli_option *o, const char *va
 {
     char *field = (char *)&c->opt + o->offset;
     uint64_t v = 0;
-    bool bare = o->kind == OPT_DURATION && value[strspn(value, "0123456789")] == '\0';
-    c->given[o - CLI_OPTIONS] = bare ? OPTION_WITHOUT_UNIT : OPTION_GIVEN;
+    struct given_option *given = &c->given[o - CLI_OPTIONS];
+    given->dropped_value |= o->kind != OPT_LIST && given->text != NULL && strcmp(given->text, value) != 0;
+    given->text = value;
     if (o->kind == OPT_FLAG) {
         *(bool *)(void *)field = true;
         return true;
@@ -306,7 +307,7 @@ static bool set_option(struct cli *c, const struct cli_option *o, const char *va
     bool ok = o->kind == OPT_DURATION ? units_ms(text, &v) : o->kind == OPT_BYTES ? units_bytes(text, &v) : units_digits(text, &v, &unit);
     if (!ok || unit.len > 0 || v < o->min || v > o->max) {
         static const char *const wants[] = {[OPT_NUMBER] = "a number from %llu to %llu\n", [OPT_BYTES] = "bytes from %llu to %llu, as in 1000000, 64mb, 8gb\n",
-                                            [OPT_DURATION] = "a time from %llu to %llu ms, as in 500ms, 10s, 5m, 2h, 1d; a number alone is milliseconds\n"};
+                                            [OPT_DURATION] = "a time from %llu to %llu ms, as in 500ms, 10s, 5m, 2h, 1d, 2w; a number alone is milliseconds\n"};
         fprintf(c->err, "synaxis: --%s %s: it takes ", o->name, value);
         fprintf(c->err, wants[o->kind], (unsigned long long)o->min, (unsigned long long)o->max);
         return false;
@@ -339,7 +340,7 @@ static bool read_option(struct cli *c, int n, char **words, int *i)
         fprintf(c->err, "synaxis: --%s %s\n", o->name, o->kind == OPT_FLAG ? "takes no value" : "needs a value");
         return false;
     }
-    return set_option(c, o, value != NULL || o->kind == OPT_FLAG ? value : words[++*i]);
+    return set_option(c, o, o->kind == OPT_FLAG ? "" : value != NULL ? value : words[++*i]);
 }
 
 static bool count_operands(struct cli *c)
@@ -376,6 +377,6 @@ bool cli_parse(struct cli *c, int n, char **words)
     if (c->argc < n) {
         words[c->argc] = NULL; /* operands moved forward; what stood here is read */
     }
-    cli_warn_about_options(c);
+    cli_review_options(c);
     return count_operands(c);
 }

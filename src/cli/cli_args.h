@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { CLI_LIST_MAX = 16, CLI_OPTIONS_MAX = 128 };
+enum { CLI_LIST_MAX = 256, CLI_OPTIONS_MAX = 128 };
 #define CLI_UNSET UINT64_MAX /* a number that was not given, where the server's default is wanted */
 
 struct cli_list {
@@ -16,13 +16,14 @@ struct cli_list {
 
 /* Every option of every command; a command reads the ones that its row in the table names. */
 struct cli_options {
-    const char *nodes, *user, *password, *owner, *meta, *lock_key, *mode, *match, *name, *reason, *target, *server_pids, *http, *cacert, *tls_server_name, *cert, *cert_key;
+    const char *nodes, *user, *password, *owner, *meta, *lock_key, *mode, *name, *reason, *target, *server_pids, *http, *cacert, *tls_server_name, *cert, *cert_key;
     uint64_t database, timeout_ms, ttl_ms, wait_ms, grace_ms, interval_ms, permits, changed;
     uint64_t seconds, warmup_s, connections, resources, pipeline, rate, gaps_ms, hold;
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered, *after;
     const char *cron, *tz;
     uint64_t every_ms, concurrency, time_limit_ms;
+    struct cli_list match, rules;
     struct cli_list headers; /* NAME=VALUE each */
     uint64_t partitions, replicas, max_deliver, visibility_ms, retention, max_age_ms, backoff_ms, backoff_max_ms, delay_ms, block_ms, count;
     uint64_t batch, bytes, fill, consumers, priority;
@@ -46,12 +47,16 @@ struct cli_options {
     bool delete_extra, check;
     uint64_t keys, reads;
     const char *type; /* cache keys */
-    const char *role, *rules, *new_password_file; /* user */
+    const char *role, *new_password_file; /* user */
     bool replace, keep_old;
     bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls, verify;
 };
 
-enum option_presence { OPTION_ABSENT, OPTION_GIVEN, OPTION_WITHOUT_UNIT /* a duration that is a bare number */ };
+/* How an option appeared on the command line. */
+struct given_option {
+    const char *text;    /* The last value. It is empty for a flag, and NULL if the option is absent. */
+    bool dropped_value;  /* A value has replaced a different one. */
+};
 
 struct cli {
     FILE *out, *err;
@@ -62,7 +67,7 @@ struct cli {
     const struct cli_offline *offline;
     bool has_read_nodes; /* See cli_endpoints. */
     bool color; /* out is a terminal and NO_COLOR is not set */
-    uint8_t given[CLI_OPTIONS_MAX]; /* an enum option_presence for each row of CLI_OPTIONS */
+    struct given_option given[CLI_OPTIONS_MAX]; /* one for each row of CLI_OPTIONS */
 };
 
 struct cli_command {
@@ -79,7 +84,7 @@ struct cli_command {
 struct cli_option {
     const char *name;
     char letter; /* 0: none */
-    enum { OPT_FLAG, OPT_NUMBER, OPT_DURATION, OPT_BYTES, OPT_TEXT, OPT_LIST } kind; /* a list's option may be given again */
+    enum { OPT_FLAG, OPT_NUMBER, OPT_DURATION, OPT_BYTES, OPT_TEXT, OPT_LIST } kind; /* a list's option may be given up to `max` times */
     size_t offset; /* into struct cli_options */
     uint64_t min, max;
     const char *argument;

@@ -6,6 +6,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/locks/lock_verify.h"
+#include "cli/terminal/match_option.h"
 #include "communication/resp.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
@@ -195,7 +196,7 @@ static int list_group(struct cli *c, struct resp_client *client, uint32_t group,
         words_number(&w, group);
         words_add(&w, "CURSOR");
         words_number(&w, cursor);
-        words_text_option(&w, "MATCH", c->opt.match);
+        words_text_option(&w, "MATCH", match_server_pattern(&c->opt.match));
         int code = cli_ask(c, client, &w, 0, &reply);
         if (code != CLI_OK) {
             return code;
@@ -207,7 +208,13 @@ static int list_group(struct cli *c, struct resp_client *client, uint32_t group,
         char text[32] = {0};
         memcpy(text, v.str.ptr, v.str.len < sizeof text - 1 ? v.str.len : 0);
         cursor = v.type == RT_INT ? (uint64_t)v.num : strtoull(text, NULL, 10);
-        *count += append_elements(rows, &r);
+        for (uint32_t left = resp_take_array(&r); left > 0 && r.ok; left--) {
+            slice_t row = resp_take_value(&r);
+            if (match_keeps_listed(&c->opt.match, resp_map_get(row, "resource", &v) ? v.str : SLICE_NONE)) {
+                buf_append_slice(rows, row);
+                ++*count;
+            }
+        }
     } while (cursor != 0);
     return CLI_OK;
 }

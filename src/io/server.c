@@ -625,6 +625,13 @@ bool server_settings(int argc, char *const *argv, struct config *c, struct buf *
     return config_load(c, &in, error) && !is_misplaced(c, error);
 }
 
+static void print_warnings(const struct config *c)
+{
+    if (c->warnings.len > 0) {
+        fwrite(c->warnings.ptr, 1, c->warnings.len, stderr);
+    }
+}
+
 int server_main(int argc, char **argv, bool is_gateway)
 {
     struct server *sv = xcalloc(1, sizeof *sv);
@@ -642,12 +649,11 @@ int server_main(int argc, char **argv, bool is_gateway)
         config_help(&text);
         fwrite(text.ptr, 1, text.len, stdout);
     } else if (loaded && sv->config.action == CONFIG_PRINT) {
+        print_warnings(&sv->config);
         config_print(&sv->config, &text);
         fwrite(text.ptr, 1, text.len, stdout);
     } else if ((code = server_check(sv, loaded, &text)) == 0 && sv->config.action == CONFIG_CHECK) {
-        if (sv->config.warnings.len > 0) {
-            fwrite(sv->config.warnings.ptr, 1, sv->config.warnings.len, stderr);
-        }
+        print_warnings(&sv->config);
         puts("the settings are good");
     } else if (code == 0) {
         code = server_start(sv);

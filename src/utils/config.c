@@ -72,7 +72,6 @@ static bool set_text(struct loading *l, enum setting s, slice_t value, enum sett
         config_suggest(l->c, s, value, l->error);
         return false;
     }
-    buf_clear(&v->text);
     buf_clear(&v->typed);
     if (info->type == SETTING_TYPE_CHOICE && !slice_eq(value, setting_choice(info, parsed.number))) {
         slice_t choice = setting_choice(info, parsed.number);
@@ -80,6 +79,10 @@ static bool set_text(struct loading *l, enum setting s, slice_t value, enum sett
         buf_append_slice(&v->typed, letters ? value : SLICE_NONE); /* 3d04532 took no other words */
         value = choice;
     }
+    if (source != FROM_DEFAULT && source == v->source && l->prefixed == v->prefixed && !slice_eq(value, buf_slice(&v->text))) {
+        config_warn_of_repeat(l, info->name, where);
+    }
+    buf_clear(&v->text);
     buf_append_slice(&v->text, value);
     buf_put_u8(&v->text, 0);
     v->text.len--;
@@ -283,7 +286,11 @@ static void load_flags(struct loading *l, bool early)
         slice_t name = slice_of(arg + 2, equals != NULL ? (size_t)(equals - arg - 2) : strlen(arg + 2));
         const char *value = equals != NULL ? equals + 1 : i + 1 < l->in->argc ? l->in->argv[++i] : "";
         if (config_same_name(name, "CONFIG")) {
-            l->file = value;
+            if (early) {
+                l->file = value;
+            } else if (strcmp(value, l->file) != 0) {
+                config_warn_of_repeat(l, "--config", "flag");
+            }
         } else if (!early && !set_flag(l, name, value)) {
             config_end_fault(l->error);
         }

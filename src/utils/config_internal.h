@@ -24,6 +24,8 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
 
 /* config_warn.c. Returns true if the value contains what a shell, Kubernetes or a template would have replaced. */
 bool config_has_placeholder(slice_t value);
+/* Adds a warning that a value has replaced a different one from the same source. It shows neither value. */
+void config_warn_of_repeat(struct loading *l, const char *name, const char *where);
 /* Adds a warning if the accepted `value` probably means something else than intended. It never shows a secret. */
 void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where);
 

@@ -219,7 +219,7 @@ void setting_accepts(const struct setting_info *s, struct buf *out)
     case SETTING_TYPE_HOST: buf_append_str(out, "a host name or address"); break;
     case SETTING_TYPE_NUMBER: buf_printf(out, "a number from %llu to %llu", min, max); break;
     case SETTING_TYPE_PORT: buf_printf(out, "a port from %llu to %llu", min, max); break;
-    case SETTING_TYPE_MS: buf_printf(out, "milliseconds from %llu to %llu, seconds with a decimal point (5.0), or a number with ms, s, m, h or d", min, max); break;
+    case SETTING_TYPE_MS: buf_printf(out, "milliseconds from %llu to %llu, seconds with a decimal point (5.0), or a number with ms, s, m, h, d or w", min, max); break;
     case SETTING_TYPE_CHOICE: append_choices(s->choices, " or ", out); break;
     case SETTING_TYPE_ROLES: append_choices(s->choices, " and ", out); buf_append_str(out, ", comma separated"); break;
     case SETTING_TYPE_EVENTS: buf_append_str(out, "letters from KEAg$lshzxetdn"); break;

@@ -3,6 +3,7 @@
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "cli/resp_client.h"
+#include "cli/terminal/option_warnings.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -96,8 +97,9 @@ static void durations(void **state)
 {
     (void)state;
     static const struct { const char *text; uint64_t ms; bool told; } cases[] = {
-        {"90", 90, true}, {"90ms", 90, false}, {"90s", 90000, false}, {"6000", 6000, false}, {"30S", 30000, false}, {"1d", 86400000, false}};
-    static const char *const bad[] = {"", "s", "-1", " 1", "1w", "1.0005s", "99999999999999999999", "18446744073709551615h"};
+        {"90", 90, true}, {"90ms", 90, false}, {"90s", 90000, false}, {"6000", 6000, false}, {"30S", 30000, false}, {"1d", 86400000, false},
+        {"1w", 604800000, false}};
+    static const char *const bad[] = {"", "s", "-1", " 1", "1y", "1.0005s", "99999999999999999999", "18446744073709551615h"};
     struct cli c;
     for (uint32_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *words[] = {"x", "--ttl", (char *)(uintptr_t)cases[i].text};
@@ -115,6 +117,86 @@ static void durations(void **state)
     assert_int_equal(c.opt.retention, 64 << 20);
     assert_true(parse(&c, "queue consume", 4, quiet));
     assert_string_equal(said, "");
+}
+
+/* Gives the option twice, the second time by its letter if it has one. */
+static void parse_twice(struct cli *c, const char *path, const struct cli_option *o, char *first, char *second)
+{
+    char name[40], letter[] = {'-', o->letter, '\0'};
+    snprintf(name, sizeof name, "--%s", o->name);
+    parse(c, path, 4, (char *[]){name, first, o->letter != 0 ? letter : name, second});
+}
+
+static void check_repeat(const struct cli_command *m, const struct cli_option *o)
+{
+    struct cli c;
+    char first[32] = "hunter1", second[32] = "hunter2", warning[80];
+    if (o->kind != OPT_TEXT && o->kind != OPT_LIST) {
+        snprintf(first, sizeof first, "%llu", (unsigned long long)o->min);
+        snprintf(second, sizeof second, "%llu", (unsigned long long)o->max);
+    }
+    snprintf(warning, sizeof warning, "--%s is given more than once", o->name);
+    parse_twice(&c, m->path, o, first, second);
+    assert_int_equal(strstr(said, warning) == NULL, o->kind == OPT_LIST);
+    assert_null(strstr(said, "hunter"));
+    if (o->kind == OPT_LIST) {
+        const struct cli_list *list = (const void *)((const char *)&c.opt + o->offset);
+        assert_true(o->max <= CLI_LIST_MAX && list->n == 2 && list->v[0] == first && list->v[1] == second);
+    }
+    parse_twice(&c, m->path, o, first, first);
+    assert_null(strstr(said, warning));
+    /* Two rows that share a field would overwrite each other without a warning. */
+    for (const struct cli_option *other = CLI_OPTIONS; other < o; other++) {
+        assert_false(other->offset == o->offset && cli_takes(m, other));
+    }
+}
+
+static void no_option_drops_a_value_silently(void **state)
+{
+    (void)state;
+    for (const struct cli_command *m = CLI_COMMANDS; m < CLI_COMMANDS + CLI_COMMAND_COUNT; m++) {
+        for (const struct cli_option *o = CLI_OPTIONS; o < CLI_OPTIONS + CLI_OPTION_COUNT; o++) {
+            if (o->kind != OPT_FLAG && cli_takes(m, o)) {
+                check_repeat(m, o);
+            }
+        }
+    }
+}
+
+static void every_duration_explains_a_capital_m(void **state)
+{
+    (void)state;
+    struct cli c;
+    for (const struct cli_command *m = CLI_COMMANDS; m < CLI_COMMANDS + CLI_COMMAND_COUNT; m++) {
+        for (const struct cli_option *o = CLI_OPTIONS; o < CLI_OPTIONS + CLI_OPTION_COUNT; o++) {
+            if (o->kind == OPT_DURATION && cli_uses(m, o)) {
+                parse_twice(&c, m->path, o, "1M", "1M");
+                assert_true(strstr(said, "1M means 1 minute, not months") != NULL || strstr(said, "ignores --interval") != NULL);
+            }
+        }
+    }
+    assert_true(parse(&c, "restore", 3, (char *[]){"dir", "--until", "1d 2.5 M ago"}));
+    assert_non_null(strstr(said, "--until 2.5M means 2.5 minutes"));
+    char *clear[] = {"5 Mar 2026 2:05 PM", "10m ago", "10 Minutes ago", "500MS ago"};
+    for (size_t i = 0; i < sizeof clear / sizeof *clear; i++) {
+        assert_true(parse(&c, "restore", 3, (char *[]){"dir", "--until", clear[i]}));
+        assert_string_equal(said, "");
+    }
+}
+
+static void an_ambiguous_short_retention_becomes_the_default(void **state)
+{
+    (void)state;
+    static const struct { char *text; uint64_t ms; bool warns; } cases[] = {
+        {"1M", 0, true}, {"1439M", 0, true}, {"2592000", 0, true}, {"30.0", 0, true}, {"1440M", 86400000, true},
+        {"86400000", 86400000, true}, {"1m", 60000, false}, {"2592000ms", 2592000, false}, {"4w", 2419200000, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct cli c;
+        assert_true(parse(&c, "backup", 5, (char *[]){"--follow", "dir", "--retain", cases[i].text, "--quiet"}));
+        assert_int_equal(c.opt.retain_ms, cases[i].ms);
+        assert_int_equal(said[0] != '\0', cases[i].warns);
+        assert_int_equal(strstr(said, "uses its default") != NULL, cases[i].ms == 0);
+    }
 }
 
 static void nearest_words(void **state)
@@ -218,6 +300,9 @@ int main(void)
         cmocka_unit_test(bad_options_are_named),
         cmocka_unit_test(a_lone_run_is_refused),
         cmocka_unit_test(durations),
+        cmocka_unit_test(no_option_drops_a_value_silently),
+        cmocka_unit_test(every_duration_explains_a_capital_m),
+        cmocka_unit_test(an_ambiguous_short_retention_becomes_the_default),
         cmocka_unit_test(nearest_words),
         cmocka_unit_test(addresses),
         cmocka_unit_test(addresses_from_the_environment),

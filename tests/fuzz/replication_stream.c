@@ -121,7 +121,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t messages_len = 0;
     struct cli c = {.command = &IMPORT, .err = open_memstream(&messages, &messages_len)};
     cli_options_init(&c.opt);
-    c.opt.match = data[0] & ONLY_SOME_KEYS ? "[a-m]*" : NULL;
+    c.opt.match = (struct cli_list){{"[a-m]*"}, data[0] & ONLY_SOME_KEYS ? 1 : 0};
     is_sharded = data[0] & TARGET_IS_SHARDED;
     struct import *im = import_new(&c);
     im->seed = 0;

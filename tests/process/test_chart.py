@@ -141,12 +141,12 @@ def test_the_archiver_is_admitted_and_a_restore_reads_its_claim():
     def claims(pod):
         return {volume['persistentVolumeClaim']['claimName'] for volume in pod['spec']['volumes'] if 'persistentVolumeClaim' in volume}
     name = 'orders-synaxis-archive'
-    documents = render('archive.enabled=true', 'archive.retain=36h', 'podLabels.team=7')
+    documents = render('archive.enabled=true', 'archive.retain=2w', 'podLabels.team=7')
     archiver = documents['Deployment', name]['spec']
     labels, job_labels = (pod['metadata']['labels'].items() for pod in (archiver['template'], pods_of(documents)['orders-synaxis-upgrade']))
     selector = archiver['selector']['matchLabels'].items()
     assert job_labels < labels and selector <= labels and selector - job_labels
-    assert archiver['template']['spec']['containers'][0]['command'][-1].endswith('backup --follow /archive/archive --retain 36h')
+    assert archiver['template']['spec']['containers'][0]['command'][-1].endswith('backup --follow /archive/archive --retain 2w')
     assert claims(archiver['template']) == {name} and ('PersistentVolumeClaim', name) in documents
 
     restoring = render('archive.enabled=true', 'archive.claim=own', 'restore.file=old', 'restore.until=latest')

@@ -3,7 +3,7 @@ import json
 import os
 import re
 
-from harness import Cluster
+from harness import Cluster, needs_one_program, wait_for, wait_raised
 from test_cli import synaxis
 
 
@@ -44,6 +44,14 @@ def test_a_duration_that_deletes_data_needs_a_unit_to_be_silent():
         said = synaxis(cluster, 'lock', 'acquire', 'a', '--ttl', 3600, '--wait', 5).stderr
         assert '--ttl 3600 is 3600 milliseconds' in said and '--wait 5 is 5 milliseconds' in said, said
         assert synaxis(cluster, 'lock', 'acquire', 'b', '--ttl', 6000).stderr == ''
+
+
+def test_a_node_logs_what_a_capital_m_means() -> None:
+    needs_one_program('it does not warn about M', since=11)
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        assert client.cmd('CONFIG', 'SET', 'work-ceiling', '2M') == 'OK'
+        wait_for('the warning', lambda: '2M means 2 minutes' in cluster.nodes[0].log())
 
 
 def test_an_ignored_option_gets_a_warning_and_the_command_still_runs():

@@ -177,12 +177,14 @@ static void files_are_read_as_people_write_them(void **state)
     static const char *const lines[] = {
         "LOG_LEVEL=warn", "export LOG_LEVEL=warn", "SYNAXIS_LOG_LEVEL=warn", "export\tSYNAXIS_LOG_LEVEL='warn'", "  log-level = warn  ",
         "LOG_LEVEL=warn # not so much", "LOG_LEVEL=\"warn\"\t# not so much", "\xef\xbb\xbfLOG_LEVEL=warn\r\n", "# Mac\rLOG_LEVEL=warn\r",
-        "SYNAXIS_PASSWORD=x\nSYNAXIS_SERVICE_HOST=10.0.0.1\nLOG_LEVEL=warn", "LOG_LEVEL=debug\nLOG_LEVEL=warn",
+        "SYNAXIS_PASSWORD=x\nSYNAXIS_SERVICE_HOST=10.0.0.1\nLOG_LEVEL=warn",
     };
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
         assert_string_equal(loaded(lines[i], SETTING_LOG_LEVEL), "warn");
         assert_int_equal(c.warnings.len, 0);
     }
+    assert_string_equal(loaded("LOG_LEVEL=debug\nLOG_LEVEL=warn", SETTING_LOG_LEVEL), "warn");
+    assert_true(warns("more than once"));
     assert_int_equal(atoi(loaded("RESP_PORT= # as it is\nCLUSTER_NODES=n1@a:1 # one", SETTING_RESP_PORT)), 7379);
     static const char little[] = "\xff\xfeL\0O\0G\0_\0L\0E\0V\0E\0L\0=\0w\0a\0r\0n\0\r\0\n", big[] = "\xfe\xff\0R\0E\0S\0P\0_\0P\0O\0R\0T\0=\0" "7";
     struct fake_file files[] = {{"f", little, sizeof little}, {"g", big, sizeof big - 1}, {"h", little + 2, sizeof little - 2}, {NULL, NULL, 0}};

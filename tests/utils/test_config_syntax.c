@@ -1,5 +1,7 @@
 /* Tests the forms in which people write settings: units, synonyms from other programs, and host names as node IDs. Also
  * tests that suggested corrections work and keep the intended meaning. */
+#include "utils/config_internal.h"
+
 #include "config_load.h"
 
 static void decimal_points_mean_seconds(void **state)
@@ -354,6 +356,64 @@ static void the_log_has_units(void **state)
     buf_fini(&out);
 }
 
+/* Appends a flag with the first or the second of two valid values. A secret comes from the file "0" or "1". */
+static void append_flag(struct buf *out, const struct setting_info *s, unsigned which)
+{
+    config_append_flag(s->name, out);
+    buf_append_str(out, s->type == SETTING_TYPE_SECRET ? "-file=" : "=");
+    if (s->type == SETTING_TYPE_CHOICE || s->type == SETTING_TYPE_ROLES) {
+        buf_append_slice(out, setting_choice(s, which));
+    } else if (s->type == SETTING_TYPE_POLICIES) {
+        buf_printf(out, "%u:noeviction", which);
+    } else if (s->type == SETTING_TYPE_EVENTS) {
+        buf_append_str(out, which == 0 ? "KA" : "EA");
+    } else {
+        buf_printf(out, "%llu", (unsigned long long)(s->type == SETTING_TYPE_SECRET ? 0 : s->min) + which);
+    }
+    buf_put_u8(out, which == 0 ? ' ' : 0);
+}
+
+static void no_setting_drops_a_value_silently(void **state)
+{
+    (void)state;
+    const struct fake_file files[] = {
+        {"0", "hunter-0123456789-0123456789-0123456789", 0}, {"1", "hunter-9876543210-9876543210-9876543210", 0}, {0}};
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        struct buf flags = {0};
+        append_flag(&flags, &setting_table[i], 0);
+        append_flag(&flags, &setting_table[i], 1);
+        load((const char *)flags.ptr, files);
+        if (!warns("(flag) is given more than once") || warns("hunter")) {
+            fail_msg("wrong warnings for %s", (const char *)flags.ptr);
+        }
+        buf_fini(&flags);
+    }
+}
+
+static void only_a_conflict_within_one_source_gets_a_warning(void **state)
+{
+    (void)state;
+    const struct fake_file files[] = {
+        {"one", "LOCK_TTL=1s\n", 0}, {"two", "LOCK_TTL=1s\nSYNAXIS_LOCK_TTL=2s\n", 0}, {0}};
+    assert_true(load("--config two", files) && warns("LOCK_TTL (file, line 2) is given more than once"));
+    assert_true(load("--config two --config one", files) && warns("--config (flag) is given more than once"));
+    assert_true(load("| REQUIREPASS=a REQUIREPASS_FILE=one", files) && warns("REQUIREPASS (environment) is given"));
+    assert_true(
+        load("--config one --lock-ttl 4s --lock-ttl 4s | SYNAXIS_CONFIG=two LOCK_TTL=2s SYNAXIS_LOCK_TTL=3s", files));
+    assert_false(warns("more than once"));
+}
+
+static void every_duration_explains_a_capital_m(void **state)
+{
+    (void)state;
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        char settings[128];
+        snprintf(settings, sizeof settings, "| %s=0.5M", setting_table[i].name);
+        load(settings, NULL);
+        assert_int_equal(warns("0.5M means 0.5 minutes, not months"), setting_table[i].type == SETTING_TYPE_MS);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -367,6 +427,9 @@ int main(void)
         cmocka_unit_test(sizes_and_switches_are_read_as_people_write_them),
         cmocka_unit_test(likely_mistakes_keep_their_meaning_and_get_a_warning),
         cmocka_unit_test(the_log_has_units),
+        cmocka_unit_test(no_setting_drops_a_value_silently),
+        cmocka_unit_test(only_a_conflict_within_one_source_gets_a_warning),
+        cmocka_unit_test(every_duration_explains_a_capital_m),
     };
     return cmocka_run_group_tests(tests, NULL, finish);
 }

@@ -89,10 +89,19 @@ static void numbers_have_units(void **state)
     static const struct {
         const char *text;
         uint64_t ms;
-    } times[] = {{"0", 0},       {"90", 90},      {"90ms", 90},     {"30S", 30000},
-                 {"5m", 300000}, {"2H", 7200000}, {"1d", 86400000}, {"18446744073709551615", UINT64_MAX}};
+    } times[] = {{"0", 0},
+                 {"90", 90},
+                 {"90ms", 90},
+                 {"30S", 30000},
+                 {"5m", 300000},
+                 {"2H", 7200000},
+                 {"1d", 86400000},
+                 {"1w", 604800000},
+                 {"2 weeks", 1209600000},
+                 {"0.5W", 302400000},
+                 {"18446744073709551615", UINT64_MAX}};
     static const char *const none[] = {
-        "", "s", "-1", "+1", "1  s", "1.5x", "1w", "1e3", "18446744073709551616", "18446744073709551615s", " 1"};
+        "", "s", "-1", "+1", "1  s", "1.5x", "1y", "1e3", "18446744073709551616", "18446744073709551615s", " 1"};
     uint64_t v;
     for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
         assert_true(units_ms(slice_str(times[i].text), &v) && v == times[i].ms);

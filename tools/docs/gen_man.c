@@ -115,9 +115,10 @@ static void print_family(struct buf *out, const char *family, const char *descri
             put_option(out, &CLI_OPTIONS[i]);
         }
     }
-    buf_append_str(out, ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\nExit "
-                        "codes and environment variables are described in\n"
-                        ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
+    buf_append_str(out,
+                   ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d, 2w.\nExit "
+                   "codes and environment variables are described in\n"
+                   ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
 }
 
 void man_lock(struct buf *out)

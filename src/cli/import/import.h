@@ -160,8 +160,10 @@ bool import_has_expired(const struct import *im, uint64_t deadline_ms);
 
 /* Processes one page of keys. It may reorder and overwrite the array. */
 typedef void (*import_page_handler)(void *arg, struct import_key **keys, uint32_t n);
-/* Runs one pass over the keys of a server that match a pattern, which may be NULL. */
-void import_scan(struct import_server *s, const char *pattern, import_page_handler handler, void *arg);
+/* The pattern of the keys that begin with STAGING_PREFIX. */
+extern const struct cli_list STAGING_KEYS;
+/* Runs one pass over the keys of a server that match any of the patterns, or over all keys if there are none. */
+void import_scan(struct import_server *s, const struct cli_list *patterns, import_page_handler handler, void *arg);
 /* Reads the values of keys with zeroed readers, like import_read_keys(). All must have them in the same place. */
 void import_read_source(struct import *im, struct import_key *const *keys, struct key_reader *readers, uint32_t n,
                         record_consumer consume, void *arg);

@@ -276,12 +276,12 @@ static void select_database(struct database_import *d)
 static void run_pass(struct database_import *d, const char *activity, struct import_server *s,
                      import_page_handler handler)
 {
-    const char *pattern = options(d)->match;
-    import_pass_begin(&d->im->report, activity, pattern == NULL && s == &d->im->source ? d->source_keys : 0);
+    const struct cli_list *patterns = &options(d)->match;
+    import_pass_begin(&d->im->report, activity, patterns->n == 0 && s == &d->im->source ? d->source_keys : 0);
     if (s == &d->im->source && d->im->file != NULL) {
         snapshot_scan(d->im->file, d->to, handler, d);
     } else {
-        import_scan(s, pattern, handler, d);
+        import_scan(s, patterns, handler, d);
     }
     import_pass_end(&d->im->report);
 }
@@ -294,7 +294,7 @@ static void copy_database(struct database_import *d)
     select_database(d);
     if (!o->check && d->target_keys > 0) {
         /* Deleting comes first, because it makes room for the copies. */
-        import_scan(&im->target, STAGING_PREFIX "*", delete_keys, d);
+        import_scan(&im->target, &STAGING_KEYS, delete_keys, d);
         if (o->delete_extra) {
             run_pass(d, "looking for keys to delete", &im->target, handle_target_page);
         }
@@ -321,7 +321,7 @@ static void verify_database(struct database_import *d)
     d->verified = true;
     if (d->has_staged || im->staging_keys > staged_before) {
         /* A write that was given up during a failover may have been applied after its staging key was deleted. */
-        import_scan(&im->target, STAGING_PREFIX "*", delete_keys, d);
+        import_scan(&im->target, &STAGING_KEYS, delete_keys, d);
     }
     run_pass(d, "looking for keys that are only in the target", &im->target, handle_target_page);
 }

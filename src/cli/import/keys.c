@@ -3,9 +3,9 @@
 
 #include "cli/cli.h"
 #include "cli/import/stored_value.h"
+#include "cli/terminal/match_option.h"
 #include "communication/resp.h"
 #include "utils/alloc.h"
-#include "utils/glob.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
 
@@ -14,6 +14,8 @@
 enum { SCAN_COUNT = 500 };
 
 /* --- Names */
+
+const struct cli_list STAGING_KEYS = {{STAGING_PREFIX "*"}, 1};
 
 void database_map_init(struct database_map *map)
 {
@@ -54,9 +56,7 @@ bool import_writes_to(const struct import *im, uint32_t to)
 
 bool import_selects(const struct import *im, uint64_t from, slice_t name)
 {
-    const char *pattern = im->report.cli->opt.match;
-    return import_target_database(im, from) != NOT_IMPORTED &&
-           (pattern == NULL || glob_match(slice_str(pattern), name));
+    return import_target_database(im, from) != NOT_IMPORTED && match_selects(&im->report.cli->opt.match, name);
 }
 
 bool import_is_staging_key(slice_t name)
@@ -106,12 +106,12 @@ int import_compare_hashes(const void *a, const void *b)
 
 void import_announce_deletion(struct import *im, uint32_t database, uint64_t keys, bool all)
 {
-    if (all && im->report.cli->opt.match == NULL) {
+    if (all && im->report.cli->opt.match.n == 0) {
         import_say(&im->report, "--delete will empty database %" PRIu32 " of the target, which has %" PRIu64 " keys",
                    database, keys);
     } else {
         import_say(&im->report, "--delete will remove %s%s from database %" PRIu32 " of the target",
-                   im->report.cli->opt.match != NULL ? "all matching keys" : "all keys",
+                   im->report.cli->opt.match.n > 0 ? "all matching keys" : "all keys",
                    all ? "" : " that the source lacks", database);
     }
 }
@@ -170,7 +170,8 @@ void import_read_source(struct import *im, struct import_key *const *keys, struc
 }
 
 /* Passes the keys of a SCAN reply to the handler, and returns the next cursor. It is empty if the reply is invalid. */
-static slice_t handle_page(struct import_server *s, slice_t reply, import_page_handler handler, void *arg)
+static slice_t handle_page(struct import_server *s, const struct cli_list *patterns, slice_t reply,
+                           import_page_handler handler, void *arg)
 {
     struct reader in = reader_of(reply);
     struct resp_value head, cursor, name;
@@ -179,20 +180,23 @@ static slice_t handle_page(struct import_server *s, slice_t reply, import_page_h
         return SLICE_NONE;
     }
     struct import_key *keys = xcalloc(head.count, sizeof *keys), **list = xcalloc(head.count, sizeof *list);
-    uint32_t n = 0;
+    uint32_t n = 0, kept = 0;
     for (; n < head.count && resp_next(&in, &name) && name.type == RT_BULK; n++) {
         keys[n].name = name.str;
-        list[n] = &keys[n];
+        if (match_keeps_listed(patterns, name.str)) {
+            list[kept++] = &keys[n];
+        }
     }
-    handler(arg, list, n);
-    s->report->done += n;
+    handler(arg, list, kept);
+    s->report->done += kept;
     free(keys);
     free((void *)list);
     return n == head.count ? cursor.str : SLICE_NONE;
 }
 
-void import_scan(struct import_server *s, const char *pattern, import_page_handler handler, void *arg)
+void import_scan(struct import_server *s, const struct cli_list *patterns, import_page_handler handler, void *arg)
 {
+    const char *pattern = match_server_pattern(patterns);
     struct buf reply = {0}, cursor = {0};
     char reason[IMPORT_REASON_BYTES];
     buf_append_str(&cursor, "0");
@@ -202,7 +206,7 @@ void import_scan(struct import_server *s, const char *pattern, import_page_handl
         if (!import_call(s, &reply, argv, pattern != NULL ? 6 : 4)) {
             break;
         }
-        slice_t next = handle_page(s, buf_slice(&reply), handler, arg);
+        slice_t next = handle_page(s, patterns, buf_slice(&reply), handler, arg);
         if (next.len == 0) {
             import_stop(s->report, CLI_FAILED, "SCAN failed: %s", import_describe_error(s, buf_slice(&reply), reason));
         }

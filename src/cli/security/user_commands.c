@@ -128,7 +128,7 @@ static bool find_role(struct cli *c, const struct role **role)
     for (size_t i = 0; i < sizeof ROLES / sizeof *ROLES && c->opt.role != NULL; i++) {
         *role = slice_ieq(slice_str(c->opt.role), ROLES[i].name) ? &ROLES[i] : *role;
     }
-    if (*role == NULL && (c->opt.role != NULL || c->opt.rules == NULL || c->argc > 1)) {
+    if (*role == NULL && (c->opt.role != NULL || c->opt.rules.n == 0 || c->argc > 1)) {
         fputs("synaxis: user add: --role must be one of", c->err);
         for (size_t i = 0; i < sizeof ROLES / sizeof *ROLES; i++) {
             fprintf(c->err, "%s %s", i > 0 ? "," : "", ROLES[i].name);
@@ -170,7 +170,9 @@ int cmd_user_add(struct cli *c)
         if (role != NULL) {
             add_role(c, role, &command);
         }
-        add_words(&command, c->opt.rules != NULL ? c->opt.rules : "");
+        for (uint32_t i = 0; i < c->opt.rules.n; i++) {
+            add_words(&command, c->opt.rules.v[i]);
+        }
         code = send_command(c, &client, &command);
     }
     resp_client_fini(&client);

@@ -167,7 +167,7 @@ void help_print_command(FILE *f, const struct cli_command *command)
         }
     }
     print_unused_options(f, command);
-    fputs("\nTIME is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\n", f);
+    fputs("\nTIME is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d, 2w.\n", f);
 }
 
 int help_print(struct cli *c, char **words, int n)

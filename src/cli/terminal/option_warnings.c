@@ -1,10 +1,12 @@
-/* Implements the warnings about ignored options and about durations without a unit (option_warnings.h). */
+/* Implements the warnings about ignored and repeated options, and about ambiguous durations (option_warnings.h). */
 #include "cli/terminal/option_warnings.h"
 
 #include "utils/settings/units.h"
 
 #include <inttypes.h>
 #include <string.h>
+
+enum { DAY_MS = 24 * 60 * 60 * 1000 };
 
 static bool without_watch(const struct cli *c)
 {
@@ -105,6 +107,7 @@ static const struct {
 } DELETING[] = {
     {"queue", "max-age", "Messages are deleted, even unread ones,"},
     {"cache", "ttl", "The key is deleted"},
+    {"backup", "retain", "The archive's history is deleted"},
 };
 
 /* Returns true if an item of the list is `name`, or the first word of `name`. */
@@ -137,35 +140,70 @@ bool cli_uses(const struct cli_command *command, const struct cli_option *option
     return cli_takes(command, option) && reason_to_ignore(command, option, NULL) == NULL;
 }
 
-static void warn_about_unit(const struct cli *c, const struct cli_option *o)
+/* Returns the start of a sentence about what the duration deletes, or NULL if it deletes nothing. */
+static const char *what_is_deleted(const struct cli *c, const struct cli_option *o)
 {
-    uint64_t ms;
-    memcpy(&ms, (const char *)&c->opt + o->offset, sizeof ms);
-    const char *deleted = NULL;
     for (size_t i = 0; i < sizeof DELETING / sizeof *DELETING; i++) {
         if (is_listed(DELETING[i].commands, ",", c->command->path) && strcmp(DELETING[i].option, o->name) == 0) {
-            deleted = DELETING[i].what;
+            return DELETING[i].what;
         }
     }
-    if (ms == 0 || (deleted == NULL && ms >= 1000 && !units_is_round_in_seconds(ms))) {
+    return NULL;
+}
+
+static bool warn_about_capital_m(const struct cli *c, const struct cli_option *o, const char *text)
+{
+    char warning[UNITS_WARNING_BYTES];
+    bool found = units_has_capital_m(slice_str(text), warning);
+    if (found) {
+        fprintf(c->err, "synaxis: --%s %s\n", o->name, warning);
+    }
+    return found;
+}
+
+static void review_duration(struct cli *c, const struct cli_option *o, const char *text)
+{
+    uint64_t *ms = (uint64_t *)(void *)((char *)&c->opt + o->offset);
+    const char *deleted = what_is_deleted(c, o);
+    bool lacks_unit = *ms != 0 && text[strspn(text, "0123456789.")] == '\0', is_integer = strchr(text, '.') == NULL;
+    if (lacks_unit && is_integer && (deleted != NULL || *ms < 1000 || units_is_round_in_seconds(*ms))) {
+        fprintf(c->err, "synaxis: --%s %s is %s milliseconds; seconds are %ss\n", o->name, text, text, text);
+    } else if (lacks_unit && deleted != NULL) {
+        fprintf(c->err, "synaxis: --%s %s is %s seconds; days are %sd\n", o->name, text, text, text);
+    } else if (!warn_about_capital_m(c, o, text) || deleted == NULL || *ms == 0) {
         return;
     }
-    fprintf(c->err, "synaxis: --%s %" PRIu64 " is %" PRIu64 " milliseconds; seconds are %" PRIu64 "s\n", o->name, ms,
-            ms, ms);
-    if (deleted != NULL) {
-        fprintf(c->err, "  %s after %.15g s. If you mean that, write %" PRIu64 "ms.\n", deleted, (double)ms / 1000, ms);
+    if (ms == &c->opt.retain_ms && *ms < DAY_MS && c->opt.follow) {
+        fprintf(c->err,
+                "  That is less than a day, so the archiver uses its default of 7d. If you mean it, write %" PRIu64
+                "ms.\n",
+                *ms);
+        *ms = 0;
+    } else if (deleted != NULL) {
+        fprintf(c->err, "  %s after %.15g s. If you mean that, write %" PRIu64 "ms.\n", deleted, (double)*ms / 1000,
+                *ms);
     }
 }
 
-void cli_warn_about_options(const struct cli *c)
+void cli_review_options(struct cli *c)
 {
-    for (uint32_t i = 0; i < CLI_OPTION_COUNT && !c->opt.quiet && !c->opt.help; i++) {
+    for (uint32_t i = 0; i < CLI_OPTION_COUNT && !c->opt.help; i++) {
         const struct cli_option *o = &CLI_OPTIONS[i];
-        const char *reason = c->given[i] != OPTION_ABSENT ? reason_to_ignore(c->command, o, c) : NULL;
+        const char *text = c->given[i].text;
+        if (text == NULL || (c->opt.quiet && what_is_deleted(c, o) == NULL)) {
+            continue;
+        }
+        if (c->given[i].dropped_value) {
+            /* No value is shown, because even an address can contain a password. */
+            fprintf(c->err, "synaxis: --%s is given more than once: only the last value is used\n", o->name);
+        }
+        const char *reason = reason_to_ignore(c->command, o, c);
         if (reason != NULL) {
             fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, reason);
-        } else if (c->given[i] == OPTION_WITHOUT_UNIT) {
-            warn_about_unit(c, o);
+        } else if (o->kind == OPT_DURATION) {
+            review_duration(c, o, text);
+        } else if (strcmp(o->name, "until") == 0) {
+            warn_about_capital_m(c, o, text);
         }
     }
 }

@@ -8,8 +8,10 @@
 /* Returns true if the command takes the option, and the option can have an effect on it. */
 bool cli_uses(const struct cli_command *command, const struct cli_option *option);
 
-/* Prints a warning to c->err for each given option that c->command ignores, and for each duration without a unit that
- * deletes data or was probably meant as seconds. It prints nothing with --quiet or --help. */
-void cli_warn_about_options(const struct cli *c);
+/* Prints a warning to c->err for each option that c->command ignores or whose earlier value is dropped, and for each
+ * ambiguous duration: one with a capital M, or one without a unit that deletes data or was probably meant as seconds.
+ * An ambiguous --retain of less than a day is reset, so that the default applies. --help suppresses all warnings, and
+ * --quiet all but those about durations that delete data. */
+void cli_review_options(struct cli *c);
 
 #endif

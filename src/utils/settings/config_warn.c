@@ -45,6 +45,11 @@ static bool looks_like_seconds(const struct setting_info *info, uint64_t number)
            ((number < usual && (number < 1000 || number % 500 != 0)) || units_is_round_in_seconds(number));
 }
 
+void config_warn_of_repeat(struct loading *l, const char *name, const char *where)
+{
+    buf_printf(&l->c->warnings, "%s (%s) is given more than once: only the last value is used\n", name, where);
+}
+
 void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where)
 {
     const struct setting_info *info = &setting_table[s];
@@ -52,7 +57,10 @@ void config_warn_of_value(struct loading *l, enum setting s, slice_t value, cons
     uint64_t parsed = 0;
     bool bare = units_number(value, &parsed);
     unsigned long long number = parsed;
-    if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
+    char warning[UNITS_WARNING_BYTES];
+    if (info->type == SETTING_TYPE_MS && units_has_capital_m(value, warning)) {
+        buf_printf(out, "%s (%s): %s\n", info->name, where, warning);
+    } else if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
         buf_printf(out, "%s=%llu (%s) means %llu milliseconds: write %llus for seconds, or %llums to confirm it\n",
                    info->name, number, where, number, number, number);
     } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {

@@ -1,15 +1,21 @@
 /* Parses durations and sizes with a unit (units.h). Callers check the range of the result. */
 #include "utils/settings/units.h"
 
+#include <ctype.h>
+#include <stdio.h>
+
 struct unit {
     const char *name;
     uint64_t factor;
 };
-static const struct unit time_units[] = {{"", 1},           {"ms", 1},          {"s", 1000},        {"sec", 1000},
-                                         {"secs", 1000},    {"second", 1000},   {"seconds", 1000},  {"m", 60000},
-                                         {"min", 60000},    {"mins", 60000},    {"minute", 60000},  {"minutes", 60000},
-                                         {"h", 3600000},    {"hour", 3600000},  {"hours", 3600000}, {"d", 86400000},
-                                         {"day", 86400000}, {"days", 86400000}, {NULL, 0}};
+static const struct unit time_units[] = {{"", 1},           {"ms", 1},           {"s", 1000},
+                                         {"sec", 1000},     {"secs", 1000},      {"second", 1000},
+                                         {"seconds", 1000}, {"m", 60000},        {"min", 60000},
+                                         {"mins", 60000},   {"minute", 60000},   {"minutes", 60000},
+                                         {"h", 3600000},    {"hour", 3600000},   {"hours", 3600000},
+                                         {"d", 86400000},   {"day", 86400000},   {"days", 86400000},
+                                         {"w", 604800000},  {"week", 604800000}, {"weeks", 604800000},
+                                         {NULL, 0}};
 #define KIB (UINT64_C(1) << 10)
 #define MIB (UINT64_C(1) << 20)
 #define GIB (UINT64_C(1) << 30)
@@ -114,6 +120,27 @@ bool units_ms(slice_t s, uint64_t *ms)
 bool units_is_round_in_seconds(uint64_t number)
 {
     return number % 60 == 0 && number % 500 != 0;
+}
+
+bool units_has_capital_m(slice_t text, char warning[static UNITS_WARNING_BYTES])
+{
+    enum { SHOWN_DIGITS_MAX = 24 };
+    const char *s = (const char *)text.ptr;
+    for (size_t start = 0, end = 0; end < text.len; start = ++end) {
+        while (end < text.len && (isdigit(text.ptr[end]) || s[end] == '.')) {
+            end++;
+        }
+        size_t unit = end + (end < text.len && s[end] == ' ');
+        if (end > start && unit < text.len && s[unit] == 'M' &&
+            (unit + 1 == text.len || !isalpha(text.ptr[unit + 1]))) {
+            int n = end - start < SHOWN_DIGITS_MAX ? (int)(end - start) : SHOWN_DIGITS_MAX;
+            snprintf(warning, UNITS_WARNING_BYTES,
+                     "%.*sM means %.*s minute%s, not months: write m for minutes, d for days or w for weeks", n,
+                     s + start, n, s + start, n == 1 && s[start] == '1' ? "" : "s");
+            return true;
+        }
+    }
+    return false;
 }
 
 bool units_bytes(slice_t s, uint64_t *bytes)

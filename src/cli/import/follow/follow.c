@@ -92,7 +92,7 @@ static uint64_t check_target_keys(struct import *im)
     for (uint32_t database = 0; database < DATABASES; database++) {
         uint64_t keys = 0;
         if (import_writes_to(im, database)) {
-            import_scan(write_batch_server(im->batch, database), o->match, count_page, &keys);
+            import_scan(write_batch_server(im->batch, database), &o->match, count_page, &keys);
         }
         if (keys > 0 && o->delete_extra) {
             import_announce_deletion(im, database, keys, true);
@@ -137,7 +137,7 @@ static void clear_database(struct import *im, uint32_t database)
     import_pass_begin(&im->report, "deleting", 0);
     write_batch_empty_database(im->batch, database);
     import_pass_end(&im->report);
-    import_scan(write_batch_server(im->batch, database), im->report.cli->opt.match, count_page, &left);
+    import_scan(write_batch_server(im->batch, database), &im->report.cli->opt.match, count_page, &left);
     if (left > 0) {
         import_stop(&im->report, CLI_FAILED,
                     "database %" PRIu32 " of the target still has %" PRIu64
@@ -151,7 +151,7 @@ static void load_database(struct import *im, struct snapshot *snapshot, uint32_t
     uint64_t interrupted_before = im->interrupted_copies;
     im->report.database = import_source_database(im, database);
     import_select(&im->target, database);
-    import_pass_begin(&im->report, "copying", im->report.cli->opt.match == NULL ? snapshot->keys[database] : 0);
+    import_pass_begin(&im->report, "copying", im->report.cli->opt.match.n == 0 ? snapshot->keys[database] : 0);
     snapshot_scan(snapshot, database, load_page, im);
     import_pass_end(&im->report);
     if (im->interrupted_copies > interrupted_before) {

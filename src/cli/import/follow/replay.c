@@ -481,7 +481,7 @@ static void replay_swapdb(struct call *c)
 /* Channels belong to no database, so only the import of a whole server forwards their messages. */
 static void replay_publish(struct call *c)
 {
-    if (c->im->source_database == ALL_DATABASES && c->im->report.cli->opt.match == NULL &&
+    if (c->im->source_database == ALL_DATABASES && c->im->report.cli->opt.match.n == 0 &&
         !slice_eq(c->argv[1], WORD("__sentinel__:hello"))) {
         lane_add(write_batch_lane(c->im->batch, 0, WORD("")), c->argv, c->argc);
     }

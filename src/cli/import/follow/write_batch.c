@@ -370,15 +370,15 @@ static void delete_page(void *arg, struct import_key **keys, uint32_t n)
 
 void write_batch_delete_staging_keys(struct write_batch *b, uint32_t database)
 {
-    import_scan(&b->servers[database], STAGING_PREFIX "*", delete_page, &(struct deletion){b, database});
+    import_scan(&b->servers[database], &STAGING_KEYS, delete_page, &(struct deletion){b, database});
 }
 
 void write_batch_empty_database(struct write_batch *b, uint32_t database)
 {
-    const char *pattern = b->im->report.cli->opt.match;
+    const struct cli_list *patterns = &b->im->report.cli->opt.match;
     write_batch_commit(b);
-    import_scan(&b->servers[database], pattern, delete_page, &(struct deletion){b, database});
-    if (pattern != NULL) {
+    import_scan(&b->servers[database], patterns, delete_page, &(struct deletion){b, database});
+    if (patterns->n > 0) {
         write_batch_delete_staging_keys(b, database);
     }
 }

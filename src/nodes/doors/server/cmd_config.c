@@ -432,6 +432,10 @@ static void set_work_ceiling(struct call *c)
                (!units_ms(c->argv[3], &ms) || ms < 10 || ms > LIMIT_WORK_CEILING_MS)) {
         refuse(c, c->argv[2], "argument must be a duration from 10 ms to 10 minutes, or 'default'");
     } else if (arg_needs_version(c, "CONFIG SET " WORK_CEILING_NAME, FEATURE_SCRIPT_CONTROL) && call_alone(c)) {
+        char warning[UNITS_WARNING_BYTES];
+        if (units_has_capital_m(c->argv[3], warning)) {
+            node_log(c->n, LOG_WARN, ABOUT(SETTINGS), "CONFIG SET " WORK_CEILING_NAME ": %s", warning);
+        }
         script_control_set_ceiling(c, (uint32_t)ms);
     }
 }
