@@ -137,10 +137,14 @@ bool backup_directory_prune(struct backup_directory *d, uint64_t keep)
     struct dirent **entries = NULL;
     syn_assert(keep > 0);
     int dir = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir >= 0) {
+        flock(dir, LOCK_EX); /* Concurrent backups take turns, if the file system can lock a directory. */
+    }
     int count = dir < 0 ? -1 : scandirat(dir, ".", &entries, NULL, newest_first);
     bool ok = count >= 0 || failed(d, "read the directory", "");
-    /* The new backup always stays, even if the clock was set back and other names sort after it. */
-    uint64_t kept = 1;
+    /* The new backup always stays, even if the clock was set back and other names sort after it. It does not count
+     * if a concurrent backup has deleted it. */
+    uint64_t kept = ok && has_backup_header(dir, d->name) ? 1 : 0;
     for (int i = 0; i < count; i++) {
         const char *name = entries[i]->d_name;
         if (has_own_name(d, name, BACKUP_UNFINISHED)) {
