@@ -9,10 +9,19 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "sim.h"
 
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
 int main(int argc, char **argv)
 {
+    /* A socket or a data file must not get the number of a closed standard stream, or it would receive our output.
+     * The placeholder can be neither read nor written. */
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fcntl(fd, F_GETFD) < 0 && open("/", O_PATH | O_CLOEXEC) != fd) {
+            return CLI_FAILED;
+        }
+    }
     static_build_init();
     cli_reorder(argc, argv);
     if (argc > 1 && (strcmp(argv[1], "server") == 0 || strcmp(argv[1], "gateway") == 0)) {

@@ -77,7 +77,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue work orders --block 0 -- sh -c 'cat >$SYNAXIS_MESSAGE_ID'   # until none is waiting"},
     {"queue consume", cmd_queue_consume, "TOPIC", 1, 1, false, "group consumer shared count block visibility no-ack quiet",
      "Prints and acknowledges messages, one per line. They are lost if a pipe's reader fails, so use queue work to process them.",
-     "synaxis queue consume orders --group archive >>orders.log\nsynaxis queue consume orders --group billing --block 0 --json   # only what is waiting now\n"
+     "synaxis queue consume orders --group archive >>orders.log\nsynaxis queue consume orders --group billing --shared --block 0 --json   # only what is waiting now\n"
      "synaxis queue consume mail --group senders --shared   # any idle consumer gets the next message"},
     {"queue schedule", cmd_queue_schedule, "TOPIC NAME [PAYLOAD]", 2, 3, false, "every cron tz priority header interval quiet",
      "Publishes a recurring message for as long as it runs. Any number of copies may run, and no occurrence is published twice.",
@@ -161,7 +161,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "SYNAXIS_TARGET_PASSWORD=secret synaxis export rediss://new-redis:6380/0 --db 2 --replace"},
     {"backup", cmd_backup, "FILE|-|--dir DIR|--follow DIR", 0, 1, false, "dir keep follow retain verify quiet",
      "Writes all data of the running cluster to a file, which appears only when it is complete, or to standard output (-). With --follow, it archives all writes continuously.",
-     "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >synaxis.backup'"},
+     "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
     {"restore", cmd_restore, "FILE|DIR", 1, 1, false, "config data-dir node-id cluster-nodes cluster-time until follow shards quiet",
      "Creates a node's data directory for a new cluster, from a backup or an archive. With --follow, it is a standby until it is promoted.",
      "synaxis restore synaxis-2026-11-23 --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},
@@ -173,7 +173,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis promote --nodes old1,old2,old3 --config /etc/synaxis/synaxis.conf\nsynaxis promote --old-cluster-stopped --config /etc/synaxis/synaxis.conf"},
     {"rescue", cmd_rescue, "OLD_DATA_DIR", 1, 1, false, "config data-dir node-id cluster-nodes yes",
      "Creates a new cluster from one node's data when the majority's disks are lost. It first reports what may be missing.",
-     "mv /var/lib/synaxis /var/lib/synaxis.lost\nsynaxis rescue /var/lib/synaxis.lost --config /etc/synaxis/synaxis.conf"},
+     "mv -T /var/lib/synaxis /var/lib/synaxis.lost &&\nsynaxis rescue /var/lib/synaxis.lost --config /etc/synaxis/synaxis.conf"},
     {"inspect", cmd_inspect, "DATA_DIR|BACKUP|ARCHIVE", 1, 1, false, "",
      "Verifies and describes a stopped node's data directory, a backup or an archive, or shows a standby's lag. It changes nothing.",
      "synaxis inspect /var/lib/synaxis\nsynaxis inspect /var/lib/synaxis --json | jq .topics"},
@@ -413,5 +413,9 @@ int cli_main(int argc, char **argv, const struct cli_offline *offline)
     c.color = isatty(STDOUT_FILENO) && (no_color == NULL || no_color[0] == '\0');
     cli_options_init(&c.opt);
     int code = cli_dispatch(&c, argc - 1, argv + 1);
-    return fflush(stdout) != 0 && code == CLI_OK ? CLI_FAILED : code;
+    if ((fflush(stdout) != 0 || ferror(stdout)) && code == CLI_OK) {
+        fputs("synaxis: the command ran, but its output could not be written\n", stderr);
+        return CLI_FAILED;
+    }
+    return code;
 }

@@ -218,7 +218,8 @@ static void say_trouble(struct cli *c, const struct resp_client *client, enum ca
     fflush(c->err);
 }
 
-int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply)
+int cli_ask_allowing(struct cli *c, struct resp_client *client, const char *expected, const slice_t *argv, uint32_t argc, uint64_t extra_ms,
+                     uint64_t until_ms, slice_t *reply)
 {
     uint64_t wait_ms = c->opt.timeout_ms + extra_ms;
     client->at_most_once = command_is_unrepeatable(argv[0]);
@@ -237,8 +238,14 @@ int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, u
         if (status != CALL_OK) {
             return stopped ? CLI_STOPPED : cli_no_answer(c, client, status, wait_ms);
         }
-        return resp_error_word(*reply).len > 0 ? cli_refused(c, *reply) : CLI_OK;
+        slice_t word = resp_error_word(*reply);
+        return word.len > 0 && !slice_eq(word, slice_str(expected)) ? cli_refused(c, *reply) : CLI_OK;
     }
+}
+
+int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply)
+{
+    return cli_ask_allowing(c, client, "", argv, argc, extra_ms, until_ms, reply);
 }
 
 int cli_show(struct cli *c, slice_t reply)

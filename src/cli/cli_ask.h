@@ -42,6 +42,9 @@ int cli_ask(struct cli *c, struct resp_client *client, const struct words *w, ui
  * until_ms, after one line on c->err. A TLS refusal before the first reply ends it at once. CLI_STOPPED: client->stop was set, and there is no reply. */
 enum { CLI_STOPPED = -1 };
 int cli_ask_on(struct cli *c, struct resp_client *client, const slice_t *argv, uint32_t argc, uint64_t extra_ms, uint64_t until_ms, slice_t *reply);
+/* Works like cli_ask_on, but returns CLI_OK and prints nothing for an error reply whose first word is `expected`. */
+int cli_ask_allowing(struct cli *c, struct resp_client *client, const char *expected, const slice_t *argv, uint32_t argc, uint64_t extra_ms,
+                     uint64_t until_ms, slice_t *reply);
 
 /* Shows a reply, as --json or as people read it. Returns CLI_OK. */
 int cli_show(struct cli *c, slice_t reply);

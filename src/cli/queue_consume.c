@@ -13,9 +13,12 @@
 #include "client/system.h"
 #include "communication/resp.h"
 #include "communication/resp_values.h"
+#include "utils/assert.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { CLAIM_COUNT = 100, CLAIM_BLOCK_MS = 5000, EARLY_PAUSE_MS = 100 };
@@ -29,6 +32,8 @@ struct consumer {
     size_t lens[CLAIM_COUNT];
     uint32_t n;
     bool served; /* a node has answered */
+    bool writes_file;
+    uint32_t batch_limit; /* It restarts at 1 after a late acknowledgement, so that a slow reader makes progress. */
 };
 
 static void remember_receipt(struct consumer *k, slice_t message)
@@ -49,7 +54,7 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     uint64_t left = c->opt.count == CLI_UNSET ? CLAIM_COUNT : c->opt.count - k->received;
     struct words w = WORDS("QUEUE.CONSUME", c->argv[0], "GROUP", c->opt.group, "CONSUMER", k->name);
     /* A shared consumer takes one message at a time, so that no message waits behind its output while another consumer is idle. */
-    uint64_t most = c->opt.shared ? 1 : CLAIM_COUNT;
+    uint64_t most = c->opt.shared ? 1 : k->batch_limit;
     words_add(&w, "COUNT");
     words_number(&w, left < most ? left : most);
     if (c->opt.shared) {
@@ -69,11 +74,24 @@ static int claim(struct consumer *k, uint64_t block_ms, uint64_t until_ms, uint3
     if (!resp_next(&r, &v) || (v.type != RT_ARRAY && v.type != RT_NULL)) {
         return cli_refused(c, reply);
     }
+    /* A batch goes out in one write, so that consumers which append to one file do not split each other's lines. */
+    struct cli batch = *c;
+    char *text = NULL;
+    size_t len = 0;
+    batch.out = isatty(fileno(c->out)) ? c->out : open_memstream(&text, &len);
+    syn_assert(batch.out != NULL);
     for (uint32_t i = 0; v.type == RT_ARRAY && i < v.count; i++) {
         slice_t message = resp_take_value(&r);
-        queue_put_message(c, message);
+        queue_put_message(&batch, message);
         remember_receipt(k, message);
         ++*count;
+    }
+    bool written = !ferror(batch.out) && (batch.out == c->out || (fclose(batch.out) == 0 && fwrite(text, 1, len, c->out) == len));
+    free(text);
+    if (*count > 0 && (!written || fflush(c->out) != 0 || (k->writes_file && fdatasync(STDOUT_FILENO) != 0))) {
+        fprintf(c->err, "synaxis: queue consume: standard output: %s\n  %u messages were not acknowledged and are delivered again.\n",
+                strerror(errno), *count);
+        return CLI_FAILED;
     }
     return CLI_OK;
 }
@@ -90,20 +108,22 @@ static int acknowledge(struct consumer *k, uint64_t until_ms)
         argv[4 + i] = slice_of(k->receipts.ptr + at, k->lens[i]);
         at += k->lens[i];
     }
-    int code = cli_ask_on(c, &k->client, argv, 4 + k->n, 0, until_ms, &reply);
+    int code = cli_ask_allowing(c, &k->client, "STALERECEIPT", argv, 4 + k->n, 0, until_ms, &reply);
     if (code != CLI_OK) {
         return code == CLI_STOPPED ? CLI_OK : code;
     }
     struct reader r = reader_of(reply);
-    if (!resp_next(&r, &v) || v.type != RT_INT) {
+    if (!resp_next(&r, &v) || (v.type != RT_INT && v.type != RT_ERROR)) {
         return cli_refused(c, reply);
     }
-    k->acked += (uint64_t)v.num;
-    if ((uint64_t)v.num < k->n && !c->opt.quiet) {
+    uint64_t acked = v.type == RT_INT ? (uint64_t)v.num : 0;
+    k->acked += acked;
+    k->batch_limit = acked < k->n ? 1 : k->batch_limit + (k->batch_limit < CLAIM_COUNT);
+    if (acked < k->n && !c->opt.quiet) {
         fprintf(c->err,
                 "synaxis: queue consume: %" PRIu64 " of %u acknowledgements came too late: those messages are delivered again, unless they were "
                 "acknowledged before and only the answer was lost\n",
-                k->n - (uint64_t)v.num, k->n);
+                k->n - acked, k->n);
     }
     return CLI_OK;
 }
@@ -144,11 +164,6 @@ static int consume(struct consumer *k)
             continue;
         }
         moved_ms = now_ms();
-        if (fflush(c->out) != 0) {
-            fprintf(c->err, "synaxis: queue consume: standard output: %s\n  %u messages were not acknowledged and are delivered again.\n",
-                    strerror(errno), count);
-            return CLI_FAILED;
-        }
         k->received += count;
         if (code == CLI_OK && k->n > 0 && !c->opt.no_ack) {
             code = acknowledge(k, patience_until(k, moved_ms));
@@ -168,7 +183,7 @@ static void leave(struct consumer *k)
 
 int cmd_queue_consume(struct cli *c)
 {
-    struct consumer k = {.c = c};
+    struct consumer k = {.c = c, .batch_limit = CLAIM_COUNT};
     struct queue_signals before;
     if (!queue_needs_group(c)) {
         return CLI_USAGE;
@@ -182,7 +197,11 @@ int cmd_queue_consume(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    buf_init(&k.receipts);
+    struct stat st;
+    k.writes_file = c->out == stdout && fstat(STDOUT_FILENO, &st) == 0 && S_ISREG(st.st_mode);
+    if (k.writes_file) {
+        setvbuf(stdout, NULL, _IONBF, 0); /* A buffer would divide the write of a batch. */
+    }
     queue_catch_signals(&before);
     k.client.stop = &queue_stop;
     code = queue_warn_if_new(c, &k.client, c->argv[0], QUEUE_CREATES_TOPIC);
