@@ -26,7 +26,8 @@ app.conf.update(
 )
 
 
-@app.task
+# Celery acknowledges and drops a task that raises, unless it is retried. The pause must be below visibility_timeout.
+@app.task(autoretry_for=(OSError,), max_retries=None, retry_backoff=True, retry_backoff_max=300)
 def checksum(path: str) -> None:
     """Writes PATH.sha256. A task can run twice, so it replaces its result atomically."""
     digest = hashlib.sha256(Path(path).read_bytes()).hexdigest()

@@ -32,7 +32,7 @@ services:
   # Replace this worker with your application, and give it redis://:PASSWORD@gateway:7379.
   application:
     <<: *container
-    command: [queue, consume, mail, --group, workers]
+    command: [queue, work, mail, "--", sh, -c, "cat && echo"]
     healthcheck: {disable: true}
     networks: [application]
     # Compose starts the application when the gateway is ready, and stops it before the gateway.

@@ -66,7 +66,7 @@ spec:
         # Replace this worker with your application, and give it redis://:PASSWORD@127.0.0.1:7379.
         - name: application
           image: synaxis:0.9.0
-          args: [queue, consume, mail, --group, workers]
+          args: [queue, work, mail, "--", sh, -c, "cat && echo"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -93,6 +93,7 @@ FULL_ONLY = [
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_unwell_node',
     'test_full_disks',
+    'test_recipes_programs',
     'test_gateway_input',
     'test_python_asyncio.test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each',
     'test_queue_compaction.test_compaction_frees_a_full_disk_without_using_up_its_reserve',

@@ -58,6 +58,13 @@ class Containers:
         with self.start(['synaxis', *arguments], env) as application, self.member.client() as client:
             client.cmd('QUEUE.PUBLISH', 'mail', 'hello')
             wait_for('the application to get the message', lambda: 'hello' in application.text())
+            application.child.terminate()
+            assert application.child.wait(30 * SLOW) == 0
+        failing = [*arguments[:arguments.index('--') + 1], 'false']
+        with self.start(['synaxis', *failing], env), self.member.client(3) as client:
+            client.cmd('QUEUE.ALTER', 'mail', 'MAXDELIVER', 1)
+            client.cmd('QUEUE.PUBLISH', 'mail', 'fails')
+            wait_for('the failed job to be kept', lambda: client.cmd('QUEUE.DLQ', 'mail', 'GROUP', 'workers'), 60)
 
 
 def test_the_compose_example():

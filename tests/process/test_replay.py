@@ -303,8 +303,11 @@ def test_the_manuals_recipe_brings_one_database_back():
 
         run('ACL SETUSER admin on >secret ~* &* +@all', 'AUTH admin secret', 'SET other old', 'SELECT 2', 'SET key old EX 9000',
             'XADD stream 5-1 field value', 'XGROUP CREATE stream workers 0')
+        rewritten = ['later', 'a "b" \\n\n', b'\xff\0', 'é', '']
+        client.cmd('MSET', *(word for key in rewritten for word in (key, 'old')))
         until = iso(archive.catch_up())
-        run('FLUSHDB', 'SET later kept', 'SELECT 0', 'SET other new', 'SELECT 2')
+        run('FLUSHDB', 'SELECT 0', 'SET other new', 'SELECT 2')
+        client.cmd('MSET', *(word for key in rewritten for word in (key, 'kept')))
         settings, recipe = re.search(r'```sh\n(archive=.*?)\n(.*?)```', (ROOT / 'docs/archive.md').read_text('utf-8'), re.S).groups()
         assert re.findall(r'(\w+)=', settings) == ['archive', 'until', 'db', 'live']
         local = {'/var/tmp': live.base, **{port: str(free_port()) for port in ('7479', '7480', '7481')}}
@@ -312,8 +315,19 @@ def test_the_manuals_recipe_brings_one_database_back():
         os.symlink(os.path.abspath(BINARY), os.path.join(live.base, 'synaxis'))
         env = {**os.environ, 'PATH': f'{live.base}:{os.environ["PATH"]}', 'archive': archive.path, 'until': until, 'db': '2',
                'live': ' '.join(address(live)[1:])}
+
+        def succeeds(**variables):
+            return subprocess.run(['bash', '-c', recipe], env={**env, **variables}, check=False).returncode == 0
+
+        work = pathlib.Path(live.base, 'synaxis-recovery')
+        work.mkdir()
+        assert not succeeds(), 'another recovery is running'
+        work.rmdir()
+        for mistake in ({'until': '2020-01-01 00:00'}, {'SYNAXIS_USER': 'admin', 'SYNAXIS_PASSWORD': 'wrong'}):
+            assert not succeeds(**mistake) and not work.exists() and run('EXISTS key') == [0]
         for login in ({}, {'SYNAXIS_USER': 'admin', 'SYNAXIS_PASSWORD': 'secret'}):
-            subprocess.run(['bash', '-ec', "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n" + recipe], env={**env, **login}, check=True)
+            assert succeeds(**login)
+            assert client.cmd('MGET', *rewritten) == ['kept'] * len(rewritten)
             assert run('GET key', 'GET later', 'XLEN stream', 'XGROUP DESTROY stream workers', 'PERSIST key') == ['old', 'kept', 1, 1, 1]
             run('DEL key stream')
         assert run('SELECT 0', 'GET other')[1] == 'new'

@@ -1,0 +1,83 @@
+"""Runs the recipes that replace or delete data, with failing steps and twice at once (tests/recipes.md).
+
+Shell scripts stand in for ssh, scp, systemctl, apt-get, docker, helm and kubectl.
+"""
+import fcntl
+import os
+
+from harness import wait_for
+from support.recipes import finish, help_example, manual, shell
+
+
+def test_concurrent_backups_do_not_delete_each_other():
+    with shell() as sh:
+        runs = []
+        for number in (1, 2):
+            # A full pipe stops each run at its report, which it prints before it deletes old backups.
+            os.mkfifo(sh.home / f'errors{number}')
+            pipe = sh.running.enter_context(open(sh.home / f'errors{number}', 'r+b', buffering=0))
+            size = pipe.write(bytes(fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)))
+            runs.append((sh.start(help_example('backup', '--keep').replace('7', f'1 2>errors{number}')), pipe))
+            wait_for('the backup', lambda: len(list(sh.home.glob('backups/*.backup'))) == len(runs))
+        for run, pipe in runs:
+            pipe.read(size)
+            finish(run)
+        sh.run('synaxis inspect backups/*.backup')
+
+
+def test_a_failed_backup_keeps_the_previous_copy():
+    with shell() as sh:
+        sh.script('bin/ssh', 'exec sh -c "$2"')
+        sh.script('bin/docker', 'shift 4; exec "$@"')
+        for recipe in (help_example('backup', 'ssh'), manual('docs/containers.md', 'synaxis backup -')):
+            for run in [sh.start(recipe) for _ in range(2)]:
+                finish(run)
+            sh.run(f'export SYNAXIS_USER=nobody SYNAXIS_PASSWORD=wrong; {recipe}', succeeds=False)
+            sh.run('synaxis inspect synaxis.backup && rm synaxis.backup')
+        sh.script('bin/scp', 'echo $copy >"$3/a.backup"; [ $copy = whole ]')
+        sh.script('bin/ssh', 'echo $copy; [ $copy = whole ]')
+        for fragment, name in (('root@n1:/var/backups/synaxis/', 'a.backup'), ('root/ca', 'settings.tar')):
+            for copy in ('whole', 'partial'):
+                sh.run(f'export copy={copy}\n' + manual('docs/backup.md', fragment), succeeds=copy == 'whole')
+                assert sh.lines(f'backups/{name}') == ['whole']
+
+
+def test_a_second_rescue_does_not_use_the_data_of_the_first():
+    with shell() as sh:
+        sh.run('mkdir lib lib.lost; touch lib/new lib.lost/old')
+        for recipe in (help_example('rescue'), manual('docs/backup.md', 'synaxis rescue /var')):
+            sh.run('systemctl() { :; }; synaxis() { :; }\n' + recipe, succeeds=False)
+            assert (sh.home / 'lib/new').exists()
+
+
+def test_procedures_stop_at_a_failed_step():
+    procedures = [manual(f'docs/{page}.md', fragment) for page, fragment in (
+        ('backup', 'synaxis.old-'), ('backup', 'synaxis rescue /var'), ('backup', 'user add backup'), ('containers', 'n1 restore'),
+        ('kubernetes', 'helm uninstall synaxis'), ('kubernetes', '--wait=false'), ('operating', 'until synaxis status'),
+        ('upgrading', 'until synaxis status'))]
+    stubs = 'step() { case $1 in status|healthcheck) return;; esac; echo "$*" >>steps; [ $(wc -l <steps) != $failing ]; }\n'
+    stubs += ''.join(f'{name}() {{ step "$@"; }}\n' for name in 'synaxis mv ssh scp systemctl apt-get docker helm kubectl'.split())
+    with shell() as sh:
+        for procedure in (*procedures, help_example('cluster remove')):
+            sh.run(f'{stubs}failing=0; >steps\n{procedure}')
+            for failing in range(1, len(sh.lines('steps')) + 1):
+                sh.run(f'{stubs}failing={failing}; >steps\n{procedure}', succeeds=False)
+                assert len(sh.lines('steps')) == failing, procedure
+
+
+def test_an_unfinished_removal_does_not_stop_the_node():
+    with shell(3) as sh:
+        sh.script('bin/ssh', 'echo "$1" >>stopped')
+        recipe = help_example('cluster remove')
+        sh.run(recipe.replace('n1', 'n7'), succeeds=False)
+        for node in sh.cluster.all[1:]:
+            node.kill()
+        sh.run(f'timeout --preserve-status 1 {recipe}', succeeds=False)
+        assert not sh.lines('stopped')
+        for node in sh.cluster.all[1:]:
+            node.start()
+        sh.cluster.wait_ready(sh.cluster.all[1:])
+        for run in [sh.start(recipe) for _ in range(2)]:
+            finish(run)
+        sh.cluster.all[0].kill()
+        sh.run('synaxis cache set key value --timeout 30s')
