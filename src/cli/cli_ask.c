@@ -68,7 +68,6 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
     if (!c->has_read_nodes) { /* The command's earlier clients borrow the first copy. */
         url_login_fini(&url);
         url = login;
-        c->has_read_nodes = true;
     } else {
         url_login_fini(&login);
     }
@@ -80,20 +79,24 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
     if (!c->opt.timeout_given) { /* The resolver needs all of the default timeout to give up on its first name server. */
         dial_await_name(out, *n, 0, now_ms() + c->opt.timeout_ms, NULL);
     }
-    return cli_tls(c, text != NULL ? text : "", false);
+    int code = c->has_read_nodes ? CLI_OK : cli_tls(c, text != NULL ? text : "", false); /* A pipe can be read only once. */
+    c->has_read_nodes = code == CLI_OK;
+    return code;
 }
 
 /* The server's own password is for the server's own address, as in a container. */
-static const char *password_of(const struct cli *c)
+struct resp_login cli_login(const struct cli *c)
 {
     const char *given = c->opt.password != NULL ? c->opt.password : url.password != NULL ? url.password : variable("SYNAXIS_PASSWORD");
     bool own = c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL;
-    return given == NULL && own ? cli_server_password() : given == NULL && url.user != NULL ? "" : given;
-}
-
-struct resp_login cli_login(const struct cli *c)
-{
-    return (struct resp_login){.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"), .password = password_of(c), .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database};
+    struct resp_login login = {.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"),
+                               .password = given == NULL && url.user != NULL ? "" : given,
+                               .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database,
+                               .on_tls_refusal = cli_warn_of_tls_refusal};
+    if (given == NULL && own) {
+        cli_use_server_password(&login);
+    }
+    return login;
 }
 
 int cli_client(struct cli *c, struct resp_client *client)

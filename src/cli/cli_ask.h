@@ -15,8 +15,8 @@ const char *cli_server_setting(const char *name);
 void cli_config_read(void);
 const char *cli_config_setting(const char *name); /* NULL: not read, or not set */
 
-/* Returns the password of that server, from REQUIREPASS or REQUIREPASS_FILE, or NULL if it has none that can be read. */
-const char *cli_server_password(void);
+/* Gives `login` the password of that server, from REQUIREPASS or REQUIREPASS_FILE. A password from a file is read again for each connection. */
+void cli_use_server_password(struct resp_login *login);
 
 /* host:port of that server, as it is reached from its own machine. */
 void cli_own_address(const char *port, char *out, size_t size);
@@ -27,6 +27,9 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n);
 
 /* Lets connections speak TLS when --tls and the like, `nodes` (rediss://...) or the environment ask for it. An exit code. cli_endpoints does it. */
 int cli_tls(struct cli *c, const char *nodes, bool skip_verify);
+
+/* Prints why a running command cannot connect again, at most once a minute, and even with --quiet. Any thread may call this. */
+void cli_warn_of_tls_refusal(const char *why);
 
 /* From --user and --password, or the environment. */
 struct resp_login cli_login(const struct cli *c);

@@ -359,21 +359,21 @@ static enum call_status exchange(struct resp_client *c, uint64_t deadline_ms, co
 }
 
 /* HELLO 3 also authenticates; a refusal, here or of the database, becomes the command's own reply, so that the user sees NOAUTH or WRONGPASS. */
-static enum call_status greet(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
+static enum call_status greet(struct resp_client *c, const char *secret, uint64_t deadline_ms, slice_t *reply)
 {
-    slice_t password = slice_str(c->login.password != NULL ? c->login.password : "");
+    slice_t password = slice_str(secret != NULL ? secret : "");
     while (password.len > 0 && (password.ptr[password.len - 1] == '\n' || password.ptr[password.len - 1] == '\r')) {
         password.len--; /* a variable that was made from a file; no server has such a password */
     }
     slice_t hello[7] = {SLICE_LIT("HELLO"), SLICE_LIT("3"), SLICE_LIT("AUTH"), slice_str(c->login.user != NULL ? c->login.user : "default"), password};
     const slice_t auth[] = {SLICE_LIT("AUTH"), c->login.user != NULL ? hello[3] : password, password};
-    uint32_t argc = c->login.password != NULL ? 5 : 2;
+    uint32_t argc = secret != NULL ? 5 : 2;
     if (c->login.name != NULL) {
         hello[argc++] = SLICE_LIT("SETNAME");
         hello[argc++] = slice_str(c->login.name);
     }
     enum call_status s = !c->login.resp2            ? exchange(c, deadline_ms, hello, argc, reply)
-                         : c->login.password != NULL ? exchange(c, deadline_ms, auth, c->login.user != NULL ? 3 : 2, reply)
+                         : secret != NULL ? exchange(c, deadline_ms, auth, c->login.user != NULL ? 3 : 2, reply)
                                                      : CALL_OK;
     uint32_t database = login_database(&c->login, &c->endpoints[c->at]);
     if (s != CALL_OK || resp_error_word(*reply).len > 0 || database == 0) {
@@ -385,19 +385,30 @@ static enum call_status greet(struct resp_client *c, uint64_t deadline_ms, slice
     return exchange(c, deadline_ms, select, 2, reply);
 }
 
+/* A password file may change before the node restarts with it, so the previous password is tried too. */
+static enum call_status log_in(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
+{
+    struct buf current = {0}, previous = {0};
+    if (c->login.reload_password != NULL) {
+        c->login.reload_password(&current, &previous);
+    }
+    enum call_status s = greet(c, current.len > 0 ? (const char *)current.ptr : c->login.password, deadline_ms, reply);
+    if (s == CALL_OK && previous.len > 0 && slice_ieq(resp_error_word(*reply), "WRONGPASS")) {
+        s = greet(c, (const char *)previous.ptr, deadline_ms, reply);
+    }
+    buf_fini(&current);
+    buf_fini(&previous);
+    return s;
+}
+
 bool resp_client_would_retry(const struct resp_client *c, slice_t reply)
 {
     slice_t full = SLICE_LIT("-ERR max number of clients");
     return resp_worth_retrying(reply) || (c->persistent && !c->was_asked && reply.len > full.len && memcmp(reply.ptr, full.ptr, full.len) == 0);
 }
 
-/* Connects when there is no connection; *reply is empty, or the error with which the node refused the greeting. */
-static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
+static enum call_status open_connection(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
 {
-    *reply = SLICE_NONE;
-    if (c->wire.fd >= 0) {
-        return CALL_OK;
-    }
     bool resolved = dial_await_name(c->endpoints, c->n_endpoints, c->at, deadline_ms, c->stop);
     uint64_t began_ms = now_ms(), limit = began_ms + (resolved ? CONNECT_MS : 0);
     c->was_asked = false;
@@ -409,7 +420,7 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
         fail(c, "the connection was closed");
         return CALL_UNREACHABLE;
     }
-    enum call_status s = greet(c, deadline_ms, reply);
+    enum call_status s = log_in(c, deadline_ms, reply);
     if (s == CALL_OK && resp_error_word(*reply).len == 0) {
         *reply = SLICE_NONE;
         node_watch_connected(&c->watch, now_ms() - began_ms);
@@ -417,6 +428,17 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
         /* A retry on this connection would run as another user or in another database. */
         channel_close(&c->wire);
         c->at = resp_client_would_retry(c, *reply) ? (c->at + 1) % c->n_endpoints : c->at;
+    }
+    return s;
+}
+
+/* Connects when there is no connection; *reply is empty, or the error with which the node refused the greeting. */
+static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)
+{
+    *reply = SLICE_NONE;
+    enum call_status s = c->wire.fd >= 0 ? CALL_OK : open_connection(c, deadline_ms, reply);
+    if (s != CALL_OK && c->has_replied && c->login.on_tls_refusal != NULL && channel_is_tls_refusal(c->why)) {
+        c->login.on_tls_refusal(c->why);
     }
     return s;
 }

@@ -40,6 +40,10 @@ struct resp_login {
     const char *name; /* for CLIENT LIST; may be NULL */
     uint32_t database;
     bool resp2; /* log in with AUTH instead of HELLO 3, which Redis before 6.0 lacks; replies are then RESP2 */
+    /* These may be NULL, and any thread may call them. reload_password appends the current password of a file, and the one that it replaced,
+     * if any, each with a NUL. on_tls_refusal receives the cause when a client that has had a reply cannot connect again. */
+    void (*reload_password)(struct buf *current, struct buf *previous);
+    void (*on_tls_refusal)(const char *why);
 };
 uint32_t login_database(const struct resp_login *l, const struct endpoint *e);
 

@@ -381,6 +381,8 @@ struct synaxis *client_like(const struct resp_client *model, uint64_t timeout_ms
     client->preferred = model->at;
     client->has_replied = model->has_replied;
     client->login.database = model->login.database;
+    client->login.reload_password = model->login.reload_password;
+    client->login.on_tls_refusal = model->login.on_tls_refusal;
     client->timeout_ms = timeout_ms;
     return client;
 }

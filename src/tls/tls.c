@@ -111,7 +111,10 @@ void tls_admit_own_certificate(struct tls *t)
 
 struct tls *tls_dial(struct tls_context *x, const char *host)
 {
+    pthread_mutex_lock(&x->mutex);
+    tls_context_reload(x);
     struct tls *t = tls_new(x);
+    pthread_mutex_unlock(&x->mutex);
     SSL_set_connect_state(t->ssl);
     if (host != NULL) {
         uint8_t address[16];
@@ -164,6 +167,13 @@ static void fail(struct tls *t)
     if (t->why[0] == '\0') { /* Otherwise tls_verify_peer has recorded the cause. */
         tls_explain_failure(t->why);
     }
+    pthread_mutex_lock(&t->x->mutex);
+    if (t->x->reload_error.len > 0) {
+        size_t len = strlen(t->why);
+        snprintf(t->why + len, sizeof t->why - len, "; reloading failed: %.*s", (int)t->x->reload_error.len,
+                 (const char *)t->x->reload_error.ptr);
+    }
+    pthread_mutex_unlock(&t->x->mutex);
     ERR_clear_error();
     t->state = TLS_FAILED;
 }

@@ -6,6 +6,7 @@
 #include "tls/tls_context_internal.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
+#include "utils/hash.h"
 #include "utils/limits.h"
 
 #include <errno.h>
@@ -40,13 +41,12 @@ static bool is_set(const char *path)
     return path != NULL && path[0] != '\0';
 }
 
-enum file { FILE_CERT, FILE_KEY, FILE_CA };
 /* How error messages refer to the files: by setting name for the server's contexts, and in plain words for
  * TLS_ROLE_DIAL. */
 static const char *const FILE_NAMES[2][3] = {{"TLS_CERT=", "TLS_KEY=", "TLS_CA="},
                                              {"the certificate ", "the key ", "the authority "}};
 
-static bool readable(enum tls_role role, enum file file, const char *path, struct buf *error)
+static bool readable(enum tls_role role, enum tls_file file, const char *path, struct buf *error)
 {
     struct stat st;
     const char *name = FILE_NAMES[role == TLS_ROLE_DIAL][file];
@@ -62,7 +62,8 @@ static bool readable(enum tls_role role, enum file file, const char *path, struc
     return true;
 }
 
-static bool report_bad_file(struct buf *error, enum tls_role role, enum file file, const char *path, const char *what)
+static bool report_bad_file(struct buf *error, enum tls_role role, enum tls_file file, const char *path,
+                            const char *what)
 {
     buf_printf(error, "%s%s %s (%s)", FILE_NAMES[role == TLS_ROLE_DIAL][file], path, what, tls_library_reason());
     return false;
@@ -76,14 +77,18 @@ static const char *key_type(const EVP_PKEY *key)
 
 /* Loads the key of the certificate that is already loaded. OpenSSL keeps one certificate and key for each type of key,
  * so it would accept a key of another type without comparing it with the certificate. */
-static bool load_key(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
+static bool load_key(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, SSL_CTX *kept, struct buf *error)
 {
     const char *name = FILE_NAMES[role == TLS_ROLE_DIAL][FILE_KEY];
     const X509 *cert = SSL_CTX_get0_certificate(ctx);
     bool encrypted = false, ok = false;
-    BIO *file = BIO_new_file(f->key, "r");
+    BIO *file = kept == NULL ? BIO_new_file(f->key, "re") : NULL;
     EVP_PKEY *key = file != NULL ? PEM_read_bio_PrivateKey(file, NULL, no_password, &encrypted) : NULL;
     BIO_free(file);
+    if (kept != NULL) {
+        key = SSL_CTX_get0_privatekey(kept);
+        EVP_PKEY_up_ref(key);
+    }
     if (key == NULL) {
         buf_printf(error, "%s%s is not an unencrypted PEM private key: %s", name, f->key,
                    encrypted ? "it is protected by a password, which `openssl pkey` can remove"
@@ -104,18 +109,27 @@ static bool load_key(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     return ok;
 }
 
-static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
+static bool copy_chain(SSL_CTX *to, SSL_CTX *from)
+{
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(from, &chain);
+    return SSL_CTX_use_certificate(to, SSL_CTX_get0_certificate(from)) == 1 && SSL_CTX_set1_chain(to, chain) == 1;
+}
+
+static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, SSL_CTX **kept, struct buf *error)
 {
     if (!is_set(f->cert)) {
         return true;
     }
-    if (!readable(role, FILE_CERT, f->cert, error) || !readable(role, FILE_KEY, f->key, error)) {
+    if ((kept[FILE_CERT] == NULL && !readable(role, FILE_CERT, f->cert, error)) ||
+        (kept[FILE_KEY] == NULL && !readable(role, FILE_KEY, f->key, error))) {
         return false;
     }
-    if (SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
+    if (kept[FILE_CERT] != NULL ? !copy_chain(ctx, kept[FILE_CERT])
+                                : SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
         return report_bad_file(error, role, FILE_CERT, f->cert, "is not a usable PEM certificate");
     }
-    return load_key(ctx, role, f, error);
+    return load_key(ctx, role, f, kept[FILE_KEY], error);
 }
 
 /* OpenSSL decodes a certificate's extensions at their first use, and publishes them with an atomic flag that
@@ -197,7 +211,8 @@ static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files 
     }
 }
 
-static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
+/* Where kept[file] is not NULL, the contents of that file are taken from that earlier context. */
+static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, SSL_CTX **kept, struct buf *error)
 {
     SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
     SSL_CTX_set_options(ctx, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
@@ -212,27 +227,93 @@ static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, st
     for (size_t i = 0; i < sizeof GROUPS / sizeof *GROUPS && SSL_CTX_set1_groups_list(ctx, GROUPS[i]) != 1; i++) {
     }
     ERR_clear_error();
-    if (!load_own(ctx, role, f, error) || !load_authorities(ctx, role, f, error)) {
+    if (kept[FILE_CA] != NULL) {
+        SSL_CTX_set1_cert_store(ctx, SSL_CTX_get_cert_store(kept[FILE_CA]));
+    }
+    if (!load_own(ctx, role, f, kept, error) || (kept[FILE_CA] == NULL && !load_authorities(ctx, role, f, error))) {
         return false;
     }
     set_verify(ctx, role, f);
     return true;
 }
 
+uint64_t tls_files_stamp(const struct tls_files *f)
+{
+    const char *paths[] = {f->cert, f->key, f->ca};
+    uint64_t sum = 0;
+    for (enum tls_file i = 0; i < TLS_FILES; i++) {
+        struct stat st;
+        if (is_set(paths[i]) && stat(paths[i], &st) == 0 && S_ISREG(st.st_mode)) {
+            sum = hash_u64(sum ^ st.st_ino);
+            sum = hash_u64(sum ^ (uint64_t)st.st_size);
+            sum = hash_u64(sum ^ (uint64_t)st.st_mtim.tv_sec * 1000000000 ^ (uint64_t)st.st_mtim.tv_nsec);
+        }
+        sum = hash_u64(sum + 1);
+    }
+    return sum;
+}
+
+/* Returns an allocated path that survives chdir(), or NULL if the file cannot be read twice, like a pipe. Symbolic
+ * links are not resolved, because a renewal may replace them. */
+static char *path_for_reload(enum tls_role role, const char *path)
+{
+    struct stat st;
+    if (role != TLS_ROLE_DIAL || !is_set(path) || stat(path, &st) != 0 || !S_ISREG(st.st_mode)) {
+        return NULL;
+    }
+    char directory[PATH_MAX];
+    bool relative = path[0] != '/' && getcwd(directory, sizeof directory) != NULL;
+    struct buf full = {0};
+    buf_printf(&full, "%s%s%s", relative ? directory : "", relative ? "/" : "", path);
+    buf_put_u8(&full, 0);
+    return (char *)full.ptr;
+}
+
+void tls_context_reload(struct tls_context *x)
+{
+    struct tls_files f = {x->paths[FILE_CERT], x->paths[FILE_KEY], x->paths[FILE_CA], .skip_verify = x->any_host};
+    uint64_t stamp = tls_files_stamp(&f);
+    /* A failure is retried once a second, because its cause may be elsewhere, such as a lack of file descriptors. */
+    if (stamp == x->stamp && (x->reload_error.len == 0 || time(NULL) == x->reloaded_s)) {
+        return;
+    }
+    x->stamp = stamp;
+    x->reloaded_s = time(NULL);
+    buf_clear(&x->reload_error);
+    SSL_CTX *ctx = SSL_CTX_new(TLS_method()), *kept[TLS_FILES];
+    syn_assert(ctx != NULL);
+    struct buf later_errors = {0}, *error = &x->reload_error;
+    for (enum tls_file i = 0; i < TLS_FILES; i++) {
+        kept[i] = x->paths[i] != NULL && readable(TLS_ROLE_DIAL, i, x->paths[i], error) ? NULL : x->ctx;
+        error = error->len > 0 ? &later_errors : error;
+    }
+    f.cert = f.cert == NULL && x->has_cert ? "from a pipe" : f.cert; /* These names appear only in messages. */
+    f.key = f.key == NULL ? "from a pipe" : f.key;
+    bool loaded = load(ctx, TLS_ROLE_DIAL, &f, kept, error);
+    SSL_CTX_free(loaded ? x->ctx : ctx); /* Each open connection has its own reference. */
+    x->ctx = loaded ? ctx : x->ctx;
+    buf_fini(&later_errors);
+}
+
 struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *f, struct buf *error)
 {
     struct tls_context *x = xcalloc(1, sizeof *x);
     ERR_clear_error();
-    *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()),
-                              .memory = tls_memory_bio_new(),
-                              .refs = 1,
-                              .has_ca_file = is_set(f->ca),
-                              .any_host = role == TLS_ROLE_PEERS || f->skip_verify};
+    *x = (struct tls_context){
+        .ctx = SSL_CTX_new(TLS_method()),
+        .memory = tls_memory_bio_new(),
+        .refs = 1,
+        .has_ca_file = is_set(f->ca),
+        .has_cert = is_set(f->cert),
+        .paths = {path_for_reload(role, f->cert), path_for_reload(role, f->key), path_for_reload(role, f->ca)},
+        .any_host = role == TLS_ROLE_PEERS || f->skip_verify};
     syn_assert(x->ctx != NULL);
+    pthread_mutex_init(&x->mutex, NULL);
+    x->stamp = tls_files_stamp(role == TLS_ROLE_DIAL ? f : &(struct tls_files){0});
     if (is_set(f->server_name)) {
         buf_append(&x->server_name, f->server_name, strlen(f->server_name) + 1);
     }
-    if (!load(x->ctx, role, f, error)) {
+    if (!load(x->ctx, role, f, (SSL_CTX *[TLS_FILES]){0}, error)) {
         tls_context_release(x);
         return NULL;
     }
@@ -247,7 +328,7 @@ const char *tls_context_required_name(const struct tls_context *x, const char *h
     if (x->server_name.len > 0) {
         return (const char *)x->server_name.ptr;
     }
-    bool exempt = x->has_ca_file ? is_loopback || is_own_node : is_own_node && SSL_CTX_get0_certificate(x->ctx) != NULL;
+    bool exempt = x->has_ca_file ? is_loopback || is_own_node : is_own_node && x->has_cert;
     return exempt ? NULL : host;
 }
 
@@ -258,6 +339,11 @@ void tls_context_release(struct tls_context *x)
         sk_X509_pop_free(x->authorities, X509_free);
         BIO_meth_free(x->memory);
         buf_fini(&x->server_name);
+        buf_fini(&x->reload_error);
+        for (enum tls_file i = 0; i < TLS_FILES; i++) {
+            free(x->paths[i]);
+        }
+        pthread_mutex_destroy(&x->mutex);
         free(x);
     }
 }

@@ -45,8 +45,11 @@ struct tls_chain {
     int64_t valid_from_s; /* when the leaf and the intermediates that are sent with it are all valid */
 };
 
+/* Returns a hash of the files' metadata, which changes when any of the files is modified or replaced. */
+uint64_t tls_files_stamp(const struct tls_files *f);
+
 /* Creates a context with one reference. Returns NULL and appends a message that names the bad file to `error` on
- * failure. Any thread may call this. */
+ * failure. Any thread may call this. With TLS_ROLE_DIAL, each new connection uses the latest usable files. */
 struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *f, struct buf *error);
 /* Drops one reference, and frees the context with the last one. `x` may be NULL. */
 void tls_context_release(struct tls_context *x);

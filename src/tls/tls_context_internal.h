@@ -7,6 +7,10 @@
 #include "utils/buf.h"
 
 #include <openssl/ssl.h>
+#include <pthread.h>
+
+/* The files of a context. */
+enum tls_file { FILE_CERT, FILE_KEY, FILE_CA, TLS_FILES };
 
 /* An OpenSSL context with a reference count. */
 struct tls_context {
@@ -14,11 +18,22 @@ struct tls_context {
     BIO_METHOD *memory;    /* the BIO method that connections use (tls.c) */
     _Atomic uint32_t refs; /* atomic because connections are opened on several threads */
     bool any_host;         /* true if tls_dial does not check the certificate's host name */
-    bool has_ca_file;
+    bool has_ca_file, has_cert;
     struct buf server_name; /* with a NUL; empty if there is none */
     struct tls_chain chain;
     STACK_OF(X509) * authorities; /* the trusted certificates; NULL with TLS_ROLE_DIAL */
+
+    /* A context of TLS_ROLE_DIAL replaces `ctx` when its files change. The mutex guards `ctx` and these fields. */
+    pthread_mutex_t mutex;
+    char *paths[TLS_FILES]; /* absolute; NULL for a file that is not read again */
+    uint64_t stamp;         /* tls_files_stamp() before the last load */
+    time_t reloaded_s;
+    struct buf reload_error; /* empty if the current files are in use */
 };
+
+/* Loads the files again if they have changed. A file that cannot be read keeps its previous contents, and all of them
+ * do if they cannot be used together. The caller holds x->mutex. */
+void tls_context_reload(struct tls_context *x);
 
 /* Creates the BIO method through which OpenSSL uses the buffers of tls_encrypt and tls_decrypt. The caller frees it
  * with BIO_meth_free. */

@@ -16,6 +16,7 @@ const CHECK_INTERVAL = 200; // how long a request waits before its node is check
 const OWN_NODE_TIMEOUT = 700; // how long that node may take to answer
 const OTHER_NODE_TIMEOUT = 500; // how long another node may take
 const RECHECK_DELAY = 100; // how much later than others a healthy node may learn of a new leader
+const WARNING_INTERVAL = 60_000; // between warnings that TLS is refused
 
 /** Receives failed handlers, and the errors that workers and schedules outlast. */
 export interface Logger {
@@ -30,6 +31,7 @@ export class Cluster {
   private readonly closing = new AbortController();
   readonly closed: AbortSignal = this.closing.signal;
   private readonly unfinished = new Set<Promise<unknown>>();
+  private nextWarning = -Infinity;
 
   constructor(endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger) {
     this.nodes = endpoints.map((endpoint) => new Node(endpoint, this.closed));
@@ -47,6 +49,13 @@ export class Cluster {
     } catch {
       // A broken logger must not keep a delivery from being reported.
     }
+  }
+
+  /** Logs why a client that has connected before cannot do so again, because its calls may wait for ever. */
+  warnOfTlsRefusal(error: Error): void {
+    if (!this.hasConnected || now() < this.nextWarning) return;
+    this.nextWarning = now() + WARNING_INTERVAL;
+    this.warn(`cannot reconnect to ${error.message}`);
   }
 
   /** Makes close() wait for the promise, which must settle soon after `closed` is aborted. Its failure is ignored. */

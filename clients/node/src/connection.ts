@@ -163,7 +163,8 @@ export class Connection {
 
   private async logIn(socket: net.Socket): Promise<void> {
     this.closed.signal.throwIfAborted();
-    const stream = (this.stream = this.endpoint.tls ? tls.connect({ ...this.endpoint.tls, socket }) : socket);
+    const { files, options } = this.endpoint.tls ?? {};
+    const stream = (this.stream = files ? tls.connect({ ...options, secureContext: files.context(), socket }) : socket);
     const onEnd = (): unknown => this.close(new LinkError('the node has closed the connection'));
     stream.on('error', (error) => this.close(error)).on('end', onEnd).on('close', onEnd);
     if (this.endpoint.tls) await once(stream, 'secureConnect');
@@ -194,6 +195,7 @@ export class Connection {
     const isTls = code.startsWith('ERR_SSL_') ||
       (this.stream instanceof tls.TLSSocket && this.stream.authorizationError);
     const { label } = this.endpoint;
-    return isTls ? new TlsError(`${label}: TLS: ${text}`) : new LinkError(`${label}: ${text}`);
+    const note = this.endpoint.tls?.files.error ? `; reloading failed: ${this.endpoint.tls.files.error}` : '';
+    return isTls ? new TlsError(`${label}: TLS: ${text}${note}`) : new LinkError(`${label}: ${text}`);
   }
 }

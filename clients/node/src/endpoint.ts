@@ -1,11 +1,10 @@
 /** Parses the addresses of nodes, and prepares their logins and TLS settings. */
-import { readFileSync } from 'node:fs';
 import { isIP, isIPv4 } from 'node:net';
-import { checkServerIdentity, type ConnectionOptions, createSecureContext } from 'node:tls';
+import { checkServerIdentity, type ConnectionOptions } from 'node:tls';
 
 import { integer } from './arguments';
-import { describe } from './errors';
 import { type Argument, encode, option } from './protocol';
+import { TlsFiles } from './tls_files';
 
 /** An option takes precedence over the URL, and the URL over the environment. */
 export interface EndpointOptions {
@@ -34,7 +33,7 @@ export interface Endpoint {
   host: string;
   port: number;
   label: string;
-  tls: ConnectionOptions | undefined;
+  tls: { files: TlsFiles; options: ConnectionOptions } | undefined;
   /** Returns the first commands of a connection. As a function, it hides the password from console.log(). */
   login: () => Argument[][];
 }
@@ -103,33 +102,24 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 }
 
-function loadTlsFiles(...files: (string | undefined)[]): ConnectionOptions['secureContext'] {
-  try {
-    const [ca, cert, key] = files.map((file) => (file ? readFileSync(file) : undefined));
-    return createSecureContext({ ca, cert, key });
-  } catch (error) {
-    throw new TypeError(`cannot load the TLS files: ${describe(error)}`);
-  }
-}
-
 /** Returns a function that gives the TLS settings for a host, or undefined if TLS is off. */
-function tlsSettings(wanted: boolean, options: EndpointOptions): ((host: string) => ConnectionOptions) | undefined {
+function tlsSettings(wanted: boolean, options: EndpointOptions): ((host: string) => Endpoint['tls']) | undefined {
   const ca = options.tlsCa || process.env.SYNAXIS_TLS_CA;
   const serverName = options.tlsServerName || process.env.SYNAXIS_TLS_SERVER_NAME;
   if (typeof (options.tls ?? false) !== 'boolean') throw new TypeError('tls must be a boolean: see tlsCa and tlsCert');
   if (options.tlsKey && !options.tlsCert) throw new TypeError('tlsKey needs tlsCert');
   if (!(wanted || options.tls || ca || options.tlsCert || serverName)) return undefined;
-  const secureContext = loadTlsFiles(ca, options.tlsCert, options.tlsKey ?? options.tlsCert);
+  const files = new TlsFiles(ca, options.tlsCert, options.tlsKey ?? options.tlsCert);
   return (host) => {
     const name = serverName || host;
     // Certificates seldom list loopback addresses, and the caller's own CA signs only those that the caller trusts.
     const acceptsAnyName = ca && !serverName && isLoopback(host);
-    return {
-      secureContext,
+    const checks: ConnectionOptions = {
       rejectUnauthorized: true,
       servername: isIP(name) ? undefined : name,
       checkServerIdentity: (_, certificate) => (acceptsAnyName ? undefined : checkServerIdentity(name, certificate)),
     };
+    return { files, options: checks };
   };
 }
 

@@ -177,6 +177,7 @@ class Attempts {
     this.maybeExecuted ||= this.sent && [LinkError, UnknownOutcomeError, StoppedError].some((c) => error instanceof c);
     if (!isTransient(error) || error instanceof DescriptorError) return;
     if (error.code || error instanceof TlsError) this.refusal = error;
+    if (error instanceof TlsError) this.cluster.warnOfTlsRefusal(error);
     if (!this.sent || error instanceof LinkError || hasCode(error, 'NOQUORUM', 'NOREPLICAS', 'SEALED')) {
       this.cluster.leave(node);
     }

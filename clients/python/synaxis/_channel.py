@@ -202,6 +202,8 @@ class _Request:
             self._maybe_executed = True
         if error.code or isinstance(error, TlsError):
             self._refusal = error
+        if isinstance(error, TlsError):
+            self._cluster.warn_of_tls_refusal(error)
         if not self._sent or isinstance(error, LinkError) or error.code in ('NOQUORUM', 'NOREPLICAS', 'SEALED'):
             self._cluster.leave(self._node, str(error))
         else:  # A node that keeps refusing is checked like one that does not reply.

@@ -29,6 +29,7 @@ OWN_NODE_TIMEOUT = 0.7  # how long that node may take to answer
 BUSY_NODE_TIMEOUT = 3.0  # how long it may take while it accepts other connections of this client
 OTHER_NODE_TIMEOUT = 0.5  # how long another node may take
 RECHECK_DELAY = 0.1  # how much later than others a healthy node may learn of a new leader
+WARNING_INTERVAL = 60  # between warnings that TLS is refused
 
 
 class Health(enum.Enum):
@@ -137,12 +138,19 @@ class Cluster:
         self.current = self.nodes[0]
         self.held_locks: set[object] = set()
         self.closed = False
+        self._next_warning = -math.inf
         self._mutex = threading.Lock()
         _clusters.add(self)
 
     @property
     def has_connected(self) -> bool:
         return any(node.connect_time < math.inf for node in self.nodes)
+
+    def warn_of_tls_refusal(self, error: Error) -> None:
+        """Logs why a client that has connected before cannot do so again, because its calls may wait for ever."""
+        if self.has_connected and now() >= self._next_warning:
+            self._next_warning = now() + WARNING_INTERVAL
+            log.warning('cannot reconnect to %s', error)
 
     def leave(self, node: Node, reason: str, successor: Node | None = None) -> None:
         """Moves the client from `node` to `successor` or the next node, unless another thread has already moved it."""

@@ -17,6 +17,7 @@ from ._protocol import encode
 from ._runtime import Runtime
 from ._sockets import Dialer
 from ._time import now
+from ._tls_files import TlsFiles
 
 # This is called every TICK while a socket makes no progress, with the time at which the wait began. It ends the wait by
 # raising an exception.
@@ -137,7 +138,9 @@ class Connection:
             if endpoint.tls:
                 self._stream = stream = _TlsStream(sock, runtime)
                 stream.on_stall = on_stall
-                await stream.handshake(endpoint.tls, endpoint.server_name or endpoint.address.host)
+                host = endpoint.address.host
+                context = endpoint.tls.context(host) if isinstance(endpoint.tls, TlsFiles) else endpoint.tls
+                await stream.handshake(context, endpoint.server_name or host)
             await self._log_in(on_stall)
 
     async def call(self, command: Sequence[bytes], on_stall: OnStall) -> Any:
@@ -186,7 +189,9 @@ class Connection:
                 self._dialer.demote(self._target)
             # The other subclasses of SSLError mean that the connection was closed.
             if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                raise TlsError(f'{self._endpoint.address}: TLS: {error}') from error
+                files = self._endpoint.tls
+                note = f'; reloading failed: {files.error}' if isinstance(files, TlsFiles) and files.error else ''
+                raise TlsError(f'{self._endpoint.address}: TLS: {error}{note}') from error
             if isinstance(error, OSError):
                 raise LinkError(f'{self._endpoint.address}: {error}') from error
             raise

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 from urllib.parse import unquote
 
+from ._tls_files import TlsFiles
+
 FilePath: TypeAlias = str | os.PathLike[str]
 
 DEFAULT_PORT = 7379
@@ -58,7 +60,7 @@ class Address:
 class Endpoint:
     """All that is needed to connect to one node and to log in."""
     address: Address
-    tls: ssl.SSLContext | None
+    tls: ssl.SSLContext | TlsFiles | None
     server_name: str | None
     user: str | None
     password: str | None = field(repr=False)
@@ -72,7 +74,7 @@ def endpoints(nodes: str | Iterable[str] | None, user: str | None, password: str
     addresses, url_user, url_password = _parse_nodes(os.environ.get('SYNAXIS_NODES', '') if nodes is None else nodes)
     database = _choose_database(addresses, database)
     server_name = server_name or os.environ.get('SYNAXIS_TLS_SERVER_NAME')
-    contexts = _tls_contexts(addresses, tls, ca, cert, key, server_name)
+    settings = _tls_settings(addresses, tls, ca, cert, key, server_name)
     if user is None:
         user = url_user or os.environ.get('SYNAXIS_USER')
     if password is None:
@@ -80,8 +82,7 @@ def endpoints(nodes: str | Iterable[str] | None, user: str | None, password: str
     password = password.rstrip('\r\n')  # A password that was read from a file may end with a newline.
     if client_name and not re.fullmatch('[!-~]+', client_name):
         raise ValueError('client_name must consist of printable ASCII characters other than the space')
-    return [Endpoint(address, contexts.get(address), server_name, user, password, database, client_name)
-            for address in addresses]
+    return [Endpoint(address, settings, server_name, user, password, database, client_name) for address in addresses]
 
 
 def _parse_nodes(nodes: str | Iterable[str]) -> tuple[list[Address], str, str]:
@@ -117,36 +118,19 @@ def _choose_database(addresses: list[Address], given: int | None) -> int:
     return database
 
 
-def _tls_contexts(addresses: list[Address], tls: bool | ssl.SSLContext, ca: FilePath | None, cert: FilePath | None,
-                  key: FilePath | None, server_name: str | None) -> dict[Address, ssl.SSLContext]:
-    """Returns a context for every address, or for none if TLS is off."""
+def _tls_settings(addresses: list[Address], tls: bool | ssl.SSLContext, ca: FilePath | None, cert: FilePath | None,
+                  key: FilePath | None, server_name: str | None) -> ssl.SSLContext | TlsFiles | None:
+    """Returns the caller's context, the files to make one from, or None if TLS is off."""
     if isinstance(tls, ssl.SSLContext):
         if ca or cert or key:
             raise ValueError('an SSLContext cannot be combined with tls_ca, tls_cert or tls_key')
-        return dict.fromkeys(addresses, tls)
+        return tls
     if key and not cert:
         raise ValueError('tls_key needs tls_cert')
     ca = ca or os.environ.get('SYNAXIS_TLS_CA')
     if not (tls or ca or cert or server_name or any(address.wants_tls for address in addresses)):
-        return {}
+        return None
     # A private CA's certificates seldom list loopback addresses. A public one signs for anybody, so the name matters.
-    checks_name = {address: bool(server_name or not ca or not address.is_loopback) for address in addresses}
-    contexts = {checks: _tls_context(checks, ca, cert, key) for checks in set(checks_name.values())}
-    return {address: contexts[checks] for address, checks in checks_name.items()}
-
-
-def _tls_context(checks_name: bool, ca: FilePath | None, cert: FilePath | None, key: FilePath | None) -> ssl.SSLContext:
-    """Returns a context that verifies the node with `ca`, or else with the system's authorities."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = checks_name
-    try:
-        if ca:
-            context.load_verify_locations(ca)
-        else:
-            context.load_default_certs()
-        if cert:
-            context.load_cert_chain(cert, key)
-    except OSError as error:
-        files = ', '.join(str(file) for file in (ca, cert, key) if file)
-        raise ValueError(f'cannot load the TLS files ({files}): {error}') from error
-    return context
+    checks_name = {address.host: bool(server_name or not ca or not address.is_loopback) for address in addresses}
+    ca, cert, key = (os.fsdecode(file) if file else None for file in (ca, cert, key))
+    return TlsFiles(ca, cert, key, checks_name)

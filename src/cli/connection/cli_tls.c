@@ -5,8 +5,11 @@
 #include "cli/cli.h"
 #include "tls/tls_context.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { WARNING_INTERVAL_MS = 60 * 1000 };
 
 /* Returns true if the environment or the local server's settings turn TLS on. TLS_CA alone does not, because another
  * program may have set that variable. */
@@ -15,6 +18,15 @@ static bool is_configured_locally(void)
     const char *ca = getenv("SYNAXIS_TLS_CA"), *name = getenv("SYNAXIS_TLS_SERVER_NAME");
     return (ca != NULL && ca[0] != '\0') || (name != NULL && name[0] != '\0') ||
            (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
+}
+
+void cli_warn_of_tls_refusal(const char *why)
+{
+    static _Atomic uint64_t next_ms;
+    uint64_t due_ms = next_ms;
+    if (now_ms() >= due_ms && atomic_compare_exchange_strong(&next_ms, &due_ms, now_ms() + WARNING_INTERVAL_MS)) {
+        fprintf(stderr, "synaxis: cannot reconnect to %s\n  Renewed certificate files need no restart.\n", why);
+    }
 }
 
 int cli_tls(struct cli *c, const char *nodes, bool skip_verify)

@@ -7,7 +7,6 @@
 #include "io/shell.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
-#include "utils/hash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,8 +15,6 @@
 #include <unistd.h>
 
 enum { POLL_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 };
-
-static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
 
 /* The result of reading the files. The contexts are NULL if the files were refused. */
 struct loaded {
@@ -40,21 +37,11 @@ struct cert_poll {
     struct buf error;
 };
 
-/* Returns a hash of the files' metadata, which changes when any of the files is modified or replaced. */
 static uint64_t stamp_of(const struct config *c)
 {
-    uint64_t sum = 0;
-    for (size_t i = 0; i < sizeof FILES / sizeof FILES[0]; i++) {
-        struct stat st = {0};
-        const char *path = config_text(c, FILES[i]);
-        if (path[0] != '\0' && stat(path, &st) == 0) {
-            sum = hash_u64(sum ^ st.st_ino);
-            sum = hash_u64(sum ^ (uint64_t)st.st_size);
-            sum = hash_u64(sum ^ (uint64_t)st.st_mtim.tv_sec * 1000000000 ^ (uint64_t)st.st_mtim.tv_nsec);
-        }
-        sum = hash_u64(sum + 1);
-    }
-    return sum;
+    return tls_files_stamp(&(struct tls_files){.cert = config_text(c, SETTING_TLS_CERT),
+                                               .key = config_text(c, SETTING_TLS_KEY),
+                                               .ca = config_text(c, SETTING_TLS_CA)});
 }
 
 /* Checks that the other nodes will accept this node's certificate: it must be trusted, and must contain this node's

@@ -100,6 +100,8 @@ static enum synaxis_status do_connect(struct call *call)
 {
     struct synaxis_options options = {.password = text(call, "password"),
                                       .tls_ca = text(call, "tls_ca"),
+                                      .tls_cert = text(call, "tls_cert"),
+                                      .tls_key = text(call, "tls_key"),
                                       .tls_server_name = text(call, "tls_server_name"),
                                       .client_name = text(call, "client_name"),
                                       .timeout_ms = number(call, "timeout")};
