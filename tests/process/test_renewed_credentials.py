@@ -88,7 +88,8 @@ class Command(contextlib.AbstractContextManager):
 
 def test_commands_report_a_refused_certificate_and_resume_with_the_renewed_one():
     def check_progress(marker):
-        ask(node, 'QUEUE.PUBLISH', 'jobs', marker)
+        for topic in 'jobs', 'events':
+            ask(node, 'QUEUE.PUBLISH', topic, marker)
         with node.client() as client:
             acquire(client, 'leader', 'OWNER', marker, 'TTL', LONG, mode='SHARED')
         for command in readers:
@@ -102,9 +103,9 @@ def test_commands_report_a_refused_certificate_and_resume_with_the_renewed_one()
         return stack.enter_context(Command(files.base, [BINARY, *line.split()], SYNAXIS_NODES=f'127.0.0.1:{node.resp}', **env))
 
     with node_with_renewal() as (node, files), contextlib.ExitStack() as stack:
-        for topic in 'jobs', 'ticks':
+        for topic in 'jobs', 'events', 'ticks':
             ask(node, 'QUEUE.CREATE', topic, 'PARTITIONS', 1)
-        readers = [run('queue work jobs --quiet -- cat'), run('queue tail jobs --follow'), run('lock watch leader')]
+        readers = [run('queue work jobs --quiet -- cat'), run('queue tail events --follow'), run('lock watch leader')]
         others = [run('queue schedule ticks t --every 1s'), run('backup --follow archive')]
         check_progress('first')
         files.overwrite('client.crt')
