@@ -342,6 +342,7 @@ static enum synaxis_status configure(struct synaxis *client, const char *nodes, 
     }
     client->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : DEFAULT_TIMEOUT_MS;
     client->login.database = o->database;
+    client->login.on_tls_refusal = o->on_tls_refusal;
     for (uint32_t i = 0; i < client->n_endpoints; i++) {
         uint32_t named = client->endpoints[i].database;
         if (named != 0 && client->login.database != 0 && named != client->login.database) {

@@ -79,7 +79,11 @@ struct synaxis_options {
     /* The name that the nodes' certificates must have, for use through a tunnel. Giving it turns TLS on. The default is
      * $SYNAXIS_TLS_SERVER_NAME, or else each address's host. */
     const char *tls_server_name;
-    uint64_t reserved[6];
+    /* The TLS files are read again for new connections. If TLS is refused after synaxis_connect has succeeded, calls
+     * keep trying, and this receives the cause of each refusal. It runs on any thread, and must not call the library.
+     */
+    void (*on_tls_refusal)(const char *why);
+    uint64_t reserved[5];
 };
 
 /* Connects to the first node that answers, and logs in. `nodes` is "host[:port],host[:port],...", where the port is

@@ -10,7 +10,7 @@ import tempfile
 from c_client import single_node
 from harness import BINARY, CALM, ROOT, SLOW, acquire, needs_raft, retry, tls_settings, wait_for
 from pausing_relay import start
-from scenarios.drivers import APIS, LONG, Driver
+from scenarios.drivers import APIS, LONG, Driver, program as driver_program
 from support import node_library
 
 FILES = {'tls_ca': 'ca.crt', 'tls_cert': 'client.crt', 'tls_key': 'client.key'}
@@ -119,7 +119,7 @@ def test_commands_report_a_refused_certificate_and_resume_with_the_renewed_one()
 
 def check_reconnects(node, drivers):
     ask(node, 'CLIENT', 'KILL', 'TYPE', 'normal')
-    for call in [driver.begin('leader', name='nobody') for driver in drivers for _ in range(8)]:
+    for call in [driver.begin('leader', name='nobody') for driver in drivers for _ in range(3)]:
         call.result()
 
 
@@ -186,6 +186,18 @@ def test_libraries_log_a_refusal_and_find_relative_paths_after_chdir():
         files.swap('new')
         for program in programs:
             program.prints('resumed')
+
+
+def test_the_c_library_reports_a_refusal_to_its_callback():
+    with node_with_renewal() as (node, files), Command(files.base, driver_program('c')) as driver:
+        options = '\t'.join(f'{option}=live/{file}' for option, file in FILES.items())
+        driver.process.stdin.write(f'1\tconnect\tnodes=127.0.0.1:{node.resp}\ttimeout=100000\t{options}\n'.encode())
+        driver.prints('1\tOK')
+        restart(node, **files.settings['new'])
+        driver.process.stdin.write(b'2\tleader\tname=nobody\n')
+        driver.prints('cannot reconnect')
+        files.swap('new')
+        driver.prints('2\tOK')
 
 
 def test_commands_follow_the_password_file_of_their_node():

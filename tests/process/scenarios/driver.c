@@ -96,12 +96,18 @@ static void put_number(struct call *call, uint64_t value)
     fprintf(call->result, "\t%" PRIu64, value);
 }
 
+static void print_refusal(const char *why)
+{
+    fprintf(stderr, "cannot reconnect to %s\n", why);
+}
+
 static enum synaxis_status do_connect(struct call *call)
 {
     struct synaxis_options options = {.password = text(call, "password"),
                                       .tls_ca = text(call, "tls_ca"),
                                       .tls_cert = text(call, "tls_cert"),
                                       .tls_key = text(call, "tls_key"),
+                                      .on_tls_refusal = print_refusal,
                                       .tls_server_name = text(call, "tls_server_name"),
                                       .client_name = text(call, "client_name"),
                                       .timeout_ms = number(call, "timeout")};
