@@ -91,6 +91,7 @@ SECONDARY = """
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
     'test_queue_operator.test_journals_account_for_100000_messages',
+    'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_unwell_node',
     'test_full_disks',
     'test_recipes_programs',
