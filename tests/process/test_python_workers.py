@@ -167,3 +167,25 @@ def test_acknowledgements_and_renewals_go_out_between_blocking_handlers():
         assert in_flight == [5, 4, 3]
         assert expiries[2] > expiries[0] and renewals[2] > renewals[0]
         wait_for('the messages that had not started to return', lambda: counts(node, 'pdf') == (2, 0, 0))
+
+
+@mock.patch('synaxis._asyncio_worker.CATCH_UP_MAX', PATIENCE)
+def test_acknowledgements_go_out_between_handlers_whose_replies_arrive_together():
+    async def main():
+        async def handler(message):
+            await client.cache.get('template')
+            in_flight.append(counts(node, 'pdf')[1])
+            time.sleep(0.05)
+            if len(in_flight) == 5:
+                stop.set()
+
+        stop = asyncio.Event()
+        async with synaxis.asyncio.connect(addresses(node)) as client:
+            await client.queue('pdf').work(handler, concurrency=5, stop=stop)
+
+    in_flight = []
+    with one_node() as (node, other):
+        other.queue('pdf').create(partitions=1, visibility=LONG)
+        other.queue('pdf').publish_batch(range(5))
+        asyncio.run(main())
+        assert in_flight == [5, 4, 3, 2, 1]

@@ -3,6 +3,7 @@ import asyncio
 import collections
 import contextlib
 import socket
+from collections.abc import Awaitable, Callable
 
 from ._errors import UnavailableError
 from ._runtime import Event, Runtime, Work
@@ -14,6 +15,8 @@ TURN_TIME_MAX = 0.5
 _TIMER_MAX = 365 * DAY  # Not every event loop accepts an infinite delay.
 
 _tasks: set[asyncio.Task[None]] = set()  # An event loop keeps only weak references to its tasks.
+# This maps the task of each running handler to its worker's implementation of wait_to_resume().
+paced_tasks: dict[object, Callable[[], Awaitable[None]]] = {}
 
 
 def keep_alive(task: asyncio.Task[None]) -> None:
@@ -130,6 +133,10 @@ class AsyncioRuntime(Runtime):
             work.close()
             raise
         keep_alive(task)
+
+    async def wait_to_resume(self) -> None:
+        if wait := paced_tasks.get(asyncio.current_task()):
+            await wait()
 
     def urgent_requests(self) -> set[object]:
         """Returns a token for each urgent request that has its turn or waits for it."""

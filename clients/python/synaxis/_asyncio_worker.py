@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from ._asyncio_runtime import AsyncioRuntime, keep_alive
+from ._asyncio_runtime import AsyncioRuntime, keep_alive, paced_tasks
 from ._delivery import Delivery
 from ._errors import StoppedError
 from ._renewal_batch import COLLECT_TIME
@@ -17,7 +17,7 @@ from ._runtime import Work
 from ._time import now
 from ._worker import Worker
 
-TIME_SLICE = 0.02  # how long handlers may keep starting before the worker's own requests get the event loop
+TIME_SLICE = 0.02  # how long handlers may start or resume before the worker's own requests get the event loop
 CATCH_UP_MAX = 1.0  # how long the next handler waits for those requests
 CATCH_UP_INTERVAL = 0.001
 WAKE_UP_TURNS = 8  # Within this many turns of the event loop, a timer that is due has led to its request.
@@ -59,10 +59,17 @@ class _WorkerTask(asyncio.Task[None]):
         return True
 
 
+class _Slice:
+    """A period in which handlers run. Those that come too late wait for one of its events."""
+
+    def __init__(self) -> None:
+        self.ends_at = now() + TIME_SLICE
+        self.may_resume, self.may_start = asyncio.Event(), asyncio.Event()
+
+
 class AsyncioWorker(Worker):
     """One call of the asyncio API's Queue.work()."""
-    _slice_ended: asyncio.Event | None = None
-    _slice_ends_at = 0.0
+    _slice: _Slice | None = None
 
     def spawn(self, work: Work, name: str) -> None:
         task = _WorkerTask(work, name=name)
@@ -84,7 +91,11 @@ class AsyncioWorker(Worker):
         """Runs a handler in a task of its own, and returns its result and its exception."""
         task = asyncio.create_task(self._call(handler, delivery), name='synaxis-handler')
         delivery.cancel = task.cancel
-        await asyncio.wait([task])
+        try:
+            paced_tasks[task] = self._wait_to_resume
+            await asyncio.wait([task])
+        finally:
+            del paced_tasks[task]
         try:
             result, failure = task.result()
         except (asyncio.CancelledError, KeyboardInterrupt) as error:
@@ -98,7 +109,7 @@ class AsyncioWorker(Worker):
         return result, failure
 
     async def _call(self, handler: Callable[[], object], delivery: Delivery) -> tuple[object, BaseException | None]:
-        if not await self._wait_for_slice(delivery):
+        if not await self._wait_to_start(delivery):
             return None, None
         _current_delivery.set(delivery)
         try:
@@ -112,25 +123,35 @@ class AsyncioWorker(Worker):
                 raise
             return None, error
 
-    async def _wait_for_slice(self, delivery: Delivery) -> bool:
+    async def _wait_to_start(self, delivery: Delivery) -> bool:
         """Waits if other handlers have just blocked the event loop. Returns False if this one should not start."""
-        while self._slice_ended and now() >= self._slice_ends_at:
-            await self._slice_ended.wait()
+        while spent := self._spent_slice():
+            await spent.may_start.wait()
             if delivery.stale or self.should_stop():
                 return False
-        if not self._slice_ended:
-            self._slice_ended, self._slice_ends_at = asyncio.Event(), now() + TIME_SLICE
-            self.spawn(self._end_slice(self._slice_ended), 'synaxis-slice')
         return True
 
-    async def _end_slice(self, ended: asyncio.Event) -> None:
-        """Runs in the turn of the event loop after the one in which handlers have started."""
+    async def _wait_to_resume(self) -> None:
+        while spent := self._spent_slice():
+            await spent.may_resume.wait()
+
+    def _spent_slice(self) -> _Slice | None:
+        """Returns the current slice if its time is up. It begins one if there is none."""
+        if self._slice:
+            return self._slice if now() >= self._slice.ends_at else None
+        self._slice = _Slice()
+        self.spawn(self._end_slice(self._slice), 'synaxis-slice')
+        return None
+
+    async def _end_slice(self, current: _Slice) -> None:
+        """Runs in the turn of the event loop after the one in which the slice began."""
         try:
-            if now() >= self._slice_ends_at:
+            if now() >= current.ends_at:
                 await self._catch_up()
         finally:
-            self._slice_ended = None
-            ended.set()
+            self._slice = None
+            current.may_resume.set()  # These go first, because their time limits are running.
+            current.may_start.set()
 
     async def _catch_up(self) -> None:
         """Waits for the acknowledgements, commits, extensions and lock renewals that are due."""

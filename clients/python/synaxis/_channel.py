@@ -81,7 +81,10 @@ async def request(cluster: Cluster, kind: Kind, *commands: Command, timeout: flo
     if lane is not Lane.URGENT:
         cluster.check_open()
     with contextlib.closing(Channel(cluster, lane)) as channel:
-        return await channel.request(kind, *commands, timeout=timeout, stop=stop)
+        reply = await channel.request(kind, *commands, timeout=timeout, stop=stop)
+    if lane is not Lane.URGENT:
+        await cluster.runtime.wait_to_resume()
+    return reply
 
 
 class _Request:

@@ -63,6 +63,9 @@ class Runtime(abc.ABC):
     def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
         """Limits the number of short requests that use a connection at once. Urgent ones have a limit of their own."""
 
+    async def wait_to_resume(self) -> None:
+        """Delays a handler that has received a reply, if others have just blocked the event loop. Threads never wait."""
+
     async def dispatch(self, work: Work, name: str) -> None:
         """Starts a task in asyncio, and runs the work inline in the blocking API."""
         if self.is_blocking:
