@@ -113,10 +113,6 @@ enum synaxis_status client_request(struct synaxis *client, enum request_kind kin
 enum synaxis_status client_query(struct synaxis *client, enum request_kind kind, uint64_t wait_ms, const slice_t *argv,
                                  uint32_t argc, struct synaxis_reply **reply);
 
-/* Sends the transaction of synaxis_message_commit (commit.c). */
-enum synaxis_status connection_commit(struct connection *c, size_t count, const struct synaxis_statement *commands,
-                                      const struct words *acknowledgement, struct synaxis_reply **replies);
-
 /* Sends a SET or DEL of one key, which takes effect at most once (guarded_write.c). */
 enum synaxis_status client_write_key(struct synaxis *client, const struct words *w);
 

@@ -1,7 +1,13 @@
-/* Runs a handler's commands in one transaction with its acknowledgement (client.h). */
-#include "client/client.h"
+/* Runs a handler's commands in one transaction with its acknowledgement (worker.h). */
+#include "client/worker.h"
 
+#include "utils/hash.h"
+
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
+
+enum { SHOWN_BYTES_MAX = 100 };
 
 struct commit {
     struct buf commands; /* everything after MULTI */
@@ -37,7 +43,7 @@ static enum synaxis_status attempt(struct connection *c, struct commit *t, uint6
     return connection_explain(c, REQUEST_ONCE, reply);
 }
 
-/* Repeating is safe, because the receipt lets only one attempt succeed. */
+/* Repeating is safe, because the receipt lets only one attempt succeed. The caller always frees *replies. */
 static enum synaxis_status run(struct connection *c, struct commit *t, struct synaxis_reply **replies)
 {
     uint64_t deadline_ms = now_ms() + c->client->timeout_ms;
@@ -56,17 +62,81 @@ static enum synaxis_status run(struct connection *c, struct commit *t, struct sy
     if (status == SYNAXIS_OK && (array->count != t->count - 1 || array->elements[array->count - 1].integer != 1)) {
         status = client_fail(SYNAXIS_UNKNOWN, "the transaction has run, but did not confirm the acknowledgement");
     }
-    if (status == SYNAXIS_OK && replies != NULL) {
-        array->count--;
-        *replies = array;
-    } else {
-        free(array);
-    }
+    *replies = array;
     return status;
 }
 
-enum synaxis_status connection_commit(struct connection *c, size_t count, const struct synaxis_statement *commands,
-                                      const struct words *acknowledgement, struct synaxis_reply **replies)
+/* Returns the beginning of an argument, or an empty slice if the command lacks it. */
+static slice_t shown_argument(const struct synaxis_statement *s, size_t i)
+{
+    size_t len = i >= s->argc ? 0 : s->lens != NULL ? s->lens[i] : strlen(s->argv[i]);
+    return slice_of(len > 0 ? s->argv[i] : "", len < SHOWN_BYTES_MAX ? len : SHOWN_BYTES_MAX);
+}
+
+/* Writes a line to standard error, and discards the SIGPIPE that this may raise. */
+static void log_to_stderr(const char *text, void *arg)
+{
+    (void)arg;
+    sigset_t sigpipe, before;
+    sigemptyset(&sigpipe);
+    sigaddset(&sigpipe, SIGPIPE);
+    pthread_sigmask(SIG_BLOCK, &sigpipe, &before);
+    if (dprintf(STDERR_FILENO, "synaxis: %s\n", text) < 0) {
+        sigtimedwait(&sigpipe, NULL, &(struct timespec){0});
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+/* Logs each command that has failed, with its key but no values. Returns the result of the commit. */
+static enum synaxis_status log_errors(struct consumer *c, const struct synaxis_statement *commands,
+                                      const struct synaxis_reply *replies)
+{
+    const struct synaxis_work_options *o = &c->worker->options;
+    struct failure first = {0}, f;
+    for (size_t i = 0; i < replies->count; i++) {
+        if (replies->elements[i].type == SYNAXIS_REPLY_ERROR) {
+            const char *error = replies->elements[i].string;
+            slice_t name = shown_argument(&commands[i], 0), key = shown_argument(&commands[i], 1);
+            snprintf(f.text, sizeof f.text,
+                     "the message %s was acknowledged, but command %zu of its commit (%.*s %.*s) failed: %s",
+                     c->message.id, i + 1, (int)name.len, name.ptr, (int)key.len, key.ptr, error);
+            snprintf(f.code, sizeof f.code, "%.*s", (int)strcspn(error, " "), error);
+            first = first.text[0] == '\0' ? f : first;
+            (o->log != NULL ? o->log : log_to_stderr)(f.text, c->worker->arg);
+        }
+    }
+    if (!o->strict_commit || first.text[0] == '\0') {
+        return SYNAXIS_OK;
+    }
+    *client_failure() = first;
+    return SYNAXIS_PARTIAL;
+}
+
+/* Returns the name's hash tag with its braces, or else `otherwise`. */
+static slice_t tag_or(slice_t name, slice_t otherwise)
+{
+    slice_t tag = hash_tag(name);
+    return tag.len > 0 && tag.len < name.len ? slice_of(tag.ptr - 1, tag.len + 2) : otherwise;
+}
+
+/* Adds to this thread's CROSSGROUP failure how to name the topic. That is also the default reason of a dead letter. */
+static void add_naming_advice(struct consumer *c, slice_t key)
+{
+    struct failure cause = *client_failure();
+    slice_t topic = slice_str(c->worker->topic), tag = tag_or(topic, tag_or(key, SLICE_LIT("{app}")));
+    client_fail(SYNAXIS_REFUSED,
+                "CROSSGROUP commit() needs the topic and its keys in one Raft group: give them the same hash tag, as "
+                "in the topic '%.*s%s' and the key '%.*s%.*s'. The server said: %s",
+                slice_eq(tag_or(topic, SLICE_NONE), tag) ? 0 : (int)tag.len, tag.ptr, c->worker->topic,
+                slice_eq(tag_or(key, SLICE_NONE), tag) ? 0 : (int)tag.len, tag.ptr, (int)key.len, key.ptr, cause.text);
+    memcpy(client_failure()->code, cause.code, sizeof cause.code);
+    if (c->message.reason[0] == '\0') {
+        memcpy(c->message.reason, client_failure()->text, sizeof c->message.reason - 1);
+    }
+}
+
+enum synaxis_status consumer_commit(struct consumer *c, size_t count, const struct synaxis_statement *commands,
+                                    const struct words *acknowledgement, struct synaxis_reply **replies)
 {
     if ((commands == NULL && count > 0) || count > INT32_MAX) {
         return client_fail(SYNAXIS_INVALID, "the commands are NULL, or too many");
@@ -85,7 +155,19 @@ enum synaxis_status connection_commit(struct connection *c, size_t count, const 
     }
     resp_command(&t.commands, acknowledgement->v, acknowledgement->n);
     resp_command(&t.commands, &SLICE_LIT("EXEC"), 1);
-    status = status == SYNAXIS_OK ? run(c, &t, replies) : status;
+    struct synaxis_reply *array = NULL;
+    status = status == SYNAXIS_OK ? run(c->connection, &t, &array) : status;
+    if (status == SYNAXIS_OK) {
+        array->count--;
+        status = log_errors(c, commands, array);
+    } else if (status == SYNAXIS_REFUSED && count > 0 && client_failed_with("CROSSGROUP")) {
+        add_naming_advice(c, shown_argument(commands, 1));
+    }
+    if (status == SYNAXIS_OK && replies != NULL) {
+        *replies = array;
+    } else {
+        free(array);
+    }
     buf_fini(&t.commands);
     buf_fini(&t.result);
     return status;

@@ -78,13 +78,15 @@ static void set_delivery(struct consumer *c, const struct worker_delivery *d)
 {
     pthread_mutex_lock(&c->worker->mutex);
     c->delivery = *d;
+    c->worker->last = c->worker->last == c ? NULL : c->worker->last;
     c->worker->active_ms = now_ms();
     c->worker->handling = d->receipt[0] != '\0' ? c->worker->handling + 1 : c->worker->handling - 1;
     pthread_mutex_unlock(&c->worker->mutex);
 }
 
-/* Returns a recent reading of the topic's visibility timeout, or 0 if there is none. */
-static uint64_t topic_visibility_ms(struct consumer *c)
+/* Returns a recent reading of the topic's visibility timeout, or 0 if there is none. It also refreshes
+ * topic_max_deliveries. */
+static uint64_t read_topic(struct consumer *c)
 {
     struct worker *w = c->worker;
     pthread_mutex_lock(&w->mutex);
@@ -100,29 +102,43 @@ static uint64_t topic_visibility_ms(struct consumer *c)
                  resp_map_get(reply, "visibility_ms", &v) && v.num > 0;
     pthread_mutex_lock(&w->mutex);
     ms = w->topic_visibility_ms = known ? (uint64_t)v.num : 0;
+    if (known && resp_map_get(reply, "max_deliver", &v)) {
+        w->topic_max_deliveries = (uint64_t)v.num;
+    }
     w->reread_at_ms = now_ms() + REREAD_MS;
     pthread_mutex_unlock(&w->mutex);
     return ms;
 }
 
-static void begin_delivery(struct consumer *c, const char *receipt)
+/* Has the delivery extended from now on. Returns true once its handler may start, or false to hand it back. */
+static bool begin_delivery(struct consumer *c, const char *receipt)
 {
     struct worker *w = c->worker;
-    struct worker_delivery d = {.extended_ms = now_ms(), .joined_ms = now_ms()};
+    struct worker_delivery d = {.extended_ms = now_ms(), .joined_ms = now_ms(), .limit_at_ms = UINT64_MAX};
     memcpy(d.receipt, receipt, strlen(receipt) + 1);
-    d.visibility_ms = w->visibility_ms != 0 ? w->visibility_ms : topic_visibility_ms(c);
+    d.visibility_ms = w->options.visibility_ms != 0 ? w->options.visibility_ms : read_topic(c);
     if (d.visibility_ms >= VISIBILITY_MS_MIN) {
         /* A long command can hold up the reply, so the delivery may be as old as the request. The topic's timeout
          * may also have been lowered since it was read. */
         uint64_t third_ms = d.visibility_ms / 3;
         uint64_t earliest_ms = d.extended_ms + (third_ms < FIRST_EXTEND_MS ? third_ms : FIRST_EXTEND_MS);
-        d.extend_at_ms =
-            w->visibility_ms != 0 && c->asked_ms + third_ms > earliest_ms ? c->asked_ms + third_ms : earliest_ms;
+        d.extend_at_ms = w->options.visibility_ms != 0 && c->asked_ms + third_ms > earliest_ms ? c->asked_ms + third_ms
+                                                                                               : earliest_ms;
     } else { /* The first extension is due at once. */
         d.visibility_ms = d.visibility_ms == 0 ? FALLBACK_VISIBILITY_MS : VISIBILITY_MS_MIN;
     }
-    d.limit_at_ms = w->time_limit_ms > 0 && w->time_limit_ms < INT64_MAX ? now_ms() + w->time_limit_ms : UINT64_MAX;
     set_delivery(c, &d);
+    bool may_be_last = c->message.deliveries > 1 && w->options.concurrency > 1;
+    if (may_be_last) {
+        read_topic(c);
+    }
+    bool admitted = last_delivery_admit(c, may_be_last);
+    if (admitted && w->options.time_limit_ms > 0 && w->options.time_limit_ms < INT64_MAX) {
+        pthread_mutex_lock(&w->mutex);
+        c->delivery.limit_at_ms = now_ms() + w->options.time_limit_ms;
+        pthread_mutex_unlock(&w->mutex);
+    }
+    return admitted;
 }
 
 /* Reports the outcome of a delivery. If the report is lost, the message is delivered again. `why` is the reason for a
@@ -134,6 +150,10 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     bool late = now_ms() >= d.limit_at_ms, done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE;
     slice_t reply;
     struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
+    c->gave_up = c->gave_up && !late;
+    if (!done && !c->gave_up && d.commit != COMMIT_DONE) {
+        last_delivery_note_failure(c);
+    }
     if (!done) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
         why = late ? "the handler exceeded its time limit" : d.commit == COMMIT_TRIED ? "the commit failed" : why;
@@ -158,9 +178,11 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
     if (status != SYNAXIS_OK) {
         return status;
     }
-    c->received = true;
-    c->retry_ms = 0;
-    begin_delivery(c, field_text(fields, "receipt"));
+    c->received = begin_delivery(c, field_text(fields, "receipt"));
+    c->gave_up = !c->received;
+    if (c->gave_up) {
+        return settle(c, SYNAXIS_RETRY, "handed back");
+    }
     enum synaxis_outcome outcome = w->handler(&c->message, w->arg);
     if (w->client->pid != getpid()) { /* This is a child that the handler has forked. It has no worker to return to. */
         _exit(outcome == SYNAXIS_DONE ? EXIT_SUCCESS : EXIT_FAILURE);
@@ -194,13 +216,14 @@ static enum synaxis_status consume(struct consumer *c)
                         : w->extras.idle_ms < BLOCK_MS   ? w->extras.idle_ms
                                                          : BLOCK_MS;
     words_option(&command, "BLOCK", block_ms);
-    words_option(&command, "VISIBILITY", w->visibility_ms);
+    words_option(&command, "VISIBILITY", w->options.visibility_ms);
     words_add(&command, "SHARED");
     c->asked_ms = now_ms();
-    c->connection->resp.stop = &w->stopping;
+    c->connection->resp.stop = &w->paused;
     enum synaxis_status status =
         connection_request(c->connection, REQUEST_ONCE, block_ms + w->client->timeout_ms, command.v, command.n, &bytes);
-    if (status == SYNAXIS_UNKNOWN) {
+    c->connection->resp.stop = &w->stopping;
+    if (status == SYNAXIS_UNKNOWN || (status == SYNAXIS_STOPPED && !worker_is_stopping(w))) {
         leave(c, w->client->timeout_ms);
     }
     c->connection->resp.stop = NULL;
@@ -247,7 +270,9 @@ void *consumer_run(void *arg)
     for (bool reserved = reserve_delivery(w); reserved && !c->abandoned && !worker_is_stopping(w);
          reserved = !c->received || reserve_delivery(w)) {
         c->received = false;
-        enum synaxis_status status = consume(c);
+        c->activity = CONSUMER_BUSY; /* This precedes the check, so that a last delivery cannot overlook the request. */
+        enum synaxis_status status = worker_update_pause(w) ? SYNAXIS_STOPPED : consume(c);
+        c->activity = CONSUMER_IDLE;
         if (!c->received && status != SYNAXIS_STOPPED && is_idle(c)) {
             worker_stop_with(w, status);
         } else {
@@ -268,6 +293,14 @@ void worker_give_up(struct synaxis_message *message)
     struct consumer *c = (struct consumer *)message;
     c->gave_up = true;
     worker_stop_with(c->worker, SYNAXIS_OK);
+}
+
+enum synaxis_outcome synaxis_message_hand_back(struct synaxis_message *message)
+{
+    if (message != NULL) {
+        ((struct consumer *)message)->gave_up = true;
+    }
+    return SYNAXIS_RETRY;
 }
 
 bool synaxis_message_lost(const struct synaxis_message *message)
@@ -327,9 +360,9 @@ enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size
         return SYNAXIS_REFUSED;
     }
     struct words command = WORDS("QUEUE.ACK", w->topic, "GROUP", w->group, d.receipt);
-    enum synaxis_status status = connection_commit(c->connection, count, commands, &command, replies);
+    enum synaxis_status status = consumer_commit(c, count, commands, &command, replies);
     pthread_mutex_lock(&w->mutex);
-    c->delivery.commit = status == SYNAXIS_OK ? COMMIT_DONE : COMMIT_TRIED;
+    c->delivery.commit = status == SYNAXIS_OK || status == SYNAXIS_PARTIAL ? COMMIT_DONE : COMMIT_TRIED;
     c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
     pthread_mutex_unlock(&w->mutex);
     return status;

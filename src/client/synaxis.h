@@ -12,10 +12,11 @@
  * Ownership. Arguments are borrowed for the duration of the call. A client is freed by synaxis_close(), a lock by
  * synaxis_lock_release(), and values and replies by free(). An output pointer is NULL after a failure.
  *
- * The process. The library prints nothing, installs no signal handler and raises no SIGPIPE. Its descriptors are closed
- * on exec, and its connections also in the child of a fork(). There, calls on the parent's objects fail with
- * SYNAXIS_INVALID, and locks and messages count as lost. The child may reconnect. A value or reply that does not fit
- * into memory is an error, but the failure of a small internal allocation aborts the process. */
+ * The process. The library prints nothing except the failed commands of a commit (see synaxis_work_options.log). It
+ * installs no signal handler and raises no SIGPIPE. Its descriptors are closed on exec, and its connections also in the
+ * child of a fork(). There, calls on the parent's objects fail with SYNAXIS_INVALID, and locks and messages count as
+ * lost. The child may reconnect. A value or reply that does not fit into memory is an error, but the failure of a small
+ * internal allocation aborts the process. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H
 
@@ -45,6 +46,7 @@ enum synaxis_status {
     SYNAXIS_NO_RESOURCES = 9, /* This process is out of memory, threads or file descriptors. */
     SYNAXIS_STOPPED = 10,     /* The `stop` flag was set. */
     SYNAXIS_LOAD_FAILED = 11, /* The loader of synaxis_cache_get_or_fill() returned NULL. */
+    SYNAXIS_PARTIAL = 12,     /* A command of a commit failed. The others ran, and the message is acknowledged. */
 };
 
 /* Returns a sentence about this thread's latest failure. It is valid until the thread's next call. */
@@ -318,7 +320,11 @@ struct synaxis_work_options {
      * synaxis_message_lost() is true. If the handler still runs when the delivery expires, a new thread takes its
      * place, for up to 64 such handlers. No thread is killed. The default is no limit. */
     uint64_t time_limit_ms;
-    uint64_t reserved[7];
+    /* Receives a sentence about each failed command of a commit, and the handler's `arg`, on the handler's thread. By
+     * default the sentence goes to standard error. */
+    void (*log)(const char *text, void *arg);
+    bool strict_commit; /* Makes synaxis_message_commit() return SYNAXIS_PARTIAL if a command fails. */
+    uint64_t reserved[5];
 };
 
 /* Runs `handler` for the messages of `topic`, on new threads that inherit the caller's signal mask. It outlasts any
@@ -339,6 +345,10 @@ bool synaxis_message_wait_lost(const struct synaxis_message *message, uint64_t t
  * The delivery counts as failed. */
 enum synaxis_outcome synaxis_message_retry_after(struct synaxis_message *message, uint64_t delay_ms);
 
+/* Returns SYNAXIS_RETRY for the handler to return, which then does not use up a delivery. It is meant for a handler
+ * that a shutdown has interrupted. */
+enum synaxis_outcome synaxis_message_hand_back(struct synaxis_message *message);
+
 /* One command of a transaction, with arguments as for synaxis_command(). */
 struct synaxis_statement {
     size_t argc;
@@ -351,7 +361,9 @@ struct synaxis_statement {
  * SYNAXIS_DONE counts as SYNAXIS_RETRY. A lost delivery gives SYNAXIS_REFUSED with the code STALERECEIPT.
  * To commit with keys, a topic needs one partition or a {tag} in its name.
  * *replies, which the caller frees, has an element for each command; `replies` may be NULL. As in Redis, a command that
- * fails has an error as its element, and does not undo the others. */
+ * fails has an error as its element, and does not undo the others, so the message is not delivered again. The error is
+ * logged. With the option `strict_commit` the result is SYNAXIS_PARTIAL, which describes the first error and leaves
+ * *replies NULL. The handler's outcome is then ignored too. */
 enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,
                                            const struct synaxis_statement *commands, struct synaxis_reply **replies);
 

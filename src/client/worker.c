@@ -10,6 +10,7 @@
 enum {
     CONCURRENCY_MAX = 1024,
     ABANDONED_MAX = 64,
+    FALLBACK_MAX_DELIVERIES = 5,
     EXTEND_MS = 3000, /* how long one request may hold up the extensions */
     JOIN_INTERVAL_MS = 3000,
 };
@@ -17,7 +18,7 @@ enum {
 bool worker_is_stopping(const struct worker *w)
 {
     return __atomic_load_n(&w->stopping, __ATOMIC_RELAXED) != 0 ||
-           (w->stop != NULL && __atomic_load_n(w->stop, __ATOMIC_RELAXED) != 0);
+           (w->options.stop != NULL && __atomic_load_n(w->options.stop, __ATOMIC_RELAXED) != 0);
 }
 
 void worker_stop_with(struct worker *w, enum synaxis_status status)
@@ -29,6 +30,7 @@ void worker_stop_with(struct worker *w, enum synaxis_status status)
     }
     pthread_mutex_unlock(&w->mutex);
     __atomic_store_n(&w->stopping, 1, __ATOMIC_RELAXED);
+    worker_update_pause(w);
 }
 
 void worker_stop_if_fatal(struct worker *w, enum synaxis_status status)
@@ -113,7 +115,11 @@ static void free_place(struct consumer *c)
 {
     consumer_free_message(c);
     connection_return(c->connection);
+    struct worker *w = c->worker;
+    pthread_mutex_lock(&w->mutex);
+    w->last = w->last == c ? NULL : w->last;
     *c = (struct consumer){0};
+    pthread_mutex_unlock(&w->mutex);
 }
 
 static void start_thread(struct consumer *c)
@@ -165,10 +171,11 @@ static enum synaxis_status run_worker(struct worker *w, uint32_t concurrency)
         poll(NULL, 0, WORKER_TICK_MS);
         stay_member(w, connection);
         for (struct consumer *c = w->consumers; c < w->consumers + w->count; c++) {
-            if (worker_is_stopping(w)) { /* This passes the application's flag on to the waiting consumers. */
+            if (worker_is_stopping(w)) { /* The application may clear its flag again. */
                 __atomic_store_n(&w->stopping, 1, __ATOMIC_RELAXED);
             }
             if (c->connection != NULL) {
+                worker_update_pause(w);
                 extend_if_due(c, connection);
                 supervise(c);
                 running |= c->connection != NULL;
@@ -215,10 +222,9 @@ enum synaxis_status worker_run(struct synaxis *client, const char *topic, synaxi
     w->group = o->group != NULL ? o->group : DEFAULT_GROUP;
     w->handler = handler;
     w->arg = arg;
-    w->visibility_ms = o->visibility_ms;
-    w->time_limit_ms = o->time_limit_ms;
+    w->options = *o;
+    w->topic_max_deliveries = FALLBACK_MAX_DELIVERIES;
     w->count = places;
-    w->stop = o->stop;
     w->extras = *extras;
     w->active_ms = now_ms();
     pthread_mutex_init(&w->mutex, NULL);

@@ -7,7 +7,17 @@
 
 #include "client/client.h"
 
-enum { RECEIPT_BYTES = 128, WORKER_TICK_MS = 20 };
+enum { RECEIPT_BYTES = 128, WORKER_TICK_MS = 20, NOTES_MAX = 4096 };
+
+/* A busy consumer has a message or is asking for one. A suspect one has a message that may have crashed a process. */
+enum consumer_activity { CONSUMER_IDLE, CONSUMER_BUSY, CONSUMER_SUSPECT };
+
+/* What a worker remembers about a message between its deliveries. */
+struct message_note {
+    uint64_t id_hash;
+    uint64_t deferred_until_ms; /* when its last delivery stops avoiding suspect consumers, or 0 */
+    bool failed;                /* A handler of this worker has failed on it without a crash. */
+};
 
 /* The delivery that a consumer is handling. */
 struct worker_delivery {
@@ -30,12 +40,13 @@ struct consumer {
     char name[UNIQUE_NAME_BYTES];
     uint64_t asked_ms; /* when the latest QUEUE.CONSUME was sent */
     bool received;     /* That request has returned a message. */
-    bool gave_up;      /* See worker_give_up. */
+    bool gave_up;      /* The message is handed back without using up a delivery. */
     uint64_t retry_ms; /* what the handler has chosen, in the form of words_pause */
     /* The memory of `message`. It is still set if the handler has ended its thread. */
     struct synaxis_reply *reply;
     struct synaxis_header *headers;
 
+    _Atomic enum consumer_activity activity;
     _Atomic bool joining;            /* The calling thread is sending QUEUE.JOIN for `name`. */
     _Atomic bool abandoned;          /* Another consumer has replaced this one, which ends with its handler. */
     struct worker_delivery delivery; /* guarded by the worker's mutex */
@@ -47,19 +58,24 @@ struct worker {
     const char *topic, *group;
     synaxis_handler *handler;
     void *arg;
-    uint64_t visibility_ms, time_limit_ms; /* 0 unless the caller has given one */
+    struct synaxis_work_options options;
     struct worker_extras extras;
     volatile sig_atomic_t stopping; /* accessed atomically */
-    const volatile sig_atomic_t *stop;
+    volatile sig_atomic_t paused;   /* Interrupts QUEUE.CONSUME; accessed atomically. */
 
-    pthread_mutex_t mutex;        /* Guards the fields below. */
-    uint64_t topic_visibility_ms; /* 0 if it could not be read */
-    uint64_t reread_at_ms;        /* when that becomes too old */
-    uint64_t reserved;            /* the number of deliveries so far, plus the requests that may yield one */
-    uint32_t handling;            /* the number of consumers that have a delivery */
-    uint64_t active_ms;           /* when the worker started, or a delivery last began or ended */
+    pthread_mutex_t mutex;         /* Guards the fields below. */
+    uint64_t topic_visibility_ms;  /* 0 if it could not be read */
+    uint64_t topic_max_deliveries; /* the latest known limit; 0: none */
+    uint64_t reread_at_ms;         /* when those become too old */
+    uint64_t reserved;             /* the number of deliveries so far, plus the requests that may yield one */
+    uint32_t handling;             /* the number of consumers that have a delivery */
+    uint64_t active_ms;            /* when the worker started, or a delivery last began or ended */
     enum synaxis_status status;
     struct failure failure; /* of `status` */
+    struct consumer *last;  /* the consumer whose delivery runs alone, or NULL */
+    uint64_t last_began_ms; /* when its handler began; 0 while it waits */
+    struct message_note notes[NOTES_MAX];
+    uint32_t notes_added;
 
     uint32_t count;
     struct consumer consumers[];
@@ -82,5 +98,19 @@ struct worker_delivery consumer_delivery(const struct consumer *c);
 
 /* Frees the memory of the consumer's message. */
 void consumer_free_message(struct consumer *c);
+
+/* Updates and returns w->paused, which is set while the worker is stopping or runs a last delivery alone. */
+bool worker_update_pause(struct worker *w);
+
+/* Returns false if the consumer must hand back its message, with the delay c->retry_ms. A last delivery first waits a
+ * bounded time for the other consumers. */
+bool last_delivery_admit(struct consumer *c, bool may_be_last);
+
+/* Records that the consumer's handler has failed without a crash. */
+void last_delivery_note_failure(struct consumer *c);
+
+/* Sends the transaction of synaxis_message_commit, and logs its failed commands (commit.c). */
+enum synaxis_status consumer_commit(struct consumer *c, size_t count, const struct synaxis_statement *commands,
+                                    const struct words *acknowledgement, struct synaxis_reply **replies);
 
 #endif

@@ -14,8 +14,9 @@
 
 enum { WORDS_MAX = 32 };
 
-static const char *const STATUS[] = {"OK",     "NOT_FOUND", "LOCKED",  "LOCK_LOST",    "UNAVAILABLE", "UNKNOWN",
-                                     "DENIED", "REFUSED",   "INVALID", "NO_RESOURCES", "STOPPED",     "LOAD_FAILED"};
+static const char *const STATUS[] = {"OK",      "NOT_FOUND",   "LOCKED",  "LOCK_LOST", "UNAVAILABLE",
+                                     "UNKNOWN", "DENIED",      "REFUSED", "INVALID",   "NO_RESOURCES",
+                                     "STOPPED", "LOAD_FAILED", "PARTIAL"};
 
 static struct synaxis *client;
 static struct synaxis_lock *lock;
@@ -202,11 +203,21 @@ static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
         struct synaxis_statement increment = {2, (const char *[]){"INCR", "n"}, NULL};
         dprintf(1, "!%s\n", STATUS[synaxis_message_commit(m, 1, &increment, NULL)]);
     }
+    if (strcmp(m->payload, "interrupted") == 0) {
+        __atomic_store_n(&stop, 1, __ATOMIC_RELAXED);
+        return synaxis_message_hand_back(m);
+    }
     if (strcmp(m->payload, "poison") == 0) {
         snprintf(m->reason, sizeof m->reason, "it is poison");
         return SYNAXIS_FATAL;
     }
     return strcmp(m->payload, "flaky") == 0 && m->deliveries == 1 ? SYNAXIS_RETRY : SYNAXIS_DONE;
+}
+
+static void print_log(const char *line, void *arg)
+{
+    (void)arg;
+    dprintf(1, "!%s\n", line);
 }
 
 static void do_work(void)
@@ -215,6 +226,8 @@ static void do_work(void)
                                      .concurrency = (uint32_t)number("concurrency"),
                                      .visibility_ms = number("visibility"),
                                      .time_limit_ms = number("limit"),
+                                     .log = number("log") ? print_log : NULL,
+                                     .strict_commit = number("strict"),
                                      .stop = &stop};
     report(synaxis_queue_work(client, words[1], handle, NULL, &o), "");
 }

@@ -73,8 +73,9 @@ def waiters(client, name):
 class Driver:
     """Runs tests/client/driver.c. As a context manager, it checks that the program ends cleanly."""
 
-    def __init__(self, *places, options=''):
-        self.process = subprocess.Popen([os.path.join(BUILD, 'tests/client/driver')], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    def __init__(self, *places, options='', stderr=None):
+        self.process = subprocess.Popen([os.path.join(BUILD, 'tests/client/driver')], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        stderr=stderr, text=True)
         self.results, self.events = queue.SimpleQueue(), queue.SimpleQueue()
         threading.Thread(target=self._read, daemon=True).start()
         if places:

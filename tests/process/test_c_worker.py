@@ -1,6 +1,7 @@
 """Tests the queue worker of libsynaxis."""
 import pathlib
 import signal
+import subprocess
 
 from c_client import FAULTS, Driver, fault, faulty_cluster, freeze, leader_first, single_node
 from harness import blocked, retry, wait_for
@@ -146,3 +147,31 @@ def test_a_waiting_worker_fails_over():
                         pass
                     assert event.startswith('job during ')
                     stop(worker)
+
+
+def test_a_failed_command_of_a_commit_is_logged_and_its_message_is_acknowledged():
+    with single_node() as (node, client):
+        client.cmd('SET', 'n', 'text')
+        for options, status in ('', 'OK'), ('log=1 strict=1', 'PARTIAL'):
+            with Driver(node, stderr=subprocess.PIPE) as worker:
+                job = client.cmd('QUEUE.PUBLISH', '{n}jobs', 'commit')
+                worker.send(f'work {{n}}jobs visibility=3600000 {options}')
+                assert worker.event().startswith('job commit 1')
+                line = worker.event() if options else worker.process.stderr.readline()
+                assert f'{job} was acknowledged, but command 1 of its commit (INCR n) failed: ERR' in line, line
+                assert worker.event() == status
+                worker.process.stderr.close()  # Logging must not raise SIGPIPE.
+                client.cmd('QUEUE.PUBLISH', '{n}jobs', 'commit')
+                assert worker.event().startswith('job commit 1')
+                worker.stop()
+                worker.result()
+                lag = client.cmd('QUEUE.LAG', '{n}jobs', 'GROUP', 'workers')
+                assert not any(lag[state] for state in ('ready', 'in_flight', 'waiting', 'dead')), lag
+
+
+def test_a_message_that_is_handed_back_uses_up_no_delivery():
+    with single_node() as (node, client), Driver(node) as worker:
+        client.cmd('QUEUE.CREATE', 'jobs', 'MAXDELIVER', 1, 'VISIBILITY', 3_600_000)
+        client.cmd('QUEUE.PUBLISH', 'jobs', 'interrupted')
+        worker.ok('work jobs')
+        assert client.cmd('QUEUE.LAG', 'jobs', 'GROUP', 'workers')['ready'] == 1

@@ -107,6 +107,18 @@ def test_the_worker_extends_a_delivery_and_cancels_a_lost_one():
         assert worker.child.wait(PATIENCE) == -signal.SIGTERM
 
 
+def test_the_worker_holds_no_other_message_during_a_last_delivery():
+    with example('worker') as (_, gateway, start):
+        send(gateway, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'VISIBILITY', LONG * 1000, 'MAXDELIVER', 2, 'BACKOFF', 0)
+        send(gateway, 'QUEUE.PUBLISHBATCH', 'jobs', 3, *['1h'] * 3)
+        for message in send(gateway, 'QUEUE.CONSUME', 'jobs', 'GROUP', 'workers', 'CONSUMER', 'rival', 'COUNT', 3, 'BLOCK', 20_000, 'SHARED'):
+            send(gateway, 'QUEUE.NACK', 'jobs', 'GROUP', 'workers', message['receipt'])
+        worker = start()
+        logged(worker, 'started, delivery 2')
+        wait_for('the others to be ready', lambda: ask(gateway, 'QUEUE.LAG', 'jobs', 'GROUP', 'workers')['ready'] == 2)
+        assert worker.text().count('started') == 1
+
+
 def test_holders_take_turns_although_the_leader_is_killed():
     with example('lock', members=3) as (cluster, gateway, start):
         cluster.settle_leaders()

@@ -67,6 +67,18 @@ def test_every_abnormal_end_of_a_handler_is_a_failed_delivery():
     run_cases('badHandlers')
 
 
+def test_a_failed_command_of_a_commit_is_logged_and_can_be_thrown():
+    run_cases('failedCommit')
+
+
+def test_a_shutdown_uses_up_no_delivery():
+    run_cases('shutdown')
+
+
+def test_acknowledgements_and_renewals_go_out_between_blocking_handlers():
+    run_cases('blockingHandlers')
+
+
 def test_wrong_arguments_are_refused_and_no_error_shows_a_password():
     run_cases('wrongArguments')
 

@@ -1,9 +1,10 @@
 /** One delivery of a message: it runs the handler, extends the delivery meanwhile, and reports the outcome. */
 import { types } from 'node:util';
 
+import { CommitError, failedCommands, withNamingAdvice } from './commit';
 import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
 import type { Group } from './group';
-import { DeadLetter, type Handler, type Message, Retry } from './message';
+import { type CommitOptions, DeadLetter, type Handler, type Message, Retry } from './message';
 import {
   applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
 } from './protocol';
@@ -24,6 +25,12 @@ export interface Terms {
   visibility: number | undefined;
   timeLimit: number;
   onError: (error: unknown) => void;
+  /** A handler has ended. */
+  onHandled: () => void;
+  /** The delivery of the message with this ID is about to be reported as failed. */
+  onFailure: (id: string) => void;
+  /** Returns true if the worker's shutdown has caused a handler's error. */
+  isShutdown: (error: unknown) => boolean;
   /** A handler has outlasted both its time limit and its delivery, and is no longer awaited. */
   onAbandoned: (ended: Promise<unknown>) => void;
 }
@@ -42,6 +49,7 @@ export class Delivery<T> implements Message<T> {
   readonly #visibility: number;
   readonly #cancelled = new AbortController();
   #expiresAt: number;
+  #extensionDueAt = Infinity;
   #limitAt = Infinity;
   #isHandled = false;
   #isReported = false;
@@ -49,6 +57,7 @@ export class Delivery<T> implements Message<T> {
   #cancelExtension: Cancel | undefined;
   #cancelLimit: Cancel | undefined;
 
+  /** The delivery is extended from now on, so the caller must call process() or handBack(). */
   constructor(fields: Fields, terms: Terms) {
     this.id = asText(fields.id);
     this.key = fields.key ? asText(fields.key) : null;
@@ -58,7 +67,15 @@ export class Delivery<T> implements Message<T> {
     this.#terms = terms;
     this.#receipt = asText(fields.receipt);
     this.#visibility = terms.visibility ?? FALLBACK_VISIBILITY;
-    this.#expiresAt = terms.receivedAt + this.#visibility;
+    const { askedAt, receivedAt, visibility } = terms;
+    this.#expiresAt = receivedAt + this.#visibility;
+    // A long command can hold up the reply, so the delivery may be as old as the request.
+    const third = (visibility ?? 0) / 3;
+    this.#extendAt(Math.max(askedAt + third, receivedAt + Math.min(third, FIRST_EXTEND_DELAY)));
+  }
+
+  get visibility(): number {
+    return this.#visibility;
   }
 
   get lost(): boolean {
@@ -74,27 +91,38 @@ export class Delivery<T> implements Message<T> {
     return JSON.parse(this.payload.toString()) as T;
   }
 
-  commit(...commands: Command[]): Promise<Reply[]> {
+  commit(...given: (Command | CommitOptions)[]): Promise<Reply[]> {
     if (this.#commit || this.#isHandled) {
       return Promise.reject(new TypeError('commit() may be called only once, and before the handler ends'));
     }
-    const replies = this.#transact(commands);
-    this.#commit = replies.then(() => undefined, (error: unknown) => ({ error }));
+    const replies = this.#transact(given);
+    this.#commit = replies.then(() => undefined, (error) => (error instanceof CommitError ? undefined : { error }));
     return replies;
   }
 
   /** Runs the handler and reports its outcome. It never rejects. */
   async process(handler: Handler<T>, onAckSent: () => void): Promise<void> {
-    const { askedAt, receivedAt, visibility, timeLimit, onError, onAbandoned } = this.#terms;
-    // A long command can hold up the reply, so the delivery may be as old as the request.
-    const third = (visibility ?? 0) / 3;
-    this.#extendAt(Math.max(askedAt + third, receivedAt + Math.min(third, FIRST_EXTEND_DELAY)));
+    const { timeLimit, onAbandoned } = this.#terms;
     this.#limitAt = now() + timeLimit;
     const handled = this.#handle(handler);
     const failure = await (timeLimit === Infinity ? handled : Promise.race([handled, this.#expiryAfterLimit()]));
     this.#cancelLimit?.();
     if (!this.#isHandled) onAbandoned(handled);
-    await this.#report(failure, onAckSent).catch(onError);
+    await this.#finish(this.#report(failure, onAckSent));
+  }
+
+  /** Returns the message to its topic without using up a delivery. It never rejects. */
+  handBack(delay = 0): Promise<void> {
+    return this.#finish(this.#terms.group.reject(this.#receipt, ['DELAY', delay, 'SILENT'], 'handed back'));
+  }
+
+  /** Sends an extension that is due at `time`, without waiting for a timer or for the reply to the previous one. */
+  extendIfDue(time: number): void {
+    if (time >= this.#extensionDueAt) void this.#extend();
+  }
+
+  async #finish(report: Promise<void>): Promise<void> {
+    await report.catch(this.#terms.onError);
     this.#isReported = true;
     this.#cancelExtension?.();
   }
@@ -108,6 +136,7 @@ export class Delivery<T> implements Message<T> {
     }
     failure = this.#checkLimit() ?? failure;
     this.#isHandled = true;
+    this.#terms.onHandled();
     return failure;
   }
 
@@ -130,17 +159,20 @@ export class Delivery<T> implements Message<T> {
   }
 
   async #report(handlerFailure: Failure, onAckSent: () => void): Promise<void> {
-    const { group } = this.#terms;
+    const { group, isShutdown, onFailure } = this.#terms;
     const commitFailure = await this.#commit;
     const failure = handlerFailure ?? commitFailure;
+    const isCommitted = this.#commit && !commitFailure;
+    if (failure && !isCommitted && isShutdown(failure.error)) return this.handBack();
     if (failure?.error instanceof DeadLetter) {
       group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${failure.error.message}`);
     } else if (failure && !(failure.error instanceof Retry)) {
       const text = describe(failure.error, { withStack: true });
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
-    if (this.#commit && !commitFailure) return;
+    if (isCommitted) return;
     if (!failure) return group.acknowledge(this.#receipt, onAckSent);
+    onFailure(this.id);
     const { error } = failure;
     if (error instanceof Retry) {
       return group.reject(this.#receipt, ['DELAY', error.delay, 'FAIL'], error.message || 'the handler asked to retry');
@@ -151,14 +183,20 @@ export class Delivery<T> implements Message<T> {
     return group.reject(this.#receipt, ['FAIL'], describe(error));
   }
 
-  async #transact(commands: Command[]): Promise<Reply[]> {
+  async #transact(given: (Command | CommitOptions)[]): Promise<Reply[]> {
     const { group } = this.#terms;
-    const all = [...commands.map(applicationCommand), group.command('QUEUE.ACK', this.#receipt).map(encode)];
+    const hasOptions = given.at(-1)?.constructor?.name === 'Object';
+    const { throwOnError, ...others } = (hasOptions ? given.pop() : {}) as CommitOptions;
+    const [unknown] = Object.keys(others);
+    if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
+    const commands = (given as Command[]).map(applicationCommand);
+    const all = [...commands, group.command('QUEUE.ACK', this.#receipt).map(encode)];
     if (this.signal.aborted) {
       throw new RefusedError(`nothing was committed: ${describe(this.signal.reason)}`, 'STALERECEIPT');
     }
     const options = { lane: 'exclusive', outlivesClient: true } as const;
-    const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all)));
+    const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all))
+      .catch((error: unknown) => Promise.reject(withNamingAdvice(error, group.topic, commands))));
     const acknowledgement = replies.pop();
     if (acknowledgement instanceof Error) {
       const { message, code } = acknowledgement;
@@ -166,10 +204,15 @@ export class Delivery<T> implements Message<T> {
     }
     this.#isReported = true;
     this.#expiresAt = Math.max(this.#expiresAt, this.#limitAt); // No other worker can get the message any more.
+    const errors = failedCommands(this.id, commands, replies);
+    for (const { message } of errors) group.cluster.warn(message);
+    if (throwOnError && errors[0]) throw errors[0];
     return replies;
   }
 
   #extendAt(time: number): void {
+    this.#cancelExtension?.();
+    this.#extensionDueAt = time;
     if (!this.#isReported) this.#cancelExtension = at(time, () => void this.#extend());
   }
 
@@ -178,6 +221,8 @@ export class Delivery<T> implements Message<T> {
     const { group, onError } = this.#terms;
     const sentAt = now();
     const third = this.#visibility / 3;
+    this.#cancelExtension?.();
+    this.#extensionDueAt = sentAt + third;
     const command = group.command('QUEUE.EXTEND', this.#receipt, this.#visibility);
     try {
       await request(group.cluster, 'read', command, { ...UPKEEP, timeout: Math.min(third, EXTEND_TIMEOUT) });

@@ -1,22 +1,26 @@
 /** The commands that a worker sends for its consumer group. */
 import type { Cluster } from './cluster';
-import { describe, RefusedError } from './errors';
+import { describe, ignore, RefusedError } from './errors';
+import { TURN_TIME } from './pacing';
 import { asFields, asNumber, checked, type Command, encode } from './protocol';
 import { exchange, request, UPKEEP } from './request';
-import { nextTurn, now } from './time';
+import { now } from './time';
 
 export const DEFAULT_GROUP = 'workers';
-const VISIBILITY_AGE_MAX = 5000;
+const INFO_AGE_MAX = 5000;
+const FALLBACK_MAX_DELIVERIES = 5;
 const INFO_TIMEOUT = 500;
+const PATIENT_INFO_TIMEOUT = 2000; // applies while the deliveries are already being extended
 const ACK_BATCH_MAX = 1000;
 const REASON_LENGTH_MAX = 1024;
 
 type Receipts = Map<string, () => void>;
 
 export class Group {
-  private batch: { receipts: Receipts; confirmed: Promise<void> } | undefined;
+  private batch: { receipts: Receipts; dueAt: number; send: () => void; confirmed: Promise<void> } | undefined;
   private visibility: number | undefined;
-  private visibilityReadAt = -Infinity;
+  private maxDeliveries = FALLBACK_MAX_DELIVERIES;
+  private infoReadAt = -Infinity;
 
   constructor(readonly cluster: Cluster, readonly topic: string, private readonly name: string) {}
 
@@ -26,15 +30,14 @@ export class Group {
 
   /** Returns the topic's visibility timeout, or undefined if it cannot be read. */
   async topicVisibility(): Promise<number | undefined> {
-    if (now() >= this.visibilityReadAt + VISIBILITY_AGE_MAX) {
-      // QUEUE.INFO needs every partition, so renewals must not wait behind it.
-      const options = { lane: 'waiting', timeout: INFO_TIMEOUT, outlivesClient: true } as const;
-      this.visibility = await request(this.cluster, 'read', ['QUEUE.INFO', this.topic], options)
-        .then((reply) => asNumber(asFields(reply).visibility_ms))
-        .catch(() => undefined);
-      this.visibilityReadAt = now();
-    }
+    await this.readInfo(INFO_TIMEOUT);
     return this.visibility;
+  }
+
+  /** Returns the topic's latest known limit on deliveries, which is Infinity if it has none. */
+  async topicMaxDeliveries(): Promise<number> {
+    await this.readInfo(PATIENT_INFO_TIMEOUT);
+    return this.maxDeliveries || Infinity;
   }
 
   /**
@@ -44,8 +47,12 @@ export class Group {
   acknowledge(receipt: string, onSent: () => void): Promise<void> {
     if (!this.batch || this.batch.receipts.size === ACK_BATCH_MAX) {
       const receipts: Receipts = new Map();
-      this.batch = { receipts, confirmed: nextTurn().then(() => this.sendBatch(receipts)) };
+      let send: () => void = ignore;
+      const confirmed = new Promise<void>((resolve) => setImmediate((send = resolve)))
+        .then(() => this.sendBatch(receipts));
+      this.batch = { receipts, dueAt: now() + TURN_TIME, send, confirmed };
     }
+    if (now() >= this.batch.dueAt) this.batch.send(); // Handlers are blocking this turn.
     this.batch.receipts.set(receipt, onSent);
     return this.batch.confirmed;
   }
@@ -58,6 +65,20 @@ export class Group {
 
   warn(error: unknown): void {
     this.cluster.warn(`the worker of '${this.topic}' continues after an error: ${describe(error)}`);
+  }
+
+  private async readInfo(timeout: number): Promise<void> {
+    if (now() < this.infoReadAt + INFO_AGE_MAX) return;
+    // QUEUE.INFO needs every partition, so renewals must not wait behind it.
+    const options = { lane: 'waiting', timeout, outlivesClient: true } as const;
+    try {
+      const fields = asFields(await request(this.cluster, 'read', ['QUEUE.INFO', this.topic], options));
+      this.visibility = asNumber(fields.visibility_ms);
+      this.maxDeliveries = asNumber(fields.max_deliver);
+    } catch {
+      this.visibility = undefined;
+    }
+    this.infoReadAt = now();
   }
 
   private async sendBatch(receipts: Receipts): Promise<void> {

@@ -6,13 +6,14 @@ export {
   Client, type CommandOptions, connect, type ConnectOptions, type LockOptions, type SemaphoreOptions,
 } from './client';
 export type { Logger } from './cluster';
+export { CommitError } from './commit';
 export { Election, type Leader } from './election';
 export {
   DeniedError, LockedError, LockLostError, RefusedError, StoppedError, SynaxisError, UnavailableError,
   UnknownOutcomeError,
 } from './errors';
 export { Lock } from './lock';
-export { DeadLetter, type Handler, type Message, Retry } from './message';
+export { type CommitOptions, DeadLetter, type Handler, type Message, Retry } from './message';
 export type { Command, Reply, Value } from './protocol';
 export type { PublishOptions } from './publish';
 export { type DeadMessage, type GroupOptions, type ListedDeadMessage, Queue, type TopicOptions } from './queue';

@@ -3,6 +3,11 @@ import { duration } from './arguments';
 import type { Command, Reply } from './protocol';
 import { DAY } from './time';
 
+export interface CommitOptions {
+  /** Rejects with a CommitError if a command has failed. The message is acknowledged nevertheless. */
+  throwOnError?: boolean;
+}
+
 /** One delivery of a message. `T` is the type of its JSON payload, which is not checked. */
 export interface Message<T = unknown> {
   /** The ID has the form topic:partition:offset. */
@@ -20,12 +25,14 @@ export interface Message<T = unknown> {
   json(): T;
   /**
    * Executes the commands and the acknowledgement in one transaction, and returns the commands' replies. It may be
-   * called once. If it rejects, the delivery has failed, even if the handler then returns normally.
+   * called once. If it rejects, except with a CommitError, the delivery has failed even if the handler returns.
    *
-   * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error.
+   * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error, which is
+   * logged. The message is not delivered again, because the other commands took effect.
    * To commit with keys, a topic needs one partition or a {tag} in its name.
    */
   commit(...commands: Command[]): Promise<Reply[]>;
+  commit(...commandsAndOptions: [...Command[], CommitOptions]): Promise<Reply[]>;
 }
 
 /** The message is acknowledged when the handler's result is fulfilled, and retried if it throws or rejects. */

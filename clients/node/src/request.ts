@@ -6,6 +6,7 @@ import {
   UnknownOutcomeError,
 } from './errors';
 import type { Lane, Node } from './node';
+import { trackUpkeep } from './pacing';
 import { type Argument, checked, type Command, encode, type Reply } from './protocol';
 import { at, now, pause, RETRY_PAUSE, type Signals, watch } from './time';
 
@@ -59,6 +60,7 @@ export async function exchange<T>(
   cluster: Cluster, kind: Kind, options: RequestOptions, attempt: (link: Link) => Promise<T>,
 ): Promise<T> {
   const attempts = new Attempts(cluster, kind, options);
+  if (options.lane === 'upkeep') return trackUpkeep(attempts.run(attempt));
   if (options.lane !== 'exclusive') return attempts.run(attempt);
   const { admitted, leave } = cluster.exclusiveLane.enter();
   try {

@@ -8,9 +8,11 @@
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { Delivery, type Terms } from './delivery';
-import { hasCode, ignore, isTransient, UnknownOutcomeError } from './errors';
+import { hasCode, ignore, isTransient, StoppedError, UnknownOutcomeError } from './errors';
 import { DEFAULT_GROUP, Group } from './group';
+import { LastDeliveries } from './last_delivery';
 import type { Handler } from './message';
+import { TURN_TIME, turnToStart } from './pacing';
 import { asFields, asList, option, uniqueName } from './protocol';
 import { request, type RequestOptions } from './request';
 import { at, DAY, nextTurn, now, onAbort, pause, RETRY_PAUSE } from './time';
@@ -33,7 +35,10 @@ export interface WorkOptions extends Abortable {
   visibility?: number;
   /** After this time, a delivery has failed: it is no longer extended, and its signal is aborted. */
   timeLimit?: number;
-  /** When this is aborted, the worker lets its running handlers finish, and its promise is fulfilled. */
+  /**
+   * When this is aborted, the worker lets its running handlers finish, and its promise is fulfilled. A handler that
+   * this signal interrupts does not use up a delivery.
+   */
   signal?: AbortSignal;
 }
 
@@ -45,6 +50,7 @@ class Consumer {
 
 export class Worker<T> {
   private readonly group: Group;
+  private readonly lastDeliveries: LastDeliveries<T>;
   private readonly concurrency: number;
   private readonly visibility: number | undefined;
   private readonly timeLimit: number;
@@ -55,6 +61,7 @@ export class Worker<T> {
   private unreported = 0;
   private abandoned = 0;
   private joinAt = now() + JOIN_INTERVAL;
+  private overdueCheckedAt = -Infinity;
   private lastError: unknown;
   private failure: { error: unknown } | undefined;
   private wake: () => void = ignore;
@@ -67,6 +74,7 @@ export class Worker<T> {
     checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit');
     const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity } = options;
     this.group = new Group(cluster, topic, nonEmpty('group', group));
+    this.lastDeliveries = new LastDeliveries(this.group, this.stopping.signal);
     this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
     this.visibility = visibility === undefined ? undefined : duration('visibility', visibility, 100, DAY);
     this.timeLimit = timeLimit === Infinity ? timeLimit : duration('timeLimit', timeLimit, 1);
@@ -74,6 +82,7 @@ export class Worker<T> {
 
   async run(): Promise<void> {
     this.cluster.closed.throwIfAborted();
+    this.cluster.current.prepareUpkeep();
     const unsubscribe = onAbort([this.options.signal, this.cluster.closed], () => this.stop());
     const { signal } = this.stopping;
     let delay = RETRY_PAUSE;
@@ -97,6 +106,7 @@ export class Worker<T> {
   }
 
   private get idle(): number {
+    if (this.lastDeliveries.isPaused) return 0;
     // The second bound stops a worker whose acknowledgements get no replies.
     const busy = Math.max(this.running.size, this.unreported - this.concurrency);
     return this.concurrency - busy - Math.max(0, this.abandoned - ABANDONED_MAX);
@@ -121,7 +131,7 @@ export class Worker<T> {
 
   /** Waits for messages, and starts their handlers. */
   private async receive(): Promise<void> {
-    const { cluster, group, consumer, timeLimit, onAbandoned } = this;
+    const { cluster, group, consumer, timeLimit, onAbandoned, isShutdown, lastDeliveries } = this;
     const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', this.idle, 'BLOCK', BLOCK_TIME,
       ...option('VISIBILITY', this.visibility), 'SHARED');
     const options = { ...this.ownConnection(BLOCK_TIME + cluster.timeout), signal: this.stopping.signal };
@@ -131,8 +141,18 @@ export class Worker<T> {
     const receivedAt = now();
     this.joinAt = receivedAt + JOIN_INTERVAL;
     const visibility = this.visibility ?? (await group.topicVisibility());
-    const terms: Terms = { group, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned };
-    for (const message of messages) this.start(new Delivery<T>(asFields(message), terms), consumer);
+    const terms: Terms = {
+      group, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned, isShutdown,
+      onFailure: (id) => lastDeliveries.noteFailure(id), onHandled: this.extendOverdue,
+    };
+    const batch: Delivery<T>[] = [];
+    try {
+      for (const message of messages) batch.push(new Delivery<T>(asFields(message), terms));
+    } finally { // The deliveries before a malformed one are already being extended.
+      for (const delivery of this.concurrency > 1 ? await lastDeliveries.admit(batch) : batch) {
+        this.start(delivery, consumer);
+      }
+    }
   }
 
   private start(delivery: Delivery<T>, consumer: Consumer): void {
@@ -142,14 +162,39 @@ export class Worker<T> {
       this.running.delete(delivery);
       this.wake();
     };
-    // With a callback of its own, a handler that returns at once is not charged for the time that the next one blocks.
-    const reported = nextTurn().then(() => delivery.process(this.handler, freePlace)).then(() => {
+    const reported = this.process(delivery, freePlace).then(() => {
+      this.lastDeliveries.noteReported(delivery);
       consumer.deliveries.delete(reported);
       this.unreported--;
       freePlace();
     });
     consumer.deliveries.add(reported);
   }
+
+  private async process(delivery: Delivery<T>, onAckSent: () => void): Promise<void> {
+    await this.lastDeliveries.waitUntilAlone(delivery);
+    await turnToStart();
+    const mayStart = !this.stopping.signal.aborted && !delivery.signal.aborted;
+    await (mayStart ? delivery.process(this.handler, onAckSent) : delivery.handBack());
+  }
+
+  /** Handlers that block after an `await` can follow each other within one turn, in which our timers do not run. */
+  private readonly extendOverdue = (): void => {
+    const time = now();
+    if (time < this.overdueCheckedAt + TURN_TIME) return;
+    this.overdueCheckedAt = time;
+    for (const delivery of this.running) delivery.extendIfDue(time);
+  };
+
+  private readonly isShutdown = (error: unknown): boolean => {
+    const { signal } = this.options;
+    // Closing the client leaves the outcome of a write in progress unknown.
+    const isFromClose = error instanceof StoppedError || error instanceof UnknownOutcomeError;
+    if (this.cluster.closed.aborted && isFromClose) return true;
+    if (!signal?.aborted) return false;
+    const { name, cause } = Object(error) as Partial<Error>;
+    return error === signal.reason || cause === signal.reason || name === 'AbortError';
+  };
 
   private readonly onAbandoned = (ended: Promise<unknown>): void => {
     this.abandoned++;

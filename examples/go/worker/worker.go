@@ -15,6 +15,9 @@ import (
 	"github.com/gomodule/redigo/redis"
 )
 
+// errHandBack makes settle return a message without using up a delivery.
+var errHandBack = errors.New("handed back")
+
 // Message is one delivery of a message.
 type Message struct {
 	ID         string `redis:"id"`
@@ -31,6 +34,14 @@ type Worker struct {
 	// Handle processes a message. An error or a panic is a failed delivery. The context is cancelled if the
 	// server reports that the delivery has expired, because another worker may then have the message.
 	Handle func(context.Context, Message) error
+
+	gate gate
+}
+
+// topicInfo is the part of QUEUE.INFO that a worker needs.
+type topicInfo struct {
+	VisibilityMs int64 `redis:"visibility_ms"`
+	MaxDeliver   int   `redis:"max_deliver"`
 }
 
 // Run handles up to concurrency messages at a time, until ctx is cancelled or an error occurs that retrying
@@ -77,50 +88,62 @@ func (w *Worker) runConsumer(ctx context.Context) error {
 	}
 	// Leaving returns a message whose reply was lost. If it fails, the visibility timeout does the same.
 	defer w.do("QUEUE.LEAVE", "CONSUMER", name)
-	visibility, err := w.readVisibility()
-	if err != nil {
-		return err
-	}
-	for ctx.Err() == nil {
-		// Passing VISIBILITY keeps the extensions on time even if the topic is altered later.
-		replies, err := redis.Values(w.do("QUEUE.CONSUME", "CONSUMER", name, "SHARED",
-			"COUNT", 1, "BLOCK", 1000, "VISIBILITY", visibility.Milliseconds()))
-		if err != nil {
-			return err
-		}
-		for _, reply := range replies {
-			var message Message
-			if err := scanMap(reply, &message); err != nil {
-				return err
-			}
-			if err := w.settle(message, w.process(message, visibility)); err != nil {
-				return err
-			}
+	topic, err := w.readTopic()
+	for err == nil && ctx.Err() == nil {
+		if w.gate.closed.Load() {
+			time.Sleep(gateTick)
+		} else {
+			err = w.handleNext(name, topic)
 		}
 	}
-	return nil
+	return err
 }
 
-// readVisibility returns the topic's visibility timeout.
-func (w *Worker) readVisibility() (time.Duration, error) {
+// handleNext waits up to a second for a message, and handles it.
+func (w *Worker) handleNext(consumer string, topic topicInfo) error {
+	w.gate.busy.Add(1)
+	defer w.gate.busy.Add(-1)
+	// Passing VISIBILITY keeps the extensions on time even if the topic is altered later.
+	replies, err := redis.Values(w.do("QUEUE.CONSUME", "CONSUMER", consumer, "SHARED",
+		"COUNT", 1, "BLOCK", 1000, "VISIBILITY", topic.VisibilityMs))
+	if err != nil || len(replies) == 0 {
+		return err
+	}
+	var message Message
+	if err := scanMap(replies[0], &message); err != nil {
+		return err
+	}
+	last := topic.MaxDeliver > 1 && message.Deliveries >= topic.MaxDeliver
+	done, ok := w.gate.admit(message, last)
+	if !ok {
+		return w.settle(message, errHandBack)
+	}
+	defer done()
+	return w.settle(message, w.process(message, time.Duration(topic.VisibilityMs)*time.Millisecond, last))
+}
+
+// readTopic returns the topic's options.
+func (w *Worker) readTopic() (topic topicInfo, err error) {
 	conn := w.Gateway.Get()
 	defer conn.Close()
-	var topic struct {
-		VisibilityMs int64 `redis:"visibility_ms"`
-	}
 	reply, err := conn.Do("QUEUE.INFO", w.Topic)
 	if err == nil {
 		err = scanMap(reply, &topic)
 	}
-	return time.Duration(topic.VisibilityMs) * time.Millisecond, err
+	return topic, err
 }
 
-// process extends the delivery while the handler runs, and returns the handler's result.
-func (w *Worker) process(message Message, visibility time.Duration) error {
+// process extends the delivery while the handler runs or waits to run alone, and returns the handler's result.
+func (w *Worker) process(message Message, visibility time.Duration, alone bool) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	result := make(chan error, 1)
-	go w.callHandler(ctx, message, result)
+	go func() {
+		if alone {
+			w.gate.waitUntilAlone(ctx)
+		}
+		w.callHandler(ctx, message, result)
+	}()
 	ticker := time.NewTicker(visibility / 3)
 	defer ticker.Stop()
 	for {
@@ -156,6 +179,8 @@ func (w *Worker) callHandler(ctx context.Context, message Message, result chan<-
 func (w *Worker) settle(message Message, failure error) (err error) {
 	if failure == nil {
 		_, err = w.do("QUEUE.ACK", message.Receipt)
+	} else if failure == errHandBack {
+		_, err = w.do("QUEUE.NACK", message.Receipt, "DELAY", 1000, "SILENT")
 	} else {
 		log.Printf("%s failed: %v", message.ID, failure)
 		// The server limits the length of a reason.

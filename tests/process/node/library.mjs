@@ -18,7 +18,8 @@ const { connect, DeniedError, LockLostError, StoppedError } = require(folder);
 
 const LONG = 3_600_000; // A TTL or visibility timeout of this length does not expire during a test.
 const port = address.split(':').at(-1);
-const client = await connect(address, { clientName: 'tested', timeout: 100_000, logger: { warn() {} } });
+const warnings = [];
+const client = await connect(address, { clientName: 'tested', timeout: 100_000, logger: { warn: (text) => warnings.push(text) } });
 
 const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
 const field = (reply, name) => reply[reply.findIndex((element) => String(element) === name) + 1];
@@ -194,6 +195,58 @@ const cases = {
     await queue.publish('time limit');
     await workUntil(queue, { timeLimit: 10 }, () => block(20), isDead(6));
     for (const { payload, reason } of await queue.deadLetters()) assert.match(reason, new RegExp(payload));
+  },
+
+  async failedCommit() {
+    const [queue, rejections, results] = [client.queue('{shop}payments'), record('QUEUE.NACK'), []];
+    await queue.create({ partitions: 1 });
+    const ids = await queue.publishBatch([{ json: [] }, { json: [{ throwOnError: true }] }]);
+    const commands = [['INCR', '{shop}count'], ['HINCRBY', '{shop}balances', 'ann', '250.0']];
+    await workUntil(queue, {}, (message) => {
+      results.push(message.commit(...commands, ...message.json()));
+      return results.at(-1);
+    }, () => results.length === 2);
+    const [, error] = await results[0];
+    await assert.rejects(results[1], { name: 'CommitError', code: 'ERR', replies: [2, error] });
+    for (const id of ids) {
+      const text = `the message ${id} was acknowledged, but command 2 of its commit (HINCRBY {shop}balances) failed`;
+      assert.ok(warnings.includes(`synaxis: ${text}: ${error.message}`), inspect(warnings));
+    }
+    assert.deepEqual(rejections, []);
+  },
+
+  async shutdown() {
+    for (const how of ['abort', 'close', 'bug']) {
+      const [other, stop] = [await connect(address, { logger: { warn() {} } }), new AbortController()];
+      await other.queue(how).create({ partitions: 1, maxDeliveries: 1, visibility: LONG });
+      await other.queue(how).publishBatch(['started', 'not started']);
+      await other.queue(how).work(async () => {
+        if (how === 'close') await other.close().then(() => other.cache.get('a'));
+        stop.abort();
+        await (how === 'bug' ? assert.fail() : sleep(LONG, null, { signal: stop.signal }));
+      }, { concurrency: 2, signal: stop.signal });
+      const lag = await client.command(['QUEUE.LAG', how, 'GROUP', 'workers']);
+      assert.deepEqual([field(lag, 'ready'), field(lag, 'dead')], how === 'bug' ? [1, 1] : [2, 0]);
+    }
+  },
+
+  async blockingHandlers() {
+    const sent = ['QUEUE.ACK', 'QUEUE.EXTEND', 'LOCK.RENEW'].map(record);
+    await client.withLock('opens the connection for renewals', () => {});
+    for (const awaitsFirst of [false, true]) {
+      const [queue, counts, resumes] = [client.queue(`blocking-${awaitsFirst}`), [], []];
+      await queue.create({ partitions: 1 });
+      await queue.publishBatch(times(4, String));
+      await client.lock(queue.topic, { ttl: 200_000 });
+      await workUntil(queue, { concurrency: 4, visibility: 150_000 }, async () => {
+        if (awaitsFirst) await new Promise((go) => resumes.push(go) === 4 && resumes.forEach((each) => setImmediate(each)));
+        counts.push(sent.map(({ length }) => length));
+        if (counts.length === 1) jump(60_000, 60_000); // All renewals become due.
+        block(counts.length === 1 ? 300 : 60);
+      }, () => counts.length === 4);
+      const grew = counts[3].map((count, i) => count > counts[0][i]);
+      assert.ok(grew[0] && grew[1] && (grew[2] || awaitsFirst), inspect(counts));
+    }
   },
 
   async wrongArguments() {

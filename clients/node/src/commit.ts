@@ -1,0 +1,37 @@
+/** Describes the failures of Message.commit(). */
+import { hasCode, RefusedError, SynaxisError } from './errors';
+import type { Argument, Reply } from './protocol';
+
+const SHOWN_LENGTH_MAX = 100;
+
+/** A command of a commit has failed. The others took effect, and the message is acknowledged. */
+export class CommitError extends SynaxisError {
+  constructor(message: string, code: string, readonly replies: Reply[]) {
+    super(message, code);
+  }
+}
+
+const shown = (argument: Argument): string => String(argument).slice(0, SHOWN_LENGTH_MAX);
+const hashTag = (name: string): string | undefined => /^[^{]*(\{[^}]+\})/.exec(name)?.[1];
+
+/** Returns an error for each command that has failed. It shows the key, but no values. */
+export function failedCommands(id: string, commands: Argument[][], replies: Reply[]): CommitError[] {
+  return commands.flatMap((command, index) => {
+    const reply = replies[index];
+    if (!(reply instanceof SynaxisError)) return [];
+    const text = `the message ${id} was acknowledged, but command ${index + 1} of its commit ` +
+      `(${command.slice(0, 2).map(shown).join(' ')}) failed: ${reply.message}`;
+    return new CommitError(text, reply.code, replies);
+  });
+}
+
+/** Adds to a CROSSGROUP error how to name the topic, and returns any other error unchanged. */
+export function withNamingAdvice(error: unknown, topic: string, commands: Argument[][]): unknown {
+  if (!(error instanceof RefusedError) || !hasCode(error, 'CROSSGROUP')) return error;
+  const key = shown(commands[0]?.[1] ?? 'key');
+  const tag = hashTag(topic) ?? hashTag(key) ?? '{app}';
+  const tagged = (name: string): string => (hashTag(name) === tag ? name : tag + name);
+  return new RefusedError(
+    'CROSSGROUP commit() needs the topic and its keys in one Raft group: give them the same hash tag, as in ' +
+    `the topic '${tagged(topic)}' and the key '${tagged(key)}'. The server said: ${error.message}`, error.code);
+}

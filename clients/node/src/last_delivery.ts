@@ -1,0 +1,95 @@
+/**
+ * Runs the last delivery of a message alone if its earlier ones may have crashed a process.
+ *
+ * A crash also uses up a delivery of the messages that the process merely holds. Those that cannot run yet are
+ * therefore handed back, and only one last delivery waits here.
+ */
+import type { Delivery } from './delivery';
+import type { Group } from './group';
+import { now, pause, TICK } from './time';
+
+const WAIT_MAX = 30_000;
+const PAUSE_TIME = 60_000; // how long a running last delivery keeps all other messages out
+const EXCLUSIVE_TIME = 600_000; // how long it keeps other last deliveries out
+const HAND_BACK_DELAY = 1000;
+const NOTES_MAX = 4096;
+
+interface Note {
+  /** A handler of this worker has failed on the message without a crash. */
+  hasFailed?: boolean;
+  /** From then on, its last delivery no longer avoids other suspects. */
+  deferredUntil?: number;
+}
+
+export class LastDeliveries<T> {
+  private readonly notes = new Map<string, Note>();
+  /** These deliveries are admitted, and not yet reported. */
+  private readonly held = new Set<Delivery<T>>();
+  private last: { delivery: Delivery<T>; beganAt: number } | undefined;
+
+  constructor(private readonly group: Group, private readonly stopping: AbortSignal) {}
+
+  /** True while the worker must not ask for messages. */
+  get isPaused(): boolean {
+    return this.hasLast(PAUSE_TIME);
+  }
+
+  /** Returns the deliveries of a batch that may run, after handing back the others. */
+  async admit(batch: Delivery<T>[]): Promise<Delivery<T>[]> {
+    const suspects = batch.filter(this.isSuspect);
+    const limit = suspects.length > 0 ? await this.group.topicMaxDeliveries() : Infinity;
+    const lasts = new Set(suspects.filter(({ deliveries }) => deliveries >= limit));
+    const kept = [...lasts].find((delivery) => this.mayKeep(delivery));
+    if (kept) this.last = { delivery: kept, beganAt: Infinity };
+    const admitted = kept ? [kept] : batch.filter((delivery) => !lasts.has(delivery));
+    for (const delivery of admitted) this.held.add(delivery);
+    const others = batch.filter((delivery) => !this.held.has(delivery));
+    await Promise.all(others.map((delivery) => delivery.handBack(kept ? 0 : HAND_BACK_DELAY)));
+    return admitted;
+  }
+
+  /** For a last delivery, waits a bounded time until the worker holds no other. */
+  async waitUntilAlone(delivery: Delivery<T>): Promise<void> {
+    const { last } = this;
+    if (last?.delivery !== delivery) return;
+    const deadline = now() + Math.min(delivery.visibility, WAIT_MAX);
+    const mustWait = (): boolean => this.held.size > 1 && !this.stopping.aborted;
+    while (mustWait() && now() < deadline) await pause(TICK);
+    if (mustWait()) {
+      this.group.cluster.warn(
+        `the last delivery of the message ${delivery.id} starts beside other handlers, which did not finish in time`);
+    }
+    last.beganAt = now();
+  }
+
+  noteFailure(id: string): void {
+    this.note(id).hasFailed = true;
+  }
+
+  noteReported(delivery: Delivery<T>): void {
+    this.held.delete(delivery);
+    if (this.last?.delivery === delivery) this.last = undefined;
+  }
+
+  /** Returns true if an earlier delivery may have ended in a crash. */
+  private readonly isSuspect = ({ id, deliveries }: Delivery<T>): boolean =>
+    deliveries > 1 && !this.notes.get(id)?.hasFailed;
+
+  /** Returns true if a last delivery is waiting, or has run for less than `time`. */
+  private hasLast(time: number): boolean {
+    return this.last !== undefined && now() < this.last.beganAt + time;
+  }
+
+  private mayKeep({ id, visibility }: Delivery<T>): boolean {
+    if (this.hasLast(EXCLUSIVE_TIME)) return false;
+    if (![...this.held].some(this.isSuspect)) return true;
+    return now() >= (this.note(id).deferredUntil ??= now() + Math.min(visibility, WAIT_MAX));
+  }
+
+  private note(id: string): Note {
+    const note = this.notes.get(id) ?? {};
+    const [oldest = id] = this.notes.set(id, note).keys();
+    if (this.notes.size > NOTES_MAX) this.notes.delete(oldest);
+    return note;
+  }
+}
