@@ -2,7 +2,7 @@
  * Starts handlers one by one, so that acknowledgements and renewals go out between those that block the event loop.
  * The state is shared by all clients, as the event loop is.
  */
-import { at, nextTurn, now, pause } from './time';
+import { at, keepAlive, nextTurn, now, pause } from './time';
 
 /** Handlers may block one turn of the event loop for this long before upkeep goes first. */
 export const TURN_TIME = 10;
@@ -14,6 +14,7 @@ const UPKEEP_WAIT_MAX = 500;
 const waiting: (() => void)[] = [];
 const upkeep = new Set<Promise<unknown>>();
 let isStarting = false;
+let resuming: { began: number; last: Promise<void> } | undefined;
 
 /** Registers an acknowledgement or a renewal that is under way. */
 export function trackUpkeep<T>(request: Promise<T>): Promise<T> {
@@ -30,6 +31,23 @@ export function turnToStart(): Promise<void> {
   });
 }
 
+/**
+ * Waits until the caller may continue with a reply. Handlers whose replies arrive together would otherwise all block
+ * in one turn. They resume a few microtasks apart, so that their next requests still share one write.
+ */
+export function turnToResume(): Promise<void> {
+  const burst = (resuming ??= { began: now(), last: Promise.resolve() });
+  const turn: Promise<void> = burst.last.then(async () => {
+    const blocked = now() - burst.began;
+    if (blocked >= LONG_TURN) {
+      await keepAlive(finishUpkeep(blocked));
+      burst.began = now();
+    }
+    if (burst.last === turn) resuming = undefined;
+  });
+  return (burst.last = turn);
+}
+
 async function startWaiting(): Promise<void> {
   while (waiting.length > 0) {
     let began: number | undefined;
@@ -41,16 +59,17 @@ async function startWaiting(): Promise<void> {
     for (let left = Math.min(waiting.length, STARTS_PER_TURN); left > 0; left--) setImmediate(startNext);
     await nextTurn();
     const blocked = now() - (began ?? now());
-    if (blocked >= LONG_TURN) await finishUpkeep(Math.min(blocked, UPKEEP_WAIT_MAX));
+    if (blocked >= LONG_TURN) await finishUpkeep(blocked);
   }
   isStarting = false;
 }
 
-async function finishUpkeep(timeout: number): Promise<void> {
+/** Waits for the upkeep that is due, but no longer than the event loop was blocked. */
+async function finishUpkeep(blocked: number): Promise<void> {
   await pause(1); // The timers of overdue renewals run first.
   await nextTurn();
   await new Promise<void>((resolve) => {
-    const cancel = at(now() + timeout, resolve);
+    const cancel = at(now() + Math.min(blocked, UPKEEP_WAIT_MAX), resolve);
     void Promise.allSettled(upkeep).then(cancel).then(resolve);
   });
 }

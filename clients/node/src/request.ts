@@ -6,7 +6,7 @@ import {
   UnknownOutcomeError,
 } from './errors';
 import type { Lane, Node } from './node';
-import { trackUpkeep } from './pacing';
+import { trackUpkeep, turnToResume } from './pacing';
 import { type Argument, checked, type Command, encode, type Reply } from './protocol';
 import { at, now, pause, RETRY_PAUSE, type Signals, watch } from './time';
 
@@ -61,6 +61,7 @@ export async function exchange<T>(
 ): Promise<T> {
   const attempts = new Attempts(cluster, kind, options);
   if (options.lane === 'upkeep') return trackUpkeep(attempts.run(attempt));
+  if ((options.lane ?? 'shared') === 'shared') return attempts.run(attempt).finally(turnToResume);
   if (options.lane !== 'exclusive') return attempts.run(attempt);
   const { admitted, leave } = cluster.exclusiveLane.enter();
   try {

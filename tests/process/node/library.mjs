@@ -225,6 +225,7 @@ const cases = {
         stop.abort();
         await (how === 'bug' ? assert.fail() : sleep(LONG, null, { signal: stop.signal }));
       }, { concurrency: 2, signal: stop.signal });
+      await other.close();
       const lag = await client.command(['QUEUE.LAG', how, 'GROUP', 'workers']);
       assert.deepEqual([field(lag, 'ready'), field(lag, 'dead')], how === 'bug' ? [1, 1] : [2, 0]);
     }
@@ -233,19 +234,22 @@ const cases = {
   async blockingHandlers() {
     const sent = ['QUEUE.ACK', 'QUEUE.EXTEND', 'LOCK.RENEW'].map(record);
     await client.withLock('opens the connection for renewals', () => {});
-    for (const awaitsFirst of [false, true]) {
-      const [queue, counts, resumes] = [client.queue(`blocking-${awaitsFirst}`), [], []];
+    for (const awaited of ['nothing', 'callback', 'reply']) {
+      const [queue, counts, resumes] = [client.queue(`awaits-${awaited}`), [], []];
+      const size = awaited === 'reply' ? 16 : 4;
+      const resumeAll = () => resumes.forEach((resume) => (awaited === 'reply' ? resume() : setImmediate(resume)));
       await queue.create({ partitions: 1 });
-      await queue.publishBatch(times(4, String));
+      await queue.publishBatch(times(size, String));
       await client.lock(queue.topic, { ttl: 200_000 });
-      await workUntil(queue, { concurrency: 4, visibility: 150_000 }, async () => {
-        if (awaitsFirst) await new Promise((go) => resumes.push(go) === 4 && resumes.forEach((each) => setImmediate(each)));
+      await workUntil(queue, { concurrency: size, visibility: 150_000 }, async () => {
+        if (awaited !== 'nothing') await new Promise((resume) => resumes.push(resume) === size && resumeAll());
+        if (awaited === 'reply') await client.cache.get('a');
         counts.push(sent.map(({ length }) => length));
         if (counts.length === 1) jump(60_000, 60_000); // All renewals become due.
         block(counts.length === 1 ? 300 : 60);
-      }, () => counts.length === 4);
-      const grew = counts[3].map((count, i) => count > counts[0][i]);
-      assert.ok(grew[0] && grew[1] && (grew[2] || awaitsFirst), inspect(counts));
+      }, () => counts.length === size);
+      const grew = counts.at(-1).map((count, i) => count > counts[0][i]);
+      assert.ok(grew[0] && grew[1] && (grew[2] || awaited === 'callback'), `${awaited}: ${inspect(counts)}`);
     }
   },
 
