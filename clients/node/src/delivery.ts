@@ -96,7 +96,8 @@ export class Delivery<T> implements Message<T> {
       return Promise.reject(new TypeError('commit() may be called only once, and before the handler ends'));
     }
     const replies = this.#transact(given);
-    this.#commit = replies.then(() => undefined, (error) => (error instanceof CommitError ? undefined : { error }));
+    this.#commit = replies.then(() => undefined)
+      .catch((error: unknown) => (error instanceof CommitError ? undefined : { error }));
     return replies;
   }
 
@@ -196,7 +197,9 @@ export class Delivery<T> implements Message<T> {
     }
     const options = { lane: 'exclusive', outlivesClient: true } as const;
     const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all))
-      .catch((error: unknown) => Promise.reject(withNamingAdvice(error, group.topic, commands))));
+      .catch((error: unknown) => {
+        throw withNamingAdvice(error, group.topic, commands);
+      }));
     const acknowledgement = replies.pop();
     if (acknowledgement instanceof Error) {
       const { message, code } = acknowledgement;
