@@ -5,6 +5,7 @@
 
 #include "cli/cli_output.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 
 #include <unistd.h>
 
@@ -12,12 +13,13 @@ volatile sig_atomic_t queue_stop;
 
 void queue_put_message(struct cli *c, slice_t message)
 {
-    struct resp_value v;
-    if (c->opt.json) {
-        output_json(c->out, message);
+    slice_t payload = resp_map_bytes(message, "payload");
+    struct resp_value v = resp_first_value(payload);
+    if (c->opt.json || v.type == RT_ARRAY) { /* XADD stores an array of fields and values. */
+        output_json(c->out, c->opt.json ? message : payload);
         return;
     }
-    if (!resp_map_get(message, "payload", &v)) {
+    if (payload.len == 0) {
         return;
     }
     if (c->out == stdout && isatty(STDOUT_FILENO)) {

@@ -71,6 +71,14 @@ def test_an_interrupted_consume_acknowledges_only_whole_lines():
         assert set(lines) <= {*printed, *sh.run('synaxis queue tail orders --count 100').split()}
 
 
+def test_consume_prints_the_fields_of_a_stream_entry():
+    with shell() as sh:
+        sh.send('QUEUE.CREATE', 'orders', 'PARTITIONS', 1)
+        sh.send('XADD', 'orders', '*', 'to', 'ann')
+        sh.run(help_example('queue consume', '>>orders.log') + ' --count 1')
+        assert sh.lines('orders.log') == ['["to","ann"]']
+
+
 def test_two_consumers_append_a_backlog_to_one_file():
     with shell() as sh:
         sh.send('QUEUE.CREATE', 'orders')
