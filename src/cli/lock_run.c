@@ -31,16 +31,10 @@ static void execute(void *arg)
     execvp(r->c->argv[1], r->c->argv + 1);
 }
 
-/* The keeper gives up when a fifth of the TTL is left, so the supervisor acts first only if this process is frozen. */
-static struct supervisor_lease lease_until(const struct cli_options *o, uint64_t expires_ms)
-{
-    return (struct supervisor_lease){o->warn ? UINT64_MAX : expires_ms - o->ttl_ms / 6, expires_ms};
-}
-
 static void on_renewed(void *arg, uint64_t expires_ms)
 {
     struct run *r = arg;
-    supervisor_set_lease(&r->supervisor, lease_until(&r->c->opt, expires_ms));
+    supervisor_set_expiry(&r->supervisor, expires_ms);
 }
 
 static void on_lost(struct run *r, const struct lock_keeper *keeper)
@@ -48,7 +42,7 @@ static void on_lost(struct run *r, const struct lock_keeper *keeper)
     struct cli *c = r->c;
     r->lost = !c->opt.warn;
     if (r->lost) { /* This comes first, because writing the message can block. */
-        supervisor_set_lease(&r->supervisor, (struct supervisor_lease){UINT64_MAX, lock_keeper_safe_until_ms(keeper)});
+        supervisor_set_expiry(&r->supervisor, lock_keeper_safe_until_ms(keeper));
         supervisor_stop(&r->supervisor);
     }
     fprintf(c->err, "synaxis: lock run: the lock %s is lost (", r->lock.resource);
@@ -152,7 +146,7 @@ static int run_command(struct run *r, int signals)
                                                .arg = r,
                                                .own_group = r->own_group,
                                                .grace_ms = o->grace_ms,
-                                               .lease = lease_until(o, l->granted_ms + o->ttl_ms)};
+                                               .expires_ms = l->granted_ms + o->ttl_ms};
     const struct lock_keeper_options renewals = {.resource = l->resource,
                                                  .lock_id = l->lock_id,
                                                  .key = lock_key(r->c),

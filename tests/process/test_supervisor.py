@@ -77,13 +77,12 @@ def test_expiry_cuts_the_grace_period_short():
         wait_for('the programs to end', lambda: all(map(has_ended, programs)), 40)
 
 
-def test_descendants_end_when_the_caller_is_frozen():
-    with Cluster(1) as cluster, background(cluster, 'lock', 'run', 'job', '--ttl', int(6000 * SLOW), '--grace', '1s', 'sh', '-c', SCRIPT) as run:
+def test_descendants_end_when_the_lock_is_lost():
+    with Cluster(1) as cluster, background(cluster, 'lock', 'run', 'job', '--ttl', int(6000 * SLOW), '--grace', '50ms', 'sh', '-c', SCRIPT) as run:
         programs = started(run)
-        run.child.send_signal(signal.SIGSTOP)
-        wait_for('the programs to end', lambda: all(map(has_ended, programs)), 40)
-        run.child.send_signal(signal.SIGCONT)
+        cluster.nodes[0].client().cmd('LOCK.FORCE', 'job', 'REASON', 'test')
         assert run.child.wait(30 * SLOW) == 5
+        assert all(map(has_ended, programs))
 
 
 def test_a_command_may_outlast_a_forwarded_signal_and_keeps_its_exit_code():

@@ -24,7 +24,7 @@ enum { MESSAGE_STOP = 128, MESSAGE_DETACH, MESSAGE_EXITED };
 
 /* The memory that the caller and both helpers share. */
 struct supervisor_shared {
-    _Atomic uint64_t stop_ms, expires_ms;
+    _Atomic uint64_t expires_ms;
     uint64_t stopping_since_ms; /* 0 until the command is being stopped */
     pid_t command;              /* 0 once it has been reaped */
     pid_t target;               /* the command or its process group in the form of kill(2), or 0 once that is gone */
@@ -101,9 +101,9 @@ static bool reap(const struct helper *h)
 static uint64_t enforce_deadlines(const struct helper *h)
 {
     struct supervisor_shared *s = h->shared;
-    uint64_t now = now_ms(), stop_ms = s->stop_ms, expires_ms = s->expires_ms;
-    if (s->stopping_since_ms == 0 && now < stop_ms && getppid() == h->guard) {
-        return stop_ms == UINT64_MAX ? ALARM_NEVER : stop_ms;
+    uint64_t now = now_ms(), expires_ms = s->expires_ms;
+    if (s->stopping_since_ms == 0 && getppid() == h->guard) {
+        return ALARM_NEVER;
     }
     begin_stop(s);
     uint64_t kill_ms = s->stopping_since_ms + h->options->grace_ms;
@@ -264,7 +264,7 @@ int supervisor_start(struct supervisor *s, const struct supervisor_options *opti
     struct helper helper = {.options = options, .shared = s->shared, .caller = getpid(), .socket = ends[1]};
     if (s->shared != MAP_FAILED) {
         s->shared->result.escaped = true;
-        supervisor_set_lease(s, options->lease);
+        supervisor_set_expiry(s, options->expires_ms);
         s->guard = fork();
     }
     if (s->guard == 0) {
@@ -280,10 +280,9 @@ int supervisor_start(struct supervisor *s, const struct supervisor_options *opti
     return error;
 }
 
-void supervisor_set_lease(struct supervisor *s, struct supervisor_lease lease)
+void supervisor_set_expiry(struct supervisor *s, uint64_t expires_ms)
 {
-    s->shared->expires_ms = lease.expires_ms;
-    s->shared->stop_ms = lease.stop_ms;
+    s->shared->expires_ms = expires_ms;
 }
 
 void supervisor_signal(struct supervisor *s, int number)

@@ -1,5 +1,5 @@
 /* Runs a command for `lock run` or `queue work`, and stops it with all its descendants on request, or if the caller
- * dies or freezes (docs/internals/supervisor.md). To stop them is to send SIGTERM, and later SIGKILL. */
+ * dies (docs/internals/supervisor.md). To stop them is to send SIGTERM, and later SIGKILL. */
 #ifndef SYN_CLI_PROCESS_SUPERVISOR_H
 #define SYN_CLI_PROCESS_SUPERVISOR_H
 
@@ -7,19 +7,14 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The limits that a lock or a delivery sets for the command, on the clock of now_ms(). */
-struct supervisor_lease {
-    uint64_t stop_ms;    /* The command is stopped at this time, which must not decrease. UINT64_MAX means never. */
-    uint64_t expires_ms; /* This time cuts short a grace period that began before it. */
-};
-
 struct supervisor_options {
     /* Executes the command in a new process, in which all signals are blocked. On failure it returns with errno set. */
     void (*execute)(void *arg);
     void *arg;
     bool own_group; /* If false, the command stays in the caller's process group, and so can use its terminal. */
     uint64_t grace_ms;
-    struct supervisor_lease lease;
+    /* When the lock or delivery expires, by now_ms(). That cuts short a grace period that began earlier. */
+    uint64_t expires_ms;
 };
 
 struct supervisor_result {
@@ -41,8 +36,8 @@ void supervisor_act_as_init(void);
 /* Starts the command. Returns 0, after which the caller must call supervisor_finish, or an errno. */
 int supervisor_start(struct supervisor *s, const struct supervisor_options *options);
 
-/* Replaces the lease. Any thread may call this. */
-void supervisor_set_lease(struct supervisor *s, struct supervisor_lease lease);
+/* Replaces expires_ms. Any thread may call this. */
+void supervisor_set_expiry(struct supervisor *s, uint64_t expires_ms);
 
 /* Forwards SIGTERM to all descendants, and any other signal to the command, with its process group if it leads one. */
 void supervisor_signal(struct supervisor *s, int number);

@@ -97,11 +97,10 @@ static void execute(void *arg)
     }
 }
 
-static struct supervisor_lease lease_of(const struct synaxis_message *m)
+static uint64_t expiry_of(const struct synaxis_message *m)
 {
     struct worker_delivery d = consumer_delivery((const struct consumer *)m);
-    uint64_t expires_ms = d.extended_ms + d.visibility_ms;
-    return (struct supervisor_lease){.stop_ms = expires_ms, .expires_ms = d.stale ? 0 : expires_ms};
+    return d.stale ? 0 : d.extended_ms + d.visibility_ms;
 }
 
 /* Starts the command. Returns 0 or an errno. */
@@ -110,7 +109,7 @@ static int start(const struct cli *c, const struct synaxis_message *m, struct su
     struct job job = {.argv = c->argv + 1, .environment = environment_for(c->argv[0], m), .message = m};
     pthread_sigmask(SIG_BLOCK, NULL, &job.blocked);
     const struct supervisor_options options = {
-        .execute = execute, .arg = &job, .own_group = true, .grace_ms = c->opt.grace_ms, .lease = lease_of(m)};
+        .execute = execute, .arg = &job, .own_group = true, .grace_ms = c->opt.grace_ms, .expires_ms = expiry_of(m)};
     int error = supervisor_start(s, &options);
     while (job.environment.n > 0) {
         free(job.environment.v[--job.environment.n]);
@@ -145,7 +144,7 @@ static int run_job(const struct cli *c, struct synaxis_message *m)
     uint64_t began_ms = now_ms();
     for (bool ended = false; !ended;) {
         bool readable = poll(&(struct pollfd){.fd = s.fd, .events = POLLIN}, 1, TICK_MS) > 0;
-        supervisor_set_lease(&s, lease_of(m));
+        supervisor_set_expiry(&s, expiry_of(m));
         if (readable) {
             ended = supervisor_has_ended(&s, false);
         } else if (m->reason[0] == '\0' && must_stop(&c->opt, m, began_ms)) {
