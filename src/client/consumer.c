@@ -33,8 +33,8 @@ static enum synaxis_status read_message(struct consumer *c, const struct synaxis
                                *headers = synaxis_reply_field(fields, "headers"),
                                *deliveries = synaxis_reply_field(fields, "deliveries");
     const char *id = field_text(fields, "id"), *receipt = field_text(fields, "receipt");
-    if (payload == NULL || payload->string == NULL || deliveries == NULL || id == NULL || receipt == NULL ||
-        receipt[0] == '\0' || strlen(receipt) >= RECEIPT_BYTES) {
+    if (payload == NULL || deliveries == NULL || id == NULL || receipt == NULL || receipt[0] == '\0' ||
+        strlen(receipt) >= RECEIPT_BYTES) {
         return client_bad_reply("QUEUE.CONSUME");
     }
     size_t count = headers != NULL ? headers->count / 2 : 0;
@@ -182,6 +182,9 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
     c->gave_up = !c->received;
     if (c->gave_up) {
         return settle(c, SYNAXIS_RETRY, "handed back");
+    }
+    if (c->message.payload == NULL) {
+        return settle(c, SYNAXIS_FATAL, "XADD stored fields instead of a payload: publish with QUEUE.PUBLISH");
     }
     enum synaxis_outcome outcome = w->handler(&c->message, w->arg);
     if (w->client->pid != getpid()) { /* This is a child that the handler has forked. It has no worker to return to. */

@@ -55,6 +55,16 @@ def test_only_success_acknowledges():
         assert refused.returncode == 1 and 'NOPERM' in refused.stderr, refused
 
 
+def test_a_stream_entry_does_not_stop_the_worker():
+    with Cluster(1) as cluster:
+        fill(cluster, 'jobs', ['a'], 'PARTITIONS', 1)
+        client = cluster.nodes[0].client()
+        client.cmd('XADD', 'jobs', '*', 'field', 'value')
+        client.cmd('QUEUE.PUBLISH', 'jobs', 'b')
+        assert output(cluster, 'queue', 'work', 'jobs', '--count', 3, 'cat') == 'ab'
+        assert 'XADD stored fields' in output(cluster, 'queue', 'dlq', 'jobs', '-g', 'workers', '--json')
+
+
 def test_a_time_limit_or_a_lost_delivery_terminates_the_command():
     with Cluster(1) as cluster:
         fill(cluster, 'jobs', ['x'], 'MAXDELIVER', 1)
