@@ -85,6 +85,13 @@ def test_descendants_end_when_the_lock_is_lost():
         assert all(map(has_ended, programs))
 
 
+def test_a_loss_between_renewals_is_no_success():
+    with Cluster(1) as cluster:
+        for option, code in ('--kill', 5), ('--warn', 0):
+            done = synaxis(cluster, 'lock', 'run', 'job', '--ttl', '1h', option, '--', PROGRAM, 'lock', 'force', 'job', '--reason', 'x')
+            assert done.returncode == code and 'was lost' in done.stderr, done
+
+
 def test_a_command_may_outlast_a_forwarded_signal_and_keeps_its_exit_code():
     script = 'trap "echo draining; read line; exit 7" TERM; kill $PPID; while :; do sleep 0.05; done'
     with Cluster(1) as cluster, background(cluster, 'lock', 'run', 'job', '--grace', 0, 'sh', '-c', script) as run:
