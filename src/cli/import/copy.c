@@ -124,12 +124,6 @@ static void check_staging(void *owner, slice_t reply)
     }
 }
 
-static void ignore_reply(void *owner, slice_t reply)
-{
-    (void)owner;
-    (void)reply;
-}
-
 static bool flush(struct import *im)
 {
     uint64_t began_ms = now_ms();
@@ -533,7 +527,7 @@ static void settle_staging_keys(struct import *im, struct copy *copies, uint32_t
     flush(im);
     for (uint32_t i = 0; i < n; i++) {
         if (copies[i].status != COPY_OK && copies[i].staging[0] != '\0') {
-            import_queue(&im->target, ignore_reply, NULL, ARGS(WORD("DEL"), staging_key(&copies[i])));
+            import_queue(&im->target, import_ignore_reply, NULL, ARGS(WORD("DEL"), staging_key(&copies[i])));
             im->interrupted_copies++;
         }
     }

@@ -47,6 +47,12 @@ void import_server_fini(struct import_server *s);
 /* Makes all later commands run in another database. */
 void import_select(struct import_server *s, uint32_t database);
 
+static inline void import_ignore_reply(void *owner, slice_t reply)
+{
+    (void)owner;
+    (void)reply;
+}
+
 /* Queues a command. */
 void import_queue(struct import_server *s, import_handler handler, void *owner, const slice_t *argv, uint32_t argc);
 /* Registers the handler of a command that the caller appends to s->commands itself. */

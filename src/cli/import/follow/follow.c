@@ -110,6 +110,7 @@ static uint64_t check_target_keys(struct import *im)
 static void load_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct import *im = arg;
+    write_batch_check_claim(im->batch, im->target.client.login.database);
     import_copy(im, keys, n);
     for (uint32_t i = 0; i < n; i++) {
         if (keys[i]->state == STATE_COPIED) {

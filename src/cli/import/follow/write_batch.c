@@ -373,14 +373,44 @@ void write_batch_delete_staging_keys(struct write_batch *b, uint32_t database)
     import_scan(&b->servers[database], &STAGING_KEYS, delete_page, &(struct deletion){b, database});
 }
 
+/* Creates all position keys of a database. A later import deletes them, which stops this one at its next batch. */
+static void claim_database(struct write_batch *b, uint32_t database)
+{
+    char key[POSITION_KEY_BYTES];
+    for (uint32_t slot = 0; slot < (database == 0 && b->shards > 1 ? RING_SLOTS : 1); slot++) {
+        name_position_key(b->im, (uint16_t)slot, key);
+        struct lane *lane = write_batch_lane(b, database, slice_str(key));
+        if (lane->position == 0 && lane->n_requests == 0) {
+            lane_add_handled(lane, import_ignore_reply, NULL, ARGS(WORD("EXISTS"), slice_str(lane->key)));
+        }
+    }
+    write_batch_commit(b);
+}
+
+static bool has_lost_position(struct write_batch *b, const struct lane *lane)
+{
+    struct buf reply = {0};
+    bool lost = lane->position > 0 &&
+                import_call(&b->servers[lane->database], &reply, ARGS(WORD("EXISTS"), slice_str(lane->key))) &&
+                slice_eq(buf_slice(&reply), WORD(":0\r\n"));
+    buf_fini(&reply);
+    return lost;
+}
+
+void write_batch_check_claim(struct write_batch *b, uint32_t database)
+{
+    const struct lane *lane = &b->lanes[b->shards + database - 1];
+    if (has_lost_position(b, lane)) {
+        stop_at_wrong_position(lane, 0);
+    }
+}
+
 void write_batch_empty_database(struct write_batch *b, uint32_t database)
 {
     const struct cli_list *patterns = &b->im->report.cli->opt.match;
-    write_batch_commit(b);
+    claim_database(b, database);
+    write_batch_delete_staging_keys(b, database); /* This comes first, because it stops any earlier import. */
     import_scan(&b->servers[database], patterns, delete_page, &(struct deletion){b, database});
-    if (patterns->n > 0) {
-        write_batch_delete_staging_keys(b, database);
-    }
 }
 
 void write_batch_finish(struct write_batch *b)
@@ -389,9 +419,7 @@ void write_batch_finish(struct write_batch *b)
     struct buf reply = {0};
     for (struct lane *lane = b->lanes; lane < b->lanes + b->n_lanes; lane++) {
         /* The reply to DEL cannot show that the key was missing, because that command may be repeated. */
-        if (lane->position > 0 &&
-            import_call(&b->servers[lane->database], &reply, ARGS(WORD("EXISTS"), slice_str(lane->key))) &&
-            slice_eq(buf_slice(&reply), WORD(":0\r\n"))) {
+        if (has_lost_position(b, lane)) {
             lost = lane;
         }
         if (lane->position > 0 &&

@@ -36,6 +36,8 @@ bool write_batch_is_usable(const struct write_batch *b);
 
 /* Deletes the selected keys of a database, and the staging keys that earlier imports have left in it. */
 void write_batch_empty_database(struct write_batch *b, uint32_t database);
+/* Stops the import if another one has taken over the database since it was emptied. */
+void write_batch_check_claim(struct write_batch *b, uint32_t database);
 /* Deletes the staging keys of a database, other than the batch's own position keys. */
 void write_batch_delete_staging_keys(struct write_batch *b, uint32_t database);
 /* Deletes the position keys, and stops the import if one has disappeared. Nothing may be queued after that. */
