@@ -111,6 +111,8 @@ enum queue_use { QUEUE_CREATES_NOTHING, QUEUE_CREATES_GROUP, QUEUE_CREATES_TOPIC
  * does not tell. Returns an exit code, which is CLI_OK unless the login failed. */
 struct resp_client;
 int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *topic, enum queue_use use);
+/* Warns if --group still has messages that are ready for delivery. */
+void queue_warn_if_unread(struct cli *c, struct resp_client *client, const char *topic);
 
 /* --mode as the word of the protocol; NULL with a line on c->err when it is neither. */
 const char *lock_mode_word(struct cli *c);

@@ -207,6 +207,9 @@ int cmd_queue_consume(struct cli *c)
     code = queue_warn_if_new(c, &k.client, c->argv[0], QUEUE_CREATES_TOPIC);
     if (code == CLI_OK) {
         code = consume(&k);
+        if (code == CLI_OK && queue_stop == 0 && k.received < c->opt.count) {
+            queue_warn_if_unread(c, &k.client, c->argv[0]);
+        }
         leave(&k);
     }
     queue_restore_signals(&before);

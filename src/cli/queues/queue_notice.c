@@ -1,4 +1,4 @@
-/* Warns before a command uses a topic or a consumer group that does not exist, because the name may be misspelled. The
+/* Warns of a topic or a consumer group that does not exist and may be misspelled, and of messages left unread. The
  * checks are advice only: if the cluster refuses them or is slow, the command proceeds without a warning. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -6,6 +6,8 @@
 #include "cli/commands.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
+
+#include <inttypes.h>
 
 enum { NAME_BYTES = 32 }; /* cli_nearest ignores longer names. */
 
@@ -91,4 +93,16 @@ int queue_warn_if_new(struct cli *c, struct resp_client *client, const char *top
         warn(c, use != QUEUE_CREATES_NOTHING, "consumer group", c->opt.group, similar);
     }
     return CLI_OK;
+}
+
+void queue_warn_if_unread(struct cli *c, struct resp_client *client, const char *topic)
+{
+    struct words w = WORDS("QUEUE.LAG", topic, "GROUP", c->opt.group);
+    struct resp_value ready;
+    slice_t reply;
+    if (!c->opt.quiet && resp_call(client, now_ms() + c->opt.timeout_ms / 2, w.v, w.n, &reply) == CALL_OK &&
+        resp_map_get(reply, "ready", &ready) && ready.type == RT_INT && ready.num > 0) {
+        fprintf(c->err, "synaxis: %s: %" PRId64 " of the messages are still unread%s\n", c->command->path, ready.num,
+                c->opt.shared ? "" : "; without --shared, other members keep their partitions until they time out");
+    }
 }

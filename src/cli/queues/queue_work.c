@@ -27,6 +27,7 @@ struct work {
     struct cli *c;
     _Atomic int code;              /* the exit code, once commands cannot work */
     _Atomic uint64_t report_at_ms; /* Failed requests are not reported before this time. */
+    _Atomic uint64_t failed_runs;
 };
 
 /* An environment that owns its strings. */
@@ -201,6 +202,7 @@ static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
         w->code = CLI_FAILED;
         worker_give_up(m);
     }
+    w->failed_runs++;
     report(w->c, m->id, m->reason);
     return SYNAXIS_RETRY;
 }
@@ -278,6 +280,10 @@ static int run(struct cli *c, struct resp_client *model)
         client != NULL ? worker_run(client, c->argv[0], handle, &w, &options, &extras) : client_out_of_memory();
     queue_restore_signals(&before);
     synaxis_close(client);
+    if (w.failed_runs > 0) {
+        fprintf(c->err, "synaxis: queue work: %" PRIu64 " of the runs failed; `synaxis queue lag` shows what is left\n",
+                (uint64_t)w.failed_runs);
+    }
     if (status != SYNAXIS_OK) {
         report(c, c->argv[0], synaxis_error());
         return status == SYNAXIS_UNAVAILABLE || status == SYNAXIS_UNKNOWN ? CLI_NO_QUORUM : CLI_FAILED;
