@@ -94,6 +94,7 @@ FULL_ONLY = [
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_unwell_node',
     'test_full_disks',
+    'test_recipes_commands',
     'test_recipes_programs',
     'test_gateway_input',
     'test_python_asyncio.test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each',

@@ -79,8 +79,8 @@ def finish(process: Process, succeeds: bool = True) -> str:
 
 
 @contextlib.contextmanager
-def shell(nodes: int = 1) -> Iterator[Shell]:
+def shell(nodes: int = 1, **options: Any) -> Iterator[Shell]:
     needs_one_program('the recipes describe this release', since=11)
-    with Cluster(nodes) as cluster, contextlib.ExitStack() as running:
+    with Cluster(nodes, **options) as cluster, contextlib.ExitStack() as running:
         wait_raised(cluster)
         yield Shell(cluster, running)
