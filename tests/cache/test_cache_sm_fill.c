@@ -1,6 +1,7 @@
 /* Rights to fill and last values in the cache's memory (cache_sm_fill.c), on two replicas whose tables differ; with a naive model of rights. */
 #include "memory_world.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/machine/cache_sm_fill.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/legacy/replay/cache_entries.h"
 
@@ -464,12 +465,67 @@ static void test_slow_fill(void **state)
     assert_false(cache_sm_filling(mem.sm[0], SLICE_LIT("other")));
 }
 
+/* Renews a lease on both replicas, at the time of the latest entry. */
+static bool renew(slice_t key, uint64_t token, uint64_t fill_ms)
+{
+    bool renewed = cache_sm_renew_fill(mem.sm[0], key, token, fill_ms);
+    assert_int_equal(cache_sm_renew_fill(mem.sm[1], key, token, fill_ms), renewed);
+    return renewed;
+}
+
+static void test_renewal(void **state)
+{
+    (void)state;
+    slice_t k = SLICE_LIT("k");
+    cache_sm_set_version(mem.sm[0], FEATURE_SLOW_FILLS);
+    cache_sm_set_version(mem.sm[1], FEATURE_SLOW_FILLS);
+    uint64_t deleted = right(k, FILL_MS);
+    mem_run_op(k, FAKE_DEL, 0, "");
+    assert_false(renew(k, deleted, LONG));
+
+    uint64_t first = expired_lease(k), second = right(k, FILL_MS);
+    assert_false(renew(k, first, LONG));
+    assert_false(renew(k, second + 1, LONG));
+    assert_true(renew(k, second, 3 * FILL_MS));
+    assert_true(renew(k, second, 1)); /* A renewal never shortens a lease. */
+    restore_second_replica();
+    mem.now_ms += FILL_MS;
+    struct lease l = lease(k, FILL_MS, 0);
+    assert_true(l.kind == CACHE_LEASE_HELD && l.left_ms == 2 * FILL_MS && stats().fills == 1);
+    assert_false(fill(k, deleted));
+    assert_true(fill(k, first));
+    assert_false(renew(k, second, LONG));
+}
+
+static void test_renewal_during_snapshot(void **state)
+{
+    (void)state;
+    struct buf saved = {0};
+    struct cache_sm *restored = mem_new(3, 0);
+    uint64_t tokens[KEYS];
+    for (uint32_t k = 0; k < KEYS; k++) {
+        tokens[k] = right(mem_key(k), FILL_MS);
+    }
+    uint64_t digest = cache_sm_digest(mem.sm[0]), fill_ms = FILL_MS;
+    cache_sm_snapshot_begin(mem.sm[0], FEATURE_FILL_RENEWAL);
+    do {
+        uint32_t k = (uint32_t)(++fill_ms % KEYS);
+        assert_true(renew(mem_key(k), tokens[k], fill_ms));
+    } while (!cache_sm_snapshot_step(mem.sm[0], 1, &saved));
+    assert_true(cache_sm_restore_piece(restored, buf_slice(&saved)) && cache_sm_restore_end(restored));
+    assert_true(cache_sm_digest(restored) == digest && cache_sm_digest(mem.sm[0]) != digest);
+    cache_sm_free(restored);
+    buf_fini(&saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_one_has_it, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_time, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_slow_fill, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_renewal, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(test_renewal_during_snapshot, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_given_up, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_ends, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(test_due_keeps_it, mem_begin, mem_end),
