@@ -113,6 +113,18 @@ static void deadlocks_of_sessions_are_refused(void **state)
           WAITS("a acquire r X session new"), "time 1000", "a -DEADLOCK");
 }
 
+static void a_deadlock_with_another_reader_is_refused(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r S session old"), GRANTS("b acquire r S"), GRANTS("a acquire q X session new"),
+          WAITS("a acquire r X session new"), "b acquire q X wait",
+          "b -DEADLOCK b waits q held by a, a waits r held by b");
+    STEPS(GRANTS("a acquire r S session old"), GRANTS("b acquire r S"), GRANTS("a acquire q X session new"),
+          WAITS("b acquire q X"), "a acquire r X session new wait", "a -DEADLOCK");
+    STEPS(GRANTS("a acquire r S session old"), GRANTS("b acquire r S"), WAITS("b acquire r X"),
+          WAITS("a acquire r X session new"), "time 1000", "b granted");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -122,6 +134,7 @@ int main(void)
         cmocka_unit_test(other_reentries_and_retries_are_granted),
         cmocka_unit_test(another_session_waits_for_its_turn),
         cmocka_unit_test(deadlocks_of_sessions_are_refused),
+        cmocka_unit_test(a_deadlock_with_another_reader_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

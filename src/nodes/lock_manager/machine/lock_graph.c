@@ -72,6 +72,51 @@ static bool visit_holders(struct search *s, struct waiter *w, struct resource *r
     return false;
 }
 
+/* Follows w's wait for another session of its owner. An edge to the owner itself would lead back to w. */
+static bool visit_other_session(struct search *s, struct waiter *w, struct holder *own)
+{
+    list_each(it, &own->session->waiters) {
+        struct waiter *other = CONTAINER_OF(it, struct waiter, in_session);
+        if (other->owner == w->owner && edge(s, &w->node, &other->node, own->resource, false)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool waits_at(const struct waiter *w, const struct resource *r)
+{
+    for (uint32_t i = 0; i < w->n; i++) {
+        if (w->places[i].resource == r) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Follows w's wait for the owners that share r with that session. Their requests for r are left out, because those wait
+ * for the session and not for w. */
+static bool visit_other_readers(struct search *s, struct waiter *w, struct resource *r)
+{
+    if (w->mode != LOCK_EXCLUSIVE) {
+        return false;
+    }
+    *s->looks += r->n_holders;
+    list_each(it, &r->holders) {
+        struct owner *reader = CONTAINER_OF(it, struct holder, in_resource)->owner;
+        if (reader == w->owner || reader->waits == NULL) {
+            continue;
+        }
+        list_each(at, &reader->waits->list) {
+            struct waiter *other = CONTAINER_OF(at, struct waiter, in_owner);
+            if (!waits_at(other, r) && edge(s, &w->node, &other->node, r, false)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Everything ahead of one waiting request. */
 static bool visit_waiter(struct search *s, struct waiter *w)
 {
@@ -80,12 +125,8 @@ static bool visit_waiter(struct search *s, struct waiter *w)
         struct resource *r = p->resource;
         struct holder *own = holder_of(r, w->owner);
         if (holder_bars_reentry(s->sm, own, w->session)) {
-            /* It waits for the other session. An edge to its owner, or to a request that waits for its owner, would lead back to it. */
-            list_each(it, &own->session->waiters) {
-                struct waiter *other = CONTAINER_OF(it, struct waiter, in_session);
-                if (other->owner == w->owner && edge(s, &w->node, &other->node, r, false)) {
-                    return true;
-                }
+            if (visit_other_session(s, w, own) || visit_other_readers(s, w, r)) {
+                return true;
             }
             continue;
         }
