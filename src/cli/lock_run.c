@@ -17,10 +17,9 @@ struct run {
     struct cli *c;
     struct lock_candidate lock;
     struct supervisor supervisor;
-    uint64_t expires_ms;
     bool own_group;   /* The command leads a process group. */
     bool interrupted; /* A signal has asked the command to end. */
-    bool lost;        /* The exit code reports that the lock was lost. */
+    bool lost;        /* The command was stopped because the lock was lost. */
     sigset_t before;
 };
 
@@ -35,7 +34,6 @@ static void execute(void *arg)
 static void on_renewed(void *arg, uint64_t expires_ms)
 {
     struct run *r = arg;
-    r->expires_ms = expires_ms;
     supervisor_set_expiry(&r->supervisor, expires_ms);
 }
 
@@ -94,8 +92,7 @@ static int block_signals(struct run *r)
     return fd;
 }
 
-/* Returns false if the node replies that the lock was no longer held. */
-static bool release(const struct lock_candidate *l)
+static void release(const struct lock_candidate *l)
 {
     struct resp_client *client = l->client;
     slice_t reply;
@@ -117,7 +114,6 @@ static bool release(const struct lock_candidate *l)
         output_text(l->c->err, s == CALL_OK ? slice_of(reply.ptr + 1, reply.len - 3) : slice_str(client->why));
         fputc('\n', l->c->err);
     }
-    return !stale;
 }
 
 static int exit_code(const struct run *r, struct supervisor_result result)
@@ -148,9 +144,11 @@ static int run_command(struct run *r, int signals)
 {
     const struct cli_options *o = &r->c->opt;
     struct lock_candidate *l = &r->lock;
-    r->expires_ms = l->granted_ms + o->ttl_ms;
-    const struct supervisor_options command = {
-        .execute = execute, .arg = r, .own_group = r->own_group, .grace_ms = o->grace_ms, .expires_ms = r->expires_ms};
+    const struct supervisor_options command = {.execute = execute,
+                                               .arg = r,
+                                               .own_group = r->own_group,
+                                               .grace_ms = o->grace_ms,
+                                               .expires_ms = l->granted_ms + o->ttl_ms};
     const struct lock_keeper_options renewals = {.resource = l->resource,
                                                  .lock_id = l->lock_id,
                                                  .key = lock_key(r->c),
@@ -175,9 +173,8 @@ static int run_command(struct run *r, int signals)
     watch_command(r, signals, keeper);
     bool held = lock_keeper_stop(keeper, l->client);
     struct supervisor_result result = supervisor_finish(&r->supervisor);
-    /* A lock that has gone before it could expire was taken away, so the command may not have been alone. */
-    if (held && !result.escaped && !release(l) && now_ms() < r->expires_ms) {
-        r->lost = !o->warn && result.status == 0;
+    if (held && !result.escaped) {
+        release(l);
     }
     return exit_code(r, result);
 }

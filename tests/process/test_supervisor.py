@@ -85,11 +85,11 @@ def test_descendants_end_when_the_lock_is_lost():
         assert all(map(has_ended, programs))
 
 
-def test_a_loss_between_renewals_is_no_success():
+def test_a_loss_between_renewals_gets_a_warning():
+    """The exit code stays 0, because a script may release its own lock, which looks the same."""
     with Cluster(1) as cluster:
-        for option, code in ('--kill', 5), ('--warn', 0):
-            done = synaxis(cluster, 'lock', 'run', 'job', '--ttl', '1h', option, '--', PROGRAM, 'lock', 'force', 'job', '--reason', 'x')
-            assert done.returncode == code and 'was lost' in done.stderr, done
+        done = synaxis(cluster, 'lock', 'run', 'job', '--ttl', '1h', '--', PROGRAM, 'lock', 'force', 'job', '--reason', 'x')
+        assert done.returncode == 0 and 'was lost' in done.stderr, done
 
 
 def test_a_command_may_outlast_a_forwarded_signal_and_keeps_its_exit_code():
