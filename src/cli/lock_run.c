@@ -62,6 +62,21 @@ static void on_signal(struct run *r, const struct signalfd_siginfo *info)
     }
 }
 
+/* Handles Ctrl-Z. It ends the renewals, so the descendants that the terminal does not reach must pause too. */
+static void suspend(struct run *r, struct lock_keeper *keeper)
+{
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGTSTP);
+    supervisor_signal(&r->supervisor, SIGTSTP);
+    raise(SIGTSTP);
+    pthread_sigmask(SIG_UNBLOCK, &set, NULL); /* This returns when the process is resumed. */
+    pthread_sigmask(SIG_BLOCK, &set, NULL);
+    if (r->c->opt.warn || !lock_keeper_lost(keeper)) {
+        supervisor_signal(&r->supervisor, SIGCONT);
+    }
+}
+
 /* Returns when the lock is no longer needed. */
 static void watch_command(struct run *r, int signals, struct lock_keeper *keeper)
 {
@@ -73,14 +88,18 @@ static void watch_command(struct run *r, int signals, struct lock_keeper *keeper
             fds[1].fd = -1;
         }
         for (struct signalfd_siginfo info; read(signals, &info, sizeof info) > 0;) {
-            on_signal(r, &info);
+            if (info.ssi_signo == SIGTSTP) {
+                suspend(r, keeper);
+            } else {
+                on_signal(r, &info);
+            }
         }
     } while (fds[0].revents == 0 || !supervisor_has_ended(&r->supervisor, r->interrupted));
 }
 
 static int block_signals(struct run *r)
 {
-    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
+    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGTSTP};
     sigset_t set;
     sigemptyset(&set);
     for (uint32_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {

@@ -5,6 +5,7 @@ import pathlib
 import pty
 import signal
 import subprocess
+import sys
 
 from harness import BINARY, SLOW, Cluster, Skip, acquire, retry, wait_for, wait_raised
 from resp import as_map
@@ -133,6 +134,26 @@ def test_a_command_has_its_terminal_until_ctrl_c_or_a_hangup():
                     keyboard.close()
                 assert run.child.wait(30 * SLOW) == 128 + number
                 assert all(map(has_ended, programs))
+
+
+def test_ctrl_z_suspends_all_descendants():
+    def is_suspended(pid):
+        return ') T ' in pathlib.Path(f'/proc/{pid}/stat').read_text()
+
+    # As under a shell, the job has its own process group, and a parent in the same session.
+    shell = [sys.executable, '-c', 'import os, subprocess, sys; subprocess.run(sys.argv[1:], preexec_fn=os.setpgrp)']
+    script = f'{STUBBORN} & setsid {STUBBORN} & timeout 300 {STUBBORN} & wait'
+    command = ['env', '--default-signal', *shell, PROGRAM, 'lock', 'run', 'job', '--ttl', '1h', '--grace', '0', 'sh', '-c', script]
+    with Cluster(1) as cluster, Process(command, environment(cluster)) as parent:
+        programs = started(parent, 3)
+        (run,) = children_of(parent.child.pid)
+        try:
+            os.kill(run, signal.SIGTSTP)
+            wait_for('the suspension', lambda: all(map(is_suspended, {run, *programs})))
+            os.kill(run, signal.SIGCONT)
+            wait_for('the programs to resume', lambda: not any(map(is_suspended, programs)))
+        finally:
+            os.kill(run, signal.SIGKILL)
 
 
 def test_as_process_1():

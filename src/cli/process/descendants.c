@@ -96,6 +96,8 @@ void descendants_signal(pid_t known, int number)
             signal_through_proc(pid, number);
         } else if (number == SIGKILL && group > 1 && group != self && tree->contains[group]) {
             kill(-group, number); /* No process escapes from this by forking. */
+        } else if (number == SIGTSTP && group > 1 && tree->contains[group]) {
+            kill(pid, SIGSTOP); /* A group in another session would ignore SIGTSTP. */
         } else if (known == 0 || (pid != known && group != -known)) {
             kill(pid, number);
         }

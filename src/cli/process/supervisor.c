@@ -62,6 +62,8 @@ static void forward(struct supervisor_shared *s, int number)
         if (now_ms() < s->expires_ms) {
             descendants_signal(s->target, SIGCONT);
         }
+    } else if (number == SIGTSTP || number == SIGCONT) {
+        descendants_signal(s->target, number);
     } else if (s->target != 0) {
         kill(s->target, number);
     }

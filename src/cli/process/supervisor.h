@@ -39,7 +39,8 @@ int supervisor_start(struct supervisor *s, const struct supervisor_options *opti
 /* Replaces expires_ms. Any thread may call this. */
 void supervisor_set_expiry(struct supervisor *s, uint64_t expires_ms);
 
-/* Forwards SIGTERM to all descendants, and any other signal to the command, with its process group if it leads one. */
+/* Forwards SIGTERM, SIGTSTP and SIGCONT to all descendants, and any other signal to the command, with its process group
+ * if it leads one. */
 void supervisor_signal(struct supervisor *s, int number);
 
 /* Begins to stop the command and its descendants. */
