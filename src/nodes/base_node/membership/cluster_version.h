@@ -135,6 +135,7 @@ enum {
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
     FEATURE_REPORTED_READERS = 11,  /* Every leader reports that the query of a blocked XREAD waits. */
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
+    FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
     CLUSTER_VERSION_NEWEST = 11,
 };
 

@@ -4,8 +4,6 @@
 
 #include "nodes/cache_node/machine/cache_sm.h"
 
-enum { FEATURE_FILL_RENEWAL = 11 }; /* CACHE.LEASE has the option RENEW. */
-
 /* Makes a lease last for at least fill_ms from now. Returns false unless `token` is the key's newest lease. */
 bool cache_sm_renew_fill(struct cache_sm *m, slice_t key, uint64_t token, uint64_t fill_ms);
 
