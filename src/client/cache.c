@@ -95,7 +95,7 @@ static bool lacks_room(void)
 
 /* docs/internals/cache.md, "Fills in the libraries", explains these durations and which calls may share a load. */
 enum { LEASE_MS = 5000, SECOND_LEASE_MS = 8000, LATER_LEASE_MS = 1, EXPIRING_MS = 1000 };
-enum { POLL_MS = 500, RENEW_MS = 1500, LOAD_MS_MAX = 60000 };
+enum { POLL_MS = 500, RENEW_MS = 1500, LOAD_MS_MAX = 60000, PROBE_MS = 1000, PROBE_PAUSE_MS = 2000 };
 
 /* A call of synaxis_cache_get_or_fill(). It is on the heap, because a loader may end its thread. */
 struct fill_call {
@@ -117,7 +117,8 @@ struct fill_call {
 
 /* Reads the key, waiting up to wait_ms while another caller fills it. If it is missing, *value stays NULL, and the call
  * may have a token. */
-static enum synaxis_status lease(struct fill_call *call, uint64_t wait_ms, char **value, size_t *len)
+static enum synaxis_status lease(struct fill_call *call, uint64_t wait_ms, uint64_t timeout_ms, char **value,
+                                 size_t *len)
 {
     struct connection *c = connection_take(call->client);
     if (c == NULL) {
@@ -128,9 +129,7 @@ static enum synaxis_status lease(struct fill_call *call, uint64_t wait_ms, char 
     struct words w = WORDS("CACHE.LEASE", call->key);
     words_option(&w, "WAIT", wait_ms);
     words_option(&w, "FILL", wait_ms > 0 ? call->fill_ms : 0);
-    call->is_leased_elsewhere = false;
-    enum synaxis_status status =
-        connection_request(c, REQUEST_READ, call->client->timeout_ms + wait_ms, w.v, w.n, &reply);
+    enum synaxis_status status = connection_request(c, REQUEST_READ, timeout_ms + wait_ms, w.v, w.n, &reply);
     if (status == SYNAXIS_OK) {
         if (resp_map_get(reply, "value", &v) && v.type == RT_BULK) {
             status = copy_out(v.str, value, len);
@@ -149,6 +148,32 @@ static enum synaxis_status lease(struct fill_call *call, uint64_t wait_ms, char 
     if (status == SYNAXIS_REFUSED && lacks_room()) {
         status = synaxis_cache_get(call->client, call->key, value, len);
         return status == SYNAXIS_NOT_FOUND ? SYNAXIS_OK : status;
+    }
+    return status;
+}
+
+/* Calls lease(). During an outage, calls with `fallback` try the cluster briefly and rarely. */
+static enum synaxis_status lease_or_skip(struct fill_call *call, bool fallback, uint64_t wait_ms, char **value,
+                                         size_t *len)
+{
+    struct synaxis *client = call->client;
+    call->is_leased_elsewhere = false;
+    pthread_mutex_lock(&client->mutex);
+    bool in_outage = fallback && client->fill_probe_at_ms != 0;
+    bool skips = in_outage && now_ms() < client->fill_probe_at_ms;
+    if (in_outage && !skips) {
+        client->fill_probe_at_ms = now_ms() + PROBE_MS + PROBE_PAUSE_MS;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    if (skips) {
+        return client_fail(SYNAXIS_UNAVAILABLE, "the cluster was unavailable at the latest attempt");
+    }
+    uint64_t timeout_ms = in_outage && client->timeout_ms > PROBE_MS ? PROBE_MS : client->timeout_ms;
+    enum synaxis_status status = lease(call, wait_ms, timeout_ms, value, len);
+    if (status == SYNAXIS_OK || (status == SYNAXIS_UNAVAILABLE && fallback)) {
+        pthread_mutex_lock(&client->mutex);
+        client->fill_probe_at_ms = status == SYNAXIS_OK ? 0 : now_ms() + PROBE_PAUSE_MS;
+        pthread_mutex_unlock(&client->mutex);
     }
     return status;
 }
@@ -306,7 +331,7 @@ static enum synaxis_status read_or_load(struct fill_call *call, const struct syn
     enum synaxis_status status = SYNAXIS_OK;
     for (uint64_t wait_ms = 0, deadline_ms = 0;;) {
         deadline_ms = wait_ms == 0 ? now_ms() + client->timeout_ms : deadline_ms;
-        status = status == SYNAXIS_OK ? lease(call, wait_ms, value, len) : status;
+        status = status == SYNAXIS_OK ? lease_or_skip(call, o->fallback, wait_ms, value, len) : status;
         if (*value != NULL || (status != SYNAXIS_OK && !(status == SYNAXIS_UNAVAILABLE && o->fallback))) {
             return status;
         }

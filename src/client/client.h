@@ -30,6 +30,7 @@ struct synaxis {
     uint32_t n_idle;
     struct list fill_calls;    /* the running calls of synaxis_cache_get_or_fill() */
     uint64_t fill_calls_begun; /* This numbers those calls. */
+    uint64_t fill_probe_at_ms; /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
     pthread_cond_t load_ended;
 };
 

@@ -112,3 +112,19 @@ def test_fallback_loads_without_the_cluster():
             gate(stage).touch()
             assert (first.result(), second.result()) == (['old'], ['new'])
         assert stage.raw.cmd('GET', stage.name) is None
+
+
+def test_fallback_skips_the_cluster_after_a_failure_until_a_probe_succeeds():
+    @on_every_api
+    def scenario(stage):
+        def fill():
+            return stage.begin('fill', key=stage.name, value='loaded', fallback=1).result()
+
+        for timeout in stage.attempts('a call that skips the cluster'):
+            stage.raw.cmd('SET', stage.name, 'cached')
+            if stage.begin('connect', nodes=addresses(stage.relay), timeout=timeout // 2).status('OK UNAVAILABLE') == 'OK':
+                with stage.relay.partition():
+                    assert fill() == ['loaded']
+                if fill() == ['loaded']:
+                    break
+        wait_for('a successful probe', lambda: fill() == ['cached'])

@@ -15,6 +15,8 @@ const POLL_INTERVAL = 500;
 const RENEW_INTERVAL = 1500;
 const LOAD_TIME_MAX = 60_000;
 const ABANDON_TIMEOUT = 2000;
+const PROBE_TIMEOUT = 1000;
+const PROBE_PAUSE = 2000;
 const NO_ROOM_CODES = ['LIMIT', 'OOM', 'FULL'];
 
 /** One run of a loader. */
@@ -40,6 +42,9 @@ class Load {
 
 const enclosingLoads = new AsyncLocalStorage<Load[]>();
 let runningLoaders = 0;
+
+/** During an outage, a client's calls with `fallback` try the cluster briefly and rarely. */
+const outages = new WeakMap<Cluster, { error: UnavailableError; probeAt: number }>();
 
 /** The concurrent callers of one key, which are numbered as they begin. */
 export interface Callers {
@@ -102,12 +107,23 @@ export class FillCall {
   private async ask(wait: number): Promise<Fields> {
     if (this.outage) return {};
     const { key, signal, fallback } = this.given;
+    let { timeout } = this.cluster;
+    const known = fallback && !signal?.aborted && !this.cluster.closed.aborted && outages.get(this.cluster);
+    if (known) {
+      if (now() < known.probeAt) {
+        this.outage = known.error;
+        return {};
+      }
+      known.probeAt = now() + PROBE_TIMEOUT + PROBE_PAUSE;
+      timeout = Math.min(timeout, PROBE_TIMEOUT);
+    }
     try {
-      const lease = await this.lease(wait).catch(async (error: unknown): Promise<Fields> => {
+      const lease = await this.lease(wait, timeout).catch(async (error: unknown): Promise<Fields> => {
         // Only GET returns a value of more than 1 MiB, and a full cache has no room for a lease.
         if (!hasCode(error, ...NO_ROOM_CODES)) throw error;
         return { value: await request(this.cluster, 'read', ['GET', key], { signal }) };
       });
+      outages.delete(this.cluster);
       const left = asNumber(lease.wait_ms ?? 0);
       if (left > LEASE && left <= SECOND_LEASE) this.leaseTime = LATER_LEASE;
       else if (left > LATER_LEASE && left <= EXPIRING) this.leaseTime = SECOND_LEASE;
@@ -115,14 +131,15 @@ export class FillCall {
     } catch (error) {
       if (!fallback || !(error instanceof UnavailableError)) throw error;
       this.outage = error;
+      outages.set(this.cluster, { error, probeAt: now() + PROBE_PAUSE });
       return {};
     }
   }
 
-  private async lease(wait: number): Promise<Fields> {
+  private async lease(wait: number, timeout: number): Promise<Fields> {
     const { cluster, callers, given: { key, signal } } = this;
     if (wait > 0 && !callers.waiting) {
-      const options: RequestOptions = { lane: 'waiting', timeout: wait + cluster.timeout, signal };
+      const options: RequestOptions = { lane: 'waiting', timeout: wait + timeout, signal };
       const command = ['CACHE.LEASE', key, 'WAIT', wait, 'FILL', this.leaseTime];
       const reply = request(cluster, 'read', command, options).then(asFields).finally(() => delete callers.waiting);
       callers.waiting = reply.catch(ignore);
@@ -131,7 +148,7 @@ export class FillCall {
     // Another caller's reply may be older than this call, so its value must not be used.
     const shared = wait > 0 && callers.waiting && await watch(callers.waiting, [signal]);
     if (shared && !shared.value) return { wait_ms: shared.wait_ms ?? 0 };
-    return asFields(await request(cluster, 'read', ['CACHE.LEASE', key], { signal }));
+    return asFields(await request(cluster, 'read', ['CACHE.LEASE', key], { signal, timeout }));
   }
 
   /** Records the loader's outcome in `load`, and ends the lease. */

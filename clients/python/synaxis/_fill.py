@@ -25,6 +25,7 @@ RENEW_INTERVAL = 1.5
 JOIN_TIME = 5.0  # A caller that waits for another's load asks the cluster again after this long.
 LOAD_TIME_MAX = 60.0
 ABANDON_TIMEOUT = 2.0
+PROBE_TIMEOUT, PROBE_PAUSE = 1.0, 2.0  # During an outage, calls with `fallback` try the cluster briefly and rarely.
 _NO_ROOM_CODES = ('OOM', 'FULL', 'LIMIT')
 
 
@@ -63,6 +64,8 @@ class Fills:
     def __init__(self) -> None:
         self.mutex = threading.RLock()  # The garbage collector may close a call's coroutine at any time.
         self._by_key: dict[bytes, _Callers] = {}
+        self.outage = ''  # why the latest request found the cluster unavailable, if it did
+        self.probe_at = 0.0
 
     @contextlib.contextmanager
     def enter(self, key: bytes) -> Iterator[tuple[_Callers, int]]:
@@ -98,7 +101,7 @@ class FillCall:
         is_nested = any(load.is_running and load.key == self._key for load in _enclosing_loads.get())
         wait, deadline = 0.0, now() + cluster.timeout
         with fills.enter(encode(self._key)) as (callers, number):
-            while (lease := await self._ask(wait)).get('value') is None:
+            while (lease := await self._ask(fills, wait)).get('value') is None:
                 token = lease.get('token')
                 wait = min(POLL_INTERVAL, deadline - now()) if 'wait_ms' in lease and not is_nested else 0
                 with fills.mutex:
@@ -122,22 +125,35 @@ class FillCall:
         value: bytes = lease['value']
         return value
 
-    async def _ask(self, wait: float) -> dict[str, Any]:
+    async def _ask(self, fills: Fills, wait: float) -> dict[str, Any]:
         """Returns the `value`, a `token` or `wait_ms`. It returns none of them if there can be no lease."""
+        timeout = self._cluster.timeout
+        with fills.mutex:
+            if self._fallback and fills.outage and not self._outage:
+                self._cluster.check_open()
+                if now() < fills.probe_at:
+                    self._outage = fills.outage
+                else:
+                    timeout, fills.probe_at = min(timeout, PROBE_TIMEOUT), now() + PROBE_TIMEOUT + PROBE_PAUSE
+        if self._outage:
+            return {}
         try:
-            return {} if self._outage else await self._lease(wait)
+            lease = await self._lease(wait, timeout)
         except UnavailableError as error:
             if not self._fallback:
                 raise
-            self._outage = str(error)
+            fills.probe_at = now() + PROBE_PAUSE
+            self._outage = fills.outage = str(error)
             return {}
+        fills.outage = ''
+        return lease
 
-    async def _lease(self, wait: float) -> dict[str, Any]:
+    async def _lease(self, wait: float, timeout: float) -> dict[str, Any]:
         cluster = self._cluster
         options: Command = ['WAIT', milliseconds(wait), 'FILL', self._fill_ms] if wait else []
         try:
             lease = as_dict(await request(cluster, Kind.READ, ['CACHE.LEASE', self._key, *options],
-                                          timeout=cluster.timeout + wait, lane=Lane.WAITING if wait else Lane.ORDINARY))
+                                          timeout=timeout + wait, lane=Lane.WAITING if wait else Lane.ORDINARY))
         except RefusedError as error:
             # Only GET returns a value of more than 1 MiB, and it needs no space for a lease.
             if error.code not in _NO_ROOM_CODES:
