@@ -13,6 +13,8 @@ enum {
     PAUSE_MS = 60000,      /* how long a running last delivery keeps all other messages out */
     EXCLUSIVE_MS = 600000, /* how long it keeps other last deliveries out */
     HAND_BACK_MS = 1000,
+    /* With a higher limit, two deliveries count as last, since a crash can strike one that is only held. */
+    MARGIN_ABOVE = 3,
 };
 
 /* Returns the note about the consumer's message. A new one replaces the oldest. Requires the mutex. */
@@ -64,7 +66,8 @@ bool last_delivery_admit(struct consumer *c, bool may_be_last)
     uint64_t deadline_ms =
         now_ms() + (c->delivery.visibility_ms < WAIT_MS_MAX ? c->delivery.visibility_ms : WAIT_MS_MAX);
     struct message_note *note = may_be_last && w->topic_max_deliveries > 0 ? find_note(c) : NULL;
-    bool suspect = note != NULL && !note->failed, last = suspect && c->message.deliveries >= w->topic_max_deliveries;
+    uint64_t last_from = w->topic_max_deliveries - (w->topic_max_deliveries > MARGIN_ABOVE);
+    bool suspect = note != NULL && !note->failed, last = suspect && c->message.deliveries >= last_from;
     bool admitted = !has_last(w, last ? EXCLUSIVE_MS : PAUSE_MS);
     if (admitted && last && has_neighbour(c, CONSUMER_SUSPECT)) {
         note->deferred_until_ms = note->deferred_until_ms != 0 ? note->deferred_until_ms : deadline_ms;

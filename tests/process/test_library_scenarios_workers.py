@@ -210,6 +210,18 @@ def test_a_last_delivery_waits_for_running_handlers_and_holds_up_new_ones():
         stage.wait_for_messages()
 
 
+def test_the_delivery_before_the_last_runs_alone_too():
+    @on_every_api
+    def scenario(stage):
+        stage.create()
+        for expire in [time_out(stage, payload, 3) for payload in 'abc']:
+            expire()
+        wait_for('the deliveries to time out', lambda: stage.lag()['in_flight'] == 0)
+        stage.work(concurrency=8).handler(deliveries=4)
+        assert stage.lag()['in_flight'] == 1, stage.lag()
+        stage.kill()
+
+
 def test_a_last_delivery_is_not_held_beside_a_job_that_may_crash():
     @on_every_api
     def scenario(stage):

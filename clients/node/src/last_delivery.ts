@@ -12,6 +12,8 @@ const WAIT_MAX = 30_000;
 const PAUSE_TIME = 60_000; // how long a running last delivery keeps all other messages out
 const EXCLUSIVE_TIME = 600_000; // how long it keeps other last deliveries out
 const HAND_BACK_DELAY = 1000;
+// With a higher limit, two deliveries count as last, since a crash can strike one that is only held.
+const MARGIN_ABOVE = 3;
 const NOTES_MAX = 4096;
 
 interface Note {
@@ -38,7 +40,8 @@ export class LastDeliveries<T> {
   async admit(batch: Delivery<T>[]): Promise<Delivery<T>[]> {
     const suspects = batch.filter(this.isSuspect);
     const limit = suspects.length > 0 ? await this.group.topicMaxDeliveries() : Infinity;
-    const lasts = new Set(suspects.filter(({ deliveries }) => deliveries >= limit));
+    const lastFrom = limit > MARGIN_ABOVE ? limit - 1 : limit;
+    const lasts = new Set(suspects.filter(({ deliveries }) => deliveries >= lastFrom));
     const kept = [...lasts].find((delivery) => this.mayKeep(delivery));
     if (kept) this.last = { delivery: kept, beganAt: Infinity };
     const admitted = kept ? [kept] : batch.filter((delivery) => !lasts.has(delivery));

@@ -17,6 +17,7 @@ WAIT_MAX = 30.0  # A wait for other handlers ends after this time, or after the 
 PAUSE_MAX = 60.0  # how long a running last delivery keeps the worker from taking other messages
 EXCLUSION_MAX = 600.0  # how long it keeps the worker from taking another last delivery
 RETURN_DELAY = 1.0  # This keeps a returned message from coming straight back to a worker that is still consuming.
+MARGIN_ABOVE = 3  # With a higher limit, two deliveries count as last, since a crash can strike one that is only held.
 POLL_INTERVAL = 0.01
 REMEMBERED_MAX = 4096
 
@@ -67,11 +68,12 @@ class Isolation:
 
     def admit(self, deliveries: list[Delivery], max_deliveries: int) -> None:
         """Registers the deliveries of one reply, and excuses those that must be returned. A limit of 0 means none."""
+        last_from = max_deliveries - 1 if max_deliveries > MARGIN_ABOVE else max_deliveries
         with self._mutex:
             for delivery in sorted(deliveries, key=lambda delivery: -delivery.number):
                 self._held.add(delivery)
                 is_suspect = delivery.number > 1 and delivery.id not in self._failed
-                is_last = is_suspect and delivery.number >= max_deliveries > 0
+                is_last = is_suspect and delivery.number >= last_from > 0
                 if self.is_paused or (is_last and self._must_postpone(delivery)):
                     delivery.is_excused = True
                     delivery.return_delay = 0 if self.is_paused else RETURN_DELAY
