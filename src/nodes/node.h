@@ -201,12 +201,14 @@ enum processor { PROCESSOR_UNKNOWN, PROCESSOR_X86_64, PROCESSOR_ARM64, PROCESSOR
 /* The options that concern gateways (base_node/gateways/). */
 struct gateway_options {
     char secret[256];     /* GATEWAY_SECRET, or empty */
-    char secret_old[256]; /* Only a member uses this and the next field. */
-    uint32_t links_max;   /* how many gateways its descriptors suffice for; 0 selects LIMIT_GATEWAYS */
+    char secret_old[256]; /* GATEWAY_SECRET_OLD, or on a gateway the secret that its file held before */
+    uint32_t links_max;   /* how many gateways a member's descriptors suffice for; 0 selects LIMIT_GATEWAYS */
     char name[64];        /* Only a gateway uses this and the following fields. */
     uint64_t grace_period_ms;
-    slice_t description;  /* what a seed has sent, followed by its ID, or empty; it outlives the node */
+    slice_t description;  /* what `seed` has sent, or empty; it outlives the node */
     struct node_member seed;
+    const struct node_member *seeds; /* CLUSTER_NODES, to be asked again if the cluster fails; it outlives the node */
+    uint32_t n_seeds;
 };
 
 struct node_options {
@@ -308,6 +310,8 @@ slice_t node_keyspace_setting(const struct node *n);
 void gateway_set_identity(struct node_options *o, uint64_t uuid);
 /* Changes those options into the ones of the gateway that serves the cluster. Returns false if the description is malformed. */
 bool gateway_adopt_description(struct node_options *o, slice_t description);
+/* Gives a gateway a new GATEWAY_SECRET. The driver calls it between steps. */
+void gateway_set_secret(struct node *n, const char *secret);
 /* Returns true if a gateway has opened this link. */
 bool node_link_is_gateway(struct node *n, link_id_t link);
 void node_free(struct node *n);

@@ -49,6 +49,7 @@ enum setting_source { FROM_DEFAULT, FROM_FILE, FROM_ENVIRONMENT, FROM_FLAG };
 struct setting_value {
     struct buf text;   /* as given, but a CHOICE as the table has it; with a terminating zero that len does not count */
     struct buf typed;  /* a CHOICE that was given in other letters (config_fixed.c); else empty */
+    struct buf path;   /* the value of NAME_FILE with a terminating zero, if the text was read from there; else empty */
     enum setting_source source;
     uint64_t number;   /* NUMBER, PORT, MS, BYTES; CHOICE: place in choices; ROLES: bit set of places; CAPACITY */
     bool is_bytes;     /* CAPACITY: number is bytes, not entries */

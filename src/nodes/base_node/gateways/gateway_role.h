@@ -15,15 +15,20 @@ enum { GATEWAY_EXIT_SETTINGS = 2, GATEWAY_EXIT_CLUSTER = 69 };
 #define NOT_AT_A_GATEWAY "not available through a gateway: connect to a member (CLUSTER.NODES lists them)"
 
 struct gateway_role {
-    /* By index in node.peers: each member's rule, the link on which it arrived, and when the last report was sent. */
+    /* By index in node.peers: each member's description, the link that brought it, and the last report's time. */
     struct member_link {
         struct login_rule login;
         link_id_t described;
+        struct buf description;
+        bool uses_old_secret; /* The link was authenticated with the gateway's previous secret. */
         uint64_t reported_ms;
     } members[NODE_PEERS_MAX];
     struct login_rule own_login;
-    uint64_t warn_ms;  /* when to log next that no seed has answered */
-    uint64_t leave_ms; /* when the grace period of a shutdown ends; 0 before that */
+    struct gateway_credentials *credentials; /* owned (gateway_credentials.h) */
+    struct gateway_search *search;           /* owned (gateway_search.h) */
+    uint64_t used_ms;                        /* when an application last used the gateway */
+    uint64_t warn_ms;                        /* when to log next that no seed has answered */
+    uint64_t leave_ms;                       /* when the grace period of a shutdown ends; 0 before that */
 };
 
 /* Returns true if this node is a gateway that has yet to receive the cluster's description. */
@@ -31,6 +36,12 @@ bool gateway_is_discovering(const struct node *n);
 
 /* Returns true if this node is a gateway that has a working link to exactly one member. */
 bool gateway_has_one_member(const struct node *n);
+
+/* Decodes the description that node.peers[peer] has sent on its current link. Returns false if there is none. */
+bool gateway_description_of(const struct node *n, uint32_t peer, struct cluster_description *d);
+
+/* Frees what gateway_begin() and the members' descriptions have allocated. It does nothing on a member. */
+void gateway_end(struct node *n);
 
 /* Applies node_options.gateway.description, if there is one. It is called at the node's first event. */
 void gateway_begin(struct node *n);
