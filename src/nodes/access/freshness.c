@@ -60,6 +60,13 @@ bool freshness_has_lapsed(const struct node *n)
            (f->wanted && busy_waited_ms(n, f->wanted_ms) >= renewal_window_ms(n));
 }
 
+bool freshness_is_pending(const struct node *n)
+{
+    const struct freshness *f = freshness_of(n);
+    return n->opt.is_gateway && !freshness_is_current(n) &&
+           busy_waited_ms(n, f->wanted ? f->wanted_ms : n->now_ms) < renewal_window_ms(n) + n->opt.request_timeout_ms;
+}
+
 void freshness_confirm(struct node *n, uint64_t as_of_ms)
 {
     struct freshness *f = freshness_of(n);

@@ -37,6 +37,10 @@ bool freshness_use(struct node *n);
  * have not lapsed. */
 bool freshness_has_lapsed(const struct node *n);
 
+/* Returns true if this node is a gateway whose lease has expired less than REQUEST_TIMEOUT ago. Whatever needs the
+ * access rules must then wait, and neither proceed nor fail. */
+bool freshness_is_pending(const struct node *n);
+
 /* Records that the node's copy includes every change acknowledged before as_of_ms. Takes effect in freshness_turn. */
 void freshness_confirm(struct node *n, uint64_t as_of_ms);
 

@@ -12,6 +12,7 @@ struct peer_subscriptions;
 struct gateway {
     struct node_peer peer;
     struct map_node by_id;
+    uint64_t unlinked_ms;                     /* when its last link ended */
     struct list link;                         /* in gateway_table.all */
     struct list with_output;                  /* in gateway_table.with_output while peer.frame_open is set */
     uint32_t clients;                         /* its client connections, as last reported */
@@ -29,6 +30,7 @@ struct gateway_table {
     struct list all, with_output;
     struct buf description; /* the one that every linked gateway has been sent */
     uint64_t keepalive_ms;
+    uint64_t used_ms; /* when the table last had a gateway, or 0 */
 };
 
 /* Iterates over a node's gateways. The body must not remove one. */

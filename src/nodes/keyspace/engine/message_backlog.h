@@ -33,6 +33,7 @@ enum backlog_account { BACKLOG_ALL, BACKLOG_LAG, BACKLOG_ACCOUNTS };
 
 struct message_backlog {
     bool open;                       /* messages are being recorded */
+    bool was_reset;                  /* the replica has been replaced since the node started */
     struct message_position floor;   /* the backlog has every message after this position */
     struct message_position last;    /* the position that was assigned last */
     struct recorded_message **items; /* those from `first` to `end` are in use */
@@ -53,7 +54,7 @@ struct message_backlogs {
 struct message_backlogs *message_backlogs_new(const struct node *n);
 void message_backlogs_free(struct node *n);
 
-/* Starts recording after the replica's last applied entry, unless the backlog is open already. */
+/* Starts recording, unless the backlog is open already. It covers the entries that were replayed at start-up. */
 void message_backlog_open(struct node *n, const struct node_group *g);
 
 /* Frees a group's messages and stops recording. */
