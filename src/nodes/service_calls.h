@@ -266,6 +266,13 @@ void services_on_gateway_message(struct node *n, struct gateway *w, const struct
 void services_gateway_unlinked(struct node *n, struct gateway *w);
 /* On a member, handles a gateway's ADMIN_CLIENT_PAUSE. Returns false unless it is a confirmation. */
 bool client_pause_on_gateway(struct node *n, struct gateway *w, struct reader *r);
+/* On a member, sends a gateway the kills that followed the first `after` (doors/connections/killed_users.h). */
+void killed_users_announce(struct node *n, struct node_peer *to, uint64_t after);
+/* On a gateway, handles a member's ADMIN_KILLED_USERS. */
+void killed_users_receive(struct node *n, const struct node_peer *from, struct reader *r);
+/* On a member, measures its memory, and the keys of the groups that it leads. */
+struct member_usage;
+void cache_measure_usage(struct node *n, struct member_usage *out);
 /* On a gateway, does the periodic work that needs no replica. */
 void services_gateway_cron(struct node *n);
 

@@ -11,7 +11,7 @@
 
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
-                     LABELS_CROSS_SLOT, LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER };
+                     LABELS_CROSS_SLOT, LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER, LABELS_VERSION };
 
 static const char *const type_names[] = {"counter", "gauge", "histogram", "histogram", "gauge"};
 
@@ -48,6 +48,7 @@ static const struct layout {
 #define LABEL_NAMES_CONSUMER_GROUP "topic, consumer_group"
 #define LABEL_NAMES_FOLLOWER "group, follower"
 #define LABEL_NAMES_PEER "peer"
+#define LABEL_NAMES_VERSION "version"
 
 const struct metric_info metrics_info[METRIC_COUNT] = {
 #define X(id, type, name, labels, help) {TYPE_NAME_##type, name, LABEL_NAMES_##labels, help},
@@ -200,6 +201,17 @@ void metrics_request(struct metrics *m, enum metric_request_type type, enum metr
     observe(m, METRIC_OPERATION_LATENCY_SECONDS, operation, latency_ms * 1000);
 }
 
+uint64_t metrics_failed_requests(const struct metrics *m)
+{
+    uint64_t failed = 0;
+    for (uint32_t row = 0; row < METRIC_LABEL_CELLS_REQUEST_STATUS; row += METRIC_STATUS_COUNT) {
+        const uint64_t *errors = &m->cells[METRIC_AT_REQUESTS_TOTAL + row + 1];
+        failed += errors[ERROR_LOADING] + errors[ERROR_NOQUORUM] + errors[ERROR_UNCERTAIN] + errors[ERROR_BUSY] +
+                  errors[ERROR_FULL] + errors[ERROR_OOM];
+    }
+    return failed;
+}
+
 void metrics_group_set(struct metrics *m, uint32_t group, enum metric_group_id id, uint64_t value)
 {
     syn_assert(id < METRIC_GROUP_COUNT && group < 1u << 20);
@@ -305,6 +317,7 @@ static void put_labels(struct buf *out, const char *node, enum metric_labels lab
     case LABELS_TOPIC:
     case LABELS_CONSUMER_GROUP:
     case LABELS_FOLLOWER:
+    case LABELS_VERSION:
     case LABELS_PEER: break;
     case LABELS_REQUEST: buf_printf(out, ",request_type=\"%s\"", request_values[label]); break;
     case LABELS_OPERATION: buf_printf(out, ",operation=\"%s\"", operations[label].value); break;

@@ -104,6 +104,7 @@ enum {
     METRIC_LABEL_CELLS_TOPIC = 0,
     METRIC_LABEL_CELLS_CONSUMER_GROUP = 0,
     METRIC_LABEL_CELLS_PEER = 0,
+    METRIC_LABEL_CELLS_VERSION = 0,
     METRIC_LABEL_CELLS_FOLLOWER = 0,
     METRIC_TYPE_CELLS_COUNTER = 1,
     METRIC_TYPE_CELLS_GAUGE = 1,
@@ -171,6 +172,8 @@ void metrics_set_named(struct metrics *m, enum metric_id id, slice_t first, slic
 void metrics_refused(struct metrics *m, enum refused_reason reason);
 /* Counts an answered request; its status comes from the first word of `reply` (RESP) when that is an error. */
 void metrics_request(struct metrics *m, enum metric_request_type type, enum metric_operation operation, slice_t reply, uint64_t latency_ms);
+/* Returns how many requests have failed because of the cluster, with the statuses that the alerts count. */
+uint64_t metrics_failed_requests(const struct metrics *m);
 
 /* The gauges of a group that is replicated here; the first set makes it present. group < 2^20. */
 void metrics_group_set(struct metrics *m, uint32_t group, enum metric_group_id id, uint64_t value);

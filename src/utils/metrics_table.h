@@ -214,6 +214,15 @@
       "Unix time at which the leaf certificate, the first intermediate and the first CA in use expire. Absent "        \
       "without TLS.")                                                                                                  \
     X(GATEWAY_LINKS, GAUGE, "synaxis_gateway_links", NONE, "Gateways that are linked to this member.")                    \
+    X(GATEWAY_FAILED_REQUESTS_TOTAL, COUNTER, "synaxis_gateway_failed_requests_total", NONE,                           \
+      "Requests that failed at gateways with LOADING, NOQUORUM, UNCERTAIN, BUSY, FULL or OOM.")                        \
+    X(GATEWAY_BROKEN_LINKS, GAUGE, "synaxis_gateway_broken_links", PEER,                                               \
+      "Gateways that have no direct link to a running member.")                                                        \
+    X(GATEWAY_OLD_SECRET_LINKS, GAUGE, "synaxis_gateway_old_secret_links", NONE,                                       \
+      "Gateways that have authenticated with GATEWAY_SECRET_OLD.")                                                     \
+    X(GATEWAY_RELEASES, GAUGE, "synaxis_gateway_releases", VERSION,                                                    \
+      "Gateways by release. Beyond eight releases, the label is `other`.")                                             \
+    X(IS_GATEWAY, GAUGE, "synaxis_is_gateway", NONE, "1 at a gateway, and 0 at a member.")                             \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
     X(PEER_UP, GAUGE, "synaxis_peer_up", PEER, "1 if this node has a working connection to that member, else 0.")         \
     X(PEER_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_peer_round_trip_seconds", PEER,                                  \

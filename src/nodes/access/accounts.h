@@ -34,6 +34,11 @@ struct access_account {
     /* The keyed hashes (account_mac) of passwords that have passed the slow check, newest last. Unused slots are
      * zero. */
     uint8_t verified[ACCOUNT_VERIFIED_MAX][ACCOUNT_MAC_BYTES];
+    /* The latest CLIENT KILL USER of ordinary clients, and that of subscribers (doors/connections/killed_users.h). */
+    struct user_kill {
+        uint64_t number;      /* its place among this node's kills; 0 if there was none */
+        int64_t opened_by_ms; /* it ends the connections that were open at this time */
+    } kills[2];
 };
 
 /* The private memory of the access service on one node. None of it is replicated. */

@@ -22,7 +22,11 @@ struct gateway_role {
         struct buf description;
         bool uses_old_secret; /* The link was authenticated with the gateway's previous secret. */
         uint64_t reported_ms;
+        uint64_t kills_origin, kills; /* the member's process, and how many of its kills have been applied */
     } members[NODE_PEERS_MAX];
+    struct usage_table *usage; /* owned (cluster_usage.h) */
+    uint64_t failures_counted; /* the number of its failed requests that some member has acknowledged */
+    uint64_t kills_lost_ms;    /* when it noticed a member's restart, until it has checked its logins; otherwise 0 */
     struct login_rule own_login;
     struct gateway_credentials *credentials; /* owned (gateway_credentials.h) */
     struct gateway_search *search;           /* owned (gateway_search.h) */

@@ -15,6 +15,7 @@ struct gateway {
     uint64_t unlinked_ms;                     /* when its last link ended */
     struct list link;                         /* in gateway_table.all */
     struct list with_output;                  /* in gateway_table.with_output while peer.frame_open is set */
+    struct gateway_report *report;            /* owned; NULL before its first report */
     uint32_t clients;                         /* its client connections, as last reported */
     uint64_t pause_confirmed;                 /* the latest round of CLIENT PAUSE that it has confirmed */
     bool missed_pause;                        /* it may have begun writes without knowing of the current pause */
@@ -30,6 +31,9 @@ struct gateway_table {
     struct list all, with_output;
     struct buf description; /* the one that every linked gateway has been sent */
     uint64_t keepalive_ms;
+    uint64_t kills;        /* the number of CLIENT KILL USER commands that were passed on */
+    char last_failing[64]; /* the gateway that last reported a failed request, or empty */
+    uint64_t last_failure_ms;
     uint64_t used_ms; /* when the table last had a gateway, or 0 */
 };
 

@@ -35,7 +35,8 @@ enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
 enum { ADMIN_SWITCH = 48 /* switch.h */ };
 enum { ADMIN_LINKS = 52 /* link_health.h */, ADMIN_REPLACED_DISK = 53 /* replaced_disk.h */ };
 enum { ADMIN_DESCRIPTION = 60 /* cluster_description.h */, ADMIN_GATEWAY_REFUSED = 61 /* gateway_hello.h */ };
-enum { ADMIN_GATEWAY_REPORT = 62 }; /* a gateway's keepalive, with the u32 number of its clients */
+enum { ADMIN_GATEWAY_REPORT = 62 /* gateway_report.h */ };
+enum { ADMIN_USAGE = 70 /* cluster_usage.h */, ADMIN_KILLED_USERS = 71 /* doors/connections/killed_users.h */ };
 
 /* Sends a request whose reply nobody awaits. Returns false, having sent nothing, if `to` is NULL, is not linked, or
  * runs a release that must not receive the request, or if this node is a gateway and the request is one of members. */
