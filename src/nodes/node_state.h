@@ -163,6 +163,7 @@ struct node {
     char removed_members[16][64];
     uint32_t n_removed_members;
     struct map links;                /* connections to peers, by link ID */
+    struct relay *relay;             /* owned; the relayed links that begin, end or pass through here */
     struct gateway_table gateways;   /* the gateways that this member serves */
     struct gateway_role *as_gateway; /* owned; NULL unless this node is a gateway itself */
 

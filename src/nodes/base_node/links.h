@@ -22,6 +22,29 @@
  * clients are cancelled. */
 enum { ORIGIN_GONE_MS = 5000 };
 
+/* The node itself chooses the IDs of the links that pass through another member (gateways/relay.h). */
+#define RELAYED_LINK_MIN (UINT64_C(1) << 63)
+
+static inline bool link_is_relayed(link_id_t id)
+{
+    return id >= RELAYED_LINK_MIN;
+}
+
+/* The flow control of a peer's current link (peers/link_flow.h). */
+struct link_flow {
+    uint64_t paced, echoed; /* The bytes of all replies to reads, and how many of them the peer has received. */
+    uint64_t unmarked;      /* The bytes that have been sent since the last mark. */
+    uint64_t marked_ms, pinged_ms, reported_ms; /* When the last mark, ping and report of a partial frame left. */
+    bool awaits_pong;
+    bool holds_reads; /* A read waits for the next echo. */
+    bool is_late;     /* Since the last mark, a read has been answered that had waited long. */
+};
+
+/* One direction of a flow-controlled byte stream. The numbers count bytes from its start. */
+struct stream_window {
+    uint64_t total, acknowledged;
+};
+
 /* What this node knows about another node. It outlives the links to that node. */
 struct node_peer {
     struct node_member member;
@@ -70,6 +93,7 @@ struct node_peer {
     struct master_exchange master;
     struct wall_sample wall;
     struct peer_link_health health;
+    struct link_flow flow;
     struct peer_disks disks;
     /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
      * node. */
@@ -121,6 +145,8 @@ struct link {
     /* For each group and chain, the number of the last write if it was refused, or 0 (routing/write_order.h). The link
      * owns the array, which is NULL before the first refusal. */
     uint64_t *refused_writes;
+    struct relay_channel *channel;                /* It replaces the socket of a relayed link. */
+    struct stream_window relayed_out, relayed_in; /* The bytes of other links that this one has carried. */
 };
 
 /* Returns the peer with this ID, or NULL if the ID is unknown or is this node's own. */
@@ -201,6 +227,9 @@ void links_fini(struct node *n);
 /* Appends a message to this turn's frame for the peer, which must be linked. The message is lost if the link goes
  * down. */
 void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
+/* Returns the buffer to which whole frames for an open link are appended. It is valid until the next effect. */
+struct buf *link_output(struct node *n, link_id_t id);
 
 /* Completes each peer's open frame and hands it to the driver for sending. */
 void links_flush(struct node *n);

@@ -22,6 +22,7 @@ struct pending_read {
     uint64_t index;
     /* The key time at which the read returned QUERY_REPEAT, or 0 if it has not. */
     uint64_t time_ms;
+    uint64_t held_ms; /* Since when the read has waited for room on its link, or 0. */
     uint64_t req;     /* The request's sequence number on the requesting node. */
     node_id_t from;   /* The requesting node; 0 for this node. */
     struct buf query; /* The service ID, followed by the query. */

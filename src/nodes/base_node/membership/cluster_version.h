@@ -130,6 +130,7 @@ enum {
     /* Seeks, new consumer groups and retention agree on which messages are stored (docs/internals/queue.md). */
     FEATURE_STORED_MESSAGES = 11,
     FEATURE_UNIQUE_RECEIPTS = 11,   /* A new partition derives its delivery numbers from its topic's ID. */
+    FEATURE_RELAY = 11,             /* Links have flow control, and members relay those of gateways. */
     FEATURE_DEAD_LETTER_ORDER = 11, /* Dead letters are listed, redriven and discarded in one order, or by ID. */
     FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
