@@ -136,6 +136,8 @@ enum {
     LIMIT_BLOCKED_POP_BYTES = 64 * 1024 * 1024,    /* blocking pops that wait at one leader */
     LIMIT_FILL_LEASES = 65536,                     /* per Raft group */
     LIMIT_TRACKED_KEYS = 1000000,                  /* per node, for CLIENT TRACKING */
+    LIMIT_GATEWAY_TRACKING_BYTES = 64 << 20,       /* a gateway's table of tracked keys */
+    LIMIT_CHANGE_LOG_BYTES = 32 << 20,             /* the changed keys that a member keeps for all gateways */
     LIMIT_TRACKING_PREFIXES = 10000,               /* per connection; every write is compared with each */
     LIMIT_TRACKING_PREFIX_BYTES = 2 * 1024 * 1024, /* of all of them */
     LIMIT_NOTIFIED_BYTES = 128 * 1024 * 1024,      /* unread invalidations or lines of MONITOR; a million keys fit */

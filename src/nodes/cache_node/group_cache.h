@@ -33,6 +33,7 @@ struct group_cache {
     struct node *n;             /* for the callbacks of home */
     uint32_t group;
     struct home *home;          /* while this node leads the group and is ready */
+    struct change_log *changes; /* The changed keys, while gateways ask the home for them (change_log.h), or NULL. */
     struct list held;           /* struct cache_held, ascending ticket */
     struct buf proposed;        /* flushes in our log: u64 index, u32 node each */
     struct buf written;         /* keys of the write that is told of */
@@ -66,6 +67,7 @@ struct node_cache {
     uint64_t replica_hits;      /* The keys that MGET and EXISTS have read from the replica of this node as the leader. */
     uint64_t cause;             /* The cause of the invalidation that this node is handling (write_cause.h), or 0. */
     slice_t cause_key;          /* The key of that invalidation. Handling it may drop other copies too. */
+    uint32_t n_change_logs;     /* The number of groups that have a change log here. */
     bool memory_reported;       /* A report has arrived that memory_sharing.c has not acted on yet. */
     struct eviction_node eviction;
     struct replaced_values replaced;
@@ -159,6 +161,7 @@ enum cache_query_kind {
     CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
     CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory, or place is its end, which only keeps it. Not before FEATURE_LARGE_VALUES */
     CACHE_QUERY_RECALL,         /* u32 databases: u8 1, once home_prepare_flush() has ended. Not before FEATURE_DATABASE_TABLES */
+    CACHE_QUERY_CHANGES,        /* A gateway's poll for changed keys (change_log.h). */
 };
 
 /* cache_node/cache_inspect.c */

@@ -103,6 +103,10 @@ struct cache_doors {
     struct list holding;        /* The connections that have held invalidations (track_own_writes.c). */
     uint64_t n_tracking;        /* The number of connections that have tracking on. */
     uint64_t n_trackers;        /* The number of pairs of a tracked key and a connection that has read it. */
+    uint64_t tracked_key_bytes; /* The memory of the entries of `tracked`. */
+    uint64_t result_index;      /* While a unit's result is delivered, the newest entry that it has seen whole. Otherwise 0. */
+    struct change_feed *feed;   /* On a gateway that has had a tracking client (change_feed.c). Otherwise NULL. */
+    struct list delaying;       /* On a gateway, the connections that have delayed invalidations (track_delay.c). */
     struct list no_room;        /* back_pressure.c */
     struct list bcast;          /* struct cache_conn.of_bcast: those that hear of every write */
     struct list bcast_waits;    /* struct bcast_wait */
@@ -141,6 +145,7 @@ struct cache_conn {
     struct unsent_reads *unsent; /* Its tracked replies that have not been sent (track_order.c), or NULL. */
     uint64_t write_cause;       /* The cause of its write that is in flight (write_cause.h), or 0. */
     struct held_invalidations *held; /* Invalidations that have not been sent yet (track_own_writes.c), or NULL. */
+    struct delayed_invalidations *delayed; /* What a gateway keeps instead of these two (track_delay.c), or NULL. */
     bool tracking, track_optin, track_optout, track_noloop;
     bool track_bcast, bcast_ready; /* track_bcast.c */
     bool track_broken;          /* whom it redirects to is gone */
