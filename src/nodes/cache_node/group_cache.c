@@ -439,20 +439,23 @@ void cache_home_timers(struct node *n, struct node_group *g)
     settled_advance(n, g);
 }
 
-/* Nodes that have left the cluster are no longer waited for, once their leases are over. */
+/* Nodes that have left the cluster or are unreachable are no longer waited for, once their leases are over. */
 void cache_housekeeping(struct node *n, struct node_group *g)
 {
     if (group_cache(g)->home != NULL) {
         cache_propose_scan_order(n, g);
+        home_clock(group_cache(g)->home, n->now_ms);
         if (n->opt.cache_short_lease_ms != 0) {
-            home_clock(group_cache(g)->home, n->now_ms);
             home_limit_idle_holders(group_cache(g)->home, n->opt.cache_short_lease_ms);
         }
     }
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = group_cache(g)->home != NULL ? cache_sm_holders(cache_machine(g), holders) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (holders[i] != n->opt.self && node_peer_of(n, holders[i]) == NULL) {
+        const struct node_peer *p = node_peer_of(n, holders[i]);
+        if (p != NULL && !peer_linked(p)) {
+            home_unreachable(group_cache(g)->home, holders[i]);
+        } else if (p == NULL && holders[i] != n->opt.self) {
             home_left(group_cache(g)->home, holders[i]);
         }
     }

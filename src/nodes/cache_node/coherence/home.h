@@ -14,7 +14,7 @@ struct home_options {
     uint64_t lease_ms;
     uint64_t hash_key;
     bool back;               /* owners may be dirty */
-    bool unholds;            /* with back: it begins without a holder only when memory has forgotten that one (home_to_forget) */
+    bool unholds;            /* Silent holders are removed (home_to_forget). Under write-back, the home becomes active only after that. */
     uint64_t keys_max;       /* of the directory: beyond it the copies of the oldest are called back; 0: no bound */
     uint64_t bytes_max;      /* the same for its size in bytes */
 };
@@ -62,8 +62,10 @@ void home_limit_idle_holders(struct home *h, uint64_t lease_ms);
 /* Forgets the numbers that the node's previous process used. If its disk was replaced, the new process starts with lower ones. */
 void home_holder_restarted(struct home *h, node_id_t node);
 void home_left(struct home *h, node_id_t node);       /* no member any more: it gets no lease, and is forgotten when those that it had are over */
-/* Who may be forgotten: an UNHOLD is to be proposed, now or, when that fails, when it is named again. 0: nobody. With back, also who has not reported in time: its
- * dirty lines may not come to memory any more, as what others are granted from now on could be read already. */
+/* Reports that the node has no link. Under write-through, it ceases to be a holder if its lease has expired. */
+void home_unreachable(struct home *h, node_id_t node);
+/* Returns a holder for which the caller must propose UNHOLD, or 0. It has left, is unreachable or has not reported in time, and all its leases have expired.
+ * It is returned again later unless the entry has been applied. */
 node_id_t home_to_forget(struct home *h);
 void home_unheld(struct home *h, node_id_t node);     /* an UNHOLD entry was applied */
 void home_timers(struct home *h);

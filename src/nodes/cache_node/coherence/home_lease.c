@@ -223,11 +223,20 @@ void home_left(struct home *h, node_id_t node)
     }
 }
 
+/* Under write-back the node may still have dirty lines, and the next home gives it a last chance to flush them. */
+void home_unreachable(struct home *h, node_id_t node)
+{
+    uint8_t slot = home_holder(h, node);
+    if (slot != NO_SLOT && !h->o.back && !h->suspended && h->holders[slot].reported && !home_holder_lives(h, slot)) {
+        home_left(h, node);
+    }
+}
+
 /* A home that begins without it waits for no lease of it: there must be none, of this home or an earlier one. */
 static uint64_t forget_at(const struct home *h, const struct holder *o)
 {
     /* While leases are suspended nobody reads, so a silent holder's writes can still be waited for. */
-    bool late = h->o.back && h->o.unholds && !h->active && !o->reported && !h->suspended;
+    bool late = h->o.unholds && !o->reported && !h->suspended;
     if (!o->held || !(late || o->leaves)) {
         return UINT64_MAX;
     }
@@ -252,7 +261,8 @@ void home_unheld(struct home *h, node_id_t node)
 {
     uint8_t slot = home_holder(h, node);
     if (slot != NO_SLOT) {
-        h->holders[slot].held = h->holders[slot].hold_asked = h->holders[slot].leaves = false;
+        /* hold_asked stays, because a HOLD may already follow a repeated UNHOLD, and two in flight would confuse the limit. */
+        h->holders[slot].held = h->holders[slot].leaves = false;
         try_begin(h);
         try_grant(h, &h->holders[slot]);
     }

@@ -16,7 +16,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_FLUSH,     /* request head, then (key, u64 base version, item): an owner's dirty value, taken only if version is still base (MC8) */
     CACHE_ENTRY_FENCE,     /* request head, key: its version becomes this index; an owner that was lost cannot flush any more (S66) */
     CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on. From FEATURE_ENGINE on, a u32 may follow: its longest lease in ms */
-    CACHE_ENTRY_UNHOLD,    /* u32 node: it has left the cluster */
+    CACHE_ENTRY_UNHOLD,    /* u32 node: its leases have expired */
     CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them. From FEATURE_ENGINE on it also folds guards */
     CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
     CACHE_ENTRY_LEASE,     /* request head, key, u64 fill_ms, u64 stale_ms: wants the right to fill the key */
