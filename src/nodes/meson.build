@@ -93,6 +93,7 @@ service_files += files(
   'base_node/replica/group_schedule.c',
   'base_node/replica/leader_entry.c',
   'base_node/replica/settled_index.c',
+  'base_node/replica/successor.c',
   'base_node/requests.c',
   'base_node/routing/forward_reply.c',
   'base_node/routing/full_disk.c',

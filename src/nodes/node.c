@@ -10,6 +10,7 @@
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
@@ -156,9 +157,8 @@ static void damaged_duty(struct node *n, struct node_group *g)
     g->damaged_retry_ms = n->now_ms + DAMAGED_RETRY_MS;
     node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id), "group %u: messages on this node's disk cannot be read or are damaged; if this goes on, move the data directory away and let "
              "the node rejoin", g->id);
-    node_id_t to = group_leads(g) ? consensus_transfer_target(g->consensus) : 0;
-    if (to != 0 && group_transfer(n, g, to)) {
-        group_touch(n, g);
+    if (group_leads(g)) {
+        successor_hand_over(n, g, HANDOVER_DISK_DAMAGED, 0);
     }
 }
 

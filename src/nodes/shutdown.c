@@ -4,6 +4,7 @@
 
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/connections/drain.h"
@@ -37,14 +38,11 @@ void node_shutdown(struct node *n)
  * circulate among nodes that all stop at the same time. */
 static bool hand_over(struct node *n, struct node_group *g)
 {
-    node_id_t to = peer_condition_successor(n, g);
-    if (!g->handed_over && to != 0 && group_transfer(n, g, to)) {
+    if (!g->handed_over && successor_hand_over(n, g, HANDOVER_SHUTDOWN, 0)) {
         g->handed_over = true;
         g->handed_term = g->term;
-        g->transfer_retry_ms = n->now_ms + n->opt.election_ms_max;
-        group_touch(n, g);
     }
-    return g->handed_over && g->handed_term == g->term && n->now_ms < g->transfer_retry_ms;
+    return g->handed_over && g->handed_term == g->term && n->now_ms < g->handover_ms + n->opt.election_ms_max;
 }
 
 static bool hand_over_all(struct node *n)

@@ -61,10 +61,10 @@ node_id_t raft_transfer_target(const struct replica *c)
     return best != NULL ? best->id : 0;
 }
 
-/* A leader that is leaving names no successor but lets the best follower stand without waiting for a timeout. */
+/* A leader that steps down lets the target of its transfer, or else the best follower, campaign without waiting for a timeout. */
 void raft_transfer_away(struct replica *c)
 {
-    node_id_t to = raft_transfer_target(c);
+    node_id_t to = c->transfer_to != 0 ? c->transfer_to : raft_transfer_target(c);
     if (to != 0) {
         raft_push(c, (struct raft_msg){.type = MSG_TIMEOUT_NOW, .to = to, .term = c->term});
     }

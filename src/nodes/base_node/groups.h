@@ -153,9 +153,8 @@ struct node_group {
     uint64_t removal_round, removal_term;
     /* When an amnesiac replica may next ask its leader to admit it. */
     uint64_t rejoin_retry_ms;
-    /* No transfer to the preferred leader starts before this time. During shutdown, it ends the wait for a transfer. */
-    uint64_t transfer_retry_ms;
-    bool damaged; /* Data of this group on this node's disk was found unreadable or corrupt. */
+    uint64_t handover_ms; /* When this node last started a leadership transfer, or 0 (replica/successor.h). */
+    bool damaged;         /* Data of this group on this node's disk was found unreadable or corrupt. */
     uint64_t damaged_retry_ms;
     bool handed_over; /* During shutdown, a leadership transfer was started in handed_term. */
     uint64_t handed_term;
@@ -226,7 +225,8 @@ enum propose_result group_propose_versioned(struct node *n, struct node_group *g
                                             slice_t payload, uint64_t *index);
 
 /* Starts to transfer the leadership to `to`. If a deadline is pending, it first records the group's current time in an
- * entry, so that the new leader continues from that time. Returns false if no transfer is possible now. */
+ * entry, so that the new leader continues from that time. Returns false if no transfer is possible now. Use
+ * successor_hand_over, which chooses `to`. */
 bool group_transfer(struct node *n, struct node_group *g, node_id_t to);
 
 /* Recomputes the memory used by the group's log entries and by queue messages that are not in files yet, and updates

@@ -2,7 +2,7 @@
 #include "nodes/base_node/clocks/busy.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -231,7 +231,7 @@ void busy_duty(struct node *n)
     }
     for (uint32_t i = 0; i < n->opt.groups && busy_is_starved(n); i++) {
         if (n->groups[i].hosted && n->groups[i].is_primary) {
-            peer_condition_hand_over(n, &n->groups[i], "this node lacks processor time");
+            successor_hand_over(n, &n->groups[i], HANDOVER_STARVED, 0);
         }
     }
     metrics_set(&n->metrics, METRIC_CPU_STARVED, busy_is_starved(n));

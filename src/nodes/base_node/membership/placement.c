@@ -10,7 +10,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 
@@ -20,7 +20,7 @@
 #include <stdlib.h>
 
 /* AWAKE_FOR_CHANGE_MS spans several runs of placement_duty. */
-enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000, ROOM_STABLE_MS = 10 * 1000, AWAKE_FOR_CHANGE_MS = 1000 };
+enum { CAUGHT_UP_ENTRIES = 1000, AWAKE_FOR_CHANGE_MS = 1000 };
 
 static void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
 {
@@ -251,29 +251,6 @@ static bool is_linked(struct node *n, node_id_t id)
     return p != NULL && peer_linked(p);
 }
 
-/* Transfers leadership to a voter that is a member of the cluster and has caught up. Returns false if there is none, or
- * if the last attempt was less than STABLE_MS ago. */
-static bool transfer_to_member(struct node *n, struct node_group *g)
-{
-    if (n->now_ms < g->transfer_retry_ms) {
-        return false;
-    }
-    const struct consensus_config *c = consensus_config_now(g->consensus);
-    for (uint32_t i = 0; i < c->count; i++) {
-        node_id_t id = c->members[i].id;
-        if (c->members[i].voter && node_is_member(n, id) && is_linked(n, id) && caught_up(n, g, id) &&
-            group_transfer(n, g, id)) {
-            g->transfer_retry_ms = n->now_ms + STABLE_MS;
-            node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, id),
-                     "group %u: handing leadership to %s, because this node was removed from the cluster", g->id,
-                     node_name_of(n, id));
-            group_touch(n, g);
-            return true;
-        }
-    }
-    return false;
-}
-
 /* A learner that was added before its node had connected has no disk ID yet. It needs one before it votes, or any of
  * that node's disks would count. */
 static void promote(struct node *n, struct node_group *g, struct consensus_config *next, int at)
@@ -305,7 +282,8 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             }
             /* A node that started with an empty disk after this one was removed does not know this one, and refuses its
              * links. Only another leader can bring that learner up to date. */
-            if (!node_is_member(n, n->opt.self) && !is_linked(n, id) && transfer_to_member(n, g)) {
+            if (!node_is_member(n, n->opt.self) && !is_linked(n, id) &&
+                successor_hand_over(n, g, HANDOVER_LEAVING, 0)) {
                 return;
             }
         }
@@ -318,11 +296,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             continue;
         }
         if (id == n->opt.self) {
-            node_id_t to = consensus_transfer_target(g->consensus);
-            if (to != 0 && config_find(target, to) >= 0) {
-                group_transfer(n, g, to);
-                group_touch(n, g);
-            }
+            successor_hand_over(n, g, HANDOVER_LEAVING, 0);
             continue;
         }
         bool voter = next.members[i].voter;
@@ -341,14 +315,19 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
     }
 }
 
+bool config_has_voters(const struct consensus_config *c, const struct consensus_config *target)
+{
+    bool all = true;
+    for (uint32_t i = 0; all && i < target->count; i++) {
+        int at = config_find(c, target->members[i].id);
+        all = at >= 0 && c->members[at].voter;
+    }
+    return all;
+}
+
 static bool config_matches(const struct consensus_config *c, const struct consensus_config *target)
 {
-    bool same = c->count == target->count;
-    for (uint32_t i = 0; same && i < target->count; i++) {
-        int at = config_find(c, target->members[i].id);
-        same = at >= 0 && c->members[at].voter;
-    }
-    return same;
+    return c->count == target->count && config_has_voters(c, target);
 }
 
 node_id_t placement_preferred_leader(const struct node *n, const struct node_group *g)
@@ -358,33 +337,6 @@ node_id_t placement_preferred_leader(const struct node *n, const struct node_gro
         return master;
     }
     return g->placement.count > 0 ? g->placement.members[0].id : 0;
-}
-
-/* Transfers leadership to the preferred leader, which spreads the leaders over the nodes. To avoid churn, a
- * leader waits for STABLE_MS after its election and between attempts. */
-static void transfer_to_preferred(struct node *n, struct node_group *g)
-{
-    node_id_t preferred = placement_preferred_leader(n, g);
-    /* A disk near its limit may be full again with the next snapshot, so it must have had room for a while. */
-    if (peer_has_condition(n, node_peer_of(n, preferred), CONDITION_DISK_FULL)) {
-        g->transfer_retry_ms = n->now_ms + ROOM_STABLE_MS;
-    }
-    if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
-        n->now_ms < g->transfer_retry_ms || link_health_distrusts(n, node_peer_of(n, preferred)) ||
-        peer_has_condition(n, node_peer_of(n, preferred), CONDITION_UNFIT_TO_LEAD)) {
-        return;
-    }
-    struct consensus_peer_status ps;
-    struct consensus_status st;
-    consensus_status(g->consensus, &st);
-    if (replica_status(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last &&
-        st.transferring_to == 0) {
-        g->transfer_retry_ms = n->now_ms + STABLE_MS;
-        node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred),
-                 "group %u: handing leadership to %s, the preferred leader", g->id, node_name_of(n, preferred));
-        group_transfer(n, g, preferred);
-        group_touch(n, g);
-    }
 }
 
 bool placement_is_reached(const struct node_group *g)
@@ -411,8 +363,8 @@ void placement_duty(struct node *n, struct node_group *g)
     if (!config_matches(consensus_config_now(g->consensus), &g->placement)) {
         probe_silent_replicas(n, g);
         step_towards(n, g, &g->placement);
-    } else {
-        transfer_to_preferred(n, g);
+    } else if (!n->stopping && placement_preferred_leader(n, g) != n->opt.self) {
+        successor_hand_over(n, g, HANDOVER_BALANCE, placement_preferred_leader(n, g));
     }
 }
 
@@ -423,12 +375,10 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
         resp_simple(reply, "OK");
     } else if (at < 0 || !consensus_config_now(g->consensus)->members[at].voter) {
         resp_error(reply, "ERR", "node %s is not a voter of group %u: see CLUSTER.GROUPS", node_name_of(n, to), g->id);
-    } else if (!group_transfer(n, g, to)) {
-        resp_error(reply, "BUSY", "a transfer is in progress or %s cannot be reached: retry later",
+    } else if (!successor_hand_over(n, g, HANDOVER_REQUESTED, to)) {
+        resp_error(reply, "BUSY", "a transfer is in progress, or %s is leaving or cannot be reached: retry later",
                    node_name_of(n, to));
     } else {
-        g->transfer_retry_ms = n->now_ms + 10 * STABLE_MS;
-        group_touch(n, g);
         resp_simple(reply, "OK");
     }
     return true;

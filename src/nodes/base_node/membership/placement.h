@@ -59,6 +59,9 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
 /* Returns the position of node `id` in the configuration, or -1 if it is absent. */
 int config_find(const struct consensus_config *c, node_id_t id);
 
+/* Returns true if every member of `target` is a voter in `c`. */
+bool config_has_voters(const struct consensus_config *c, const struct consensus_config *target);
+
 /* Returns the number of voters in the configuration. */
 uint32_t config_voters(const struct consensus_config *c);
 

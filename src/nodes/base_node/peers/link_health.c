@@ -5,12 +5,12 @@
  * has reported no such gap between its frames, and the receiver has run its timers on time. */
 #include "nodes/base_node/peers/link_health.h"
 
-#include "consensus/step_down.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/node_state.h"
 
 #include <inttypes.h>
@@ -96,6 +96,7 @@ void link_health_on_link_down(struct node *n, struct node_peer *p)
     /* Nodes also close links while they agree on a new cluster, and when they shut down. */
     p->health.broke = !n->bootstrap.waiting && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
     p->health.report_ms = 0;
+    p->conditions &= (uint8_t)~CONDITION_LEAVING; /* The peer's next process may lead at once. */
 }
 
 void link_health_on_data(const struct node *n, struct node_peer *p)
@@ -362,46 +363,25 @@ static bool may_crash_again(const struct node *n, const struct node_peer *p)
  * or wait for that lease to expire, so a transfer could stall all keys. */
 bool link_health_distrusts(const struct node *n, const struct node_peer *p)
 {
-    return p != NULL && (p->health.standing.rank < n->link_health.standing.rank ||
-                         p->health.standing.unreliable_links > 0 || may_crash_again(n, p) || is_on_probation(n, p));
+    return p->health.standing.rank < n->link_health.standing.rank || p->health.standing.unreliable_links > 0 ||
+           may_crash_again(n, p) || is_on_probation(n, p) || n->now_ms < p->health.full_until_ms;
 }
 
-static bool is_better_leader(const struct node *n, const struct node_peer *p)
+bool link_health_prefers(const struct node *n, const struct node_peer *p)
 {
     const struct link_health *own = &n->link_health;
     uint64_t settle_ms = own->shunned ? 0 : SETTLE_ELECTIONS * (uint64_t)n->opt.election_ms_max;
-    if (p == NULL || p->health.outranks_ms == 0 || p->health.report_ms < p->health.outranks_ms + settle_ms) {
+    if (p->health.outranks_ms == 0 || p->health.report_ms < p->health.outranks_ms + settle_ms) {
         return false;
     }
     /* A follower's slight loss shows only on its link to the leader, whichever node that is. */
     bool would_relapse = own->standing.unreliable_links == 1 && is_on_probation(n, p);
-    return !would_relapse && node_is_member(n, p->member.id) && !may_crash_again(n, p) &&
-           !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
-}
-
-/* Returns the replica that should lead instead of this one, or 0. Under PBFT one bad link is no reason, because the
- * other end may be lying. */
-static node_id_t better_leader(struct node *n, const struct node_group *g)
-{
-    if (consensus_is_bft(n->opt.protocol)) {
-        return n->link_health.shunned ? consensus_transfer_target(g->consensus) : 0;
-    }
-    struct consensus_peer_status replicas[CONSENSUS_MEMBERS_MAX];
-    struct consensus_status status;
-    uint32_t count = consensus_peers(g->consensus, replicas, CONSENSUS_MEMBERS_MAX);
-    consensus_status(g->consensus, &status);
-    for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
-        if (r->voter && r->active && !r->amnesiac && r->match >= status.commit &&
-            is_better_leader(n, node_peer_of(n, r->id))) {
-            return r->id;
-        }
-    }
-    return 0;
+    return !would_relapse && !may_crash_again(n, p);
 }
 
 /* A transfer over links that all stall times out again and again. The leader therefore just steps down, provided that
- * the voters that outrank it can elect one of themselves. Returns true if it did. */
-static bool step_down(struct node *n, struct node_group *g)
+ * the voters that outrank it can elect one of themselves. Those of a quiesced group would not notice. */
+static bool should_step_down(struct node *n, const struct node_group *g)
 {
     const struct link_health *own = &n->link_health;
     if (consensus_is_bft(n->opt.protocol) || !own->shunned || !has_bad_network(n, &own->standing)) {
@@ -417,27 +397,17 @@ static bool step_down(struct node *n, struct node_group *g)
         better += r->voter && !r->amnesiac && p != NULL && p->health.outranks_ms != 0 &&
                   (all_report || p->health.report_ms != 0) && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
     }
-    if (2 * better <= voters || !group_transfer(n, g, CONSENSUS_STEP_DOWN)) {
-        return false;
-    }
-    node_log(n, LOG_WARN, ABOUT_GROUP(HANDOVER, g->id),
-             "group %u: giving up leadership, because the other nodes have better links", g->id);
-    group_touch(n, g);
-    return true;
+    struct consensus_status status;
+    consensus_status(g->consensus, &status);
+    return 2 * better > voters && !status.quiesced;
 }
 
 static void hand_over(struct node *n)
 {
+    enum handover_reason reason = wall_clock_error_ms(n) != 0 ? HANDOVER_WRONG_CLOCK : HANDOVER_WORSE_LINKS;
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-        node_id_t to = g->hosted && g->is_primary && !step_down(n, g) ? better_leader(n, g) : 0;
-        if (to != 0 && group_transfer(n, g, to)) {
-            /* A transfer that fails blocks writes for one timeout, so the next attempt has to wait. */
-            n->link_health.hand_over_ms = n->now_ms + 2 * (uint64_t)n->opt.election_ms_max;
-            node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to),
-                     "group %u: handing leadership to %s, because %s", g->id, node_name_of(n, to),
-                     wall_clock_error_ms(n) != 0 ? "this node's clock is wrong"
-                                                 : "it has better links to the other nodes");
-            group_touch(n, g);
+        if (group_is_primary(g)) {
+            successor_hand_over(n, g, should_step_down(n, g) ? HANDOVER_BAD_NETWORK : reason, 0);
         }
     }
 }
@@ -458,7 +428,7 @@ void link_health_duty(struct node *n, uint64_t interval_ms)
             link_health_send(n, p);
         }
     }
-    if (outranked && !n->stopping && n->now_ms >= own->hand_over_ms) {
+    if (outranked && !n->stopping) {
         hand_over(n);
     }
 }

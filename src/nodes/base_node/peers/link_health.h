@@ -51,6 +51,7 @@ struct peer_link_health {
     uint64_t unreliable_ms; /* When the peer last had more unreliable links than this node. */
     uint32_t relapses;      /* How often that has recurred soon after a recovery. */
     uint64_t outranks_ms;   /* Since when the peer's rank has been above this node's; 0 if it is not. */
+    uint64_t full_until_ms; /* Until when a full disk that the peer has reported counts against it. */
 };
 
 struct link_health {
@@ -58,7 +59,7 @@ struct link_health {
     bool shunned;       /* This node is at fault, and a quorum of the members is better off. */
     bool avoids_copies; /* Writers should not have to wait for copies on this node. */
     uint64_t lag_ms;    /* The total time by which this node has run its periodic duties late. */
-    uint64_t duty_ms, hand_over_ms;
+    uint64_t duty_ms;
 };
 
 /* Records that the peer's HELLO was accepted. `restarted` is true if it comes from another process than the last. */
@@ -82,8 +83,11 @@ void link_health_receive(struct node *n, struct node_peer *p, struct reader *r);
 /* Call every `interval_ms`. Ranks the members, and hands leaderships to one that outranks this node. */
 void link_health_duty(struct node *n, uint64_t interval_ms);
 
-/* Returns true if this node should not give a leadership to the peer, which may be NULL. */
+/* Returns true if the peer's recent faults count against giving it a leadership. */
 bool link_health_distrusts(const struct node *n, const struct node_peer *p);
+
+/* Returns true if the peer has outranked this node for long enough to take its leaderships. */
+bool link_health_prefers(const struct node *n, const struct node_peer *p);
 
 /* Appends what ails this node, as words that follow its name. Returns false if nothing does. */
 bool link_health_describe(const struct node *n, struct buf *out);

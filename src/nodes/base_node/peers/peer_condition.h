@@ -9,7 +9,6 @@
 #include "consensus/consensus.h"
 
 struct node;
-struct node_group;
 struct node_peer;
 
 /* The lowest newest cluster version of a release that sends and understands notices. */
@@ -17,11 +16,12 @@ enum { CONDITION_FIRST_VERSION = 9 };
 
 /* These bits are sent to peers. */
 enum peer_condition {
-    CONDITION_UNFIT_TO_LEAD = 1, /* It is shutting down, or its disk is suspect (disk_health.h). */
+    CONDITION_UNFIT_TO_LEAD = 1, /* It is leaving or starved, or its disk is suspect (disk_health.h). */
     CONDITION_DISK_FULL = 2,     /* It comes with CONDITION_UNFIT_TO_LEAD. */
     CONDITION_OWES_REPLIES = 4,  /* It is shutting down, and needs a quorum to answer its last commands. */
     CONDITION_DISK_STALLED = 8,
     CONDITION_LOG_ENDS = 16, /* Its disk is full, and its last log segment is nearly used up. */
+    CONDITION_LEAVING = 32,  /* It is shutting down, or was removed from the cluster. Release 0.8 ignores this bit. */
 };
 
 /* Call several times a second, and when a shutdown makes progress: sends the notice if it has changed or is due. */
@@ -41,18 +41,6 @@ bool peer_has_condition(const struct node *n, const struct node_peer *p, enum pe
 
 /* Returns true if peer_has_condition holds for any peer. */
 bool any_peer_has_condition(const struct node *n, enum peer_condition condition);
-
-/* Returns the replica to which this node should hand over its leadership of the group, or 0 if there is none. One that
- * is unfit to lead is chosen only if no other has all committed entries. */
-node_id_t peer_condition_successor(struct node *n, const struct node_group *g);
-
-/* Works like peer_condition_successor, but returns 0 instead of a replica that is unfit to lead. If this node's disk
- * is full, one that is merely slow will do. */
-node_id_t peer_condition_fit_successor(struct node *n, const struct node_group *g);
-
-/* Hands this node's leadership of the group to a fit successor, and logs `reason` after "because". Returns false if
- * there is none, or if a transfer is in progress. */
-bool peer_condition_hand_over(struct node *n, struct node_group *g, const char *reason);
 
 /* Returns true if all members have the same host, so that the load of that machine affects them alike. */
 bool node_shares_machine_with_all(const struct node *n);

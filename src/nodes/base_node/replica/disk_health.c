@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/replica/successor.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/node_state.h"
 
@@ -158,16 +159,11 @@ static void leave_to_quicker_disks(struct node *n, struct node_group *g)
     }
     uint64_t own_ms = disk_is_stalled(n) ? n->disk_health.wait_ms : n->disk_health.flush_ms;
     bool quicker = in_flight && (n->now_ms - probe->sent_ms) * QUICKER_TIMES <= own_ms;
-    node_id_t to = quicker ? peer_condition_successor(n, g) : 0;
-    if (to == 0 || !group_transfer(n, g, to)) {
+    if (quicker && successor_hand_over(n, g, disk_is_stalled(n) ? HANDOVER_DISK_STALLED : HANDOVER_DISK_SLOW, 0)) {
+        g->disk_probe.index = 0;
+    } else {
         send_probe(n, g);
-        return;
     }
-    g->disk_probe.index = 0;
-    node_log(n, LOG_WARN, ABOUT_GROUP_PEER(HANDOVER, g->id, to),
-             "group %u: handing leadership to %s, because this node's disk %s", g->id, node_name_of(n, to),
-             disk_is_stalled(n) ? "has stalled" : "is slow");
-    group_touch(n, g);
 }
 
 /* Returns how long the group's timers should allow for a write. Under PBFT, a replica with an idle disk may be waiting
@@ -196,13 +192,14 @@ void disk_health_duty(struct node *n)
             continue;
         }
         consensus_set_disk_delay(g->consensus, allowed_wait_ms(n, g));
-        if (g->is_primary && (disk_is_stalled(n) || (is_very_slow(n) && peer_condition_fit_successor(n, g) != 0))) {
+        if (g->is_primary &&
+            (disk_is_stalled(n) || (is_very_slow(n) && successor_find(n, g, HANDOVER_DISK_SLOW, 0) != 0))) {
             leave_to_quicker_disks(n, g);
         } else {
             g->disk_probe.index = 0;
         }
         if (g->is_primary && n->space_low) {
-            peer_condition_hand_over(n, g, "this node's disk is full");
+            successor_hand_over(n, g, HANDOVER_DISK_FULL, 0);
         }
     }
 }
