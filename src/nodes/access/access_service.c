@@ -264,7 +264,7 @@ static void seed_from_file(struct node *n)
 
 bool access_is_confirmed(const struct node *n)
 {
-    return access_node(n)->freshness.confirmed;
+    return n->opt.is_gateway ? freshness_is_current(n) : access_node(n)->freshness.confirmed;
 }
 
 bool access_has_users(const struct node *n)

@@ -44,6 +44,7 @@ struct lock_conn {
     /* The implicit session of locks that are acquired with CONNECTION (conn_session.c). */
     struct conn_session {
         uint64_t id; /* 0 until the session has been created */
+        uint64_t ttl_ms;
         /* `requested` is set once SESSION_CREATE has been sent. If that fails, it is cleared, and `failed` is set until
          * a command has reported the failure. */
         bool requested, failed;
