@@ -43,6 +43,7 @@ sim_files = files(
   'queue_client.c',
   'queue_work.c',
   'replies/episode.c',
+  'replies/gateway_scenarios.c',
   'replies/lock_scenarios.c',
   'replies/pop_scenario.c',
   'replies/replies.c',

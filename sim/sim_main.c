@@ -2,6 +2,7 @@
  *
  * Each process runs its share of the seeds and keeps its totals in shared memory. A seed that fails is run again with a trace, and
  * printed with the line that replays it. An assertion of the node's own ends the process: the signal handler says which seed it was. */
+#include "replies/replies.h"
 #include "sim.h"
 
 #include "consensus/consensus.h"
@@ -309,6 +310,10 @@ static const char *parse(struct command *c, int argc, char **argv)
         i++;
     }
     c->o.faults_off |= c->only_given ? ~c->only_faults : 0;
+    const char *conflict = replies_complete_options(&c->o);
+    if (conflict != NULL) {
+        return conflict;
+    }
     if (consensus_is_bft(c->o.protocol) && (c->o.nodes > SIM_SMALL_NODES_MAX || c->o.costs)) {
         return "--consensus pbft has one group on up to 9 nodes, and no --costs";
     }

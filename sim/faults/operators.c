@@ -259,15 +259,13 @@ void operators_options(struct sim *s, struct sim_node *n)
     o->max_retries = x->max_retries;
 }
 
-static void plan_add(struct operators *w, enum step_kind kind, uint32_t node, uint64_t arg)
+void operators_plan(struct operators *w, enum step_kind kind, uint32_t node, uint64_t arg)
 {
     syn_assert(w->count < PLAN_STEPS_MAX);
     w->plan[w->count++] = (struct step){.kind = (uint8_t)kind, .node = node, .arg = arg};
 }
 
-/* Creates `count` nodes that are switched off, have empty disks and are not members yet. Returns the index of the
- * first. */
-static uint32_t new_nodes(struct sim *s, uint32_t count)
+uint32_t operators_new_nodes(struct sim *s, uint32_t count)
 {
     uint32_t first = s->n_nodes;
     for (uint32_t i = 0; i < count; i++) {
@@ -292,15 +290,15 @@ static bool plan_grow(struct sim *s, struct operators *w, bool alone)
     if (more > room) {
         return false;
     }
-    uint32_t first = new_nodes(s, more);
+    uint32_t first = operators_new_nodes(s, more);
     bool slowly = prng_chance(&w->prng, 300000);
     for (uint32_t i = first; i < s->n_nodes; i++) {
-        plan_add(w, STEP_ADD, i, 0);
+        operators_plan(w, STEP_ADD, i, 0);
     }
     for (uint32_t i = first; i < s->n_nodes; i++) {
-        plan_add(w, STEP_START, i, 0);
+        operators_plan(w, STEP_START, i, 0);
         if (slowly) {
-            plan_add(w, STEP_WAIT, i, prng_below(&w->prng, 2000000));
+            operators_plan(w, STEP_WAIT, i, prng_below(&w->prng, 2000000));
         }
     }
     return true;
@@ -322,12 +320,13 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
     }
     uint32_t i = random_member(s, &w->prng);
     w->shrinks = !halve && w->now.factor >= 3 && (operators_members(s) > 3 || two_voters_recover(s));
-    plan_add(w, STEP_REMOVE, i, 0);
+    operators_plan(w, STEP_REMOVE, i, 0);
     if (w->shrinks && s->on[FAULT_WIPE] && operators_members(s) == 3) {
-        plan_add(w, STEP_LOSE_DISK, s->wiped_node != 0 ? (uint32_t)s->wiped_node - 1 : random_member(s, &w->prng), 0);
+        operators_plan(w, STEP_LOSE_DISK, s->wiped_node != 0 ? (uint32_t)s->wiped_node - 1 : random_member(s, &w->prng),
+                       0);
     }
-    plan_add(w, STEP_SETTLE, 0, 0);
-    plan_add(w, STEP_RETIRE, i, 0);
+    operators_plan(w, STEP_SETTLE, 0, 0);
+    operators_plan(w, STEP_RETIRE, i, 0);
     return true;
 }
 
@@ -339,14 +338,14 @@ static bool plan_replace(struct sim *s, struct operators *w)
         return false;
     }
     s->wiped_node = i + 1;
-    uint32_t to = new_nodes(s, 1);
+    uint32_t to = operators_new_nodes(s, 1);
     /* Add the new member first if removing the old one would leave fewer members than the replication factor, because
      * starting a node in that state would lower the factor. Otherwise the order is random. */
     bool first = operators_members(s) <= w->now.factor || prng_chance(&w->prng, 500000);
-    plan_add(w, STEP_RETIRE, i, 0);
-    plan_add(w, first ? STEP_ADD : STEP_REMOVE, first ? to : i, 0);
-    plan_add(w, first ? STEP_REMOVE : STEP_ADD, first ? i : to, 0);
-    plan_add(w, STEP_START, to, 0);
+    operators_plan(w, STEP_RETIRE, i, 0);
+    operators_plan(w, first ? STEP_ADD : STEP_REMOVE, first ? to : i, 0);
+    operators_plan(w, first ? STEP_REMOVE : STEP_ADD, first ? i : to, 0);
+    operators_plan(w, STEP_START, to, 0);
     return true;
 }
 
@@ -354,8 +353,8 @@ static void plan_rolling(struct sim *s, struct operators *w, bool redraw_setting
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         if (s->nodes[i].member) {
-            plan_add(w, STEP_RESTART, i, redraw_settings);
-            plan_add(w, STEP_WAIT, i, 200000);
+            operators_plan(w, STEP_RESTART, i, redraw_settings);
+            operators_plan(w, STEP_WAIT, i, 200000);
         }
     }
 }
@@ -380,13 +379,13 @@ static bool plan_old_copy(struct sim *s, struct operators *w)
         return false;
     }
     s->wiped_node = i + 1;
-    plan_add(w, STEP_COPY, i, 0);
-    plan_add(w, STEP_WAIT, i, draw_exp(&w->prng, 3000000));
-    plan_add(w, STEP_RESTORE, i, 0);
-    plan_add(w, STEP_WAIT, i, 1000000);
+    operators_plan(w, STEP_COPY, i, 0);
+    operators_plan(w, STEP_WAIT, i, draw_exp(&w->prng, 3000000));
+    operators_plan(w, STEP_RESTORE, i, 0);
+    operators_plan(w, STEP_WAIT, i, 1000000);
     for (uint64_t again = prng_below(&w->prng, 3); again > 0; again--) {
-        plan_add(w, STEP_RESTART, i, 0);
-        plan_add(w, STEP_WAIT, i, 500000);
+        operators_plan(w, STEP_RESTART, i, 0);
+        operators_plan(w, STEP_WAIT, i, 500000);
     }
     return true;
 }
@@ -396,8 +395,8 @@ static bool plan_old_copy(struct sim *s, struct operators *w)
 static bool plan_names(struct operators *w)
 {
     for (uint32_t i = 0; i < NAMES_AT_ONCE; i++) {
-        plan_add(w, STEP_ADD, 100 + w->names, 0);
-        plan_add(w, STEP_REMOVE, 100 + w->names++, 0);
+        operators_plan(w, STEP_ADD, 100 + w->names, 0);
+        operators_plan(w, STEP_REMOVE, 100 + w->names++, 0);
     }
     return true;
 }
@@ -428,19 +427,19 @@ static bool plan_act(struct sim *s, enum sim_act a)
         return plan_names(w);
     case SIM_ACT_SUSPEND: {
         uint64_t duration_us = prng_range(&w->prng, 1000000, 20000000);
-        plan_add(w, STEP_SUSPEND, random_member(s, &w->prng), duration_us);
+        operators_plan(w, STEP_SUSPEND, random_member(s, &w->prng), duration_us);
         return true;
     }
     case SIM_ACT_NIGHT:
-        plan_add(w, STEP_QUIET, 0, 0);
-        plan_add(w, STEP_WAIT, 0, 5000000);
-        plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 600, 12 * 3600) * 1000000);
+        operators_plan(w, STEP_QUIET, 0, 0);
+        operators_plan(w, STEP_WAIT, 0, 5000000);
+        operators_plan(w, STEP_SLEEP, 0, prng_range(&w->prng, 600, 12 * 3600) * 1000000);
         return true;
     case SIM_ACT_SLEEP:
-        plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 1, 12 * 3600) * 1000000);
+        operators_plan(w, STEP_SLEEP, 0, prng_range(&w->prng, 1, 12 * 3600) * 1000000);
         return true;
     case SIM_ACT_SMALL_DISK:
-        plan_add(w, STEP_SHRINK, random_member(s, &w->prng), 0);
+        operators_plan(w, STEP_SHRINK, random_member(s, &w->prng), 0);
         return true;
     case SIM_ACT_OLD_LISTS:
         return false; /* This act has no steps: operators_options applies it at each restart. */
@@ -465,7 +464,7 @@ static void begin_act(struct sim *s)
         enum sim_act a = (enum sim_act)((first + k) % SIM_ACT_COUNT);
         if (w->on[a] && plan_act(s, a)) {
             s->r->acts[a]++;
-            plan_add(w, STEP_SETTLE, 0, 0);
+            operators_plan(w, STEP_SETTLE, 0, 0);
             w->begun = false;
             TRACE(s, "operator: %s", act_what(a));
             return;

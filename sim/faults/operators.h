@@ -68,6 +68,11 @@ void operators_start(struct sim *s);
 void operators_close(struct sim *s);
 /* Sets the node's settings and member list. Call it before each start of the node. */
 void operators_options(struct sim *s, struct sim_node *n);
+/* Appends a step to the plan. */
+void operators_plan(struct operators *w, enum step_kind kind, uint32_t node, uint64_t arg);
+/* Creates `count` nodes that are switched off, have empty disks and are not members yet. Returns the index of the
+ * first. */
+uint32_t operators_new_nodes(struct sim *s, uint32_t count);
 /* Runs the current step, or plans the next act, when the operator's client wakes up. */
 void operators_step(struct sim *s, struct sim_client *c);
 /* Carry out STEP_COPY and STEP_RESTORE (operators_old_copy.c). Call them repeatedly until they return true. */

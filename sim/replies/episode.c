@@ -1,6 +1,7 @@
 /* Implements episode.h. Its connections follow those of the ordinary clients in sim.clients. */
 #include "replies/episode.h"
 
+#include "replies/replies.h"
 #include "scenarios/gateways_scenario.h"
 
 #include <ctype.h>
@@ -27,7 +28,7 @@ static struct resp_value head_of(slice_t reply)
 uint32_t reply_count(slice_t reply)
 {
     struct resp_value v = head_of(reply);
-    return v.type == RT_ARRAY || v.type == RT_MAP ? v.count : 0;
+    return v.type == RT_ARRAY || v.type == RT_PUSH || v.type == RT_MAP ? v.count : 0;
 }
 
 slice_t reply_element(slice_t reply, uint32_t index)
@@ -101,7 +102,7 @@ bool episode_active(const struct episode *e)
 
 bool episode_healthy(const struct episode *e)
 {
-    return e->is_faultless && e->elections == e->sim->r->elections;
+    return e->is_faultless && (e->elections == e->sim->r->elections || replies_are_staged(&e->sim->o));
 }
 
 __attribute__((format(printf, 3, 0))) static void stop(struct episode *e, bool fails, const char *format, va_list args)
@@ -310,7 +311,7 @@ slice_t episode_retry(struct episode *e, uint32_t connection, const char *format
 
 /* --- Connections */
 
-static void connect_to(struct episode *e, uint32_t connection, uint32_t node)
+void episode_connect(struct episode *e, uint32_t connection, uint32_t node)
 {
     struct episode_connection *k = &e->connections[connection];
     client_close(e->sim, k->client);
@@ -322,7 +323,7 @@ static void connect_to(struct episode *e, uint32_t connection, uint32_t node)
 
 void episode_reconnect(struct episode *e, uint32_t connection, uint32_t like)
 {
-    connect_to(e, connection, e->connections[like].client->node);
+    episode_connect(e, connection, e->connections[like].client->node);
 }
 
 bool episode_unblock(struct episode *e, uint32_t connection, const char *how)
@@ -377,7 +378,7 @@ void episode_open(struct episode *e)
         *c = (struct sim_client){.index = s->n_clients + i, .conn = -1, .state = CLIENT_IN_EPISODE};
         e->connections[i].client = c;
         nodes[i] = i < spread ? choose_node(e) : nodes[i - spread];
-        connect_to(e, i, nodes[i]);
+        episode_connect(e, i, nodes[i]);
     }
 }
 

@@ -49,12 +49,15 @@ struct episode {
 void episode_open(struct episode *e);
 /* Closes the connections, and frees their buffers. */
 void episode_close(struct episode *e);
+/* Replaces a connection by one to the node that has this index. */
+void episode_connect(struct episode *e, uint32_t connection, uint32_t node);
 /* Replaces a connection by one to the same node as `like`, which may be the connection itself. */
 void episode_reconnect(struct episode *e, uint32_t connection, uint32_t like);
 
 /* Returns false if the episode was abandoned or the run has failed. */
 bool episode_active(const struct episode *e);
-/* Returns true if the run is faultless, and no leader has changed during the episode. */
+/* Returns true if the run is faultless, and no leader has changed during the episode. A staged scenario
+ * (replies.h) excuses no election. */
 bool episode_healthy(const struct episode *e);
 /* Returns a random number below `n`. */
 uint32_t episode_draw(struct episode *e, uint32_t n);
@@ -95,7 +98,7 @@ bool expect_integer(struct episode *e, slice_t reply, uint64_t value);
 
 /* Returns true if a reply begins with the given RESP3 text. */
 bool reply_begins(slice_t reply, const char *prefix);
-/* Returns the number of elements of an array or pairs of a map, and 0 for any other reply. */
+/* Returns the number of elements of an array or push, or the pairs of a map, and 0 for any other reply. */
 uint32_t reply_count(slice_t reply);
 /* Returns an element of an array, or an empty slice if there is none. A map alternates between keys and values. */
 slice_t reply_element(slice_t reply, uint32_t index);

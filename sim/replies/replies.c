@@ -32,6 +32,45 @@ static const struct sim_scenario {
 };
 enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
 
+static const struct staged_scenario {
+    struct sim_scenario scenario;
+    uint32_t request_timeout_ms;
+} STAGED[] = {
+    {{"gateway-link", scenario_gateway_link}, 3000},
+    {{"gateway-members", scenario_gateway_members}, 3000},
+    {{"gateway-outage", scenario_gateway_outage}, 30000},
+};
+
+static const struct staged_scenario *staged_named(const char *name)
+{
+    for (size_t i = 0; i < sizeof STAGED / sizeof STAGED[0]; i++) {
+        if (strcmp(name, STAGED[i].scenario.name) == 0) {
+            return &STAGED[i];
+        }
+    }
+    return NULL;
+}
+
+bool replies_are_staged(const struct sim_options *o)
+{
+    return o->scenario != NULL && staged_named(o->scenario->name) != NULL;
+}
+
+const char *replies_complete_options(struct sim_options *o)
+{
+    if (!replies_are_staged(o)) {
+        return NULL;
+    }
+    o->gateways = o->ample = o->acts_given = true;
+    o->nodes = o->nodes != 0 ? o->nodes : 3;
+    o->faults_off |= ~(UINT64_C(1) << FAULT_OP_SNAPSHOT);
+    bool has_other_faults = (o->faults_on & o->faults_off) != 0 || o->acts != 0 || o->recovery;
+    if (o->nodes < 3 || o->types || has_other_faults) {
+        return "this --scenario needs three nodes or more, and takes no --types, operators or further faults";
+    }
+    return NULL;
+}
+
 const struct sim_scenario *sim_scenario_named(const char *name)
 {
     for (uint32_t i = 0; i < SCENARIO_COUNT; i++) {
@@ -39,7 +78,8 @@ const struct sim_scenario *sim_scenario_named(const char *name)
             return &SCENARIOS[i];
         }
     }
-    return NULL;
+    const struct staged_scenario *staged = staged_named(name);
+    return staged != NULL ? &staged->scenario : NULL;
 }
 
 /* Snapshots do not count as a fault, because no client may notice them. */
@@ -80,6 +120,9 @@ void replies_bounds(struct sim *s)
     for (size_t i = 0; replies_on(s) && i < sizeof CAPACITIES / sizeof CAPACITIES[0]; i++) {
         s->bounds.max[CAPACITIES[i]] = BOUNDS_DEFAULT.max[CAPACITIES[i]];
     }
+    if (replies_are_staged(&s->o)) {
+        s->operators->now.request_timeout_ms = staged_named(s->o.scenario->name)->request_timeout_ms;
+    }
 }
 
 /* The models describe the newest cluster version. Without faults, an episode also expects every node to serve. */
@@ -88,7 +131,7 @@ static bool is_ready(const struct episode *e)
     const struct sim *s = e->sim;
     for (uint32_t i = 0; e->is_faultless && i < sim_processes(s); i++) {
         const struct sim_node *n = &s->nodes[sim_process(s, i)];
-        if (!sim_node_listens(n) || !node_can_serve(n->node)) {
+        if (!n->off && (!sim_node_listens(n) || !node_can_serve(n->node))) {
             return false;
         }
     }

@@ -32,4 +32,11 @@ void scenario_stream_reads(struct episode *e);
 /* Lets several consumers compete with XREADGROUP. */
 void scenario_stream_groups(struct episode *e);
 
+/* Cuts the link between one gateway and one member, in one direction or both. */
+void scenario_gateway_link(struct episode *e);
+/* Replaces a member while a gateway runs or starts. */
+void scenario_gateway_members(struct episode *e);
+/* Restarts the whole cluster, or cuts all links of a gateway, for less than REQUEST_TIMEOUT. */
+void scenario_gateway_outage(struct episode *e);
+
 #endif

@@ -2,6 +2,7 @@
 #include "scenarios/gateways_scenario.h"
 
 #include "faults/operators.h"
+#include "replies/replies.h"
 #include "sim_cache.h"
 
 #include "nodes/base_node/gateways/cluster_description.h"
@@ -37,7 +38,7 @@ void gateways_options(const struct sim *s, struct node_options *o)
     if (s->n_gateways > 0 && (breaks_order || s->o.seed % 2 == 0)) {
         snprintf(o->gateway.secret, sizeof o->gateway.secret, "the secret of the gateways");
     }
-    if (s->n_gateways > 0 && s->o.failover != FAILOVER_NONE) {
+    if (s->n_gateways > 0 && (s->o.failover != FAILOVER_NONE || replies_are_staged(&s->o))) {
         o->cache_memory_bytes = 0; /* No command may fail in such a run. */
     }
 }
