@@ -16,8 +16,9 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from lost_jobs_systems import (MACHINES, PASSWORD, RedisWithSentinel, Synaxis, SynaxisWithGateways, System, ask,
-                               create_network, set_connected, spawn)
+from lost_jobs_systems import (CLIENT_MACHINE, MACHINES, PASSWORD, RedisWithSentinel, Synaxis, SynaxisWithGateways,
+                               SynaxisWithLongTimeouts, SynaxisWithOneGateway, System, ask, create_network,
+                               set_connected, set_reachable, spawn)
 
 PROGRAMS = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'programs', 'load')
 LIBRARIES = {'BullMQ': ['node', f'{PROGRAMS}/bullmq_jobs.mjs'], 'Celery': [sys.executable, f'{PROGRAMS}/celery_jobs.py']}
@@ -25,12 +26,14 @@ LIBRARIES = {'BullMQ': ['node', f'{PROGRAMS}/bullmq_jobs.mjs'], 'Celery': [sys.e
 WAITING = [('LLEN', 'bull:jobs:wait'), ('LLEN', 'celery')]
 TAKEN = [('LLEN', 'bull:jobs:active'), ('ZCARD', 'bull:jobs:delayed'), ('HLEN', 'unacked')]
 # A fault lasts this long, or until the other machines have a new leader if that takes longer.
-FAULT_SECONDS = {'cut': 12, 'kill': 8, 'freeze': 8}
+FAULT_SECONDS = {'cut': 12, 'kill': 8, 'freeze': 8, 'link': 12, 'outage': 8}
 # Pauses count for at least this long after a repair, because a Synaxis node takes its groups back after 3 s.
 RETURN_SECONDS = 5
 # A Sentinel election without a winner is repeated after two minutes, and Celery looks for overdue jobs every 100 s.
 WAIT_SECONDS = 240
 STOP_SECONDS = 5
+SYNAXIS_SYSTEMS: dict[str, type[Synaxis]] = {
+    'gateway': SynaxisWithGateways, 'synaxis': Synaxis, 'changes': SynaxisWithOneGateway, 'outages': SynaxisWithLongTimeouts}
 
 
 class Fault(NamedTuple):
@@ -45,7 +48,8 @@ class Client:
 
     def __init__(self, library: str, role: str, number: int, system: System, options: argparse.Namespace) -> None:
         self.library, self.role, self.number = library, role, number
-        self.machine = number if role == 'produce' or options.workers == 'beside' else None
+        is_beside = system.has_clients_beside_servers and (role == 'produce' or options.workers == 'beside')
+        self.machine = number if is_beside else None
         self.path = f'{options.folder}/{library}-{role}-{number}'
         self.env = {**system.client_env(number), 'JOBS_PASSWORD': PASSWORD,
                     'JOBS_JOURNAL': f'{self.path}.journal', 'JOBS_RATE': str(options.rate), 'JOBS_HOLD': f'{options.folder}/hold'}
@@ -174,6 +178,28 @@ class Run:
             self.system.start_server(machine)
             self.stable_leader()
 
+    def count(self, kind: str) -> int:
+        return sum(fault.kind == kind for fault in self.faults)
+
+    def break_link(self, victim: int) -> None:
+        """Breaks the gateway's link to one member: in turn both ways, towards the member, and towards the gateway."""
+        outward, inward = (CLIENT_MACHINE, victim), (victim, CLIENT_MACHINE)
+        directions = ([outward, inward], [outward], [inward])[self.count('link') % 3]
+        for direction in directions:
+            set_reachable(*direction, False)
+        self.sleep(FAULT_SECONDS['link'])
+        for direction in directions:
+            set_reachable(*direction, True)
+
+    def restart_cluster(self) -> None:
+        """Stops all servers at once, alternately with SIGKILL and SIGTERM, and starts them again after a while."""
+        for server in self.system.servers.values():
+            server.send_signal((signal.SIGKILL, signal.SIGTERM)[self.count('outage') % 2])
+        self.sleep(FAULT_SECONDS['outage'])
+        for machine in self.system.machines:
+            self.system.servers[machine].wait(WAIT_SECONDS)
+            self.system.start_server(machine)
+
     def inject(self, kind: str) -> None:
         """Causes a fault, repairs it, and waits until the clients work again."""
         victim = self.stable_leader()
@@ -181,6 +207,13 @@ class Run:
         began = time.time()
         if kind == 'restart':
             self.restart_servers()
+        elif kind == 'link':
+            self.break_link(victim)
+        elif kind == 'outage':
+            self.restart_cluster()
+        elif kind == 'replace':
+            assert isinstance(self.system, SynaxisWithOneGateway)
+            self.system.replace(victim)
         else:
             self.fail_and_repair(kind, victim)
         self.sleep(RETURN_SECONDS)
@@ -214,14 +247,19 @@ class Run:
         leader = self.system.leader()
         return leader is not None and all(ask(leader, self.system.port, *command) == 0 for command in counts)
 
+    def planned_faults(self) -> list[str]:
+        options = self.options
+        if kinds := {'changes': ('link', 'replace'), 'outages': ('outage',)}.get(options.system):
+            return [kind for _ in range(options.repeats) for kind in kinds]
+        return [*(('cut', 'kill')[number % 2] for number in range(options.faults)), *['freeze'] * options.freezes, 'restart']
+
     def run(self) -> None:
         self.system.start()
         self.stable_leader()
         for client in self.clients:
             client.start()
         self.wait_for_clients(self.clients)
-        kinds = [('cut', 'kill')[number % 2] for number in range(self.options.faults)]
-        kinds += ['freeze'] * self.options.freezes + ['restart']
+        kinds = self.planned_faults()
         for number, kind in enumerate(kinds, 1):
             self.inject(kind)
             self.say(f'fault {number} of {len(kinds)}: {kind}, while machine {self.faults[-1].machine} was the leader')
@@ -271,7 +309,7 @@ def positive(text: str) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog='bench/lost_jobs.sh', usage='see %(prog)s --help')
-    for name, default in (('--faults', 20), ('--freezes', 3), ('--rate', 20), ('--down-after', 5000), ('--max-lag', 10)):
+    for name, default in (('--faults', 20), ('--freezes', 3), ('--repeats', 3), ('--rate', 20), ('--down-after', 5000), ('--max-lag', 10)):
         parser.add_argument(name, type=positive, default=default)
     parser.add_argument('--workers', choices=('apart', 'beside'), default='apart')
     for name in ('system', 'program', 'folder', 'output'):
@@ -282,7 +320,7 @@ def main() -> None:
     if options.system == 'redis':
         system = RedisWithSentinel(options.program, options.folder, options.down_after, options.max_lag)
     else:
-        system = {'gateway': SynaxisWithGateways, 'synaxis': Synaxis}[options.system](options.program, options.folder)
+        system = SYNAXIS_SYSTEMS[options.system](options.program, options.folder)
     run = Run(system, options)
     run.run()
     result = {'system': options.system, 'version': system.version(), 'settings': system.settings(), 'rate': options.rate, 'workers': options.workers,

@@ -8,6 +8,7 @@ from typing import Any
 import redis
 
 MACHINES = (1, 2, 3)
+CLIENT_MACHINE = 4
 PASSWORD = 'benchmark'
 
 
@@ -29,15 +30,26 @@ def create_network() -> None:
     subprocess.run(['mount', '-t', 'tmpfs', 'tmpfs', '/run'], check=True)  # `ip netns` keeps its names there.
     ip('link set lo up')
     ip('link add switch address 02:00:00:00:00:04 type bridge')  # Otherwise its address changes with its ports.
-    ip(f'addr add {address(4)}/24 dev switch')
+    ip(f'addr add {address(CLIENT_MACHINE)}/24 dev switch')
     ip('link set switch up')
     for machine in MACHINES:
-        ip(f'netns add m{machine}')
-        ip(f'link add port{machine} type veth peer name eth0 netns m{machine}')
-        ip(f'link set port{machine} master switch up')
-        ip(f'-n m{machine} addr add {address(machine)}/24 dev eth0')
-        ip(f'-n m{machine} link set eth0 up')
-        ip(f'-n m{machine} link set lo up')
+        add_machine(machine)
+
+
+def add_machine(machine: int) -> None:
+    ip(f'netns add m{machine}')
+    ip(f'link add port{machine} type veth peer name eth0 netns m{machine}')
+    ip(f'link set port{machine} master switch up')
+    ip(f'-n m{machine} addr add {address(machine)}/24 dev eth0')
+    ip(f'-n m{machine} link set eth0 up')
+    ip(f'-n m{machine} link set lo up')
+
+
+def set_reachable(source: int, destination: int, reachable: bool) -> None:
+    """Repairs or breaks one direction between two machines. Packets vanish by going to an unused hardware address."""
+    namespace, device = ('', 'switch') if source == CLIENT_MACHINE else (f'-n m{source}', 'eth0')
+    entry = f'{address(destination)} dev {device}'
+    ip(f'{namespace} neigh ' + (f'del {entry}' if reachable else f'replace {entry} lladdr 02:00:00:00:00:ff nud permanent'))
 
 
 def set_connected(machine: int, connected: bool) -> None:
@@ -69,14 +81,20 @@ def as_dict(reply: Any) -> dict[str, Any]:
     return dict(zip(reply[::2], reply[1::2])) if reply else {}
 
 
+def member_list(machines: tuple[int, ...]) -> str:
+    return ','.join(f'n{machine}@{address(machine)}:7380' for machine in machines)
+
+
 class System(abc.ABC):
     """A replicated system with one server on each machine."""
     port: int
     sentinel_port: int
     clients_fail_over = True
+    has_clients_beside_servers = True
 
     def __init__(self, program: str, folder: str) -> None:
         self.program, self.folder = program, folder
+        self.machines: tuple[int, ...] = MACHINES
         self.servers: dict[int, subprocess.Popen[bytes]] = {}
 
     def start(self) -> None:
@@ -95,8 +113,9 @@ class System(abc.ABC):
     def version(self) -> str:
         return subprocess.run([self.program, '--version'], check=True, capture_output=True, text=True).stdout.split(' sha=')[0].strip()
 
-    def leader(self, machines: tuple[int, ...] = MACHINES) -> int | None:
-        """Returns the leader if these machines agree on one among themselves."""
+    def leader(self, machines: tuple[int, ...] = ()) -> int | None:
+        """Returns the leader if these machines, or by default all, agree on one among themselves."""
+        machines = machines or self.machines
         views = {self.leader_seen_by(machine) for machine in machines}
         return views.pop() if len(views) == 1 and views <= set(machines) else None
 
@@ -119,11 +138,11 @@ class System(abc.ABC):
 
 class Synaxis(System):
     port = sentinel_port = 7379
-    shared_env = {'CLUSTER_NODES': ','.join(f'n{machine}@{address(machine)}:7380' for machine in MACHINES)}
+    shared_env = {'CLUSTER_NODES': member_list(MACHINES)}
 
     def start_server(self, machine: int) -> None:
         env = {'NODE_ID': f'n{machine}', 'NODE_HOST': address(machine), 'DATA_DIR': f'{self.folder}/n{machine}', 'REQUIREPASS': PASSWORD,
-               'PEER_SECRET': 'a-secret-of-32-bytes-for-the-benchmark', **self.shared_env}
+               'PEER_SECRET': 'a-secret-of-32-bytes-for-the-benchmark', **self.shared_env, 'CLUSTER_NODES': member_list(self.machines)}
         self.servers[machine] = spawn(machine, [self.program, 'server'], f'{self.folder}/n{machine}.log', env)
 
     def leader_seen_by(self, machine: int) -> int | None:
@@ -131,7 +150,7 @@ class Synaxis(System):
         return int(name[1:]) if name else None
 
     def is_healthy(self) -> bool:
-        return self.leader() is not None and all(ask(machine, self.port, 'LLEN', 'absent') == 0 for machine in MACHINES)
+        return self.leader() is not None and all(ask(machine, self.port, 'LLEN', 'absent') == 0 for machine in self.machines)
 
     def settings(self) -> list[str]:
         return ['defaults']
@@ -147,14 +166,48 @@ class SynaxisWithGateways(Synaxis):
         super().start()
         wait_until_ready = ['curl', '-sf', '--noproxy', '*', '--retry', '30', '--retry-delay', '1', '--retry-all-errors',
                             f'http://127.0.0.1:{self.gateway_env["NODE_PORT"]}/readyz']
-        for machine in (*MACHINES, None):
-            log = f'{self.folder}/gateway{machine or 4}.log'
+        for machine in (*MACHINES, None) if self.has_clients_beside_servers else (None,):
+            log = f'{self.folder}/gateway{machine or CLIENT_MACHINE}.log'
             spawn(machine, [self.program, 'gateway'], log, self.gateway_env)
             if spawn(machine, wait_until_ready, os.devnull).wait() != 0:
                 raise SystemExit(f'a gateway did not become ready (see {log})')
 
     def client_env(self, number: int) -> dict[str, str]:
         return {'JOBS_GATEWAY': self.gateway_env['RESP_PORT']}
+
+
+class SynaxisWithOneGateway(SynaxisWithGateways):
+    """All clients share the fourth machine's gateway, so that the servers' machines can be replaced."""
+    has_clients_beside_servers = False
+
+    def change_members(self, *arguments: str) -> None:
+        nodes = ','.join(f'{address(machine)}:{self.port}' for machine in self.machines)
+        log = f'{self.folder}/operator.log'
+        if spawn(None, [self.program, 'cluster', *arguments, '--nodes', nodes], log, {'SYNAXIS_PASSWORD': PASSWORD}).wait() != 0:
+            raise SystemExit(f'cluster {arguments[0]} failed (see {log})')
+
+    def replace(self, old: int) -> None:
+        """Adds a member on a new machine and then removes `old`, as docs/scaling.md describes."""
+        new = max(CLIENT_MACHINE, *self.servers) + 1
+        add_machine(new)
+        self.change_members('add', member_list((new,)))
+        self.machines += (new,)
+        self.start_server(new)
+        self.change_members('add', member_list((new,)), '--wait')
+        self.machines = tuple(machine for machine in self.machines if machine != old)
+        self.change_members('remove', f'n{old}', '--wait')
+        self.stop_server(old, signal.SIGTERM)
+
+
+class SynaxisWithLongTimeouts(SynaxisWithOneGateway):
+    """The gateway and the drivers wait long enough for the whole cluster to restart."""
+    gateway_env = {**SynaxisWithGateways.gateway_env, 'REQUEST_TIMEOUT': '30s'}
+
+    def client_env(self, number: int) -> dict[str, str]:
+        return {**super().client_env(number), 'JOBS_LONG_TIMEOUTS': 'yes'}
+
+    def settings(self) -> list[str]:
+        return [f'REQUEST_TIMEOUT={self.gateway_env["REQUEST_TIMEOUT"]} at the gateway']
 
 
 class RedisWithSentinel(System):

@@ -1,7 +1,8 @@
-"""Prints the table of bench/lost_jobs.sh and all settings. The exit code is 1 if Synaxis lost a job.
+"""Prints the tables of bench/lost_jobs.sh and all settings. That script describes the exit code.
 
 Usage: lost_jobs_table.py FILE...
 """
+import collections
 import json
 import pathlib
 import statistics
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 TITLES = {'gateway': 'gateways', 'synaxis': 'Synaxis', 'redis': 'Redis'}
+OPERATIONS = {'link': 'broken links', 'replace': 'replaced members', 'outage': 'restarts of the cluster'}
 PLACES = {'apart': 'on a fourth machine', 'beside': "on the servers' machines"}
 
 
@@ -37,8 +39,7 @@ ROWS: dict[str, Callable[[dict[str, Any]], str]] = {
 }
 
 
-def main() -> int:
-    runs = [json.loads(pathlib.Path(name).read_text(encoding='utf-8')) for name in sys.argv[1:]]
+def print_comparison(runs: list[dict[str, Any]]) -> None:
     libraries = runs[0]['libraries']
     columns = {f'{library} on {TITLES[run["system"]]}': run['libraries'][library] for library in libraries for run in runs}
     kinds = [fault['kind'] for fault in next(iter(columns.values()))['faults']]
@@ -52,7 +53,35 @@ def main() -> int:
         print(f'- {run["version"]}: {"; ".join(run["settings"])}')
     for title, result in columns.items():
         print(f'- {title}: {json.dumps(result["settings"])}')
-    return int(any(result['lost'] for run in runs if run['system'] != 'redis' for result in run['libraries'].values()))
+
+
+def print_operations(runs: list[dict[str, Any]]) -> None:
+    print('\n| behind one gateway | library | acknowledged jobs | never ran | ran more than once | exceptions | programs that exited |')
+    print('| --- ' * 7 + '|')
+    for run in runs:
+        for library, result in run['libraries'].items():
+            kinds = collections.Counter(fault['kind'] for fault in result['faults'])
+            faults = ', '.join(f'{count} {OPERATIONS[kind]}' for kind, count in kinds.items())
+            counts = (result['acknowledged'], len(result['lost']), result['repeated'], result['exceptions'], result['crashes'])
+            print(f'| {faults} | {library} | {" | ".join(f"{count:,}" for count in counts)} |')
+    print()
+    for run in runs:
+        drivers = [f'{library}: {json.dumps(result["settings"])}' for library, result in run['libraries'].items()]
+        print(f'- {run["system"]}, {run["version"]}: {"; ".join(run["settings"] + drivers)}')
+
+
+def has_failed(run: dict[str, Any]) -> bool:
+    fields = ['lost'] if run['system'] in TITLES else ['lost', 'repeated', 'exceptions', 'crashes']
+    return run['system'] != 'redis' and any(result[field] for result in run['libraries'].values() for field in fields)
+
+
+def main() -> int:
+    runs = [json.loads(pathlib.Path(name).read_text(encoding='utf-8')) for name in sys.argv[1:]]
+    if compared := [run for run in runs if run['system'] in TITLES]:
+        print_comparison(compared)
+    if others := [run for run in runs if run['system'] not in TITLES]:
+        print_operations(others)
+    return int(any(map(has_failed, runs)))
 
 
 if __name__ == '__main__':

@@ -13,7 +13,7 @@ import { Queue, Worker } from 'bullmq';
 import Redis from 'ioredis';
 
 const { JOBS_PORT, JOBS_GATEWAY, JOBS_SENTINELS, JOBS_PASSWORD } = process.env;
-const { JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD, JOBS_WAITAOF } = process.env;
+const { JOBS_JOURNAL, JOBS_RATE, JOBS_HOLD, JOBS_WAITAOF, JOBS_LONG_TIMEOUTS } = process.env;
 const CONCURRENCY = 50;
 const JOB_MS = 20;
 
@@ -23,11 +23,13 @@ const SENTINEL_OPTIONS = {
   worker: { maxStalledCount: 10, runRetryDelay: 500 },
   job: (id) => ({ jobId: id }),
 };
-const options = JOBS_SENTINELS ? SENTINEL_OPTIONS : {};
+// These outlast a REQUEST_TIMEOUT of 30 s. A worker renews a job's lock after half of its duration.
+const LONG_TIMEOUTS = { connection: { commandTimeout: 60_000 }, worker: { lockDuration: 90_000 } };
+const options = { ...(JOBS_SENTINELS && SENTINEL_OPTIONS), ...(JOBS_LONG_TIMEOUTS && LONG_TIMEOUTS) };
 
 function connection() {
   if (!JOBS_SENTINELS) {
-    return { host: '127.0.0.1', port: Number(JOBS_GATEWAY ?? JOBS_PORT), password: JOBS_PASSWORD };
+    return { ...options.connection, host: '127.0.0.1', port: Number(JOBS_GATEWAY ?? JOBS_PORT), password: JOBS_PASSWORD };
   }
   const sentinels = JOBS_SENTINELS.split(',').map((address) => ({ host: address.split(':')[0], port: Number(address.split(':')[1]) }));
   return { ...options.connection, sentinels, password: JOBS_PASSWORD, sentinelPassword: JOBS_PASSWORD };

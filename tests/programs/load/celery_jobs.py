@@ -28,13 +28,15 @@ SENTINEL_OPTIONS = {
         'master_name': 'mymaster', 'socket_timeout': 6, 'visibility_timeout': 600,
         'sentinel_kwargs': {'socket_timeout': 0.5, 'retry': Retry(NoBackoff(), 0), 'password': PASSWORD}},
 }
+# This outlasts a REQUEST_TIMEOUT of 30 s.
+GATEWAY_OPTIONS = {'broker_transport_options': {'socket_timeout': 60}} if 'JOBS_LONG_TIMEOUTS' in os.environ else {}
 
 app = celery.Celery('jobs')
 if SENTINELS:
     urls = [f'sentinel://:{PASSWORD}@{address}' for address in SENTINELS.split(',')]
     app.conf.update(SENTINEL_OPTIONS, broker_url=';'.join(urls))
 elif GATEWAY:
-    app.conf.update(broker_url=f'redis://:{PASSWORD}@127.0.0.1:{GATEWAY}')
+    app.conf.update(GATEWAY_OPTIONS, broker_url=f'redis://:{PASSWORD}@127.0.0.1:{GATEWAY}')
 else:
     app.conf.update(broker_url=f'redis://127.0.0.1:{os.environ["JOBS_PORT"]}', task_ignore_result=True)
 journal = os.open(os.environ['JOBS_JOURNAL'], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
@@ -97,7 +99,7 @@ def produce():
 
 
 def settings():
-    options = SENTINEL_OPTIONS if SENTINELS else {}
+    options = SENTINEL_OPTIONS if SENTINELS else GATEWAY_OPTIONS
     print(json.dumps({'version': celery.__version__, **options}, default=lambda value: type(value).__name__))
 
 
