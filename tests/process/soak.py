@@ -26,11 +26,11 @@ from collections.abc import Callable, Sequence
 
 from faults import Faults
 from harness import BINARY, CALM, Cluster, Node, Skip, wait_for, wait_raised
-from proxy import ProxiedCluster, Proxy, Rule
+from proxy import Proxy, Rule
 from soak_archive import SoakArchiver
 from soak_loads import Counter, ExpiringKeys, Keys, Load, Stream, Topic
 from support.disks import leaders
-from support.gateways import GatewayCluster
+from support.gateway_links import ProxiedGatewayCluster
 from support.programs import Process, javascript, leader_of_database_0
 
 MB = 1000 * 1000
@@ -77,10 +77,6 @@ class PacedProxy(Proxy):
         return chunk
 
 
-class SoakCluster(GatewayCluster, ProxiedCluster):
-    """A cluster with gateways, all of whose links pass through the proxy."""
-
-
 class MemoryWatch:
     """Samples the resident memory of processes, and kills one whose peak exceeds the cap, as a container's limit would."""
 
@@ -115,7 +111,7 @@ class MemoryWatch:
 class Soak:
     """One run. Each method that injects a fault returns when the cluster has repaired it."""
 
-    def __init__(self, options: argparse.Namespace, cluster: SoakCluster) -> None:
+    def __init__(self, options: argparse.Namespace, cluster: ProxiedGatewayCluster) -> None:
         self.options, self.cluster = options, cluster
         self.begun = time.monotonic()
         self.data_mb = options.keys_mb + options.backlog_mb
@@ -127,7 +123,7 @@ class Soak:
         cluster.start()
         wait_raised(cluster)
         for _ in range(2):
-            cluster.proxy.admit(cluster.start_gateway(REQUEST_TIMEOUT='15s'))
+            cluster.start_gateway(REQUEST_TIMEOUT='15s')
         cluster.wait_ready(cluster.gateways)
         self.archiver = SoakArchiver(cluster)
         self.memory = {'a node': MemoryWatch(cluster.all, options.memory_mb), 'a gateway': MemoryWatch(cluster.gateways, STATELESS_MB),
@@ -317,7 +313,8 @@ def main() -> int:
     # All nodes, the proxy and the clients share one machine, which can hold up a process beyond the default election timeout.
     settings = {**CALM, 'CACHE_MEMORY': f'{options.keys_mb * 5 // 4 + 64}mb'}
     try:
-        with SoakCluster(3, settings, start=False, proxy=PacedProxy) as cluster, Cluster(1, settings, names=['restored'], start=False) as restored:
+        with ProxiedGatewayCluster(3, settings, start=False, proxy=PacedProxy) as cluster, \
+                Cluster(1, settings, names=['restored'], start=False) as restored:
             Soak(options, cluster).run(restored.all[0])
     except Skip as reason:
         print(reason)
