@@ -158,11 +158,15 @@ def archived(machine):
 
 
 def upgrade(machine, folder):
-    """Upgrades the package. Local configuration changes must survive, and the service must be restarted."""
+    """Upgrades the package. Local configuration changes must survive, and the node must be restarted, but not the gateway."""
     machine.run('echo CACHE_SIZE=32mb >>/etc/synaxis/synaxis.conf; chmod 600 /etc/synaxis/synaxis.conf; chown synaxis /etc/synaxis/synaxis.conf')
     before = machine.run('pgrep -x synaxis')
+    machine.run("printf '%s\\n' CLUSTER_NODES=127.0.0.1:7380 RESP_PORT=7479 NODE_PORT=8100 >/etc/synaxis/gateway.conf")
+    gateway = machine.run('systemctl start synaxis-gateway && systemctl show -p MainPID synaxis-gateway')
     machine.give(f'{folder}/newer.deb', '/srv')
-    machine.run('apt-get install -y -o Dpkg::Options::=--force-confold ./newer.deb')
+    assert 'systemctl restart synaxis-gateway' in machine.run('apt-get install -y -o Dpkg::Options::=--force-confold ./newer.deb')
+    assert machine.run('systemctl show -p MainPID synaxis-gateway') == gateway
+    machine.run('systemctl stop synaxis-gateway && rm /etc/synaxis/gateway.conf')
     assert machine.run("dpkg-query -W -f '${Version}' synaxis") == NEWER
     assert machine.run('tail -1 /etc/synaxis/synaxis.conf; stat -c "%a %U" /etc/synaxis/synaxis.conf') == 'CACHE_SIZE=32mb\n600 synaxis'
     assert 'a line of the newer package' in machine.run('cat /etc/synaxis/synaxis.conf.dpkg-dist')
