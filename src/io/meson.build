@@ -63,6 +63,7 @@ io_files = files(
   'security/certs.c',
   'security/node_keys.c',
   'security/sandbox.c',
+  'security/secret_watch.c',
   'server.c',
   'shell.c',
   'shell_clients.c',

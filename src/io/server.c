@@ -41,7 +41,7 @@
 
 enum { SEGMENT_BYTES = 16 * 1024 * 1024, CONFIG_FILE_BYTES_MAX = 1024 * 1024 };
 
-static bool read_file(void *arg, const char *path, struct buf *out, const char **why)
+bool server_read_file(void *arg, const char *path, struct buf *out, const char **why)
 {
     (void)arg;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -614,7 +614,7 @@ static struct config_input inputs(int argc, char *const *argv, char machine[256]
 {
     memset(machine, 0, 256);
     gethostname(machine, 255);
-    return (struct config_input){.argc = argc, .argv = argv, .env = environ, .read_file = read_file, .has_path = has_path, .host_name = machine,
+    return (struct config_input){.argc = argc, .argv = argv, .env = environ, .read_file = server_read_file, .has_path = has_path, .host_name = machine,
                                  .memory_bytes = machine_memory_bytes()};
 }
 

@@ -15,6 +15,8 @@ struct node_options;
 struct buf;
 /* As `synaxis server` reads them: from flags, the environment and the file that they name. False: error says what is wrong. */
 bool server_settings(int argc, char *const *argv, struct config *c, struct buf *error);
+/* Implements config_input.read_file. Any thread may call it. */
+bool server_read_file(void *arg, const char *path, struct buf *out, const char **why);
 uint64_t server_random(void);
 
 /* server_options.c */

@@ -358,6 +358,8 @@ static void on_signal(uv_signal_t *sig, int signum)
     if (signum == SIGHUP) {
         if (s->certs != NULL) {
             certs_reload(s->certs);
+        } else if (s->config->is_gateway) {
+            shell_log(s, LOG_INFO, ABOUT(SETTINGS), "SIGHUP: nothing to reload; a GATEWAY_SECRET_FILE is read every second");
         } else {
             shell_log(s, LOG_INFO, ABOUT(SETTINGS), "SIGHUP: nothing to reload");
         }

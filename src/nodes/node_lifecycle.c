@@ -160,6 +160,7 @@ void node_free(struct node *n)
     }
     links_fini(n);
     gateways_fini(&n->gateways);
+    gateway_end(n);
     free(n->as_gateway);
     buf_fini(&n->master_choice.referred);
     views_fini(n);

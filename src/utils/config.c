@@ -73,6 +73,7 @@ static bool set_text(struct loading *l, enum setting s, slice_t value, enum sett
         return false;
     }
     buf_clear(&v->typed);
+    buf_clear(&v->path);
     if (info->type == SETTING_TYPE_CHOICE && !slice_eq(value, setting_choice(info, parsed.number))) {
         slice_t choice = setting_choice(info, parsed.number);
         bool letters = value.len == choice.len && strncasecmp((const char *)value.ptr, (const char *)choice.ptr, choice.len) == 0;
@@ -211,6 +212,8 @@ bool config_set_from_file(struct loading *l, enum setting s, slice_t path, enum 
         slice_t rest = slice_of(contents.len > 0 ? (const void *)contents.ptr : "", contents.len), line = SLICE_NONE;
         config_next(&rest, '\n', &line);
         ok = config_set(l, s, line, source, where);
+        buf_clear(&l->c->values[s].path);
+        ok = ok && resolve_home(l, what, path, &l->c->values[s].path);
     }
     config_wipe(&contents);
     return ok;
@@ -331,6 +334,7 @@ void config_fini(struct config *c)
     for (int i = 0; i < SETTING_COUNT; i++) {
         config_wipe(&c->values[i].text);
         buf_fini(&c->values[i].typed);
+        buf_fini(&c->values[i].path);
     }
     buf_fini(&c->warnings);
     buf_fini(&c->ignored);

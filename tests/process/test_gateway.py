@@ -14,7 +14,7 @@ MIB = 1 << 20
 # These are all the commands and subcommands that a gateway refuses.
 OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause', 'client|tracking',
               'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.switch', 'cluster.transfer', 'cluster.upgrade',
-              'lock.watch', 'script|allow', 'script|denied', 'script|deny'}
+              'cache.stats', 'lock.watch', 'script|allow', 'script|denied', 'script|deny'}
 
 
 def linked(member):

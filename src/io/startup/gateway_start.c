@@ -41,11 +41,13 @@ static int serve(struct server *sv)
     buf_swap(&description, &sv->learned);
     bool is_valid = gateway_adopt_description(&sv->options, buf_slice(&description));
     keep_own_settings(&sv->config, own, &sv->options);
-    free(own);
+    sv->options.gateway.seeds = own->members;
+    sv->options.gateway.n_seeds = own->n_members;
     if (!is_valid) {
         fputs("synaxis: the cluster's description cannot be read: run the members' release\n", stderr);
     }
     int code = is_valid ? run_node(sv) : EXIT_FAILURE;
+    free(own);
     buf_fini(&description);
     return code;
 }
@@ -79,6 +81,7 @@ int gateway_run_loop(struct server *sv)
         server_begin_serving(sv);
     }
     if (code == 0) {
+        secret_watch_start(&sv->secret_watch, sv->shell, &sv->options.gateway);
         code = shell_run(sv->shell);
         shell_finish_writes(sv->shell);
     }

@@ -7,6 +7,7 @@
 #include "io/security/acl_file.h"
 #include "io/security/certs.h"
 #include "io/security/node_keys.h"
+#include "io/security/secret_watch.h"
 #include "io/shell.h"
 #include "io/startup/store_backend.h"
 #include "utils/config.h"
@@ -19,6 +20,7 @@ struct server {
     struct config config;
     struct node_keys keys;
     struct certs certs;
+    struct secret_watch secret_watch;
     struct node_acl_file acl_file;
     struct logger logger;
     struct store_backend at; /* where the node's state is */

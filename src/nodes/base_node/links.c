@@ -19,6 +19,7 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "nodes/base_node/gateways/gateway_hello.h"
+#include "nodes/base_node/gateways/gateway_search.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -461,6 +462,7 @@ void links_down(struct node *n, link_id_t id)
     struct node_peer *p = node_peer_of(n, l->peer);
     map_remove(&n->links, &l->by_id);
     gateways_link_down(n, l);
+    gateway_seed_link_down(n, l->peer);
     if (p != NULL && p->link == id) {
         link_health_on_link_down(n, p);
         links_detach(p);
@@ -505,6 +507,7 @@ void links_dial_failed(struct node *n, node_id_t peer)
 {
     struct node_peer *p = node_peer_of(n, peer);
     if (p == NULL) {
+        gateway_seed_link_down(n, peer);
         return;
     }
     p->dialling = false;

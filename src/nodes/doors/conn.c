@@ -20,6 +20,7 @@
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/subscriptions/pending_subscriptions.h"
 
+#include "nodes/doors/gateway_doors.h"
 #include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -157,6 +158,7 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, unsigned or
 static void conn_free(struct node *n, struct conn *c)
 {
     struct doors *d = n->doors;
+    gateway_note_use(n, c);
     multi_state_reset(n, c);
     subscriptions_end(n, c);
     output_chain_free(n, c);

@@ -8,8 +8,8 @@
 static const struct {
     const char *name, *subcommand;
 } MEMBER_COMMANDS[] = {
-    {"ACL", "SETUSER"},  {"ACL", "DELUSER"},    {"ACL", "LOAD"},      {"ACL", "SAVE"},
-    {"CLIENT", "PAUSE"}, {"CLIENT", "UNPAUSE"}, {"LOCK.WATCH", NULL}, {"CACHE.STATE", NULL},
+    {"ACL", "SETUSER"},    {"ACL", "DELUSER"},   {"ACL", "LOAD"},       {"ACL", "SAVE"},       {"CLIENT", "PAUSE"},
+    {"CLIENT", "UNPAUSE"}, {"LOCK.WATCH", NULL}, {"CACHE.STATE", NULL}, {"CACHE.STATS", NULL},
 };
 
 static bool is_call_of(const struct call *c, const char *name, const char *subcommand)
@@ -18,8 +18,23 @@ static bool is_call_of(const struct call *c, const char *name, const char *subco
            (subcommand == NULL || (c->argc > 1 && slice_ieq(c->argv[1], subcommand)));
 }
 
+/* Returns true for the kinds of command that health probes and exporters send. */
+static bool is_probe(const struct command *cmd)
+{
+    return cmd == NULL || strcmp(cmd->group, "connection") == 0 || strcmp(cmd->group, "cluster") == 0 ||
+           (strcmp(cmd->group, "server") == 0 && !(cmd->flags & CMD_WRITE));
+}
+
+void gateway_note_use(struct node *n, const struct conn *c)
+{
+    if (n->opt.is_gateway && n->as_gateway->leave_ms != 0 && !is_probe(c->last_command)) {
+        n->as_gateway->used_ms = n->now_ms;
+    }
+}
+
 bool gateway_refuses_command(struct call *c)
 {
+    gateway_note_use(c->n, c->conn);
     if (c->cmd->exec != NULL) {
         return false;
     }
@@ -40,7 +55,8 @@ bool gateway_refuses_command(struct call *c)
 
 bool gateway_refuses_route(const char *path)
 {
-    static const char *const PATHS[] = {"/", "/console", "/console/", "/events", "/raft/state", "/consensus/state"};
+    static const char *const PATHS[] = {"/",      "/connections", "/console/",       "/events",
+                                        "/stats", "/raft/state",  "/consensus/state"};
     bool refused = false;
     for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
         refused = refused || strcmp(path, PATHS[i]) == 0;
@@ -57,7 +73,7 @@ bool doors_have_applications(const struct node *n)
 {
     list_each (it, &n->doors->all) {
         const struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (c->kind == DOOR_RESP || c->last_command != NULL) {
+        if (c->kind == DOOR_RESP || !is_probe(c->last_command)) {
             return true;
         }
     }

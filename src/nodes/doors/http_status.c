@@ -182,6 +182,8 @@ static void write_verbose(struct node *n, struct buf *b)
         const struct node_group *g = &n->groups[i];
         if (group_unready(n, g, why, sizeof why)) {
             buf_printf(b, "[-] %s\n", why);
+        } else if (n->opt.is_gateway) {
+            buf_printf(b, "[+] group %u: leader %s\n", g->id, node_name_of(n, g->leader));
         } else if (group_takes_part(n, g)) {
             buf_printf(b, "[+] group %u: leader %s, applied %llu\n", g->id, node_name_of(n, g->leader), (unsigned long long)g->applied);
         }
@@ -195,7 +197,7 @@ static void write_verbose(struct node *n, struct buf *b)
     if (freshness_has_lapsed(n)) {
         buf_printf(b, "[-] %s\n", ADMISSION_UNCONFIRMED);
     }
-    if (n->space_low || !disk_is_stalled(n)) {
+    if (!n->opt.is_gateway && (n->space_low || !disk_is_stalled(n))) {
         buf_append_str(b, n->space_low ? "[-] disk: full, writes are refused\n" : "[+] disk: takes writes\n");
     }
     buf_printf(b, "%s\n", n->stopping ? "[-] shutdown: in progress" : "[+] shutdown: none");

@@ -70,7 +70,11 @@ class FrameRelay:
         with contextlib.suppress(OSError):
             while True:
                 gateway = self.listener.accept()[0]
-                self.upstream = socket.create_connection((self.member.host, self.member.peer))
+                try:
+                    self.upstream = socket.create_connection((self.member.host, self.member.peer))
+                except ConnectionError:
+                    gateway.close()
+                    continue
                 for pump in (self.to_member, self.to_gateway):
                     threading.Thread(target=pump, args=(gateway, self.upstream), daemon=True).start()
 

@@ -58,6 +58,16 @@ static void put_settings(const struct node *n, struct buf *out)
     INHERITED_OPTIONS(PUT_OPTION);
 }
 
+/* A removed member votes, and may lead, until its replicas have moved. */
+static void put_leaving(const struct node *n, struct buf *out)
+{
+    for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        if (peer_linked(p) && !node_is_member(n, p->member.id)) {
+            member_encode(&p->member, out);
+        }
+    }
+}
+
 /* Appends what `put` writes, with a length prefix. */
 static void put_section(const struct node *n, void (*put)(const struct node *n, struct buf *out), struct buf *out)
 {
@@ -82,6 +92,7 @@ void cluster_description_put(const struct node *n, struct buf *out)
     put_section(n, put_settings, out);
     put_section(n, members_snapshot, out);
     put_section(n, eviction_put_policies, out);
+    put_section(n, put_leaving, out);
 }
 
 static void read_text(struct reader *r, char *out, size_t size)
@@ -109,6 +120,7 @@ bool cluster_description_get(slice_t message, struct cluster_description *d)
     d->settings = reader_bytes(&r);
     d->members = reader_bytes(&r);
     d->policies = reader_bytes(&r);
+    d->leaving = reader_left(&r) > 0 ? reader_bytes(&r) : SLICE_NONE;
     return is_description && r.ok;
 }
 
@@ -116,6 +128,7 @@ bool gateway_adopt_description(struct node_options *o, slice_t description)
 {
     enum { VIRTUAL_NODES_MAX = 4096 }; /* The setting has the same bound. */
     struct cluster_description d;
+    description.len -= description.len >= sizeof(node_id_t) ? sizeof(node_id_t) : 0; /* The seed's ID follows it. */
     if (!cluster_description_get(description, &d)) {
         return false;
     }
@@ -124,7 +137,7 @@ bool gateway_adopt_description(struct node_options *o, slice_t description)
     INHERITED_OPTIONS(GET_OPTION);
     o->gateway.description = description;
     for (uint32_t i = 0; i < o->n_members; i++) {
-        if (o->members[i].id == le32_get(description.ptr + description.len - sizeof(node_id_t))) {
+        if (o->members[i].id == le32_get(description.ptr + description.len)) {
             o->gateway.seed = o->members[i];
         }
     }

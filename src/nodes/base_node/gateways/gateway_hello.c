@@ -2,6 +2,7 @@
 #include "nodes/base_node/gateways/gateway_hello.h"
 
 #include "communication/cert_name_match.h"
+#include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/hello.h"
@@ -158,7 +159,7 @@ static void gateway_on_refusal(struct node *n, struct link *l, uint8_t code)
 static bool matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h)
 {
     char why[400];
-    if (!gateway_is_discovering(n)) {
+    if (!gateway_is_discovering(n) && !id_is_seed(l->peer)) {
         return hello_matches_certificate(n, l, h, why);
     }
     return l->cert_names == NULL || cert_names_match_node(slice_str(l->cert_names), h->name, h->client_host);
@@ -167,8 +168,9 @@ static bool matches_certificate(struct node *n, const struct link *l, const stru
 static void gateway_on_hello(struct node *n, struct link *l, const struct peer_hello *h)
 {
     struct node_peer *p = node_peer_of(n, l->peer);
-    bool is_seed = gateway_is_discovering(n);
-    if (p == NULL || h->to != n->opt.self || id_is_gateway(h->node) || (!is_seed && h->node != l->peer)) {
+    bool is_seed = gateway_is_discovering(n) || id_is_seed(l->peer);
+    if ((p == NULL && !id_is_seed(l->peer)) || h->to != n->opt.self || id_is_gateway(h->node) ||
+        (!is_seed && h->node != l->peer)) {
         refuse(n, l, "another node answers at this member's address");
         return;
     }
@@ -180,10 +182,10 @@ static void gateway_on_hello(struct node *n, struct link *l, const struct peer_h
     if (!authenticate(n, l, h)) {
         return;
     }
-    if (is_seed || h->cluster_id == n->cluster_id) {
+    if (id_is_seed(l->peer)) {
+        gateway_seed_link_up(n, l, h);
+    } else if (is_seed || h->cluster_id == n->cluster_id) {
         gateway_link_up(n, p, l, h);
-    } else if (members_linked(n) == 0) {
-        gateway_exit(n, GATEWAY_EXIT_CLUSTER, "the members belong to another cluster now: start the gateway again");
     } else {
         refuse(n, l, n->faults->other_cluster_text);
     }
@@ -206,6 +208,8 @@ void gateway_link_receive(struct node *n, struct link *l, const struct peer_msg 
     struct node_peer *p = requester_by_id(n, l->peer);
     if (!l->hello_seen) {
         on_handshake(n, l, m);
+    } else if (id_is_seed(l->peer)) {
+        gateway_seed_receive(n, l, m);
     } else if (n->opt.is_gateway) {
         gateway_receive(n, p, m);
     } else if (!gateway_link_is_barred(n, p)) {

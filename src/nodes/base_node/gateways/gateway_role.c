@@ -1,6 +1,8 @@
 /* Implements gateway_role.h. */
 #include "nodes/base_node/gateways/gateway_role.h"
 
+#include "nodes/base_node/gateways/gateway_credentials.h"
+#include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
@@ -8,10 +10,14 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "utils/alloc.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 enum { FIRST_WARNING_MS = 2000, WARNING_INTERVAL_MS = 10000 };
+/* A stopping gateway waits this long for an application that connects anew for each request. */
+enum { IDLE_MS = 3000 };
 
 void gateway_set_identity(struct node_options *o, uint64_t uuid)
 {
@@ -22,6 +28,7 @@ void gateway_set_identity(struct node_options *o, uint64_t uuid)
     /* A gateway may be given the members' settings, of which these concern only members. */
     o->protocol = NULL;
     o->keys = NULL;
+    o->gateway.secret_old[0] = '\0';
     o->acl_file = NULL;
     o->cache_back = false;
     o->keyspace = KEYSPACE_UNSET;
@@ -63,64 +70,12 @@ bool gateway_has_one_member(const struct node *n)
     return described == 1;
 }
 
-/* --- Logins */
-
-/* Restricts `rule` to the passwords that `other` accepts too. */
-static void intersect(struct login_rule *rule, const struct login_rule *other)
-{
-    if (!rule->needs_password) {
-        *rule = *other;
-    }
-    for (size_t i = 0; i < 2 && other->needs_password; i++) {
-        if (strcmp(rule->digests[i], other->digests[0]) != 0 && strcmp(rule->digests[i], other->digests[1]) != 0) {
-            rule->digests[i][0] = '\0';
-        }
-    }
-}
-
-/* Makes the doors enforce the members' rule, and the gateway's own. They compare digests in place of passwords. */
-static void enforce(struct node *n, struct login_rule rule)
-{
-    bool was_open = n->opt.requirepass[0] == '\0';
-    intersect(&rule, &n->as_gateway->own_login);
-    const char *first = rule.needs_password && rule.digests[0][0] == '\0' ? "matches no digest" : rule.digests[0];
-    if (strcmp(first, n->opt.requirepass) != 0 || strcmp(rule.digests[1], n->opt.requirepass_old) != 0) {
-        snprintf(n->opt.requirepass, sizeof n->opt.requirepass, "%s", first);
-        snprintf(n->opt.requirepass_old, sizeof n->opt.requirepass_old, "%s", rule.digests[1]);
-        doors_end_revoked_logins(n, was_open);
-    }
-}
-
-/* Admits only the clients that every linked member would admit. Without a link, the last rule stays. */
-static void update_login(struct node *n)
-{
-    struct login_rule rule = {0};
-    bool is_known = false;
-    for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (is_described(n, i)) {
-            intersect(&rule, &n->as_gateway->members[i].login);
-            is_known = true;
-        }
-    }
-    if (is_known) {
-        enforce(n, rule);
-    }
-}
-
-/* Returns the rule whose digests are keyed with this gateway's secret, or else one that accepts no password. */
-static struct login_rule login_rule_in(const struct node *n, const struct cluster_description *d)
-{
-    char key_check[PASSWORD_DIGEST_BYTES];
-    password_digest(n->opt.gateway.secret, SLICE_LIT(""), key_check);
-    for (size_t i = 0; i < 2; i++) {
-        if (strcmp(key_check, d->key_checks[i]) == 0) {
-            return d->login[i];
-        }
-    }
-    return (struct login_rule){.needs_password = d->login[0].needs_password};
-}
-
 /* --- The cluster's description */
+
+bool gateway_description_of(const struct node *n, uint32_t peer, struct cluster_description *d)
+{
+    return is_described(n, peer) && cluster_description_get(buf_slice(&n->as_gateway->members[peer].description), d);
+}
 
 /* Returns false, and stops the gateway, if it cannot serve such a cluster. */
 static bool can_serve(struct node *n, const struct cluster_description *d)
@@ -136,18 +91,9 @@ static bool can_serve(struct node *n, const struct cluster_description *d)
 
 static void apply_description(struct node *n, const struct cluster_description *d)
 {
-    struct reader members = reader_of(d->members);
-    if (!members_restore(n, &members) || !eviction_learn_policies(n, d->policies)) {
+    if (!gateway_learn_nodes(n, d) || !eviction_learn_policies(n, d->policies)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
     }
-    /* A server that was started without CLUSTER_NODES knows only its loopback address. */
-    struct node_member *only = &n->opt.members[0];
-    if (n->opt.n_members == 1 && n->members_version == 0) {
-        memcpy(only->host, n->opt.gateway.seed.host, sizeof only->host);
-        only->peer_port = n->opt.gateway.seed.peer_port;
-        links_add_peer(n, only);
-    }
-    n->opt.work_ceiling_ms = d->work_ceiling_ms;
     cluster_version_raise(n, d->cluster_version);
     cluster_version_note_acl(n, d->acl_version);
 }
@@ -156,10 +102,23 @@ void gateway_begin(struct node *n)
 {
     struct cluster_description d;
     n->as_gateway->warn_ms = n->now_ms + FIRST_WARNING_MS;
-    n->as_gateway->own_login = login_rule_of(&n->opt, n->opt.gateway.secret);
-    if (cluster_description_get(n->opt.gateway.description, &d)) {
+    n->as_gateway->search = xcalloc(1, sizeof *n->as_gateway->search);
+    bool has_description = cluster_description_get(n->opt.gateway.description, &d);
+    if (has_description) {
         apply_description(n, &d);
-        enforce(n, login_rule_in(n, &d));
+        n->opt.work_ceiling_ms = d.work_ceiling_ms;
+    }
+    gateway_credentials_begin(n, has_description ? &d : NULL);
+}
+
+void gateway_end(struct node *n)
+{
+    if (n->opt.is_gateway) {
+        for (uint32_t i = 0; i < n->n_peers; i++) {
+            buf_fini(&n->as_gateway->members[i].description);
+        }
+        free(n->as_gateway->search);
+        free(n->as_gateway->credentials);
     }
 }
 
@@ -176,11 +135,13 @@ static void on_description(struct node *n, struct node_peer *p, slice_t message)
         buf_put_u32(learned, p->member.id);
     } else {
         struct member_link *member = &n->as_gateway->members[p - n->peers];
-        member->login = login_rule_in(n, &d);
+        buf_clear(&member->description);
+        buf_append_slice(&member->description, message);
         member->described = p->link;
         p->version_max = d.version_max;
         apply_description(n, &d);
-        update_login(n);
+        n->opt.work_ceiling_ms = node_is_member(n, p->member.id) ? d.work_ceiling_ms : n->opt.work_ceiling_ms;
+        gateway_update_logins(n);
     }
 }
 
@@ -193,6 +154,7 @@ void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const 
     if (gateway_is_discovering(n)) {
         return;
     }
+    n->as_gateway->members[p - n->peers].uses_old_secret = l->uses_old_secret;
     p->version_max = FEATURE_GATEWAYS;
     p->resp_port = (uint16_t)h->resp_port;
     p->http_port = (uint16_t)h->http_port;
@@ -229,6 +191,10 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
 
 void gateway_receive(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
+    if ((m->kind == PEER_PLACEMENT && m->u.placement.leader != 0) ||
+        (m->kind == PEER_FORWARD_REPLY && m->u.forward_reply.status != FORWARD_NOT_LEADER)) {
+        n->as_gateway->search->lost_ms = 0; /* The cluster has a leader, however few members are linked. */
+    }
     if (m->kind == PEER_FORWARD) {
         on_notice(n, p, m->u.forward.payload);
     } else if (m->kind == PEER_FORWARD_REPLY) {
@@ -250,15 +216,21 @@ void gateway_leave(struct node *n)
 {
     if (n->as_gateway->leave_ms == 0) {
         n->as_gateway->leave_ms = n->now_ms + n->opt.gateway.grace_period_ms;
+        n->as_gateway->used_ms = n->now_ms;
         node_log(n, LOG_INFO, ABOUT(STOP), "stopping when the clients have disconnected, or in %llu ms",
                  (unsigned long long)n->opt.gateway.grace_period_ms);
     }
 }
 
+static bool is_idle(const struct node *n)
+{
+    return gateway_is_discovering(n) || (n->now_ms - n->as_gateway->used_ms >= IDLE_MS && !doors_have_applications(n));
+}
+
 void gateway_duty(struct node *n)
 {
     struct gateway_role *own = n->as_gateway;
-    if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || !doors_have_applications(n))) {
+    if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || is_idle(n))) {
         node_shutdown(n);
     }
     if (gateway_is_discovering(n)) {
@@ -276,7 +248,8 @@ void gateway_duty(struct node *n)
             send_report(n, &n->peers[i]);
         }
     }
-    update_login(n);
+    gateway_credentials_duty(n);
+    gateway_search_duty(n);
     peers_duty(n);
     switch_duty(n);
     wall_clock_update(n);

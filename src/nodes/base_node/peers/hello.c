@@ -6,6 +6,7 @@
  * between two nodes cannot make either believe that the other is older. */
 #include "nodes/base_node/peers/hello.h"
 
+#include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/membership/creation_settings.h"
 #include "nodes/node_state.h"
@@ -22,10 +23,8 @@ static const char NO_SECRET[] = "it has no PEER_SECRET: set the same one on ever
 static slice_t secret_of(const struct node *n, const struct link *l, bool old)
 {
     const struct node_options *o = &n->opt;
-    return slice_str(!l->of_gateway  ? (old ? o->peer_secret_old : o->peer_secret)
-                     : !old          ? o->gateway.secret
-                     : o->is_gateway ? ""
-                                     : o->gateway.secret_old);
+    return slice_str(l->of_gateway ? (old ? o->gateway.secret_old : o->gateway.secret)
+                                   : (old ? o->peer_secret_old : o->peer_secret));
 }
 
 static bool uses_keys(const struct node *n, const struct link *l)
@@ -113,7 +112,7 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
     h->cluster_key = n->opt.cluster_key;
     h->cluster_id = n->cluster_id;
     h->node = n->opt.self;
-    h->to = gateway_is_discovering(n) ? 0 : l->peer;
+    h->to = gateway_is_discovering(n) || id_is_seed(l->peer) ? 0 : l->peer;
     h->uuid = n->opt.node_uuid;
     h->incarnation = n->opt.incarnation;
     h->fresh = n->fresh;

@@ -6,6 +6,7 @@
  * while any local replica is waiting to rejoin (base_node/rejoin.h), because it may be that group's leader. */
 #include "nodes/base_node/peers/peer_table.h"
 
+#include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/zones.h"
@@ -42,7 +43,8 @@ const char *node_name_of(const struct node *n, node_id_t id)
         }
     }
     const struct gateway *w = gateway_find(n, id);
-    return id == n->opt.self ? n->name : w != NULL ? w->peer.member.name : id_is_gateway(id) ? "a gateway" : "?";
+    const char *unknown = id_is_gateway(id) ? "a gateway" : id_is_seed(id) ? "a seed" : "?";
+    return id == n->opt.self ? n->name : w != NULL ? w->peer.member.name : unknown;
 }
 
 bool links_is_silent(const struct node *n, const struct node_peer *p)

@@ -14,6 +14,7 @@
 #include "nodes/access/accounts.h"
 #include "nodes/access/acl_update.h"
 #include "nodes/access/password.h"
+#include "nodes/base_node/gateways/gateway_credentials.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
@@ -36,18 +37,12 @@ struct login_work {
     bool correct;
 };
 
-static uint32_t tag_of(const struct node *n, const char *digest)
-{
-    return (uint32_t)hash_bytes(n->hash_key, slice_str(digest)) | 1;
-}
-
 void doors_end_revoked_logins(struct node *n, bool was_open)
 {
-    uint32_t now = tag_of(n, n->opt.requirepass), old = tag_of(n, n->opt.requirepass_old);
     list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         uint32_t tag = c->admission.password_tag;
-        if (c->account == access_node(n)->default_account && (was_open || (tag != 0 && tag != now && tag != old))) {
+        if (c->account == access_node(n)->default_account && (was_open || gateway_password_is_revoked(n, tag))) {
             conn_close(n, c);
         }
     }
@@ -61,15 +56,12 @@ static bool passes_without_hash(const struct node *n, struct conn *c, const stru
     if (a != access_node(n)->default_account || now.len == 0) {
         return a->nopass && !(a == access_node(n)->default_account && access_node(n)->default_locked);
     }
-    char digest[PASSWORD_DIGEST_BYTES];
-    if (n->opt.is_gateway) { /* It knows only the digests of the members' passwords. */
-        password_digest(n->opt.gateway.secret, password, digest);
-        password = slice_str(digest);
+    if (n->opt.is_gateway) {
+        uint32_t tag = gateway_check_password(n, password);
+        c->admission.password_tag = tag != 0 ? tag : c->admission.password_tag;
+        return tag != 0;
     }
     bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
-    if (n->opt.is_gateway && (is_now || is_old)) {
-        c->admission.password_tag = tag_of(n, digest);
-    }
     return is_now || is_old;
 }
 
