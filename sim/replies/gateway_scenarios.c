@@ -122,14 +122,23 @@ static uint32_t random_gateway(struct episode *e)
     return sim_process(e->sim, e->sim->n_nodes + episode_draw(e, e->sim->n_gateways));
 }
 
-static uint32_t member_other_than(struct episode *e, uint32_t excluded)
+static uint32_t random_member(struct episode *e)
 {
     for (;;) {
         uint32_t node = episode_draw(e, e->sim->n_nodes);
-        if (e->sim->nodes[node].member && node != excluded) {
+        if (e->sim->nodes[node].member) {
             return node;
         }
     }
+}
+
+static uint32_t member_other_than(struct episode *e, uint32_t excluded)
+{
+    uint32_t node = excluded;
+    while (node == excluded) {
+        node = random_member(e);
+    }
+    return node;
 }
 
 /* Returns a member, which most often leads a group. */
@@ -138,7 +147,7 @@ static uint32_t choose_victim(struct episode *e)
     struct consensus_status status;
     const struct sim_node *leader = agreement_leader_of(e->sim, episode_draw(e, e->sim->n_groups), &status);
     bool takes_leader = leader != NULL && leader->member && episode_draw(e, 5) > 0;
-    return takes_leader ? leader->index : member_other_than(e, SIM_NODES_MAX);
+    return takes_leader ? leader->index : random_member(e);
 }
 
 static void restart_gateway(struct episode *e, uint32_t gateway)
@@ -180,10 +189,17 @@ void scenario_gateway_link(struct episode *e)
         cut_link(e, gateway, victim, fault, cut_us);
         restart_gateway(e, gateway);
     }
-    struct rounds r = open_rounds(e, gateway, member_other_than(e, victim));
+    /* The other member may be the one that relays. If it is going to crash, no client connects to it. */
+    uint32_t other = member_other_than(e, victim);
+    bool other_crashes = cut_us == LASTING_US && episode_draw(e, 3) == 0;
+    struct rounds r = open_rounds(e, gateway, other_crashes ? gateway : other);
     begin_round(&r, SECOND);
     if (!starts_cut_off) {
         cut_link(e, gateway, victim, fault, cut_us);
+    }
+    if (other_crashes) {
+        continue_rounds(&r, SERVICE_US);
+        sim_node_die(e->sim, &e->sim->nodes[other], DEATH_PROCESS);
     }
     continue_rounds(&r, cut_us + LASTING_US / 2);
     end_round(&r);

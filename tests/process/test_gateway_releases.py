@@ -9,7 +9,6 @@ from support.gateway_links import ProxiedGatewayCluster
 from support.gateways import GatewayCluster
 from support.upgrades import start_as, stop
 
-RELEASE, ITS_VERSION = '0f1b047', 10
 SECRET = {'GATEWAY_SECRET': 'a secret of the gateways, which is long enough'}
 SETTINGS = {'GROUPS': '2', 'REQUEST_TIMEOUT': '30s', **SECRET}
 LONG_MS = 600_000
@@ -49,7 +48,7 @@ class Application:
 def start_old_members(cluster: GatewayCluster) -> str:
     """Starts the members as the earlier release, and returns its program."""
     needs_raft('there are no gateways')
-    old: str = released(RELEASE)
+    old: str = released('0f1b047')
     start_as(cluster, old)
     wait_raised(cluster)
     return old
@@ -92,7 +91,7 @@ def test_the_cluster_version_waits_for_an_old_gateway() -> None:
         at_old, at_new = (Application(cluster.gateway(binary, **SECRET)) for binary in (old, BINARY))
         with at_old.waiting():
             assert f'upgrade them first: {at_old.name}' in try_upgrade(member)
-            assert cluster_version(member) == ITS_VERSION
+            assert cluster_version(member) == 10
         with at_new.waiting():
             at_old.gateway.kill()
             wait_for('the version to rise', lambda: try_upgrade(member) == 'OK', 60)
