@@ -141,19 +141,29 @@ static void put_json_leaving(struct buf *b, const struct view *view)
     buf_fini(&ids);
 }
 
+static void put_json_gateways(struct buf *b, const struct gateway_totals *t)
+{
+    put_json_number(b, "gateways", t->linked);
+    put_json_number(b, "gateways_not_reporting", t->is_detailed ? t->not_reporting : t->linked);
+    put_json_number(b, "gateways_failed_requests", t->is_detailed ? t->failed_requests : VIEW_UNKNOWN);
+    put_json_number(b, "gateways_broken_links", t->is_detailed ? t->broken_links : VIEW_UNKNOWN);
+    put_json_number(b, "gateways_old_secret", t->is_detailed ? t->old_secret : VIEW_UNKNOWN);
+    resp_field_str(b, "gateways_releases", t->releases);
+}
+
 static void print_json(const struct cli *c, const struct view *view, const char *verdict)
 {
     struct buf b;
     buf_init(&b);
     struct tolerance tolerance;
     bool known = view_tolerance(view, &tolerance);
-    resp_map(&b, 11);
+    resp_map(&b, 16);
     resp_field_str(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
     put_json_number(&b, "largest_lag", view->worst_lag);
     resp_field_str(&b, "keyspace", view->keyspace);
-    put_json_number(&b, "gateways", view->gateways);
+    put_json_gateways(&b, &view->gateways);
     put_json_number(&b, "node_failures_tolerated", known ? tolerance.nodes : VIEW_UNKNOWN);
     put_json_number(&b, "zone_failures_tolerated", known && view->zoned ? tolerance.zones : VIEW_UNKNOWN);
     resp_bulk_str(&b, "nodes");
@@ -208,6 +218,28 @@ static void print_tolerance(const struct cli *c, const struct view *view)
     buf_fini(&text);
 }
 
+static void print_gateways(const struct cli *c, const struct gateway_totals *t)
+{
+    if (t->linked > 0 || t->failed_requests > 0) {
+        fprintf(c->out, "Gateways: %" PRIu64 ". INFO synaxis at a member lists them.\n", t->linked);
+    }
+    if (t->releases[0] != '\0') {
+        fprintf(c->out, "  By release: %s\n", t->releases);
+    }
+    if (t->failed_requests > 0) {
+        fprintf(c->out, "  Failed requests: %" PRIu64 ", last reported %s\n", t->failed_requests, t->last_failure);
+    }
+    if (t->broken_links > 0) {
+        fprintf(c->out, "  Broken links: %" PRIu64 "\n", t->broken_links);
+    }
+    if (t->old_secret > 0) {
+        fprintf(c->out, "  Using GATEWAY_SECRET_OLD: %" PRIu64 "\n", t->old_secret);
+    }
+    if (t->not_reporting > 0) {
+        fprintf(c->out, "  Not reporting their failures and links: %" PRIu64 "\n", t->not_reporting);
+    }
+}
+
 static void print_view(const struct cli *c, const struct view *view)
 {
     static const char *const words[] = {[HEALTH_OK] = "OK", [HEALTH_DEGRADED] = "DEGRADED", [HEALTH_NOT_SERVING] = "NOT SERVING", [HEALTH_UNKNOWN] = "UNKNOWN"};
@@ -226,9 +258,7 @@ static void print_view(const struct cli *c, const struct view *view)
     print_groups(c, view);
     fputc('\n', c->out);
     print_tolerance(c, view);
-    if (view->gateways > 0) {
-        fprintf(c->out, "Gateways: %llu. INFO synaxis at a member lists them.\n", (unsigned long long)view->gateways);
-    }
+    print_gateways(c, &view->gateways);
     if (view->keyspace[0] != '\0') {
         fprintf(c->out, "KEYSPACE=%s\n", view->keyspace);
     }

@@ -4,6 +4,7 @@ import { link, refusals, views } from './event_stream.js';
 import { homeName, otherNodes } from './failover.js';
 import { clock, plural } from './format.js';
 import { problemsOf, summaryOf, toleranceOf } from './health.js';
+import { rateOf, seriesOf } from './metric_samples.js';
 
 /** Renders links to the other nodes' consoles, because a browser may reach a node that refuses this page's origin. */
 function otherConsoles() {
@@ -20,10 +21,30 @@ function disconnected() {
   return [h('p', { class: 'sentence bad' }, `${what}; ${retry}. The state of the cluster is unknown${since}.`), ...otherConsoles()];
 }
 
-/** Renders the number of gateways, if there are any. Each links to every member, so the highest count is used. */
+/**
+ * Returns the values of a metric about gateways that are not zero, by a label. Each gateway reports to every member, so
+ * the highest value of any member is used.
+ * @param {string} metric
+ * @param {string} [label]
+ */
+function highest(metric, label = '') {
+  const series = [...seriesOf(metric)].filter(({ last }) => last > 0).sort((a, b) => a.last - b.last);
+  return [...new Map(series.map(({ labels, last }) => [labels[label], last]))].sort();
+}
+
+/** Renders the number of gateways, their releases and their problems, if there are any. */
 function gateways() {
-  const linked = Math.max(0, ...(views.metrics?.nodes ?? []).map(({ values }) => values.synaxis_gateway_links ?? 0));
-  return linked ? [h('p', { class: 'hint', id: 'gateways' }, `${plural(linked, 'gateway')} linked`)] : [];
+  const releases = highest('synaxis_gateway_releases', 'version').map(([version, count]) => `, ${count} on ${version}`).join('');
+  const failed = highest('synaxis_gateway_failed_requests_total').map(([, count]) => `, ${plural(count, 'failed request')}`).join('');
+  const problems = [
+    ...([...seriesOf('synaxis_gateway_failed_requests_total')].some(rateOf) ? ['Requests are failing at gateways.'] : []),
+    ...highest('synaxis_gateway_broken_links', 'peer').map(([peer, count]) => `${plural(count, 'gateway')} cannot reach ${peer} directly.`),
+    ...highest('synaxis_gateway_old_secret_links').map(([, count]) => `The old secret is still used by ${plural(count, 'gateway')}.`),
+  ];
+  return [
+    ...highest('synaxis_gateway_links').map(([, count]) => h('p', { class: 'hint', id: 'gateways' }, `${plural(count, 'gateway')} linked${releases}${failed}`)),
+    ...(problems.length ? [h('p', { class: 'problems warn', id: 'gateway-problems' }, problems.join(' '))] : []),
+  ];
 }
 
 /** Renders the status line. */

@@ -2,6 +2,7 @@
  *
  * This file lists what may proceed, so an operation that is added elsewhere is refused until it is added here. A write
  * must carry the gateway's own origin, and pass the checks that PBFT applies to a member's. */
+#include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/routing/leader_admission.h"
@@ -177,8 +178,7 @@ static bool on_notice(struct node *n, struct gateway *w, slice_t op)
     struct reader r = reader_of(op);
     uint8_t code = reader_u8(&r) == SERVICE_ADMIN ? reader_u8(&r) : 0;
     if (code == ADMIN_GATEWAY_REPORT) {
-        w->clients = reader_u32(&r);
-        return r.ok;
+        return gateway_report_receive(n, w, &r);
     }
     return (code == ADMIN_CLOCK_REQUEST && wall_clock_receive(n, &w->peer, op)) ||
            (code == ADMIN_CLIENT_PAUSE && client_pause_on_gateway(n, w, &r));

@@ -1,4 +1,5 @@
 /* Creates a node from its options and from the state that was recovered from disk, and frees it again. */
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
@@ -68,6 +69,9 @@ static void init_role(struct node *n)
     const struct node_member *self = node_member_of(n, n->opt.self);
     memcpy(n->name, self != NULL ? self->name : n->opt.gateway.name, sizeof n->name);
     n->as_gateway = n->opt.is_gateway ? xcalloc(1, sizeof *n->as_gateway) : NULL;
+    if (n->opt.is_gateway) {
+        n->as_gateway->usage = xcalloc(1, sizeof(struct usage_table));
+    }
     gateways_init(&n->gateways);
 }
 
@@ -161,6 +165,7 @@ void node_free(struct node *n)
     links_fini(n);
     gateways_fini(&n->gateways);
     gateway_end(n);
+    free(n->opt.is_gateway ? n->as_gateway->usage : NULL);
     free(n->as_gateway);
     buf_fini(&n->master_choice.referred);
     views_fini(n);

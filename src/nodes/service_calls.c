@@ -7,6 +7,7 @@
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
+#include "nodes/doors/connections/killed_users.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/keyspace/engine_service.h"
@@ -107,6 +108,7 @@ void services_gateway_unlinked(struct node *n, struct gateway *w)
 
 void services_gateway_cron(struct node *n)
 {
+    killed_users_cron(n);
     claims_renew(n);
     access_cron(n);
     pubsub_cron(n);

@@ -2,7 +2,7 @@
 from harness import CALM, Cluster, released, wait_raised
 from proxy import ProxiedCluster
 from support.console import browse
-from support.gateways import GatewayCluster
+from support.gateway_links import ProxiedGatewayCluster
 
 
 def test_tabs_show_what_clients_did():
@@ -62,7 +62,7 @@ def test_during_an_upgrade():
 
 
 def test_gateways_are_counted():
-    browse('gateways.mjs', cluster_class=GatewayCluster)
+    browse('gateways.mjs', cluster_class=ProxiedGatewayCluster, env={'GATEWAY_SECRET': 'n' * 32, 'GATEWAY_SECRET_OLD': 'o' * 32})
 
 
 def test_a_password():

@@ -27,7 +27,7 @@ SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
          'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
-         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups')
+         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups', 'Failed requests at gateways', 'Gateway problems')
 
 
 def queries():

@@ -7,9 +7,10 @@ Afterwards, tools/codegen/manifests.py updates the copies in the Helm chart.
 
 dashboards_panels.py defines what the panels show, and this script defines their appearance. In a query, {@} selects the
 clusters and nodes chosen at the top of the dashboard. {#} selects only the clusters; it is for queries that need all
-nodes, such as whether a group has a leader.
+nodes, such as whether a group has a leader. Gateways that are scraped count only in the metrics of ALSO_OF_GATEWAYS.
 """
 import json
+import re
 import sys
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,6 +22,11 @@ FOLDER = Path(__file__).resolve().parents[2] / 'docker/monitoring/grafana/dashbo
 SOURCE: Json = {'type': 'prometheus', 'uid': '$datasource'}
 CLUSTERS = 'cluster=~"$cluster",namespace=~"$namespace",job=~"$job"'
 SELECT = {'{@': '{' + CLUSTERS + ',instance=~"$instance"', '{#': '{' + CLUSTERS}
+SERIES = re.compile(r'(?:\b(?:rate|increase)\()?(synaxis_\w+)\{[^}]*\}(?:\[[^]]*\]\))?')
+ALSO_OF_GATEWAYS = ('synaxis_requests_total', 'synaxis_operation_latency_seconds_bucket', 'synaxis_connections',
+                    'synaxis_tls_chain_expiry_timestamp_seconds')
+# The recorded series covers gateways of release 0.8.0 too, but appears only when the rules are next evaluated.
+NO_GATEWAYS = 'unless on (cluster, namespace, job, instance) (synaxis_is_gateway == 1 or synaxis:target:gateway)'
 COLUMNS = 24
 NEUTRAL, GREEN, ORANGE, RED = 'text', 'green', 'orange', 'red'
 UNKNOWN = 'Unknown'
@@ -59,6 +65,7 @@ def expression(query: str) -> str:
 
 def target(ref: int, query: str, legend: str, kind: str) -> Json:
     style = STYLES[kind]
+    query = SERIES.sub(lambda found: found[0] if found[1] in ALSO_OF_GATEWAYS else f'({found[0]} {NO_GATEWAYS})', query)
     return {'datasource': SOURCE, 'editorMode': 'code', 'expr': expression(query), 'format': 'table' if kind == 'table' else 'time_series',
             'instant': style.instant, 'legendFormat': legend, 'range': not style.instant, 'refId': chr(ord('A') + ref)}
 

@@ -77,6 +77,11 @@ def of_nodes(query: str) -> str:
     return f'{query} and on ({CLUSTER}, instance) synaxis_build_info{{@}}'
 
 
+def of_gateways(query: str, by: str = '') -> str:
+    """Returns the total of a figure about gateways. Each reports to every member, so a cluster's highest value counts."""
+    return f'sum by ({by}) (max by ({CLUSTER}, {by}) ({query}))' if by else f'sum(max by ({CLUSTER}) ({query}))'
+
+
 # The labels that identify a cluster, as in the alert rules.
 CLUSTER = 'cluster, namespace, job'
 NODES = 'synaxis_cluster_nodes{#}'
@@ -205,9 +210,19 @@ OVERVIEW: list[Panel | Row] = [
           'Client connections over RESP and HTTP. MAXCLIENTS limits them on each node.',
           (('sum by (instance) (synaxis_connections{@})', '{{instance}}'),), width=12),
     Panel('Gateways',
-          'Each gateway links to every member, so the lines should coincide. Some gateways cannot reach a member whose '
-          'line is lower.',
+          'Each gateway links to every member, directly or through another one, so the lines should coincide.',
           (('synaxis_gateway_links{@}', '{{instance}}'),), width=12),
+    Panel('Failed requests at gateways',
+          'Requests that failed because of the cluster or the network, as the gateways report them to the members. INFO '
+          'synaxis at a member lists them by gateway.',
+          ((of_gateways('rate(synaxis_gateway_failed_requests_total{@}[$__rate_interval])'), 'failed'),), unit='reqps'),
+    Panel('Gateway problems',
+          'Missing direct links to running members, and gateways that still use GATEWAY_SECRET_OLD.',
+          ((f"sum({of_gateways('synaxis_gateway_broken_links{@}', 'peer')})", 'broken links'),
+           (of_gateways('synaxis_gateway_old_secret_links{@}'), 'old secret'))),
+    Panel('Gateways by release',
+          'A gateway runs its old release until it is restarted.',
+          ((of_gateways('synaxis_gateway_releases{@}', 'version'), '{{version}}'),), stacked=True),
 ]
 
 LOCKS: list[Panel | Row] = [

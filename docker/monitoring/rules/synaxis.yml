@@ -6,25 +6,42 @@
 groups:
   - name: synaxis
     rules:
+      # Gateways export the same metrics as members, but come and go with their applications. One of release 0.8.0 does
+      # not say what it is: it writes no log, and does not count itself among the members that are alive.
+      - record: synaxis:target:member
+        expr: |
+          group by (cluster, namespace, job, instance) (
+            synaxis_ready unless synaxis_is_gateway == 1
+              unless (synaxis_wal_bytes_total == 0 and synaxis_peer_links >= synaxis_cluster_nodes_alive)
+          )
+
+      - record: synaxis:target:gateway
+        expr: group by (cluster, namespace, job, instance) (synaxis_ready) unless synaxis:target:member
+
       # A node that is down exports nothing. These recording rules remember what existed by reading their own previous
       # results, so that an alert outlasts any range. The range of one day bridges a downtime of Prometheus itself.
 
-      # The targets that have answered as Synaxis nodes, for as long as Prometheus tries to scrape them.
+      # The targets that have answered as members, for as long as Prometheus tries to scrape them.
       - record: synaxis:target:known
         expr: |
-          group by (cluster, namespace, job, instance) (synaxis_ready)
-            or (last_over_time(synaxis:target:known[1d]) and on (cluster, namespace, job, instance) up)
+          synaxis:target:member
+            or (last_over_time(synaxis:target:known[1d]) and on (cluster, namespace, job, instance) up unless synaxis:target:gateway)
 
       # A cluster is forgotten when none of its targets is listed and it has been silent for seven days.
+      # The last part forgets a job of gateways that the rules of release 0.8.0 took for a cluster.
       - record: synaxis:cluster:last_seen_timestamp_seconds
         expr: |
-          max by (cluster, namespace, job) (timestamp(synaxis_ready))
+          max by (cluster, namespace, job) (timestamp(synaxis_ready) and on (cluster, namespace, job, instance) synaxis:target:member)
             or (last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) and on (cluster, namespace, job) synaxis:target:known)
-            or last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) > time() - 7 * 86400
+            or (last_over_time(synaxis:cluster:last_seen_timestamp_seconds[1d]) > time() - 7 * 86400
+              unless on (cluster, namespace, job) (
+                last_over_time(synaxis:target:known[1d]) and last_over_time(synaxis:target:gateway[1d])
+                  unless on (cluster, namespace, job) last_over_time(synaxis:target:member[1d])
+              ))
 
       - record: synaxis:cluster:members
         expr: |
-          max by (cluster, namespace, job) (synaxis_cluster_nodes)
+          max by (cluster, namespace, job) (synaxis_cluster_nodes unless on (cluster, namespace, job, instance) synaxis:target:gateway)
             or (last_over_time(synaxis:cluster:members[1d]) and synaxis:cluster:last_seen_timestamp_seconds)
 
       # Nodes forget the last backup when they restart. A time in the future is ignored, because it would silence the alert.
@@ -34,7 +51,7 @@ groups:
           max by (cluster, namespace, job) (
             label_replace(
               quantile by (cluster, namespace, job) (2 / 3, max by (cluster, namespace, job, instance) (
-                synaxis_backup_last_success_timestamp_seconds < time() + 3600 or 0 * synaxis_ready
+                synaxis_backup_last_success_timestamp_seconds < time() + 3600 or 0 * synaxis:target:member
               )) > 0, "source", "nodes", "", "")
               or last_over_time(synaxis:cluster:last_backup_timestamp_seconds[1d])
           ) and synaxis:cluster:last_seen_timestamp_seconds
@@ -48,7 +65,7 @@ groups:
           ) > time() - 7 * 86400
 
       - alert: SynaxisClusterDown
-        expr: time() - synaxis:cluster:last_seen_timestamp_seconds unless on (cluster, namespace, job) synaxis_ready
+        expr: time() - synaxis:cluster:last_seen_timestamp_seconds unless on (cluster, namespace, job) synaxis:target:member
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -78,7 +95,9 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisNodeNotScraped
-        expr: max by (cluster, namespace, job) (synaxis_cluster_nodes_alive) - count by (cluster, namespace, job) (synaxis_cluster_nodes_alive) > 0
+        expr: |
+          max by (cluster, namespace, job) (synaxis_cluster_nodes_alive unless on (cluster, namespace, job, instance) synaxis:target:gateway)
+            - count by (cluster, namespace, job) (synaxis_cluster_nodes_alive unless on (cluster, namespace, job, instance) synaxis:target:gateway) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -87,7 +106,7 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisNodeCutOff
-        expr: min by (cluster, namespace, job) (synaxis_cluster_nodes_alive < synaxis_cluster_nodes)
+        expr: min by (cluster, namespace, job) (synaxis_cluster_nodes_alive < synaxis_cluster_nodes unless on (cluster, namespace, job, instance) synaxis:target:gateway)
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -110,7 +129,9 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisLinkDown
-        expr: synaxis_peer_up == 0 and on (cluster, namespace, job, peer) label_replace(synaxis_ready, "peer", "$1", "node_id", "(.+)")
+        expr: |
+          synaxis_peer_up == 0 unless on (cluster, namespace, job, instance) synaxis:target:gateway
+            and on (cluster, namespace, job, peer) label_replace(synaxis_ready, "peer", "$1", "node_id", "(.+)")
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -130,7 +151,7 @@ groups:
       # Releases before 0.6.0 do not export their quorum, so a majority is assumed for them.
       - alert: SynaxisNoMajority
         expr: |
-          max by (cluster, namespace, job) (synaxis_cluster_nodes_alive)
+          max by (cluster, namespace, job) (synaxis_cluster_nodes_alive unless on (cluster, namespace, job, instance) synaxis:target:gateway)
             < max by (cluster, namespace, job) (synaxis_cluster_quorum or floor(synaxis_cluster_nodes / 2) + 1)
         for: 1m
         labels: {severity: critical}
@@ -145,8 +166,10 @@ groups:
         expr: |
           (
             max by (cluster, namespace, job, group) (synaxis_consensus_role == bool 3) == 0
-              unless on (cluster, namespace, job) synaxis_consensus_groups_without_leader == 0
-          ) or on (cluster, namespace, job) min by (cluster, namespace, job) (synaxis_consensus_groups_without_leader) > 0
+              unless on (cluster, namespace, job) (synaxis_consensus_groups_without_leader == 0 unless on (cluster, namespace, job, instance) synaxis:target:gateway)
+          ) or on (cluster, namespace, job) min by (cluster, namespace, job) (
+            synaxis_consensus_groups_without_leader unless on (cluster, namespace, job, instance) synaxis:target:gateway
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -210,7 +233,7 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisArchiveStalled
-        expr: time() - synaxis:cluster:last_archive_mark_timestamp_seconds > 120 and on (cluster, namespace, job) synaxis_ready
+        expr: time() - synaxis:cluster:last_archive_mark_timestamp_seconds > 120 and on (cluster, namespace, job) synaxis:target:member
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -219,7 +242,7 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisClusterSealed
-        expr: max by (cluster, namespace, job) (synaxis_switch_sealed) == 1
+        expr: max by (cluster, namespace, job) (synaxis_switch_sealed unless on (cluster, namespace, job, instance) synaxis:target:gateway) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -262,7 +285,7 @@ groups:
         annotations: *certificate
 
       - alert: SynaxisLeaderChanges
-        expr: max by (cluster, namespace, job) (increase(synaxis_consensus_leader_changes_total[10m])) > 20
+        expr: max by (cluster, namespace, job) (increase(synaxis_consensus_leader_changes_total[10m]) unless on (cluster, namespace, job, instance) synaxis:target:gateway) > 20
         labels: {severity: warning}
         annotations:
           summary: leaders of cluster {{ or $labels.cluster $labels.job }} change all the time
@@ -309,7 +332,7 @@ groups:
         expr: |
           (synaxis_disk_headroom_bytes < 256 * 1024 * 1024
             or synaxis_disk_headroom_bytes < (synaxis_disk_headroom_bytes offset 1h - synaxis_disk_headroom_bytes) * 4)
-          unless synaxis_wal_space_low == 1
+          unless synaxis_wal_space_low == 1 unless on (cluster, namespace, job, instance) synaxis:target:gateway
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -332,6 +355,52 @@ groups:
         annotations:
           summary: cluster {{ or $labels.cluster $labels.job }} cannot do {{ $value | humanize }} requests a second
           description: The other alerts say why. If there is none, the clients ask for more than the cluster can do.
+          runbook_url: *runbook
+
+      # Every gateway reports to every member, so these alerts take the highest figure, and need no scraping of gateways.
+      - alert: SynaxisGatewayRequestsFail
+        expr: max by (cluster, namespace, job) (rate(synaxis_gateway_failed_requests_total[5m])) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $value | humanize }} requests a second fail at the gateways of cluster {{ or $labels.cluster $labels.job }}'
+          description: INFO synaxis at a member says at which. If no other alert says why, check their network and their logs.
+          runbook_url: *runbook
+
+      # Gateways of release 0.8.0 do not report their links, so the second part finds a member that has fewer than another.
+      - alert: SynaxisGatewayLinkBroken
+        expr: |
+          max by (cluster, namespace, job, peer) (synaxis_gateway_broken_links) > 0
+            or max by (cluster, namespace, job, peer) (label_replace(
+              max by (cluster, namespace, job) (min_over_time(synaxis_gateway_links[2m]))
+                - on (cluster, namespace, job) group_right max_over_time(synaxis_gateway_links[2m])
+                and on (cluster, namespace, job, instance) synaxis:target:member,
+              "peer", "$1", "node_id", "(.+)")) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} gateways of cluster {{ or $labels.cluster $labels.job }} have no direct link to {{ $labels.peer }}'
+          description: INFO synaxis at a member says which. Check the network and the firewall between them, and the member's log.
+          runbook_url: *runbook
+
+      - alert: SynaxisGatewayUsesOldSecret
+        expr: max by (cluster, namespace, job) (synaxis_gateway_old_secret_links) > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} gateways of cluster {{ or $labels.cluster $labels.job }} still use the old secret'
+          description: Give them the new GATEWAY_SECRET before you remove GATEWAY_SECRET_OLD. INFO synaxis at a member says which.
+          runbook_url: *runbook
+
+      - alert: SynaxisGatewayReleaseDiffers
+        expr: |
+          max by (cluster, namespace, job, version) (synaxis_gateway_releases)
+            unless on (cluster, namespace, job, version) (synaxis_build_info and on (cluster, namespace, job, instance) synaxis:target:member)
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} gateways of cluster {{ or $labels.cluster $labels.job }} run release {{ $labels.version }}, which no member runs'
+          description: Finish the upgrade. A gateway keeps its release until it is restarted.
           runbook_url: *runbook
 
       - alert: SynaxisLockWaits

@@ -185,6 +185,31 @@ static void read_removed(struct view *view, struct member *from)
     }
 }
 
+/* Raises *highest to a number in a node's INFO. Returns true if that number is now the highest. */
+static bool keep_highest(const struct node_report *r, const char *field, uint64_t *highest)
+{
+    uint64_t value = parse_number(node_report_info(r, field));
+    *highest = value != VIEW_UNKNOWN && value > *highest ? value : *highest;
+    return value == *highest;
+}
+
+static void read_gateways(struct gateway_totals *t, const struct node_report *r)
+{
+    slice_t releases = node_report_info(r, "gateways_releases"), failure = node_report_info(r, "gateways_last_failure");
+    t->is_detailed |= keep_highest(r, "gateways_failed_requests", &t->failed_requests);
+    keep_highest(r, "gateways_not_reporting", &t->not_reporting);
+    keep_highest(r, "gateways_old_secret", &t->old_secret);
+    if (keep_highest(r, "gateways_linked", &t->linked) && releases.len > 0) {
+        copy_text(releases, t->releases, sizeof t->releases);
+    }
+    if (keep_highest(r, "gateways_broken_links", &t->broken_links)) {
+        copy_text(node_report_info(r, "gateways_warning"), t->warning, sizeof t->warning);
+    }
+    if (parse_number(failure) < parse_number(slice_str(t->last_failure))) { /* The text begins with its age. */
+        copy_text(failure, t->last_failure, sizeof t->last_failure);
+    }
+}
+
 static void attach_report(struct view *view, const struct node_report *r)
 {
     static const char not_ready[] = "not ready: ";
@@ -196,8 +221,7 @@ static void attach_report(struct view *view, const struct node_report *r)
     copy_text(node_report_info(r, "synaxis_version"), m->version, sizeof m->version);
     m->cluster_version = parse_number(node_report_info(r, "cluster_version"));
     m->groups_moving = parse_number(node_report_info(r, "groups_moving"));
-    uint64_t gateways = parse_number(node_report_info(r, "gateways_linked"));
-    view->gateways = gateways != VIEW_UNKNOWN && gateways > view->gateways ? gateways : view->gateways;
+    read_gateways(&view->gateways, r);
     slice_t status = node_report_info(r, "node_status"), row;
     size_t prefix = sizeof not_ready - 1;
     if (status.len > prefix && memcmp(status.ptr, not_ready, prefix) == 0) {

@@ -71,6 +71,14 @@ struct group {
     bool needs_removed_voter; /* It has just shrunk to two voters, and would need the third if one lost its disk. */
 };
 
+/* What the members say about their gateways. Each gateway reports to all, so every figure is the highest of any member.
+ * Members of release 0.8.0 know only `linked`, and leave `is_detailed` false. */
+struct gateway_totals {
+    bool is_detailed;
+    uint64_t linked, not_reporting, failed_requests, broken_links, old_secret;
+    char releases[400], last_failure[128], warning[200];
+};
+
 /* The whole cluster. It borrows the reports from which it was built. */
 struct view {
     /* The first n_members nodes are the members, and the rest are `removed`. n_up counts members only. */
@@ -79,7 +87,7 @@ struct view {
     struct group *groups;
     uint32_t n_groups, n_led; /* n_led is the number of groups that have a leader. */
     uint64_t worst_lag;       /* May be VIEW_UNKNOWN. */
-    uint64_t gateways;        /* The most that any node is linked to. */
+    struct gateway_totals gateways;
     bool pbft;
     /* True if NODE_TYPE restricts some node to a subset of the services (locks, queues and the cache). */
     bool typed;

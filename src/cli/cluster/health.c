@@ -132,6 +132,9 @@ static void find_problems(const struct view *view, struct problems *p)
         buf_append_slice(next_problem(p, HEALTH_DEGRADED), buf_slice(&text));
     }
     buf_fini(&text);
+    if (view->gateways.broken_links > 0) {
+        buf_append_str(next_problem(p, HEALTH_DEGRADED), view->gateways.warning);
+    }
 }
 
 /* An operator may keep the old version in order to be able to go back, so this is no problem of the cluster. */

@@ -1,4 +1,5 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
+#include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
@@ -112,7 +113,7 @@ static void fill_node(struct node *n)
     }
     struct metrics *m = &n->metrics;
     metrics_set(m, METRIC_PEER_LINKS, linked);
-    metrics_set(m, METRIC_GATEWAY_LINKS, gateways_linked(n));
+    gateways_fill_metrics(n);
     metrics_set(m, METRIC_CLUSTER_NODES, n->opt.n_members);
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));
     metrics_set(m, METRIC_CLUSTER_VERSION, n->cluster_version);

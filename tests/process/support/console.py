@@ -10,13 +10,14 @@ import threading
 from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
-# What a script can do to the cluster with fault() of browser.mjs. Those on gateways need a GatewayCluster, and the
-# last three a ProxiedCluster.
+# What a script can do to the cluster with fault() of browser.mjs. Those on gateways need a ProxiedGatewayCluster with
+# GATEWAY_SECRET_OLD, and the last three a ProxiedCluster.
 FAULTS = {
     'kill': lambda cluster, node: node.kill(),
     'freeze': lambda cluster, node: node.signal(signal.SIGSTOP),
     'restart': lambda cluster: cluster.start(),
-    'start-gateway': lambda cluster: cluster.gateway(),
+    'start-gateway': lambda cluster: cluster.gateway(GATEWAY_SECRET=cluster.all[0].env['GATEWAY_SECRET_OLD']),
+    'cut-gateway': lambda cluster, node: cluster.break_link(cluster.gateways[0], node, 'reset'),
     'kill-gateway': lambda cluster: next(gateway for gateway in cluster.gateways if gateway.alive()).kill(),
     'cut': lambda cluster, a, b: [cluster.proxy.set(one.name, other.name, hold=True) for one, other in ((a, b), (b, a))],
     'isolate': lambda cluster, node: cluster.proxy.isolate(node.name),

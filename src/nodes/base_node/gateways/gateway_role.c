@@ -1,7 +1,9 @@
 /* Implements gateway_role.h. */
 #include "nodes/base_node/gateways/gateway_role.h"
 
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/gateways/gateway_credentials.h"
+#include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -165,14 +167,6 @@ void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const 
     n->parked_retry_ms = 0;
 }
 
-static void send_report(struct node *n, struct node_peer *to)
-{
-    uint8_t report[2 + sizeof(uint32_t)] = {SERVICE_ADMIN, ADMIN_GATEWAY_REPORT};
-    le32_put(report + 2, doors_count_clients(n));
-    admin_notify(n, to, 0, slice_of(report, sizeof report));
-    n->as_gateway->members[to - n->peers].reported_ms = n->now_ms;
-}
-
 static void on_notice(struct node *n, struct node_peer *p, slice_t op)
 {
     struct reader r = reader_of(op);
@@ -181,6 +175,10 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
         on_description(n, p, op);
     } else if (code == ADMIN_CLIENT_PAUSE) {
         client_pause_receive(n, p, &r);
+    } else if (code == ADMIN_USAGE) {
+        cluster_usage_receive(n, p, &r);
+    } else if (code == ADMIN_KILLED_USERS) {
+        killed_users_receive(n, p, &r);
     } else if (code == ADMIN_SWITCH) {
         switch_receive(n, p, &r);
     } else if (code == ADMIN_CLOCK_REPLY) {
@@ -202,7 +200,7 @@ void gateway_receive(struct node *n, struct node_peer *p, const struct peer_msg 
     } else if (m->kind == PEER_PLACEMENT) {
         members_on_placement(n, &m->u.placement);
         /* This is also the member's keepalive. It reads the answers of all its gateways in a few turns. */
-        send_report(n, p);
+        gateway_report_send(n, p);
     } else if (m->kind == PEER_QUEUE_CHANGED || m->kind == PEER_PUBSUB) {
         services_on_peer_message(n, p, m);
     } else {
@@ -245,7 +243,7 @@ void gateway_duty(struct node *n)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         /* On a slow link, a keepalive can wait behind long replies. */
         if (n->now_ms - own->members[i].reported_ms > n->opt.election_ms_max) {
-            send_report(n, &n->peers[i]);
+            gateway_report_send(n, &n->peers[i]);
         }
     }
     gateway_credentials_duty(n);

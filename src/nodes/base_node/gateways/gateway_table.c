@@ -2,6 +2,7 @@
 #include "nodes/base_node/gateways/gateway_table.h"
 
 #include "nodes/base_node/gateways/cluster_description.h"
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/gateways/gateway_hello.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/admin_requests.h"
@@ -42,6 +43,7 @@ static void gateway_free(struct gateway_table *t, struct gateway *take_w)
     map_remove(&t->by_id, &take_w->by_id);
     list_remove(&take_w->link);
     buf_fini(&take_w->peer.out);
+    free(take_w->report);
     free(take_w);
 }
 
@@ -117,6 +119,8 @@ void gateways_link_up(struct node *n, struct link *l, const struct peer_hello *h
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with gateway %s", p->member.name);
     admin_notify(n, p, 0, buf_slice(&n->gateways.description));
     client_pause_announce(n, p);
+    killed_users_announce(n, p, 0);
+    cluster_usage_send(n, w);
     members_tell_led(n, p);
 }
 
@@ -147,6 +151,7 @@ void gateways_duty(struct node *n)
     bool keepalive = n->now_ms >= t->keepalive_ms;
     if (keepalive) {
         t->keepalive_ms = n->now_ms + (interval_ms < KEEPALIVE_MS_MAX ? interval_ms : KEEPALIVE_MS_MAX);
+        cluster_usage_send(n, NULL);
     }
     update_description(n);
     list_each_safe (it, &t->all) {
@@ -190,18 +195,6 @@ bool gateways_name_older(const struct node *n, uint32_t version, struct buf *out
         buf_printf(out, " and %u more", unnamed);
     }
     return out->len > start;
-}
-
-void gateways_info(const struct node *n, struct buf *out)
-{
-    uint32_t count = 0;
-    buf_printf(out, "gateways_linked:%u\r\n", gateways_linked(n));
-    gateways_each (w, n) {
-        if (peer_linked(&w->peer)) {
-            buf_printf(out, "gateway%u:name=%s,number=%u,clients=%u,newest_version=%u\r\n", count++,
-                       w->peer.member.name, w->peer.member.id, w->clients, w->peer.version_max);
-        }
-    }
 }
 
 bool node_link_is_gateway(struct node *n, link_id_t link)

@@ -1,5 +1,7 @@
 /* Implements CLIENT LIST, CLIENT INFO and CLIENT KILL. The filters and error texts follow Redis. */
 #include "nodes/access/accounts.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/connections/killed_users.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/service_api.h"
@@ -19,7 +21,7 @@ struct filter {
     uint64_t id;
     uint64_t age_ms; /* minimum age */
     slice_t addr, laddr;
-    const struct access_account *user;
+    struct access_account *user;
     bool skip_me;
 };
 
@@ -209,6 +211,25 @@ static uint64_t kill_all(struct call *c, const struct filter *f)
     return killed;
 }
 
+/* Passes a kill by user on to the gateways, unless it has an ID or address, which means a connection of this node. */
+static void kill_at_gateways(struct node *n, const struct filter *f)
+{
+    if (f->user == NULL || f->id != 0 || f->addr.ptr != NULL || f->laddr.ptr != NULL) {
+        return;
+    }
+    for (enum client_type type = NORMAL; type <= PUBSUB; type++) {
+        if (f->type == ANY_TYPE || f->type == type) {
+            killed_users_add(n, f->user, type == PUBSUB, f->age_ms);
+        }
+    }
+    struct buf names = {0};
+    if (gateways_name_older(n, FEATURE_GATEWAYS + 1, &names)) {
+        node_log(n, LOG_WARN, ABOUT(AUDIT), "CLIENT KILL USER does not reach gateways of release 0.8.0: run it at %.*s",
+                 (int)names.len, (const char *)names.ptr);
+    }
+    buf_fini(&names);
+}
+
 /* The form "CLIENT KILL addr" replies OK. The form with filters replies with the number of closed connections, and
  * spares the caller unless SKIPME NO is given. */
 void client_kill(struct call *c)
@@ -228,5 +249,6 @@ void client_kill(struct call *c)
             return;
         }
     }
+    kill_at_gateways(c->n, &f);
     resp_u64(c->reply, kill_all(c, &f));
 }

@@ -1,5 +1,6 @@
 /* Implements the INFO command, which shows this node's state and counters under the field names that Redis tools
  * expect. Each service can add a section of its own. */
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
@@ -141,20 +142,25 @@ static void info_synaxis(struct node *n, struct buf *b)
 static void info_memory(struct node *n, struct buf *b)
 {
     const struct metrics_process *p = &n->metrics.process;
+    /* A gateway adds the cluster's data, as last known, to its own memory, as if it stored that data itself. */
+    static const struct cluster_usage NONE;
+    const struct cluster_usage *cluster = n->opt.is_gateway ? &n->as_gateway->usage->sum : &NONE;
+    uint64_t system_bytes = cluster->valid_until_ms != 0 ? cluster->memory.system : n->opt.memory_limit_bytes;
     buf_append_str(b, "# Memory\r\n");
-    info_put_size(b, "used_memory", p->resident_bytes);
+    info_put_size(b, "used_memory", p->resident_bytes + cluster->memory.dataset);
     info_put_size(b, "used_memory_rss", p->resident_bytes);
-    info_put_size(b, "used_memory_peak", p->peak_resident_bytes);
+    info_put_size(b, "used_memory_peak", p->peak_resident_bytes + cluster->peak_dataset);
     apis_call(memory, n, b);
     if (p->allocated_bytes != 0) {
         info_put(b, "allocator_allocated", p->allocated_bytes);
         buf_printf(b, "mem_fragmentation_ratio:%.2f\r\n", (double)p->resident_bytes / (double)p->allocated_bytes);
     }
-    if (n->opt.memory_limit_bytes != 0) {
-        info_put_size(b, "total_system_memory", n->opt.memory_limit_bytes);
+    if (system_bytes != 0) {
+        info_put_size(b, "total_system_memory", system_bytes);
     }
     info_put(b, "mem_clients_normal", n->doors->owed_bytes);
-    info_put_size(b, "maxmemory", services_memory_limits(n).effective);
+    info_put_size(b, "maxmemory",
+                  cluster->valid_until_ms != 0 ? cluster->memory.limit : services_memory_limits(n).effective);
 }
 
 /* Snapshots take the place of Redis' RDB file, and the log that of its append-only file, which is never rewritten. */
@@ -249,7 +255,9 @@ static void put_info(struct call *c)
     }
     put_sections(c, &stats, 1, &b);
     apis_each (k) {
-        put_sections(c, &k->info, 1, &b);
+        if (!c->n->opt.is_gateway || k->keyspace != NULL) { /* A gateway has no figures about locks and queues. */
+            put_sections(c, &k->info, 1, &b);
+        }
     }
     put_sections(c, after, sizeof after / sizeof after[0], &b);
     if (is_section_requested(c, "keyspace")) {
@@ -261,7 +269,7 @@ static void put_info(struct call *c)
 
 /* --- A follower can pass on the reply to a write before it has applied that write. To show the client's own writes,
  * INFO then waits for the entries that the node has received. The wait is short, because INFO must work in an outage.
- */
+ * A gateway waits for a round of fresh figures instead, whose number takes the place of `entries`. */
 
 enum { APPLY_WAIT_MS = 200 };
 
@@ -288,7 +296,7 @@ static void resume_info(struct call *c, struct parked_call *p);
 static void put_info_once_applied(struct call *c, uint64_t entries)
 {
     static const struct parked_kind KIND = {.size = sizeof(struct waiting_info), .run = resume_info, .counted = true};
-    if (applied_entries(c->n) >= entries) {
+    if ((c->n->opt.is_gateway ? cluster_usage_answered(c->n) : applied_entries(c->n)) >= entries) {
         put_info(c);
         return;
     }
@@ -307,7 +315,7 @@ static void handle_info(struct call *c)
     /* SENTINEL_PORT builds its own reply from this one, and so needs it at once. */
     bool waits = c->conn->has_written && !c->after_commit && !c->conn->sentinel_only;
     c->conn->has_written = false;
-    put_info_once_applied(c, waits ? received_entries(c->n) : 0);
+    put_info_once_applied(c, !waits ? 0 : c->n->opt.is_gateway ? cluster_usage_refresh(c->n) : received_entries(c->n));
 }
 
 static const struct command ROWS[] = {

@@ -1,6 +1,7 @@
 /* Collects, samples and prints the counters of INFO stats (info_stats.h). */
 #include "nodes/doors/stats/info_stats.h"
 
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/doors/service_api.h"
 
 enum { SAMPLE_INTERVAL_MS = 1000 };
@@ -68,6 +69,12 @@ static double per_second(const struct node *n, enum server_counter id)
     return elapsed_ms > 0 ? (double)(k->total[id] - k->older.total[id]) * 1000 / (double)elapsed_ms : 0;
 }
 
+static bool counts_keys(enum server_counter id)
+{
+    return id == COUNTER_EXPIRED_KEYS || id == COUNTER_EXPIRED_FIELDS || id == COUNTER_EVICTED_KEYS ||
+           id == COUNTER_KEY_HITS || id == COUNTER_KEY_MISSES;
+}
+
 void info_stats_put(struct node *n, struct buf *b)
 {
     static const char *const fields[] = {
@@ -78,7 +85,9 @@ void info_stats_put(struct node *n, struct buf *b)
     const struct server_counters *k = &n->counters;
     collect_all(n);
     for (uint32_t i = 0; i < COUNTER_COUNT; i++) {
-        info_put(b, fields[i], k->total[i] > k->at_reset[i] ? k->total[i] - k->at_reset[i] : 0);
+        if (!counts_keys(i) || !cluster_usage_is_unknown(n)) {
+            info_put(b, fields[i], k->total[i] > k->at_reset[i] ? k->total[i] - k->at_reset[i] : 0);
+        }
     }
     info_put(b, "migrate_cached_sockets", 0); /* There is no MIGRATE, so no node holds such a socket. */
     buf_printf(b, "instantaneous_ops_per_sec:%.0f\r\n", per_second(n, COUNTER_COMMANDS));

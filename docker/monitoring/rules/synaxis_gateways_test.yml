@@ -1,0 +1,111 @@
+# Tests of the rules with gateways: promtool test rules synaxis_gateways_test.yml
+rule_files: [synaxis.yml]
+evaluation_interval: 1m
+tests:
+  - name: gateways are scraped, and then scaled to zero
+    interval: 1m
+    input_series:
+      - {series: 'up{job="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_cluster_nodes{job="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_cluster_nodes_alive{job="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_peer_links{job="a",instance="n1"}', values: 0+0x30}
+      - {series: 'synaxis_wal_bytes_total{job="a",instance="n1"}', values: 0+0x30}
+      - {series: 'synaxis_gateway_links{job="a",instance="n1"}', values: 4+0x30}
+      - {series: 'synaxis_backup_last_success_timestamp_seconds{job="a",instance="n1"}', values: 1+0x30}
+      - {series: 'synaxis_ready{job="a",instance="g1"}', values: 1+0x10 stale}
+      - {series: 'synaxis_is_gateway{job="a",instance="g1"}', values: 1+0x10 stale}
+      - {series: 'synaxis_ready{job="a",instance="g2"}', values: 1+0x10 stale}
+      - {series: 'synaxis_is_gateway{job="a",instance="g2"}', values: 1+0x10 stale}
+      - {series: 'synaxis_ready{job="a",instance="g3"}', values: 1+0x10 stale}
+      - {series: 'synaxis_is_gateway{job="a",instance="g3"}', values: 1+0x10 stale}
+      - {series: 'up{job="a",instance="g1"}', values: 1+0x10 0+0x20}
+      - {series: 'synaxis_gateway_links{job="a",instance="g1"}', values: 0+0x10 stale}
+      - {series: 'up{job="old",instance="g4"}', values: 1+0x10 stale}
+      - {series: 'synaxis_ready{job="old",instance="g4"}', values: 1+0x10 stale}
+      - {series: 'synaxis_cluster_nodes{job="old",instance="g4"}', values: 3+0x10 stale}
+      - {series: 'synaxis_cluster_nodes_alive{job="old",instance="g4"}', values: 3+0x10 stale}
+      - {series: 'synaxis_peer_links{job="old",instance="g4"}', values: 3+0x10 stale}
+      - {series: 'synaxis_wal_bytes_total{job="old",instance="g4"}', values: 0+0x10 stale}
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 9m
+        exp_samples: []
+      - expr: ALERTS
+        eval_time: 30m
+        exp_samples: []
+
+  - name: a gateway does not hide the loss of all members
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x3 stale}
+      - {series: 'synaxis_ready{job="a",instance="g1"}', values: 1+0x10}
+      - {series: 'synaxis_is_gateway{job="a",instance="g1"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SynaxisClusterDown"}', value: 1}
+
+  - name: a gateway that is cut off is no outage of the cluster
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x10}
+      - {series: 'synaxis_ready{job="g",instance="g1"}', values: 0+0x10}
+      - {series: 'synaxis_is_gateway{job="g",instance="g1"}', values: 1+0x10}
+      - {series: 'synaxis_cluster_nodes{job="g",instance="g1"}', values: 3+0x10}
+      - {series: 'synaxis_cluster_nodes_alive{job="g",instance="g1"}', values: 0+0x10}
+      - {series: 'synaxis_consensus_groups_without_leader{job="g",instance="g1"}', values: 6+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SynaxisNodeNotReady"}', value: 1}
+
+  - name: a job of gateways that was recorded as a cluster is forgotten
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_ready{job="a",instance="n1"}', values: 1+0x10}
+      - {series: 'up{job="g",instance="g1"}', values: 1+0x5 stale}
+      - {series: 'synaxis_ready{job="g",instance="g1"}', values: 1+0x5 stale}
+      - {series: 'synaxis_is_gateway{job="g",instance="g1"}', values: 1+0x5 stale}
+      - {series: 'synaxis:target:known{job="g",instance="g1"}', values: 1 stale}
+      - {series: 'synaxis:cluster:last_seen_timestamp_seconds{job="g"}', values: 0 stale}
+    promql_expr_test:
+      - expr: ALERTS{job="g"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{job="g"}
+        eval_time: 10m
+        exp_samples: []
+
+  - name: failed requests count once, although every member reports them
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_gateway_failed_requests_total{job="many",instance="n1"}', values: 0+120x10}
+      - {series: 'synaxis_gateway_failed_requests_total{job="few",instance="n1"}', values: 0+40x10}
+      - {series: 'synaxis_gateway_failed_requests_total{job="few",instance="n2"}', values: 0+40x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="SynaxisGatewayRequestsFail",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{job="many"}', value: 1}
+
+  - name: a link stays broken, while brief breaks and new gateways raise nothing
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_gateway_broken_links{job="broken",instance="n1",peer="n3"}', values: 1+0x10}
+      - {series: 'synaxis_gateway_broken_links{job="broken",instance="n2",peer="n3"}', values: 1+0x10}
+      - {series: 'synaxis_gateway_broken_links{job="brief",instance="n1",peer="n3"}', values: 0+0x7 1+0x2}
+      - {series: 'synaxis_gateway_links{job="old",instance="n1",node_id="n1"}', values: 2+0x10}
+      - {series: 'synaxis_gateway_links{job="old",instance="n2",node_id="n2"}', values: 1+0x10}
+      - {series: 'synaxis_gateway_links{job="growing",instance="n1",node_id="n1"}', values: 1+5x10}
+      - {series: 'synaxis_gateway_links{job="growing",instance="n2",node_id="n2"}', values: 0+5x10}
+      - {series: 'synaxis_ready{job="old",instance="n2"}', values: 1+0x10}
+      - {series: 'synaxis_ready{job="growing",instance="n2"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: count by (job, peer) (ALERTS{alertname="SynaxisGatewayLinkBroken",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{job="broken",peer="n3"}', value: 1}
+          - {labels: '{job="old",peer="n2"}', value: 1}
