@@ -4,6 +4,8 @@
  * must carry the gateway's own origin, and pass the checks that PBFT applies to a member's. */
 #include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/gateways/relay.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/base_node/routing/write_order.h"
@@ -181,6 +183,8 @@ static bool on_notice(struct node *n, struct gateway *w, slice_t op)
         return gateway_report_receive(n, w, &r);
     }
     return (code == ADMIN_CLOCK_REQUEST && wall_clock_receive(n, &w->peer, op)) ||
+           (code == ADMIN_FLOW && link_flow_receive(n, &w->peer, &r)) ||
+           (code == ADMIN_RELAY && relay_receive(n, &w->peer, &r)) ||
            (code == ADMIN_CLIENT_PAUSE && client_pause_on_gateway(n, w, &r));
 }
 

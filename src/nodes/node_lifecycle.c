@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/sentinel/sentinel.h"
+#include "nodes/base_node/gateways/relay.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "nodes/base_node/members.h"
@@ -73,6 +74,7 @@ static void init_role(struct node *n)
         n->as_gateway->usage = xcalloc(1, sizeof(struct usage_table));
     }
     gateways_init(&n->gateways);
+    n->relay = relay_new();
 }
 
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms,
@@ -163,6 +165,7 @@ void node_free(struct node *n)
         free(n->priv[(*s)->id]);
     }
     links_fini(n);
+    relay_free(n->relay);
     gateways_fini(&n->gateways);
     gateway_end(n);
     free(n->opt.is_gateway ? n->as_gateway->usage : NULL);

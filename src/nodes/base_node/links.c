@@ -16,6 +16,8 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/gateways/relay.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "nodes/base_node/gateways/gateway_hello.h"
@@ -53,6 +55,12 @@ bool peer_linked(const struct node_peer *p)
 static bool we_dial(const struct node *n, const struct node_peer *p)
 {
     return (n->opt.is_gateway ? p->member.id != 0 : n->opt.self < p->member.id) && !n->divergence.found;
+}
+
+/* A gateway keeps dialling a member that it reaches through another one. */
+static bool lacks_direct_link(const struct node *n, const struct node_peer *p)
+{
+    return (p->link == 0 || link_is_relayed(p->link)) && we_dial(n, p);
 }
 
 void links_add_peer(struct node *n, const struct node_member *m)
@@ -95,7 +103,9 @@ void link_close(struct node *n, struct link *l, const char *why)
     if (why != NULL) {
         link_log_close(n, l, why);
     }
-    effects_add(n->fx, EF_LINK_CLOSE)->link = l->id;
+    if (!link_is_relayed(l->id)) {
+        effects_add(n->fx, EF_LINK_CLOSE)->link = l->id;
+    }
     links_down(n, l->id);
 }
 
@@ -142,7 +152,7 @@ static void links_make_room(struct node *n)
     }
 }
 
-void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
+struct link *link_add(struct node *n, link_id_t id, node_id_t peer, const char *names)
 {
     if (peer == 0) {
         links_make_room(n);
@@ -158,6 +168,12 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     l->cert_names = names != NULL ? strdup(names) : NULL;
     syn_assert(names == NULL || l->cert_names != NULL);
     map_insert(&n->links, &l->by_id, hash_u64(id));
+    return l;
+}
+
+void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
+{
+    struct link *l = link_add(n, id, peer, names);
     if (n->store_reach == REACH_AWAY) {
         link_close(n, l, "this node is waiting for its Redis");
     } else if (peer != 0) {
@@ -168,10 +184,11 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
 void peer_replace_link(struct node *n, struct node_peer *p, struct link *l)
 {
     if (p->link != 0 && p->link != l->id) {
-        links_drop(n, p, "a newer one took its place");
+        links_drop(n, p, link_is_relayed(p->link) ? NULL : "a newer one took its place");
     }
     p->link = l->id;
     p->macs = &l->out;
+    p->flow = (struct link_flow){0};
     p->hello_seen = l->hello_seen = true;
     p->heard_ms = n->now_ms;
     p->dial_failures = 0;
@@ -228,19 +245,6 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
             group_touch(n, g);
         }
     }
-}
-
-void links_send_now(struct node *n, struct link *l, uint8_t kind, slice_t payload)
-{
-    struct peer_msg m = {.kind = PEER_FORWARD};
-    m.u.forward = (struct peer_forward){.kind = kind, .number = 1, .group = 0, .payload = payload};
-    struct effect *e = effects_add(n->fx, EF_LINK_SEND);
-    e->link = l->id;
-    struct frame_builder f;
-    frame_begin(&f, &e->data);
-    f.codes = &l->out;
-    frame_add(&f, &m);
-    frame_end(&f);
 }
 
 void links_reject_old_copy(struct node *n, struct node_peer *p)
@@ -391,6 +395,7 @@ void links_partial_frame(struct node *n, link_id_t id)
     struct node_peer *p = l != NULL ? requester_by_id(n, l->peer) : NULL;
     if (p != NULL && p->link == id && l->hello_seen && !is_stale(n, l, p)) {
         link_health_on_data(n, p);
+        link_flow_on_partial_frame(n, p);
     }
 }
 
@@ -405,6 +410,7 @@ static bool on_busy_frame(struct node *n, struct link *l, slice_t body)
     if (p != NULL && !l->ignored && !is_stale(n, l, p)) {
         p->heard_ms = n->now_ms;
         busy_on_frame(n, p, &f);
+        relay_on_busy(n, l, f.elapsed_ms);
     }
     return true;
 }
@@ -480,7 +486,7 @@ void links_down(struct node *n, link_id_t id)
             }
         }
     }
-    if (p != NULL && p->link == 0 && we_dial(n, p)) {
+    if (p != NULL && lacks_direct_link(n, p) && !link_is_relayed(id)) {
         if (!l->hello_seen) {
             links_dial_failed(n, p->member.id); /* it was refused: as if it had not answered */
         } else {
@@ -488,6 +494,10 @@ void links_down(struct node *n, link_id_t id)
             p->dial_at_ms = n->now_ms + prng_range(&n->prng, DIAL_FIRST_MS / 2, DIAL_FIRST_MS);
         }
     }
+    if (p != NULL && n->opt.is_gateway) {
+        link_choice_on_link_down(n, p, l);
+    }
+    relay_on_link_down(n, l);
     free(l->cert_names);
     free(l->refused_writes);
     free(l);
@@ -520,7 +530,7 @@ void links_dial_failed(struct node *n, node_id_t peer)
 /* A link that stays silent although heartbeats are due is closed: half-open connections never say so themselves. */
 static void link_timers(struct node *n, struct node_peer *p)
 {
-    if (p->link == 0 && !p->dialling && we_dial(n, p) && n->now_ms >= p->dial_at_ms) {
+    if (lacks_direct_link(n, p) && !p->dialling && n->now_ms >= p->dial_at_ms) {
         p->dialling = true;
         struct effect *e = effects_add(n->fx, EF_DIAL);
         e->peer = p->member.id;
@@ -577,7 +587,7 @@ uint64_t links_deadline(const struct node *n)
     uint64_t at = n->keepalive_ms;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
-        if (p->link == 0 && !p->dialling && we_dial(n, p) && p->dial_at_ms < at) {
+        if (lacks_direct_link(n, p) && !p->dialling && p->dial_at_ms < at) {
             at = p->dial_at_ms;
         }
     }

@@ -13,6 +13,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -182,7 +183,7 @@ bool reads_are_due(const struct node_group *g)
         return false;
     }
     const struct pending_read *rd = CONTAINER_OF(g->reads.prev, struct pending_read, link);
-    return rd->confirmed && rd->index <= g->applied;
+    return rd->confirmed && rd->index <= g->applied && rd->held_ms == 0;
 }
 
 void reads_serve(struct node *n, struct node_group *g)
@@ -191,10 +192,11 @@ void reads_serve(struct node *n, struct node_group *g)
         return;
     }
     struct buf reply;
+    size_t held_bytes = 0;
     buf_init(&reply);
     list_each_safe(it, &g->reads) {
         struct pending_read *rd = CONTAINER_OF(it, struct pending_read, link);
-        if (!rd->confirmed || rd->index > g->applied) {
+        if (!rd->confirmed || rd->index > g->applied || link_flow_holds(n, rd, &held_bytes)) {
             continue;
         }
         buf_clear(&reply);
@@ -211,6 +213,7 @@ void reads_serve(struct node *n, struct node_group *g)
             continue;
         }
         if (result == QUERY_DONE) {
+            link_flow_on_reply(n, rd, reply.len);
             settled_reply_read(n, g, read_reveals(g, rd), rd->req, rd->from, (struct reply){kind, buf_slice(&reply)});
         }
         read_free(rd);

@@ -10,6 +10,8 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/base_node/gateways/relay.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
@@ -152,7 +154,7 @@ static void on_description(struct node *n, struct node_peer *p, slice_t message)
 void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const struct peer_hello *h)
 {
     peer_replace_link(n, p, l);
-    p->dialling = false;
+    p->dialling &= link_is_relayed(l->id);
     if (gateway_is_discovering(n)) {
         return;
     }
@@ -161,7 +163,7 @@ void gateway_link_up(struct node *n, struct node_peer *p, struct link *l, const 
     p->resp_port = (uint16_t)h->resp_port;
     p->http_port = (uint16_t)h->http_port;
     snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
-    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s", p->member.name);
+    link_choice_on_link_up(n, p, l);
     /* The reply precedes the confirmation of the users, so no command runs on this machine's clock. */
     wall_clock_poll(n, p);
     n->parked_retry_ms = 0;
@@ -181,6 +183,10 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
         killed_users_receive(n, p, &r);
     } else if (code == ADMIN_SWITCH) {
         switch_receive(n, p, &r);
+    } else if (code == ADMIN_FLOW) {
+        link_flow_receive(n, p, &r);
+    } else if (code == ADMIN_RELAY) {
+        relay_receive(n, p, &r);
     } else if (code == ADMIN_CLOCK_REPLY) {
         wall_clock_receive(n, p, op);
         wall_clock_update(n);
@@ -250,6 +256,7 @@ void gateway_duty(struct node *n)
     gateway_search_duty(n);
     peers_duty(n);
     switch_duty(n);
+    link_choice_duty(n);
     wall_clock_update(n);
     services_gateway_cron(n);
     busy_duty(n);

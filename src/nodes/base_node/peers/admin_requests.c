@@ -9,6 +9,8 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/gateways/relay.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
 
 #include "communication/resp.h"
@@ -24,14 +26,16 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_CONDITION] = CONDITION_FIRST_VERSION,
         [ADMIN_MASTER] = CONDITION_FIRST_VERSION,
         [ADMIN_REFERRAL] = CONDITION_FIRST_VERSION,
+        [ADMIN_FLOW] = FEATURE_RELAY,
+        [ADMIN_RELAY] = FEATURE_RELAY,
         [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
         [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
         [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE,
         [ADMIN_SWITCH] = FEATURE_SWITCH,
     };
     uint8_t code = op.ptr[1];
-    bool may_send =
-        !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST || code == ADMIN_CLIENT_PAUSE;
+    bool may_send = !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST ||
+                    code == ADMIN_FLOW || code == ADMIN_RELAY || code == ADMIN_CLIENT_PAUSE;
     if (!may_send || to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[code]) {
         return false;
     }
@@ -44,7 +48,7 @@ bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
                        op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
-                       op.ptr[1] == ADMIN_ARCHIVE_HOLD)) {
+                       op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_FLOW || op.ptr[1] == ADMIN_RELAY)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -58,6 +62,10 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
 {
     if (code == ADMIN_DIGESTS && from != NULL) {
         divergence_received(n, g, from, r);
+    } else if ((code == ADMIN_FLOW || code == ADMIN_RELAY) && from != NULL) {
+        if (!(code == ADMIN_FLOW ? link_flow_receive : relay_receive)(n, from, r)) {
+            metrics_refused(&n->metrics, REFUSED_PEER);
+        }
     } else if (code == ADMIN_PAUSES) {
         costly_on_peer_pause(n);
     } else if (code == ADMIN_BACKUP_DONE) {

@@ -126,10 +126,8 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
         choose_secret(n, l, theirs);
     }
     h->mac = theirs != NULL ? make_auth(n, l, h, theirs->nonce, auth) : SLICE_NONE;
-    struct effect *e = effects_add(n->fx, EF_LINK_SEND);
-    e->link = l->id;
     struct frame_builder f;
-    frame_begin(&f, &e->data);
+    frame_begin(&f, link_output(n, l->id));
     frame_add(&f, &m);
     frame_end(&f);
 }

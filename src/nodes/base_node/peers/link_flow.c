@@ -1,0 +1,149 @@
+/* Implements link_flow.h. */
+#include "nodes/base_node/peers/link_flow.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/node_state.h"
+
+enum {
+    MARK_BYTES = 64 * 1024,
+    WINDOW_BYTES = 2 * 1024 * 1024,
+    /* Beyond this memory for waiting reads, they are answered, and the bounds on a link's output apply. */
+    HELD_BYTES_MAX = 8 * 1024 * 1024,
+    HELD_READ_BYTES = 512,
+    INTERVAL_MS = 100,
+    PROGRESS_MS = 1000,  /* Each sign of progress stops timeouts for this long. */
+    AS_PAUSE_MS = 5000,  /* Pauses of this length extend a timeout by at most 30 s. */
+    PING_MS_MAX = 30000, /* An unanswered ping is repeated after this time. */
+};
+
+/* ADMIN_FLOW has a u8 of this type and a u64. In a mark and its echo, that is the sender's link_flow.paced. */
+enum flow_type { FLOW_MARK, FLOW_LATE_MARK, FLOW_ECHO, FLOW_PING, FLOW_PONG };
+
+static bool has_flow_control(const struct node *n, const struct node_peer *p)
+{
+    return p->version_max >= FEATURE_RELAY && n->opt.version_max >= FEATURE_RELAY && !consensus_is_bft(n->opt.protocol);
+}
+
+static void send_message(struct node *n, struct node_peer *to, enum flow_type type, uint64_t position)
+{
+    uint8_t op[3 + sizeof position] = {SERVICE_ADMIN, ADMIN_FLOW, (uint8_t)type};
+    le64_put(op + 3, position);
+    admin_notify(n, to, 0, slice_of(op, sizeof op));
+}
+
+static bool is_full(const struct link_flow *f)
+{
+    return f->paced - f->echoed >= WINDOW_BYTES;
+}
+
+bool link_flow_on_send(struct node *n, struct node_peer *p, size_t bytes)
+{
+    struct link_flow *f = &p->flow;
+    f->unmarked += bytes;
+    /* A reply may be counted and never sent. A keepalive then brings the mark that reopens the window. */
+    bool is_due = f->unmarked >= MARK_BYTES || (is_full(f) && n->now_ms - f->marked_ms >= PROGRESS_MS);
+    if (!is_due || !has_flow_control(n, p)) {
+        return false;
+    }
+    f->unmarked = 0;
+    f->marked_ms = n->now_ms;
+    send_message(n, p, f->is_late ? FLOW_LATE_MARK : FLOW_MARK, f->paced);
+    f->is_late = false;
+    return true;
+}
+
+/* Handles a sign that data is moving. Only a backlog on the link to a leader delays this node's requests. */
+static void on_progress(struct node *n, struct node_peer *p, bool is_late)
+{
+    struct link_flow *f = &p->flow;
+    bool leads = false;
+    for (uint32_t i = 0; i < n->opt.groups && !leads; i++) {
+        leads = group_leader_hint(n, &n->groups[i]) == p->member.id;
+    }
+    if (leads && (is_late || (f->awaits_pong && n->now_ms - f->pinged_ms >= BUSY_PAUSE_MS))) {
+        busy_wait_for_peers(n, n->now_ms + PROGRESS_MS, AS_PAUSE_MS);
+    }
+    if (leads && n->now_ms - f->pinged_ms >= (f->awaits_pong ? PING_MS_MAX : INTERVAL_MS)) {
+        f->awaits_pong = true;
+        f->pinged_ms = n->now_ms;
+        send_message(n, p, FLOW_PING, 0);
+    }
+}
+
+void link_flow_on_partial_frame(struct node *n, struct node_peer *p)
+{
+    if (has_flow_control(n, p) && n->now_ms - p->flow.reported_ms >= INTERVAL_MS) {
+        p->flow.reported_ms = n->now_ms;
+        send_message(n, p, FLOW_ECHO, 0);
+        on_progress(n, p, false);
+    }
+}
+
+static void on_echo(struct node *n, struct link_flow *f, uint64_t position)
+{
+    f->echoed = position > f->echoed ? position : f->echoed;
+    if (!f->holds_reads || is_full(f)) {
+        return;
+    }
+    f->holds_reads = false;
+    uint64_t first = prng_below(&n->prng, n->opt.groups); /* The first group may fill the window again. */
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct node_group *g = &n->groups[(first + i) % n->opt.groups];
+        if (group_leads(g) && !list_empty(&g->reads)) {
+            group_touch(n, g);
+        }
+    }
+}
+
+bool link_flow_receive(struct node *n, struct node_peer *p, struct reader *r)
+{
+    uint8_t type = reader_u8(r);
+    uint64_t position = reader_u64(r);
+    if (!r->ok || type > FLOW_PONG || (type == FLOW_ECHO && position > p->flow.paced)) {
+        return false;
+    }
+    if (type == FLOW_PING) {
+        send_message(n, p, FLOW_PONG, 0);
+    } else if (type == FLOW_PONG) {
+        p->flow.awaits_pong = false;
+    } else if (type == FLOW_ECHO) {
+        on_echo(n, &p->flow, position);
+        on_progress(n, p, false);
+    } else {
+        send_message(n, p, FLOW_ECHO, position);
+        on_progress(n, p, type == FLOW_LATE_MARK);
+    }
+    return true;
+}
+
+/* Returns NULL if the read is not paced. A confirmation of the users is not, because its lease runs while it waits. */
+static struct link_flow *flow_of(struct node *n, const struct pending_read *rd)
+{
+    struct node_peer *p = rd->from != 0 ? requester_by_id(n, rd->from) : NULL;
+    bool is_paced = p != NULL && peer_linked(p) && has_flow_control(n, p) && rd->query.ptr[0] != SERVICE_ACCESS;
+    return is_paced ? &p->flow : NULL;
+}
+
+bool link_flow_holds(struct node *n, struct pending_read *rd, size_t *held_bytes)
+{
+    struct link_flow *f = flow_of(n, rd);
+    if (f == NULL || !is_full(f) || *held_bytes >= HELD_BYTES_MAX) {
+        return false;
+    }
+    *held_bytes += HELD_READ_BYTES + rd->query.len;
+    rd->held_ms = rd->held_ms != 0 ? rd->held_ms : n->now_ms;
+    f->holds_reads = true;
+    return true;
+}
+
+void link_flow_on_reply(struct node *n, const struct pending_read *rd, size_t bytes)
+{
+    struct link_flow *f = flow_of(n, rd);
+    /* A longer reply is pulled by its receiver (routing/reply_transfer.h). */
+    if (f != NULL && bytes < bound_of(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES)) {
+        f->paced += bytes;
+        f->is_late |= rd->held_ms != 0 && n->now_ms - rd->held_ms >= BUSY_PAUSE_MS;
+    }
+}

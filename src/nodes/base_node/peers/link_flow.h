@@ -1,0 +1,30 @@
+/* Keeps a burst on a slow link from looking like a missing leader (docs/internals/wire.md, "Slow links").
+ *
+ * A sender puts marks between its messages, and the receiver echoes them. The echoes pace a leader's replies to reads.
+ * Marks and echoes also show that data is moving. If a ping is overdue meanwhile, the link has a backlog, and timeouts
+ * stop as they do for a busy leader (clocks/busy.h). Under PBFT, nodes forward no requests and send none of this. */
+#ifndef SYN_NODES_BASE_NODE_PEERS_LINK_FLOW_H
+#define SYN_NODES_BASE_NODE_PEERS_LINK_FLOW_H
+
+#include "nodes/base_node/links.h"
+
+struct pending_read;
+
+/* Counts a message that has been added to the peer's frame. Returns true if a mark now follows it, after which the
+ * frame should end. */
+bool link_flow_on_send(struct node *n, struct node_peer *p, size_t bytes);
+
+/* Records that a part of a long frame has arrived. */
+void link_flow_on_partial_frame(struct node *n, struct node_peer *p);
+
+/* Handles ADMIN_FLOW. Returns false if it is malformed. */
+bool link_flow_receive(struct node *n, struct node_peer *p, struct reader *r);
+
+/* Returns true if a read must wait for room on its link, in which case its group gets a turn when there is some.
+ * `held_bytes` adds up the memory of the group's reads that wait. */
+bool link_flow_holds(struct node *n, struct pending_read *rd, size_t *held_bytes);
+
+/* Counts the reply to a read, before it is sent. */
+void link_flow_on_reply(struct node *n, const struct pending_read *rd, size_t bytes);
+
+#endif
