@@ -44,6 +44,7 @@ fuzz_targets = {
   'raft_messages' : [consensus_dep],
   'rdb_files' : [rdb_dep],
   'redis_replies' : [io_store_dep, wraps['redis_replies']],
+  'relayed_links' : [fuzz_node_dep],
   'replication_stream' : [cli_dep, wraps['replication_stream']],
   'resp_commands' : [communication_dep, utils_dep],
   'resp_replies' : [client_dep, communication_dep, utils_dep, jansson_dep],

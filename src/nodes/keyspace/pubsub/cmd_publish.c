@@ -71,7 +71,7 @@ static bool engine_is_available(struct call *c)
 }
 
 /* A publication of a transaction. If that commits in a group of the locks, this node repeats it in one of the cache. */
-struct relay {
+struct relayed_publish {
     struct cache_join join;                /* Only its gather is used. */
     const struct transaction *transaction; /* It exists until it has answered the gather. */
     struct cache_join *census;
@@ -87,7 +87,7 @@ static void relay_done(struct node *n, void *arg, struct reply result)
 
 static void relay_take(struct node *n, struct gather *g, uint32_t part, slice_t reply)
 {
-    struct relay *r = (struct relay *)g;
+    struct relayed_publish *r = (struct relayed_publish *)g;
     if (reply.ptr[0] == ':' && !node_group_serves(n, r->transaction->group, SERVICE_CACHE)) {
         client_queue_add_shared(n, &(struct unit){.steps = buf_slice(&r->step)},
                                 &(struct unit_route){.group = r->group, .done = relay_done});
@@ -98,14 +98,15 @@ static void relay_take(struct node *n, struct gather *g, uint32_t part, slice_t 
 
 static void relay_fini(struct gather *g)
 {
-    buf_fini(&((struct relay *)g)->step);
+    buf_fini(&((struct relayed_publish *)g)->step);
 }
 
-static const struct gather_kind RELAY = {.size = sizeof(struct relay), .take = relay_take, .fini = relay_fini};
+static const struct gather_kind RELAY = {
+    .size = sizeof(struct relayed_publish), .take = relay_take, .fini = relay_fini};
 
 static void submit_with_relay(struct call *c, struct engine_call e)
 {
-    struct relay *r = gather_new(c->n, &RELAY, NULL);
+    struct relayed_publish *r = gather_new(c->n, &RELAY, NULL);
     r->transaction = c->transaction;
     r->census = e.join;
     engine_find_group(c, &r->group);

@@ -1,0 +1,202 @@
+/* Tests bursts on a slow link between a whole gateway and a whole member, in virtual time. */
+#include "one_node.h"
+
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <cmocka.h>
+
+enum { STEP_MS = 10, TIMEOUT_MS = 1000, EXTENSION_MS = 30000, MIB = 1 << 20, VALUE_BYTES = 100000, CLIENTS = 100 };
+
+static struct one_node member, gateway;
+static struct node_options gateway_options;
+static struct buf description;
+static size_t bytes_per_s, arrived[2], longest_queue;
+
+/* Moves one step's bytes. `*credit` is the part of the first frame that has already arrived. */
+static void transmit(struct one_node *from, struct one_node *to, size_t *credit)
+{
+    struct buf *queue = &from->to_peer;
+    *credit += bytes_per_s * STEP_MS / 1000;
+    size_t at = 0, used, end = *credit < queue->len ? *credit : queue->len;
+    slice_t body;
+    const char *why = NULL;
+    for (; at < end && frame_split(slice_of(queue->ptr + at, end - at), UINT32_MAX, &body, &used, &why) == FRAME_OK;
+         at += used) {
+        one_peer_frame(to, body);
+    }
+    if (at > 0) {
+        buf_consume(queue, at);
+    } else if (end > 0 && bytes_per_s > 0) {
+        one_peer_part(to);
+    }
+    *credit = end - at;
+    one_run(to, STEP_MS);
+}
+
+static void step(void)
+{
+    transmit(&gateway, &member, &arrived[0]);
+    longest_queue = member.to_peer.len > longest_queue ? member.to_peer.len : longest_queue;
+    transmit(&member, &gateway, &arrived[1]);
+}
+
+/* Waits for a reply at the gateway, and returns its first byte. */
+static char await_reply(conn_id_t conn)
+{
+    for (uint64_t since_ms = gateway.now_ms; gateway.conns[conn].out.len == 0; step()) {
+        assert_true(gateway.now_ms - since_ms <= TIMEOUT_MS + EXTENSION_MS);
+    }
+    return one_take(&gateway, conn)[0];
+}
+
+static void send_write(conn_id_t conn)
+{
+    buf_printf(&gateway.conns[conn].in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%*s", VALUE_BYTES, VALUE_BYTES, "");
+    one_send(&gateway, conn, "\r\n");
+}
+
+static void configure_member(struct node_options *options)
+{
+    options->request_timeout_ms = TIMEOUT_MS;
+    options->sim_checks = false;
+    snprintf(options->gateway.secret, sizeof options->gateway.secret, "the secret of the gateways");
+}
+
+static void configure_gateway(struct node_options *options)
+{
+    *options = gateway_options;
+}
+
+static int start(void **state)
+{
+    (void)state;
+    one_options = configure_member;
+    one_start(&member, 1);
+    cluster_description_put(member.node, &description);
+    buf_put_u32(&description, member.options.self);
+    gateway_options = member.options;
+    snprintf(gateway_options.gateway.name, sizeof gateway_options.gateway.name, "gateway");
+    gateway_set_identity(&gateway_options, 77);
+    assert_true(gateway_adopt_description(&gateway_options, buf_slice(&description)));
+    one_options = configure_gateway;
+    one_start(&gateway, 1);
+    one_peer_opens(&member);
+    one_peer_accepts(&gateway, member.options.self);
+    bytes_per_s = MIB;
+    arrived[0] = arrived[1] = longest_queue = 0;
+    for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
+        one_open(&gateway, conn, DOOR_RESP);
+        step();
+    }
+    send_write(1);
+    assert_int_equal(await_reply(1), '+');
+    return 0;
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    one_stop(&gateway);
+    one_stop(&member);
+    buf_fini(&description);
+    return 0;
+}
+
+static void send_reads(void)
+{
+    for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
+        one_send(&gateway, conn, "GET k\r\n");
+        step();
+    }
+}
+
+static void expect_replies(char first_byte)
+{
+    for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
+        assert_int_equal(await_reply(conn), first_byte);
+    }
+}
+
+static void a_burst_of_reads_is_paced(void **state)
+{
+    (void)state;
+    send_reads();
+    expect_replies('$');
+    assert_in_range(longest_queue, MIB, 3 * MIB);
+}
+
+static void a_write_does_not_overtake_a_paced_read(void **state)
+{
+    (void)state;
+    send_reads();
+    one_send(&gateway, CLIENTS, "SET k short\r\n");
+    while (gateway.conns[CLIENTS].out.len == 0) {
+        step();
+    }
+    assert_true(gateway.conns[CLIENTS].out.len > VALUE_BYTES);
+}
+
+static void a_burst_of_writes_is_only_slow(void **state)
+{
+    (void)state;
+    for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
+        send_write(conn);
+    }
+    expect_replies('+');
+}
+
+static void one_frame_may_outlast_the_timeout(void **state)
+{
+    (void)state;
+    bytes_per_s = VALUE_BYTES / 5;
+    send_write(1);
+    assert_int_equal(await_reply(1), '+');
+    one_send(&gateway, 1, "GET k\r\n");
+    assert_int_equal(await_reply(1), '$');
+}
+
+static void the_access_rules_outlast_bursts(void **state)
+{
+    one_open(&member, 1, DOOR_RESP);
+    assert_string_equal(one_ask(&member, 1, "ACL SETUSER app on nopass"), "+OK\r\n");
+    a_burst_of_reads_is_paced(state);
+    a_burst_of_writes_is_only_slow(state);
+    a_burst_of_reads_is_paced(state);
+}
+
+static void the_wait_is_bounded(void **state)
+{
+    (void)state;
+    bytes_per_s = VALUE_BYTES;
+    send_reads();
+    uint64_t sent_ms = gateway.now_ms;
+    assert_int_equal(await_reply(CLIENTS), '-');
+    assert_true(gateway.now_ms - sent_ms >= EXTENSION_MS - STEP_MS);
+}
+
+static void a_link_that_stops_is_not_waited_for(void **state)
+{
+    (void)state;
+    send_reads();
+    bytes_per_s = 0;
+    uint64_t stopped_ms = gateway.now_ms;
+    assert_int_equal(await_reply(CLIENTS), '-');
+    assert_in_range(gateway.now_ms - stopped_ms, 0, TIMEOUT_MS + 1000 + STEP_MS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_burst_of_reads_is_paced, start, stop),
+        cmocka_unit_test_setup_teardown(a_write_does_not_overtake_a_paced_read, start, stop),
+        cmocka_unit_test_setup_teardown(a_burst_of_writes_is_only_slow, start, stop),
+        cmocka_unit_test_setup_teardown(one_frame_may_outlast_the_timeout, start, stop),
+        cmocka_unit_test_setup_teardown(the_access_rules_outlast_bursts, start, stop),
+        cmocka_unit_test_setup_teardown(the_wait_is_bounded, start, stop),
+        cmocka_unit_test_setup_teardown(a_link_that_stops_is_not_waited_for, start, stop),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
