@@ -52,6 +52,7 @@ sim_files = files(
   'replies/topic_operator.c',
   'replies/topic_scenarios.c',
   'replies/topic_workers.c',
+  'replies/tracking_scenario.c',
   'scenarios/cost_scenario.c',
   'scenarios/failover_scenario.c',
   'scenarios/gateways_scenario.c',

@@ -36,6 +36,7 @@ static const struct staged_scenario {
     struct sim_scenario scenario;
     uint32_t request_timeout_ms;
 } STAGED[] = {
+    {{"gateway-tracking", scenario_gateway_tracking}, 30000},
     {{"gateway-link", scenario_gateway_link}, 3000},
     {{"gateway-members", scenario_gateway_members}, 3000},
     {{"gateway-outage", scenario_gateway_outage}, 30000},

@@ -12,7 +12,7 @@ from support.gateways import behind_gateways
 
 MIB = 1 << 20
 # These are all the commands and subcommands that a gateway refuses.
-OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause', 'client|tracking',
+OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause',
               'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.switch', 'cluster.transfer', 'cluster.upgrade',
               'cache.stats', 'lock.watch', 'script|allow', 'script|denied', 'script|deny'}
 
@@ -25,12 +25,11 @@ def check_nothing_was_refused(cluster):
     assert [member.refused('forward') for member in cluster.all] == [0] * len(cluster.all)
 
 
-def test_only_administration_and_tracking_are_refused():
+def test_only_administration_is_refused():
     with behind_gateways(members=1) as (cluster, gateway):
         with gateway.client() as client:
             calls = [call for call in all_calls(client) if call.name != 'shutdown']
-            assert 'connect to a member' in expect_error('ERR', client.cmd, 'CLIENT', 'TRACKING', 'ON')
-        refused = {'client|tracking'}
+        refused = set()
         for call in calls:
             with gateway.client() as client:
                 for command in [*call.before, call.words]:

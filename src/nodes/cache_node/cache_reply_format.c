@@ -2,6 +2,7 @@
  * queries.c. base_node/routing/reply.h explains the format strings. */
 #include "nodes/cache_node/cache_reply_format.h"
 
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
@@ -21,6 +22,8 @@ static struct reply_format query_format(slice_t request)
         return (struct reply_format){.text = "bqb"};
     case CACHE_QUERY_RECALL:
         return (struct reply_format){.text = "b"};
+    case CACHE_QUERY_CHANGES:
+        return (struct reply_format){.text = CHANGES_REPLY_FORMAT};
     case CACHE_QUERY_PART:
         return (struct reply_format){.text = "bs"};
     default:

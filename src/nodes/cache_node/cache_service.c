@@ -7,6 +7,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/cache_service.h"
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
@@ -161,6 +162,7 @@ void cache_update_clock(struct node *n)
 void cache_flush_output(struct node *n)
 {
     track_flush(n);
+    change_logs_serve(n);
     cache_flush_links(n);
 }
 
@@ -332,6 +334,9 @@ static bool must_recall(const struct node *n, const struct node_group *g, slice_
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind)
 {
+    if (rd->query.len > 1 && rd->query.ptr[1] == CACHE_QUERY_CHANGES) {
+        return change_log_poll(n, g, rd);
+    }
     bool lists_keys =
         rd->query.len > 1 && (rd->query.ptr[1] == CACHE_QUERY_SCAN || rd->query.ptr[1] == CACHE_QUERY_COUNT);
     /* The client's node may have learned of the upgrade before this one. */
@@ -365,7 +370,8 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 
 bool cache_query_may_use_lease(slice_t query)
 {
-    return query.len > 1 && (query.ptr[1] == CACHE_QUERY_WATCH || cache_query_is_engine_listing(operation(query)));
+    return query.len > 1 && (query.ptr[1] == CACHE_QUERY_WATCH || query.ptr[1] == CACHE_QUERY_CHANGES ||
+                             cache_query_is_engine_listing(operation(query)));
 }
 
 static struct reply_format reply_format(bool query, slice_t request)

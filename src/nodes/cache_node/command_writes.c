@@ -3,6 +3,7 @@
  * the reply leaves. */
 #include "nodes/cache_node/command_writes.h"
 
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/service_calls.h"
@@ -117,7 +118,9 @@ static void invalidate_other_writes(struct group_cache *q, const struct command_
         if (home_is_listened(q->home)) {
             buf_put_u64(&h->causes, q->cause);
         }
-        home_applied(q->home, reader_bytes(&r), w->index);
+        slice_t key = reader_bytes(&r);
+        change_log_add(q, (struct key_change){.index = w->index, .cause = q->cause, .key = key});
+        home_applied(q->home, key, w->index);
     }
     q->cause = 0;
 }
@@ -145,6 +148,10 @@ static void hold_reply(struct node *n, struct group_cache *q, const struct comma
         q->cause = w->clear_cause | CAUSE_FLUSH;
         home_applied_all(q->home, w->cleared, w->index);
         q->cause = 0;
+        change_log_add(q, (struct key_change){.index = w->index, .flushed = w->cleared});
+    }
+    for (struct reader r = reader_of(w->line_writes); q->changes != NULL && reader_left(&r) > 0;) {
+        change_log_add(q, (struct key_change){.index = w->index, .key = reader_bytes(&r)});
     }
     /* A line's write is reported even if it changed nothing, because only the newest entry may grant ownership. */
     for (struct reader r = reader_of(buf_slice(&h->keys)); reader_left(&r) > 0;) {
@@ -185,6 +192,7 @@ void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64
     if (h != NULL) {
         home_clock(h, n->now_ms);
         home_applied(h, key, index);
+        change_log_add(group_cache(g), (struct key_change){.index = index, .key = key});
         buf_put_bytes(&group_cache(g)->changed_streams, key);
     }
 }

@@ -4,6 +4,7 @@
  * node_cache.past. Not for: what this node's lines count (cacher.h). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/state_machine/counts.h"
 
@@ -80,6 +81,7 @@ void cache_end_home(struct group_cache *q)
         counts_add(&cache_here(q->n)->past.home, &h, sizeof h);
         home_free(q->home);
         q->home = NULL;
+        change_log_close(q);
     }
 }
 

@@ -7,6 +7,7 @@
  * when it is applied and when its reply leaves, once each. H3 a home sees every entry of the cache that is applied while it lives. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/command_writes.h"
 
@@ -347,6 +348,10 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
     for (uint32_t i = 0; i < out->n_touched; i++) {
         const struct cache_touched *t = &out->touched[i];
         t->exists ? eviction_key_used(n, t->key, false) : eviction_key_deleted(n, t->key);
+        change_log_add(q, (struct key_change){.index = index, .key = t->key});
+    }
+    if (out->n_results > 0 && op.ptr[0] == CACHE_ENTRY_CLEAR) {
+        change_log_add(q, (struct key_change){.index = index, .flushed = UINT32_MAX});
     }
     struct cache_large_ref kept;
     if (out->n_results > 0 && op.ptr[0] == CACHE_ENTRY_KEEP && cache_get_large_ref(slice_of(op.ptr + 1, op.len - 1), &kept)) {

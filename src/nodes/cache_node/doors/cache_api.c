@@ -1,6 +1,7 @@
 /* Registers the cache's commands, HTTP routes and connection hooks with the client-facing layer (struct
  * service_api). */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
@@ -81,6 +82,7 @@ static void turn(struct node *n)
 static void flush(struct node *n)
 {
     back_pressure_turn(n);
+    track_send_delayed(n);
     track_repeat_overtaking(n);
 }
 

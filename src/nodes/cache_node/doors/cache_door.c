@@ -20,7 +20,7 @@ void cache_doors_open(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
     d->free_ask = NO_ASK;
-    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->unsent_reads, &d->holding, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
+    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->unsent_reads, &d->holding, &d->delaying, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
@@ -39,6 +39,7 @@ void cache_doors_free(struct cache_doors *d)
         free(d->asks[i].used ? d->asks[i].key : NULL);
         free(d->asks[i].used ? d->asks[i].args : NULL);
     }
+    free(d->feed);
     map_fini(&d->tracked);
     map_fini(&d->unsent_keys);
     buf_fini(&d->redirected_repeats);

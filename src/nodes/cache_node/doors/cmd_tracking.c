@@ -152,10 +152,6 @@ static void prefix_insert(struct cache_conn *k, slice_t prefix)
 /* True: it said so. Whoever asked for it would keep copies that nobody calls back. */
 static bool is_refused(struct call *c)
 {
-    if (c->n->opt.is_gateway) {
-        call_error(c, "ERR", "CLIENT TRACKING is " NOT_AT_A_GATEWAY);
-        return true;
-    }
     if (cache_here(c->n)->is_bft) {
         call_error(c, "ERR", "there is no CLIENT TRACKING with CONSENSUS_TYPE=pbft: a node that lies would not tell of a write. Read keys when you need them");
         return true;

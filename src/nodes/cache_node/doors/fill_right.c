@@ -8,6 +8,7 @@
  * L1: a right that was given goes to one caller who is still there, else it is given up. L2: who came during a round is served by the next. L3: nothing is asked
  * of the cacher while it is calling: rounds go on in right_timers. */
 #include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 
 #include "nodes/doors/connections/blocked_command.h"
 #include "utils/alloc.h"
@@ -361,6 +362,9 @@ void right_join(struct call *c, const struct right_words *o)
     l->fill_ms = o->fill_ms;
     l->fresh = !parks;
     l->tracks = track_wants(c->conn);
+    if (l->tracks && c->n->opt.is_gateway) {
+        change_feed_want(c->n, w->group);
+    }
     if (cache_conn(c->conn)->track_bcast) {
         track_unsent_read(c->n, c->conn, c->slot, &c->argv[1]);
     }

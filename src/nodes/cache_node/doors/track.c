@@ -2,13 +2,15 @@
  *
  * A key is tracked while this node has a readable line of it: whatever takes the line, a write here or elsewhere, an eviction, the end of a lease, pushes
  * once and forgets. Pushes are sent before all else that a turn has for clients and nodes (track_flush), so also before the acknowledgement of the snoop: the
- * write that caused them is acknowledged to nobody before. */
+ * write that caused them is acknowledged to nobody before. A gateway has no lines, and uses gateway_tracking.h instead. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "communication/resp_fields.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 
 #include "utils/alloc.h"
+#include "utils/database.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -27,6 +29,7 @@ struct tracker {
     struct list of_key, of_conn;
     struct tracked_key *key;
     struct conn *conn;
+    uint64_t read_at;           /* On a gateway, the oldest entry as of which the client has read the key. */
 };
 
 static bool key_eq(const struct map_node *m, const void *key)
@@ -43,7 +46,8 @@ static struct tracked_key *key_find(struct node *n, slice_t key)
 
 static void key_free(struct node *n, struct tracked_key *t)
 {
-    cacher_release_lease(cache_here(n)->cacher, t->group);
+    n->opt.is_gateway ? change_feed_count_key(n, t->group, slice_of(t->key, t->len), -1) : cacher_release_lease(cache_here(n)->cacher, t->group);
+    cache_doors(n)->tracked_key_bytes -= sizeof *t + t->len;
     map_remove(&cache_doors(n)->tracked, &t->by_key);
     list_remove(&t->all);
     free(t);
@@ -127,6 +131,7 @@ void track_push_keys(struct node *n, struct conn *c, const slice_t *keys, uint32
 
 void track_flush(struct node *n)
 {
+    change_feed_turn(n);
     track_release_held(n, false);
     if (cache_doors(n)->told) {
         cache_doors(n)->told = false;
@@ -193,16 +198,10 @@ bool track_wants(const struct conn *c)
     return k->tracking && !k->track_bcast && (k->track_optin ? track_caching(k) == 1 : k->track_optout ? track_caching(k) != 2 : true);
 }
 
-void track_read(struct node *n, struct conn *c, slice_t key)
+/* Returns the connection's tracker of a key, which is created if there is none. */
+static struct tracker *tracker_of(struct node *n, struct conn *c, uint32_t group, slice_t key)
 {
     struct cache_doors *d = cache_doors(n);
-    uint32_t group = cache_group(n, key);
-    uint64_t version;
-    enum mesi_state s = cacher_state(cache_here(n)->cacher, group, key, &version);
-    if (s != MESI_S && s != MESI_E && s != MESI_M && s != MESI_MS && s != MESI_MF) {
-        track_push(n, c, &key); /* it was good once, and is not kept */
-        return;
-    }
     struct tracked_key *t = key_find(n, key);
     if (t == NULL) {
         if (d->tracked.count >= LIMIT_TRACKED_KEYS) {
@@ -215,18 +214,85 @@ void track_read(struct node *n, struct conn *c, slice_t key)
         list_init(&t->readers);
         map_insert(&d->tracked, &t->by_key, hash_bytes(n->hash_key, key));
         list_push_back(&d->tracked_all, &t->all);
-        cacher_hold_lease(cache_here(n)->cacher, group);
+        d->tracked_key_bytes += sizeof *t + key.len;
+        n->opt.is_gateway ? change_feed_count_key(n, group, key, 1) : cacher_hold_lease(cache_here(n)->cacher, group);
     }
     list_each(it, &t->readers) {
         if (CONTAINER_OF(it, struct tracker, of_key)->conn == c) {
-            return;
+            return CONTAINER_OF(it, struct tracker, of_key);
         }
     }
     struct tracker *r = xmalloc(sizeof *r);
-    *r = (struct tracker){.key = t, .conn = c};
+    *r = (struct tracker){.key = t, .conn = c, .read_at = UINT64_MAX};
     d->n_trackers++;
     list_push_back(&t->readers, &r->of_key);
     list_push_back(&cache_conn(c)->tracked, &r->of_conn);
+    return r;
+}
+
+void track_read(struct node *n, struct conn *c, slice_t key)
+{
+    uint32_t group = cache_group(n, key);
+    uint64_t version;
+    enum mesi_state s = cacher_state(cache_here(n)->cacher, group, key, &version);
+    if (n->opt.is_gateway) {
+        track_at_gateway(n, c, key, cache_doors(n)->result_index);
+    } else if (s != MESI_S && s != MESI_E && s != MESI_M && s != MESI_MS && s != MESI_MF) {
+        track_push(n, c, &key); /* it was good once, and is not kept */
+    } else {
+        tracker_of(n, c, group, key);
+    }
+}
+
+void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t index)
+{
+    struct cache_doors *d = cache_doors(n);
+    if (index == 0) {
+        track_delay(n, c, &key);
+        return;
+    }
+    struct tracker *r = tracker_of(n, c, cache_group(n, key), key);
+    if (index < r->read_at) {
+        r->read_at = index;
+        change_feed_rewind(n, r->key->group, index);
+    }
+    while (d->tracked_key_bytes + d->n_trackers * sizeof *r > LIMIT_GATEWAY_TRACKING_BYTES) {
+        key_gone(n, CONTAINER_OF(d->tracked_all.next, struct tracked_key, all));
+    }
+}
+
+void track_key_changed(struct node *n, const struct key_change *change)
+{
+    struct tracked_key *t = key_find(n, change->key);
+    if (t == NULL) {
+        return;
+    }
+    list_each_safe(it, &t->readers) {
+        struct tracker *r = CONTAINER_OF(it, struct tracker, of_key);
+        /* A key stays tracked after a write that NOLOOP hides, because the client may have read it again since. */
+        if (r->read_at < change->index && !track_hides_cause(r->conn, change->cause)) {
+            track_delay(n, r->conn, &change->key);
+            tracker_free(n, r);
+        }
+    }
+    if (list_empty(&t->readers)) {
+        key_free(n, t);
+    }
+}
+
+void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64_t index)
+{
+    list_each(conns, &n->doors->all) {
+        struct conn *c = CONTAINER_OF(conns, struct conn, all);
+        list_each(it, &cache_conn(c)->tracked) {
+            const struct tracker *r = CONTAINER_OF(it, struct tracker, of_conn);
+            if (r->key->group == group && r->read_at < index && databases >> database_of(slice_of(r->key->key, r->key->len)) & 1) {
+                track_delay(n, c, NULL);
+                forget_keys(n, cache_conn(c));
+                break;
+            }
+        }
+    }
 }
 
 void track_hit(struct call *c, slice_t key)
@@ -247,6 +313,7 @@ void track_forget(struct node *n, struct conn *c)
     k->tracking = false;
     k->write_cause = 0;
     track_forget_held(n, c);
+    track_forget_delayed(n, c);
     track_forget_unsent(n, c);
     forget_keys(n, k);
 }

@@ -3,6 +3,7 @@
  * While there is such a connection this node listens (docs/internals/cache.md, "Listening"): what homes tell comes in through doors_cache_told. Nothing is kept about keys.
  * A connection is answered OK, and is `bcast_ready`, when all homes tell; until then it is told nothing. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/doors/auth/access_check.h"
 #include "utils/array.h"
 
@@ -15,6 +16,16 @@ struct bcast_wait {
     uint64_t commands;          /* that the connection had sent; it may have read since then what it is not told of */
 };
 static const struct parked_kind BCAST_WAIT = {.size = sizeof(struct bcast_wait)};
+
+static void set_listening(struct node *n, bool on)
+{
+    n->opt.is_gateway ? change_feed_listen(n, on) : cacher_listen(cache_here(n)->cacher, on);
+}
+
+static bool hears_all_writes(const struct node *n)
+{
+    return n->opt.is_gateway ? change_feed_hears(n) : cacher_hears(cache_here(n)->cacher);
+}
 
 static bool wants(const struct conn *c, slice_t key)
 {
@@ -74,10 +85,10 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie)
         struct conn *c = CONTAINER_OF(it, struct cache_conn, of_bcast)->conn;
         const slice_t name = all ? key : name_strip_db_prefix(c, key);
         if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &key))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
-            all ? track_push(n, c, NULL) : (void)track_notify(n, c, key);
+            all ? (n->opt.is_gateway ? track_delay : track_push)(n, c, NULL) : (void)track_notify(n, c, key);
         }
     }
-    if (all && !list_empty(&d->bcast_waits) && cacher_hears(cache_here(n)->cacher)) {
+    if (all && !list_empty(&d->bcast_waits) && hears_all_writes(n)) {
         waits_ready(n);
     }
 }
@@ -90,11 +101,11 @@ void bcast_begin(struct call *c)
     if (!k->track_bcast) {
         k->track_bcast = true;
         if (list_empty(&d->bcast)) {
-            cacher_listen(cache_here(n)->cacher, true);
+            set_listening(n, true);
         }
         list_push_back(&d->bcast, &k->of_bcast);
     }
-    if (cacher_hears(cache_here(n)->cacher)) {
+    if (hears_all_writes(n)) {
         k->bcast_ready = true;
         resp_simple(c->reply, "OK");
         return;
@@ -113,12 +124,28 @@ void bcast_end(struct node *n, struct conn *c)
         k->track_bcast = k->bcast_ready = false;
         list_remove(&k->of_bcast);
         if (list_empty(&d->bcast)) {
-            cacher_listen(cache_here(n)->cacher, false);
+            set_listening(n, false);
         }
     }
     conn_holds_long(n, c, -(int64_t)k->prefixes.len);
     buf_fini(&k->prefixes);
     k->n_prefixes = 0;
+}
+
+static void refuse(struct node *n, struct bcast_wait *w, slice_t error)
+{
+    struct conn *c = conn_find(n, w->call.conn);
+    if (c != NULL && !cache_conn(c)->bcast_ready) {
+        tracking_off(n, c);
+    }
+    parked_call_reply(n, &w->call, error);
+}
+
+void bcast_refuse_waiting(struct node *n, slice_t error)
+{
+    list_each_safe(it, &cache_doors(n)->bcast_waits) {
+        refuse(n, CONTAINER_OF(it, struct bcast_wait, call.link), error);
+    }
 }
 
 /* Some home cannot be reached: as if it had not been asked for. */
@@ -131,13 +158,9 @@ void bcast_timers(struct node *n)
             doors_wake(n, until_ms);
             continue;
         }
-        struct conn *c = conn_find(n, w->call.conn);
         struct buf b = {0};
-        if (c != NULL && !cache_conn(c)->bcast_ready) {
-            tracking_off(n, c);
-        }
         route_no_leader(n, &b);
-        parked_call_reply(n, &w->call, buf_slice(&b));
+        refuse(n, w, buf_slice(&b));
         buf_fini(&b);
     }
 }

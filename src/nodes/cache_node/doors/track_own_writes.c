@@ -2,6 +2,7 @@
  *
  * Copies are invalidated before their write is answered, but as in Redis, the writer itself gets the reply first. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 
 #include "utils/alloc.h"
 
@@ -84,6 +85,12 @@ bool track_notify(struct node *n, struct conn *c, slice_t key)
 {
     const struct cache_conn *k = cache_conn(c);
     const struct node_cache *here = cache_here(n);
+    if (n->opt.is_gateway) {
+        if (!track_hides_cause(c, here->cause)) {
+            track_delay(n, c, &key);
+        }
+        return false;
+    }
     uint64_t cause = here->cause != 0 && slice_eq(key, here->cause_key) ? here->cause : 0;
     bool own = k->write_cause != 0 && k->write_cause == (cause & ~(uint64_t)CAUSE_FLAGS);
     bool all_keys = cause & CAUSE_FLUSH && n->opt.strict_redis && !k->track_bcast;
@@ -107,7 +114,9 @@ bool track_notify(struct node *n, struct conn *c, slice_t key)
 void track_write_sent(struct node *n, conn_id_t id, uint64_t cause)
 {
     struct conn *c = conn_find(n, id);
-    if (c != NULL && cache_conn(c)->tracking) {
+    if (c != NULL && n->opt.is_gateway) {
+        track_remember_write(n, c, cause);
+    } else if (c != NULL && cache_conn(c)->tracking) {
         release(n, c);
         cache_conn(c)->write_cause = cause;
     }

@@ -5,6 +5,7 @@
  * transaction or a script the node fetches it afterwards, and pushes an invalidation if it is newer than what the
  * client saw. */
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/gateway_tracking.h"
 
 /* Returns true if a cached copy in this state has no local changes, so that it equals the replicated value of the same
  * version. */
@@ -41,7 +42,7 @@ static void track_each(struct node *n, struct conn *c, slice_t keys, uint64_t in
     for (struct reader r = reader_of(keys); r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking;) {
         slice_t key = reader_bytes(&r);
         if (r.ok && key.len <= LIMIT_STORED_KEY_BYTES) {
-            track(n, c, key, index);
+            (n->opt.is_gateway ? track_at_gateway : track)(n, c, key, index);
         } else {
             track_push(n, c, NULL);
         }

@@ -16,10 +16,6 @@ bool subscription_names_are_valid(struct call *c, enum subscription_kind kind)
                        c->argv[i].len, doors_limits(c->n)->channel_bytes);
             return false;
         }
-        if (kind == SUBSCRIPTION_CHANNEL && c->n->opt.is_gateway && slice_eq(c->argv[i], SLICE_LIT(TRACK_CHANNEL))) {
-            call_error(c, "ERR", "CLIENT TRACKING is " NOT_AT_A_GATEWAY);
-            return false;
-        }
         if (kind == SUBSCRIPTION_CHANNEL && consensus_is_bft(c->n->opt.protocol) &&
             slice_eq(c->argv[i], SLICE_LIT(TRACK_CHANNEL))) {
             call_error(c, "ERR",

@@ -14,6 +14,7 @@
 #include "nodes/legacy_handlers.h"
 #include "nodes/keyspace/routing/poll_history.h"
 #include "utils/hash.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -173,6 +174,9 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     bool tracks = result->keys_read.len > 0 || q->keys_read.len > 0;
     uint64_t slot = tracks ? last_slot_of(n, u) : 0;
     q->progress_ms = n->now_ms;
+    /* A later command of the same entry may have changed what the unit has read. */
+    index -= u->was_logged && n->opt.is_gateway && !MUTANT("TRACKING_SAME_ENTRY");
+    cache_doors(n)->result_index = index;
     if (result->status == UNIT_REFUSED) {
         send_error(n, u, (struct reply){REPLY_REFUSED, result->body});
     } else if (u->route.done != NULL) {
@@ -182,6 +186,7 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     } else {
         doors_cache_reply(n, u->route.cookie, result->body);
     }
+    cache_doors(n)->result_index = 0;
     if (tracks && node_group_serves(n, u->route.group, SERVICE_CACHE)) { /* Other groups have no cached copies. */
         track_unit(n, u, result->keys_read, index, slot);
     }
@@ -409,6 +414,7 @@ void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool res
         if (u->poll != 0) {
             poll_history_record(n, u->poll, b->class != CLASS_READS, &result);
         }
+        u->was_logged = b->class != CLASS_READS;
         complete_unit(n, u, &result, index, &grant);
     }
     for (struct reader r = reader_of(buf_slice(&b->tracked_writes)); reader_left(&r) > 0;) {

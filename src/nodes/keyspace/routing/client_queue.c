@@ -1,6 +1,7 @@
 /* Implements the client queues (client_queue.h), and builds batches from them. batch_results.c handles the replies. */
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
@@ -181,6 +182,9 @@ void client_queue_add(struct node *n, conn_id_t conn, const struct unit *unit, c
     struct unit sent = *unit;
     if (c != NULL && cache_conn(c)->track_noloop && !n->opt.cache_back && !(unit->flags & UNIT_LINE)) {
         sent.keys = SLICE_NONE;
+    }
+    if (unit->flags & UNIT_TRACKED && n->opt.is_gateway) {
+        change_feed_want(n, route->group);
     }
     struct client_queue *q = queue_of(n, conn);
     if (unit->flags & (UNIT_SCRIPTS | UNIT_TRANSACTION) || (!route->reads_only && !(unit->flags & UNIT_LINE))) {

@@ -12,6 +12,7 @@ struct pending_unit {
     uint64_t number;  /* its position among all units that were added to its queue */
     bool is_large;    /* it is uploaded in parts, as a batch of its own */
     bool handed_back; /* its last result was UNIT_HANDED_BACK */
+    bool was_logged;  /* its last result came from a log entry */
     uint32_t poll;    /* its poll_signature() if its result is to be recorded, and otherwise 0 */
     size_t len;
     uint8_t bytes[]; /* the encoded unit, whose first byte holds its flags; then route.omitted_scripts */

@@ -376,7 +376,8 @@ static bool may_begin(struct call *c, bool on_line)
 
 bool route_tracked_copies_are_here(struct call *c, const struct engine_call *e)
 {
-    if (!track_wants(c->conn) || c->large || c->n->opt.cache_back || !reads_only(c->n, e->cmd)) {
+    if (!track_wants(c->conn) || c->large || c->n->opt.cache_back || c->n->opt.is_gateway ||
+        !reads_only(c->n, e->cmd)) {
         return true;
     }
     struct buf keys = {0};

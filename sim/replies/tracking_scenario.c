@@ -1,0 +1,194 @@
+/* Checks CLIENT TRACKING at a gateway (scenarios.h). Four clients cache what they read, each in another mode.
+ *
+ * Every key is written once, so "absent" is its old value, and an invalidation that names it can only mean that write.
+ *
+ * GW-missed: no client keeps an old value for STALE_US after both its reply and the write's acknowledgement.
+ * GW-overtaken: no old value arrives after an invalidation that names its key.
+ * GW-precise: without a fault or an election, no client is told to drop everything. */
+#include "replies/scenarios.h"
+
+#include "scenarios/gateways_scenario.h"
+
+#include <stdlib.h>
+
+enum { PLAIN, OPTIN, BCAST, NOLOOP, READERS, WRITER = READERS };
+enum { KEYS = 100, NO_KEY = KEYS, PIPELINE_MAX = 32, STALE_US = 4 * SECOND, FAULT_US = 7 * SECOND };
+enum fault { NO_FAULT, KILL, FREEZE, SHORT_FREEZE, CUT_ONE_LINK, CUT_ALL_LINKS, FAULTS };
+
+struct tracking_client {
+    uint32_t awaited[PIPELINE_MAX]; /* The key of each reply to come. An array continues with the following keys. */
+    uint32_t sent, received;
+    uint64_t cached_us[KEYS]; /* When it received the old value that it still has, or 0. */
+    bool was_named[KEYS];
+};
+
+struct tracking_run {
+    struct episode *episode;
+    struct tracking_client clients[EPISODE_CONNECTIONS];
+    uint64_t written_us[KEYS];
+    bool had_fault;
+};
+
+/* --- The checker */
+
+static void on_invalidation(struct tracking_run *t, struct tracking_client *c, slice_t keys)
+{
+    struct episode *e = t->episode;
+    if (reply_begins(keys, "_")) {
+        expect(e, t->had_fault || e->elections != e->sim->r->elections, "GW-precise: a null came without a gap");
+        memset(c->cached_us, 0, sizeof c->cached_us);
+    }
+    for (uint32_t i = 0; i < reply_count(keys); i++) {
+        char name[sizeof e->name + 8] = "";
+        reply_copy(reply_element(keys, i), name, sizeof name);
+        unsigned long key = strtoul(name + strlen(e->name) + 1, NULL, 10);
+        if (expect(e, reply_begins(slice_str(name), e->name) && key < KEYS, "GW-precise: nobody tracks %s", name)) {
+            c->cached_us[key] = 0;
+            c->was_named[key] = true;
+        }
+    }
+}
+
+static void on_value(struct tracking_run *t, uint32_t connection, uint32_t key, slice_t value)
+{
+    struct tracking_client *c = &t->clients[connection];
+    uint64_t now_us = t->episode->sim->now_us;
+    if (key < KEYS && reply_begins(value, "+OK")) {
+        t->written_us[key] = now_us;
+    } else if (key < KEYS && reply_begins(value, "_")) {
+        expect(t->episode, !c->was_named[key], "GW-overtaken: connection %u got key %u after its invalidation",
+               connection, key);
+        c->cached_us[key] = c->cached_us[key] != 0 ? c->cached_us[key] : now_us;
+    }
+}
+
+static void receive(struct tracking_run *t, uint32_t connection)
+{
+    struct tracking_client *c = &t->clients[connection];
+    slice_t reply = episode_receive(t->episode, connection);
+    if (reply_begins(reply, ">")) {
+        on_invalidation(t, c, reply_element(reply, 1));
+        return;
+    }
+    uint32_t key = c->awaited[c->received++ % PIPELINE_MAX];
+    expect(t->episode, !reply_begins(reply, "-"), "GW-unnoticed: a command has failed");
+    on_value(t, connection, key, reply);
+    for (uint32_t i = 0; i < reply_count(reply); i++) {
+        on_value(t, connection, key + i, reply_element(reply, i));
+    }
+}
+
+static void sleep_and_check(struct tracking_run *t, uint32_t us)
+{
+    struct episode *e = t->episode;
+    episode_sleep(e, us);
+    for (uint32_t i = 0; i < EPISODE_CONNECTIONS; i++) {
+        while (episode_active(e) && episode_has_reply(e, i)) {
+            receive(t, i);
+        }
+        expect(e, e->connections[i].client->conn >= 0, "GW-unnoticed: connection %u is closed", i);
+        for (uint32_t key = 0; key < KEYS; key++) {
+            uint64_t cached_us = t->clients[i].cached_us[key], written_us = t->written_us[key];
+            if (cached_us != 0 && written_us != 0) {
+                expect(e, e->sim->now_us <= (cached_us > written_us ? cached_us : written_us) + STALE_US,
+                       "GW-missed: connection %u still has the old value of key %u", i, key);
+            }
+        }
+    }
+}
+
+/* --- The clients */
+
+/* Expects `count` replies, of which the last concerns the key. Returns false if the pipeline has no room for them. */
+static bool await_replies(struct tracking_client *c, uint32_t count, uint32_t key)
+{
+    bool fits = c->sent - c->received + count <= PIPELINE_MAX;
+    for (uint32_t i = 1; fits && i <= count; i++) {
+        c->awaited[c->sent++ % PIPELINE_MAX] = i == count ? key : NO_KEY;
+    }
+    return fits;
+}
+
+static void read_key(struct tracking_run *t, uint32_t connection, uint32_t key)
+{
+    enum { GET, MGET, SCRIPT, AFTER_WRITE, TRANSACTION };
+    struct episode *e = t->episode;
+    const char *name = e->name;
+    uint32_t form = connection == OPTIN ? TRANSACTION : episode_draw(e, TRANSACTION);
+    if (!await_replies(&t->clients[connection], form == TRANSACTION ? 4 : form == AFTER_WRITE ? 2 : 1, key)) {
+        return;
+    }
+    if (form == GET) {
+        episode_send(e, connection, "GET %s:%u", name, key);
+    } else if (form == MGET) {
+        episode_send(e, connection, "MGET %s:%u %s:%u %s:%u", name, key, name, key + 1, name, key + 2);
+    } else if (form == SCRIPT) {
+        episode_send(e, connection, "EVAL return(redis.call('GET',KEYS[1])) 1 %s:%u", name, key);
+    } else if (form == AFTER_WRITE) {
+        episode_send(e, connection, "INCR {%s:%u}\nGET %s:%u", name, key, name, key);
+    } else {
+        episode_send(e, connection, "CLIENT CACHING YES\nMULTI\nGET %s:%u\nEXEC", name, key);
+    }
+}
+
+static void write_key(struct tracking_run *t, uint32_t key)
+{
+    static const uint32_t WRITERS[] = {CONTROL, CONTROL, WRITER, PLAIN};
+    struct episode *e = t->episode;
+    uint32_t connection = WRITERS[episode_draw(e, sizeof WRITERS / sizeof *WRITERS)];
+    if (await_replies(&t->clients[connection], 1, key)) {
+        episode_send(e, connection, "SET %s:%u new", e->name, key);
+    }
+}
+
+static void begin_fault(struct tracking_run *t, enum fault fault, uint32_t gateway, uint32_t victim)
+{
+    struct sim *s = t->episode->sim;
+    TRACE(s, "tracking: fault %d begins for n%u and gateway n%u", fault, victim + 1, gateway + 1);
+    t->had_fault = fault != NO_FAULT;
+    if (fault == KILL) {
+        sim_node_die(s, &s->nodes[victim], DEATH_PROCESS);
+    } else if (fault == FREEZE || fault == SHORT_FREEZE) {
+        sim_node_pause(s, &s->nodes[victim], fault == FREEZE ? FAULT_US : 100 * MS);
+    }
+    for (uint32_t i = 0; i < s->n_nodes; i++) {
+        if (fault == CUT_ALL_LINKS || (fault == CUT_ONE_LINK && i == victim)) {
+            uint32_t directions = 1 + episode_draw(t->episode, 3);
+            s->cut_until[gateway][i] = directions & 1 ? s->now_us + FAULT_US : 0;
+            s->cut_until[i][gateway] = directions & 2 ? s->now_us + FAULT_US : 0;
+            s->cut_clogs[gateway][i] = s->cut_clogs[i][gateway] = episode_draw(t->episode, 2);
+        }
+    }
+}
+
+void scenario_gateway_tracking(struct episode *e)
+{
+    struct sim *s = e->sim;
+    struct tracking_run t = {.episode = e};
+    uint32_t gateway = sim_process(s, s->n_nodes + episode_draw(e, s->n_gateways));
+    uint32_t victim = episode_draw(e, s->n_nodes), fault_at = KEYS / 2 + episode_draw(e, KEYS / 2);
+    for (uint32_t i = 0; i < EPISODE_CONNECTIONS; i++) {
+        episode_connect(e, i, i == CONTROL ? (victim + 1) % s->n_nodes : gateway);
+    }
+    expect_reply(e, episode_call(e, PLAIN, "CLIENT TRACKING ON"), "+OK");
+    expect_reply(e, episode_call(e, OPTIN, "CLIENT TRACKING ON OPTIN"), "+OK");
+    expect_reply(e, episode_call(e, NOLOOP, "CLIENT TRACKING ON NOLOOP"), "+OK");
+    /* BCAST turns the gateway's filter off, so half of the episodes do without it. */
+    expect_reply(e,
+                 episode_draw(e, 2) ? episode_call(e, BCAST, "CLIENT TRACKING ON BCAST PREFIX %s:", e->name)
+                                    : episode_call(e, BCAST, "CLIENT TRACKING ON OPTOUT"),
+                 "+OK");
+    for (uint32_t key = 0; key < KEYS; key++) {
+        if (key == fault_at) {
+            begin_fault(&t, episode_draw(e, FAULTS), gateway, victim);
+        }
+        for (uint32_t reads = episode_draw(e, 6); reads > 0; reads--) {
+            read_key(&t, episode_draw(e, READERS), key + episode_draw(e, 2) * episode_draw(e, 10));
+        }
+        write_key(&t, key);
+        sleep_and_check(&t, episode_draw(e, MS << episode_draw(e, 8)));
+    }
+    for (uint32_t us = 0; us < (t.had_fault ? FAULT_US : 0) + STALE_US + SECOND; us += 100 * MS) {
+        sleep_and_check(&t, 100 * MS);
+    }
+}

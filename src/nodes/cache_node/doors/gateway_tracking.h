@@ -1,0 +1,62 @@
+/* The parts of CLIENT TRACKING that only a gateway uses (docs/internals/gateway.md, "Tracking"). It has no cached
+ * copies whose invalidation it could pass on, so it polls the leaders for the keys that have changed. */
+#ifndef SYN_NODES_CACHE_NODE_DOORS_GATEWAY_TRACKING_H
+#define SYN_NODES_CACHE_NODE_DOORS_GATEWAY_TRACKING_H
+
+#include "nodes/cache_node/change_log.h"
+#include "nodes/cache_node/doors/cache_door.h"
+
+/* --- change_feed.c */
+
+/* Polls a group for a while. Call it before a tracked read is sent, so that the leader's log begins before the read. */
+void change_feed_want(struct node *n, uint32_t group);
+
+/* Adds a key to those whose changes are polled for if `sign` is 1, and removes it if `sign` is -1. */
+void change_feed_count_key(struct node *n, uint32_t group, slice_t key, int sign);
+
+/* Makes the group's next poll cover all entries after `index`. */
+void change_feed_rewind(struct node *n, uint32_t group, uint64_t index);
+
+/* Starts or stops polling for all keys, which BCAST needs. */
+void change_feed_listen(struct node *n, bool on);
+
+/* Returns true if every later change of any key reaches doors_cache_told(). */
+bool change_feed_hears(const struct node *n);
+
+/* Sends the polls that are due, and gives up the keys of silent groups. Call it at the end of each turn. */
+void change_feed_turn(struct node *n);
+
+/* --- track.c */
+
+/* Tracks a key whose value the client has read as of entry `index`. If that is 0, the key is invalidated at once. */
+void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t index);
+
+/* Notifies the clients that read a key before this change. */
+void track_key_changed(struct node *n, const struct key_change *change);
+
+/* Sends a null to each client that read a key of this group and these databases (a bit each) before entry `index`. */
+void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64_t index);
+
+/* --- track_bcast.c */
+
+/* Fails the calls of CLIENT TRACKING that wait for BCAST to begin. */
+void bcast_refuse_waiting(struct node *n, slice_t error);
+
+/* --- track_delay.c */
+
+/* Sends an invalidation after the replies that the connection is now waiting for. NULL stands for all keys. */
+void track_delay(struct node *n, struct conn *c, const slice_t *key);
+
+/* Sends the delayed invalidations that are due. Call it before output is flushed. */
+void track_send_delayed(struct node *n);
+
+/* Remembers the cause of a write if its connection has NOLOOP. */
+void track_remember_write(struct node *n, struct conn *c, uint64_t cause);
+
+/* Returns true if NOLOOP hides a change with this cause from the connection. */
+bool track_hides_cause(const struct conn *c, uint64_t cause);
+
+/* Frees the connection's delayed invalidations and remembered writes. */
+void track_forget_delayed(struct node *n, struct conn *c);
+
+#endif
