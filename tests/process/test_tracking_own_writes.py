@@ -44,6 +44,14 @@ def test_the_reply_to_a_write_precedes_its_invalidation():
                         assert client.pushes == [] and drain(client) == K, (node.name, options, write)
 
 
+def test_a_write_later_in_the_entry_of_a_read_is_invalidated():
+    needs_one_program('it takes a read to have seen its whole entry', since=11)
+    with calm_cluster() as (cluster, _), tracking(cluster.nodes[0]) as client:
+        for command in ('MULTI',), ('GET', 'k'), ('SET', 'k', 'new'), ('EXEC',):
+            client.cmd(*command)
+        assert [client.read_push(30)] == K
+
+
 def test_a_blocked_client_is_notified_of_other_writes_at_once_and_of_its_own_move_after_the_reply():
     with calm_cluster() as (cluster, other):
         other.cmd('RPUSH', 'destination', 'a')

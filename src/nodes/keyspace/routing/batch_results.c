@@ -175,7 +175,7 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     uint64_t slot = tracks ? last_slot_of(n, u) : 0;
     q->progress_ms = n->now_ms;
     /* A later command of the same entry may have changed what the unit has read. */
-    index -= u->was_logged && n->opt.is_gateway && !MUTANT("TRACKING_SAME_ENTRY");
+    index -= u->was_logged && !MUTANT("TRACKING_SAME_ENTRY");
     cache_doors(n)->result_index = index;
     if (result->status == UNIT_REFUSED) {
         send_error(n, u, (struct reply){REPLY_REFUSED, result->body});
