@@ -92,3 +92,17 @@ def test_damaged_requests_abort_no_member():
         assert len(kinds) > 50 and member.refused('forward') > 1000, (len(kinds), member.refused('forward'))
         with cluster.gateway().client() as client:
             assert wait_for('a write', lambda: client.cmd('SET', 'k', 1)) == 'OK'
+
+
+def test_damaged_polls_for_changed_keys_abort_no_member() -> None:
+    with behind_gateways(0, members=1) as (cluster,), FrameRelay(free_port(), cluster.all[0]) as relay, cluster.all[0].client() as writer:
+        gateway = cluster.gateway(CLUSTER_NODES=f'127.0.0.1:{relay.port}')
+        with gateway.client(proto=3) as client:
+            client.cmd('CLIENT', 'TRACKING', 'ON')
+            client.cmd('GET', 'k')
+            gateway.freeze()
+        requests = {kind_of(m): m for body in list(relay.bodies) for m in unpack(body)[0] if m[0] == FORWARD}
+        for message in damaged_copies(requests.values()):
+            relay.inject(pack([message]))
+            assert writer.cmd('SET', 'k', 1) == 'OK'
+        gateway.kill()
