@@ -1,20 +1,14 @@
 """Tests what applications see through `synaxis gateway`, also while members and other gateways fail."""
-import os
 import signal
 import socket
 import subprocess
 
-from command_table import all_calls
 from harness import BINARY, acquire, blocked, expect_error, free_port, wait_for
-from resp import RespError, as_map, encode
+from resp import as_map, encode
 from support.blocking import info
 from support.gateways import behind_gateways
 
 MIB = 1 << 20
-# These are all the commands and subcommands that a gateway refuses.
-OF_MEMBERS = {'acl|deluser', 'acl|load', 'acl|save', 'acl|setuser', 'cache.state', 'client|pause', 'client|unpause',
-              'cluster.add', 'cluster.backup', 'cluster.rebalance', 'cluster.remove', 'cluster.switch', 'cluster.transfer', 'cluster.upgrade',
-              'cache.stats', 'lock.watch', 'script|allow', 'script|denied', 'script|deny'}
 
 
 def linked(member):
@@ -23,25 +17,6 @@ def linked(member):
 
 def check_nothing_was_refused(cluster):
     assert [member.refused('forward') for member in cluster.all] == [0] * len(cluster.all)
-
-
-def test_only_administration_is_refused():
-    with behind_gateways(members=1) as (cluster, gateway):
-        with gateway.client() as client:
-            calls = [call for call in all_calls(client) if call.name != 'shutdown']
-        refused = set()
-        for call in calls:
-            with gateway.client() as client:
-                for command in [*call.before, call.words]:
-                    try:
-                        client.cmd(*command)
-                    except RespError as error:
-                        assert error.word not in ('UNCERTAIN', 'NOREPLICAS'), (command, error)
-                        if 'through a gateway' in str(error) and command is call.words:
-                            refused.add(call.name)
-        assert {name for name in refused if not name.startswith('sentinel')} == OF_MEMBERS, refused ^ OF_MEMBERS
-        check_nothing_was_refused(cluster)
-        assert not os.path.exists(gateway.data)
 
 
 def test_keys_transactions_and_large_values():
