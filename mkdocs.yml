@@ -23,6 +23,7 @@ nav:
       - docs/concepts.md
       - docs/clients.md
       - docs/gateway.md
+      - docs/gateway-outages.md
       - docs/python-client.md
       - docs/node-client.md
       - docs/c-client.md

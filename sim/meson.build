@@ -45,6 +45,7 @@ sim_files = files(
   'replies/episode.c',
   'replies/gateway_scenarios.c',
   'replies/lock_scenarios.c',
+  'replies/outage_scenarios.c',
   'replies/pop_scenario.c',
   'replies/replies.c',
   'replies/stream_scenarios.c',

@@ -36,10 +36,9 @@ static const struct staged_scenario {
     struct sim_scenario scenario;
     uint32_t request_timeout_ms;
 } STAGED[] = {
-    {{"gateway-tracking", scenario_gateway_tracking}, 30000},
-    {{"gateway-link", scenario_gateway_link}, 3000},
-    {{"gateway-members", scenario_gateway_members}, 3000},
-    {{"gateway-outage", scenario_gateway_outage}, 30000},
+    {{"gateway-tracking", scenario_gateway_tracking}, 30000}, {{"gateway-link", scenario_gateway_link}, 3000},
+    {{"gateway-members", scenario_gateway_members}, 3000},    {{"gateway-outage", scenario_gateway_outage}, 30000},
+    {{"gateway-timers", scenario_gateway_timers}, 3000},      {{"gateway-waiters", scenario_gateway_waiters}, 5000},
 };
 
 static const struct staged_scenario *staged_named(const char *name)

@@ -40,5 +40,9 @@ void scenario_gateway_link(struct episode *e);
 void scenario_gateway_members(struct episode *e);
 /* Restarts the whole cluster, or cuts all links of a gateway, for less than REQUEST_TIMEOUT. */
 void scenario_gateway_outage(struct episode *e);
+/* Cuts a gateway off for almost its own REQUEST_TIMEOUT, while members restart and a user is deleted. */
+void scenario_gateway_timers(struct episode *e);
+/* Closes all links of a gateway that has waiters of every kind. It either dies or returns. */
+void scenario_gateway_waiters(struct episode *e);
 
 #endif

@@ -36,6 +36,7 @@ service_files += files(
   'base_node/gateways/cluster_usage.c',
   'base_node/gateways/gateway_credentials.c',
   'base_node/gateways/gateway_hello.c',
+  'base_node/gateways/gateway_outage.c',
   'base_node/gateways/gateway_report.c',
   'base_node/gateways/gateway_role.c',
   'base_node/gateways/gateway_search.c',

@@ -40,6 +40,8 @@ SEEDS = {
     'simulator-gateways':          ('--gateways --work all',           (0, 2, 6, 200, 10, 12500)),
     'simulator-gateways-collections': ('--gateways --work collections', (1, 2, 4, 200, 10, 12500)),
     'simulator-gateway-tracking':  ('--scenario gateway-tracking',     (0, 1, 4, 60, 2, 1000)),
+    'simulator-gateway-timers':    ('--scenario gateway-timers',       (0, 0, 4, 60, 2, 1000)),
+    'simulator-gateway-waiters':   ('--scenario gateway-waiters',      (0, 1, 3, 40, 1, 1000)),
     'simulator-gateways-streams':  ('--gateways --work streams',       (0, 0, 3, 30, 2, 2500)),
     'simulator-gateways-transactions': ('--gateways --work transactions', (0, 0, 4, 50, 3, 2500)),
     'simulator-gateways-unwell':   ('--gateways --unwell any --lite --seconds 23', (0, 0, 1, 64, 2, 1600)),

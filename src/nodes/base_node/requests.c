@@ -270,6 +270,11 @@ static void route_try(struct node *n, struct request *r)
         route_park(n, r);
         return;
     }
+    /* After an outage a gateway first confirms its access rules, so that no reply reaches a user who was deleted meanwhile. */
+    if (n->opt.is_gateway && r->tries > 0 && r->payload.ptr[0] != SERVICE_ACCESS && !access_is_confirmed(n)) {
+        route_park(n, r);
+        return;
+    }
     node_id_t source = r->kind == REQUEST_READ ? backup_read_source(n, buf_slice(&r->payload)) : 0;
     if (source == n->opt.self) {
         request_set_state(n, r, REQUEST_READING);
@@ -364,7 +369,8 @@ void request_expire(struct node *n, struct request *r)
 static void route_again(struct node *n, struct request *r)
 {
     if (may_be_forgotten(n, r)) {
-        if (!r->waits || n->now_ms - r->began_ms > r->wait_ms) { /* It fails in route_timers, because its callback could change a list that the caller walks. */
+        bool has_ended = !n->opt.is_gateway && n->now_ms - r->began_ms > r->wait_ms; /* A gateway asks for the outcome until its timeout. */
+        if (!r->waits || has_ended) { /* It fails in route_timers, because its callback could change a list that the caller walks. */
             request_expire(n, r);
             return;
         }

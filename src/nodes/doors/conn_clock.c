@@ -41,7 +41,7 @@ void conn_clock_opened(struct node *n, struct conn *c)
 /* When the connection has taken too long, UINT64_MAX: it owes nothing. Bytes that wait because we do not read are no debt. */
 static uint64_t overdue_ms(const struct node *n, const struct conn *c)
 {
-    if (c->kind == DOOR_HTTP || c->closing) {
+    if (c->kind == DOOR_HTTP || c->closing || (n->opt.is_gateway && c->admission.held)) {
         return UINT64_MAX;
     }
     if (!c->authenticated) {

@@ -5,6 +5,8 @@
  * 0's leader has each attached group drop what it held, and records each confirmation (docs/internals/locks.md, "Sessions over groups").
  * Every step is idempotent; a crash in between only means that a step is taken again. */
 #include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
 #include "nodes/lock_manager/group_locks.h"
@@ -13,6 +15,9 @@
 #include "utils/limits.h"
 
 enum { WAITING_LOOK_MS = 1000, ENDS_MAX = 64 };
+
+/* A gateway that is alive has this long to link again before its waiters are passed over. */
+enum { RELINK_MS = 700 };
 
 static void put_op(struct node *n, struct request *r, struct lock_op *op)
 {
@@ -140,15 +145,19 @@ void route_origin_gone(struct node *n, uint64_t origin)
  * HELLO here yet. */
 static bool may_be_there(const struct node *n, const struct node_group *g, uint64_t origin)
 {
-    uint64_t heard = g->led_since_ms;
+    const struct gateway *w = gateway_find(n, gateway_id(origin));
+    if (w != NULL && w->peer.origin == origin) {
+        return peer_linked(&w->peer) || n->now_ms - w->unlinked_ms < RELINK_MS;
+    }
+    /* While all members are linked, an unknown origin is a gateway or a process that has ended. */
+    uint64_t heard = g->led_since_ms, limit_ms = gateways_may_return(n) && members_linked(n) == n->opt.n_members ? RELINK_MS : ORIGIN_GONE_MS;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         if (p->uuid != 0 && node_origin(p->uuid, p->incarnation) == origin) {
             heard = peer_linked(p) ? n->now_ms : p->heard_ms > heard ? p->heard_ms : heard;
         }
     }
-    const struct gateway *w = gateway_find(n, gateway_id(origin)); /* The table forgets it after the same time. */
-    return origin == n->origin || (w != NULL && w->peer.origin == origin) || n->now_ms - heard <= ORIGIN_GONE_MS;
+    return origin == n->origin || n->now_ms - heard <= limit_ms;
 }
 
 struct looking { struct node *n; struct node_group *g; };
@@ -176,7 +185,7 @@ static void look_at_own(void *arg, uint64_t origin, uint64_t heard_ms)
 /* Who was led by nobody, or by another node, when an origin went, hears it from here. So does a cluster whose nodes all ended at once. */
 void locks_waiting_duty(struct node *n, struct node_group *g)
 {
-    if (group_leads(g) && g->ready && n->now_ms >= group_locks(g)->waiting_check_ms) {
+    if (group_leads(g) && g->ready && (n->now_ms >= group_locks(g)->waiting_check_ms || gateways_may_return(n))) {
         group_locks(g)->waiting_check_ms = n->now_ms + WAITING_LOOK_MS;
         lock_sm_waiting(lock_machine(g), consensus_is_bft(n->opt.protocol) ? look_at_own : look_at, &(struct looking){n, g});
     }

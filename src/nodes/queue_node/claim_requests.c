@@ -1,5 +1,6 @@
 /* Withdraws and renews the waiting claims that this node has sent. claims.c is the leader's side. */
 #include "nodes/base_node/links.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
@@ -51,6 +52,8 @@ void claim_expire(struct node *n, uint64_t seq)
 void claims_renew(struct node *n)
 {
     uint64_t age_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS) / 4;
+    uint64_t age_ms_max = LIMIT_IDEM_MS / 2 - gateway_extend_ms(n, 0); /* It must not become late during an outage. */
+    age_ms = age_ms < age_ms_max ? age_ms : age_ms_max;
     if (n->now_ms < queue_here(n)->renew_claims_ms) {
         return;
     }

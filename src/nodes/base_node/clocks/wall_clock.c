@@ -4,6 +4,7 @@
  * reading, so a delayed message or a paused process widens a sample but never makes it wrong. */
 #include "nodes/base_node/clocks/wall_clock.h"
 
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
@@ -138,7 +139,7 @@ static uint32_t sort_samples(const struct node *n, int64_t *low, int64_t *high)
     low[0] = high[0] = (int64_t)(own_reading_ms(n) - n->now_ms);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
-        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_TTL_MS) {
+        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < gateway_extend_ms(n, SAMPLE_TTL_MS)) {
             low[count] = p->wall.offsets.low_ms;
             high[count++] = p->wall.offsets.high_ms;
         }

@@ -134,6 +134,7 @@ void gateways_link_down(struct node *n, const struct link *l)
         list_remove(&w->with_output);
     }
     links_detach(&w->peer);
+    w->unlinked_ms = n->now_ms;
     node_log(n, LOG_INFO, ABOUT_PEER(LINK_LOST, l->peer), "lost the link with gateway %s", w->peer.member.name);
     /* The gateway resends its requests on the next link, and a dead one must not be given further messages. */
     reads_forget(n, l->peer);
@@ -146,6 +147,7 @@ void gateways_duty(struct node *n)
     if (list_empty(&t->all)) {
         return;
     }
+    t->used_ms = n->now_ms;
     /* Gateways answer each keepalive. A shared consumer is passed over after ELECTION_TIMEOUT_MAX without an answer. */
     uint64_t interval_ms = n->opt.election_ms_max / 2;
     bool keepalive = n->now_ms >= t->keepalive_ms;
@@ -158,7 +160,7 @@ void gateways_duty(struct node *n)
         struct gateway *w = gateway_at(t, it);
         if (!peer_linked(&w->peer)) {
             if (n->now_ms - w->peer.heard_ms > ORIGIN_GONE_MS) {
-                gateway_free(t, w); /* locks_waiting_duty() then cancels its waiters. */
+                gateway_free(t, w);
             }
         } else if (links_is_silent(n, &w->peer)) {
             links_drop(n, &w->peer, "silent for too long");

@@ -138,6 +138,7 @@ static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
 static void release(struct node *n, struct conn *c)
 {
     c->admission.held = c->retry = false;
+    conn_clock_data(n, c);
     conn_resume(n, c);
 }
 
@@ -267,6 +268,10 @@ bool admission_refuses(struct call *c)
     if (freshness_use(c->n) || !freshness_has_lapsed(c->n) || needs_no_current_rules(c)) {
         return false;
     }
+    /* The upload of a long argument has no visible effect, and its command is checked again once it is complete. */
+    if (freshness_is_pending(c->n) && c->argv == c->conn->resp.argv && c->argc == c->conn->resp.long_at) {
+        return false;
+    }
     refuse_unconfirmed(c);
     return true;
 }
@@ -315,6 +320,7 @@ void admission_rules_confirmed(struct node *n)
         }
         c->admission.deadline_ms = 0;
         if (c->admission.held) {
+            c->unauthenticated_since_ms = n->now_ms; /* The client is not to blame for the delay of its login. */
             release(n, c);
         }
     }

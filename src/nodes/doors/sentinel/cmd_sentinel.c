@@ -1,6 +1,7 @@
 /* Implements the SENTINEL command, so that client libraries ("drivers") with Redis Sentinel support can find a working
  * node and fail over to another. */
 #include "communication/resp_fields.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
@@ -147,8 +148,8 @@ static void sentinel_replicas(struct call *c)
 
 static void sentinel_quorum(struct call *c)
 {
-    /* During an election, a gateway's clients should wait instead of looking for another node. */
-    if (c->n->opt.is_gateway ? members_linked(c->n) >= members_quorum(c->n) : sentinel_serves(c->n)) {
+    /* During an election or a short outage, a gateway's clients should wait instead of looking for another node. */
+    if (c->n->opt.is_gateway ? !gateway_is_cut_off(c->n) : sentinel_serves(c->n)) {
         resp_simple(c->reply, "OK the node serves");
     } else {
         call_error(c, "NOQUORUM", NOT_SERVING);

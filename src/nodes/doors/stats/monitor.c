@@ -2,6 +2,7 @@
  * every name and value, so it requires the right to read all names. Administrative commands and commands that carry
  * passwords are omitted. */
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/access/freshness.h"
 #include "nodes/doors/door.h"
 
 #include "utils/limits.h"
@@ -74,7 +75,7 @@ void monitors_feed(const struct call *c, uint32_t database)
     list_each_safe (it, &d->monitors) {
         struct conn *to = CONTAINER_OF(it, struct conn, monitors);
         /* The rights are checked for every line, because they may have changed since MONITOR. */
-        if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) {
+        if (!to->mute && !freshness_is_pending(c->n) && access_may_push(c->n, to, "MONITOR", NULL)) {
             conn_notify(c->n, to, buf_slice(&line));
         }
         if (to->closing) {

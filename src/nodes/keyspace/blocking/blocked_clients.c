@@ -3,6 +3,7 @@
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/access/freshness.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
@@ -87,7 +88,8 @@ static void end_wait(struct node *n, struct conn *c, uint64_t slot, void *owner,
 /* Returns the ID of a new pop, and reserves those of its successors. */
 static struct request_id new_id(const struct node *n)
 {
-    return (struct request_id){n->origin, clients_of(n)->next_id += 1 + POP_SUCCESSORS_MAX};
+    clients_of(n)->next_id += 1 + POP_SUCCESSORS_MAX;
+    return (struct request_id){n->origin, pop_number_with_delay(clients_of(n)->next_id, gateway_outage_ms(n))};
 }
 
 /* Starts the timeout of a pop, and schedules its WAIT for the end of the turn. */
@@ -372,7 +374,7 @@ static void send_end(struct node *n, struct blocked_client *b)
         waiters_end(n, b->id, client_gone);
         return;
     }
-    wake_at(n, b, busy_deadline_ms(n, b->end_ms, PATIENCE_MS));
+    wake_at(n, b, busy_deadline_ms(n, b->end_ms, gateway_extend_ms(n, PATIENCE_MS)));
     if (b->end_seq == 0) {
         struct request *r = request_new(n, b->group, REQUEST_READ, false, end_done);
         r->arg = (uintptr_t)b;
@@ -402,7 +404,7 @@ static void wake(struct node *n, struct blocked_client *b)
 {
     if (b->taken.len > 0) {
         hand_over(n, b);
-    } else if (b->withdrawn || busy_waited_ms(n, b->end_ms) >= PATIENCE_MS) {
+    } else if (b->withdrawn || busy_waited_ms(n, b->end_ms) >= gateway_extend_ms(n, PATIENCE_MS)) {
         give_up(n, b);
     } else if (b->wait_seq == 0) {
         send_wait(n, b);
@@ -532,7 +534,7 @@ struct blocked_clients *blocked_clients_new(const struct node *n)
 {
     struct blocked_clients *all = xcalloc(1, sizeof *all);
     /* Under PBFT a cluster that was restored from a backup repeats the origins that its handovers have. */
-    all->next_id = n->boot_id / 2;
+    all->next_id = n->opt.is_gateway ? 0 : n->boot_id / 2;
     return all;
 }
 

@@ -199,19 +199,26 @@ static bool is_expiring(const struct list *reports, uint32_t group)
     return false;
 }
 
-/* Returns the time at which the first lease ends. Only a lease of more than the usual length can end after a later one.
- */
-static uint64_t first_due_ms(struct list *handovers)
+/* A gateway's handover outlasts its lease, because the confirmation may be waiting for the end of an outage. */
+static uint64_t expiry_ms(const struct node *n, const struct handover *h)
 {
-    uint64_t due_ms = UINT64_MAX;
+    return h->due_ms + (consensus_is_bft(n->opt.protocol) ? 0 : pop_number_delay_ms(h->id.seq));
+}
+
+/* Returns true if a handover expired at least GATHER_MS ago. Only a lease of more than the usual length can end after a
+ * later one. */
+static bool has_overdue(const struct node *n, struct list *handovers, uint64_t now_ms)
+{
     list_each (it, handovers) {
         const struct handover *h = CONTAINER_OF(it, struct handover, item.link);
-        due_ms = h->due_ms < due_ms ? h->due_ms : due_ms;
-        if (handover_lease_ms(h->reply.len) == HANDOVER_LEASE_MS) {
+        if (expiry_ms(n, h) + GATHER_MS <= now_ms) {
+            return true;
+        }
+        if (h->due_ms > now_ms && handover_lease_ms(h->reply.len) == HANDOVER_LEASE_MS) {
             break;
         }
     }
-    return due_ms;
+    return false;
 }
 
 void receipts_expire(struct node *n, struct node_group *g)
@@ -221,13 +228,13 @@ void receipts_expire(struct node *n, struct node_group *g)
         return;
     }
     uint64_t now_ms = grace_horizon_ms(n, g);
-    if (now_ms < first_due_ms(handovers) + GATHER_MS || is_expiring(&receipts_of(n)->unsent, g->id) ||
+    if (!has_overdue(n, handovers, now_ms) || is_expiring(&receipts_of(n)->unsent, g->id) ||
         is_expiring(&receipts_of(n)->sent, g->id)) {
         return;
     }
     list_each (it, handovers) {
         const struct handover *h = CONTAINER_OF(it, struct handover, item.link);
-        if (h->due_ms > now_ms) {
+        if (expiry_ms(n, h) > now_ms) {
             continue;
         }
         struct report *r = add_report(n, g->id, HANDOVER_EXPIRE, n->now_ms);

@@ -1,10 +1,25 @@
 /* Encodes and decodes WAIT and END (wait_request.h). They begin like a batch whose origin is 0, which is invalid. */
 #include "nodes/keyspace/blocking/wait_request.h"
 
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/engine/unit.h"
 
 enum { HEADER_BYTES = 1 + sizeof(uint64_t) };
+
+/* If the highest bit of a pop's number is set, the rest of its highest byte is a delay in seconds. */
+enum { COUNTER_BITS = 56, HAS_DELAY = 0x80 };
+
+uint64_t pop_number_with_delay(uint64_t counter, uint64_t delay_ms)
+{
+    return delay_ms == 0 ? counter : (HAS_DELAY | (delay_ms + 999) / 1000) << COUNTER_BITS | counter;
+}
+
+uint64_t pop_number_delay_ms(uint64_t number)
+{
+    uint64_t highest = number >> COUNTER_BITS, delay_ms = highest & HAS_DELAY ? (highest - HAS_DELAY) * 1000 : 0;
+    return delay_ms < GATEWAY_OUTAGE_MS_MAX ? delay_ms : GATEWAY_OUTAGE_MS_MAX;
+}
 
 static void put_header(struct buf *payload, struct request_id id)
 {

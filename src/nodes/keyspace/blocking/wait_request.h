@@ -22,6 +22,12 @@ bool wait_request_decode(slice_t payload, struct wait_request *request);
 void end_request_put(struct buf *payload, struct request_id id, bool client_gone);
 bool end_request_decode(slice_t payload, struct request_id *id, bool *client_gone);
 
+/* Returns the number for a pop's ID that asks every leader to let its handover expire `delay_ms` later. */
+uint64_t pop_number_with_delay(uint64_t counter, uint64_t delay_ms);
+
+/* Returns that delay, rounded up to seconds and at most GATEWAY_OUTAGE_MS_MAX. It is 0 for the pops of members. */
+uint64_t pop_number_delay_ms(uint64_t number);
+
 /* Returns true if a payload is one of these requests, and not a batch. */
 bool is_wait_or_end_request(slice_t payload);
 

@@ -93,7 +93,8 @@ void message_backlog_open(struct node *n, const struct node_group *g)
     struct message_backlog *b = backlog_of(n, g->id);
     if (!b->open) {
         b->open = true;
-        b->floor = position_after_entry(g->applied);
+        /* The first message opens the backlog, so the entries that were replayed before it had none. */
+        b->floor = position_after_entry(b->was_reset ? g->applied : g->snapshot_index);
     }
 }
 
@@ -104,7 +105,7 @@ void message_backlog_reset(struct node *n, uint32_t group)
         free_message(n, b, b->items[i]);
     }
     free(b->items);
-    *b = (struct message_backlog){0};
+    *b = (struct message_backlog){.was_reset = true};
 }
 
 /* Frees an eighth of the limit at a time, so that the largest backlog is not searched for after every message. */
@@ -146,9 +147,10 @@ static void record(struct node *n, struct message_backlog *b, uint64_t index, co
 void message_backlog_add(struct node *n, const struct node_group *g, const struct message *m, bool undoable)
 {
     struct message_backlog *b = engine_node(n)->backlogs != NULL ? backlog_of(n, g->id) : NULL;
-    if (b == NULL || !b->open) {
+    if (b == NULL) {
         return;
     }
+    message_backlog_open(n, g);
     /* No message of cluster version 8 is longer than this, so a node of that version never receives a fragment. */
     size_t size = bound_of(n->opt.bounds, BOUND_VALUE_BYTES);
     struct message rest = *m;

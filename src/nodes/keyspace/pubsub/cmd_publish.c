@@ -4,6 +4,8 @@
  * not know the subscribers. A script gets the count from its unit (receiver_counts.h). For a client, its node replaces
  * the replicated reply with the result of a census. */
 #include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/peers/peer_table.h"
@@ -173,6 +175,25 @@ static bool names_fit(struct call *c)
     return true;
 }
 
+static void run_again(struct call *c, struct parked_call *p)
+{
+    (void)p;
+    call_run(c);
+}
+
+/* Refuses a call that needs a majority of the members, unless this is a gateway that still expects them back. */
+static void await_members(struct call *c)
+{
+    enum { RETRY_MS = 50 };
+    static const struct parked_kind KIND = {.size = sizeof(struct parked_call), .run = run_again};
+    if (c->n->opt.is_gateway && c->transaction == NULL && !gateway_is_cut_off(c->n)) {
+        call_park(c, &KIND, &c->n->doors->put_off);
+        doors_wake(c->n, c->n->now_ms + RETRY_MS);
+    } else {
+        route_no_leader(c->n, c->reply);
+    }
+}
+
 static void handle_pubsub(struct call *c)
 {
     const slice_t any = SLICE_LIT("*");
@@ -194,7 +215,7 @@ static void handle_pubsub(struct call *c)
     } else if (counts && c->argc == 2) {
         resp_array(c->reply, 0);
     } else if (members_linked(c->n) < members_quorum(c->n)) {
-        route_no_leader(c->n, c->reply);
+        await_members(c);
     } else {
         bool has_names = c->argc > 2;
         census_take(c, question, kind, has_names ? c->argv + 2 : &any, has_names ? c->argc - 2 : 1);

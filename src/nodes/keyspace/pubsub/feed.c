@@ -410,6 +410,9 @@ static bool drain_inbox(struct node *n, struct feed_group *fg, uint64_t *work)
 /* Delivers a group's messages, and asks for the next ones. Returns true if some are left for the next turn. */
 static bool advance(struct node *n, const struct node_group *g, struct feed_group *fg, uint64_t *work)
 {
+    if (fg->inbox.len > 0 && freshness_is_pending(n)) {
+        return false; /* Further messages wait in the leader's backlog. */
+    }
     if (!drain_inbox(n, fg, work)) {
         return true;
     }

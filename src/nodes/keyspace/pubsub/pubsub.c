@@ -1,6 +1,7 @@
 /* Passes the node's events on to the parts of pub/sub (pubsub.h). */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
@@ -81,7 +82,9 @@ bool pubsub_has_pending_work(const struct node *n)
 void pubsub_cron(struct node *n)
 {
     feed_cron(n);
-    message_backlogs_expire(n, 2 * feed_timeout_ms(n));
+    uint64_t for_members_ms = 2 * feed_timeout_ms(n);
+    uint64_t for_gateways_ms = gateways_may_return(n) ? GATEWAY_OUTAGE_MS_MAX + GATEWAY_MARGIN_MS : 0;
+    message_backlogs_expire(n, for_members_ms > for_gateways_ms ? for_members_ms : for_gateways_ms);
     censuses_cron(n);
     peer_subscriptions_expire(n);
     subscriptions_resume_waiting(n);

@@ -29,5 +29,9 @@ void lock_on_waiting(struct node *n, struct request *r)
         uint64_t key = adoption_key(n, op.session, r->group);
         *entry_of(n, key) = key;
     }
+    /* An outage may have postponed the end of the wait, and the next outage needs a whole timeout again. */
+    if (n->opt.is_gateway && !n->stopping && r->tries > 0 && r->wait_ms != WAIT_FOREVER) {
+        request_set_timeout(n, r, r->wait_ms + n->opt.request_timeout_ms);
+    }
     pipeline_on_waiting(n, r);
 }

@@ -7,10 +7,12 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "communication/resp_values.h"
+#include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "communication/resp.h"
 
-enum { TTL_MS = 10000 };
+/* A gateway may extend the TTL, but renews the session just as often. */
+enum { TTL_MS = 10000, RENEW_MS = TTL_MS / 3 };
 
 static struct conn_session *session_of(const struct conn *c)
 {
@@ -23,10 +25,10 @@ static void close_on_session_loss(struct node *n, struct conn *c)
     node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
              "closing connection %llu from %s: its session (TTL %d s) has ended or could not be renewed, so other "
              "clients may hold its CONNECTION locks",
-             (unsigned long long)c->id, c->remote, TTL_MS / 1000);
+             (unsigned long long)c->id, c->remote, (int)(session_of(c)->ttl_ms / 1000));
     bool has_pending = c->first_slot != c->next_slot;
     conn_refuse(n, c, REFUSED_SESSION, "NOSESSION",
-                "this connection's session ended or could not be renewed within 10 s, so its CONNECTION locks have "
+                "this connection's session ended or could not be renewed in time, so its CONNECTION locks have "
                 "expired: reconnect and take them again");
     if (has_pending) {
         conn_close_now(n, c); /* Do not wait for pending commands, which may block for minutes. */
@@ -45,7 +47,7 @@ static void done_renewed(struct node *n, struct request *r, struct reply a)
         return;
     }
     if (a.kind == REPLY_RESULT) {
-        session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
+        session_of(c)->valid_until_ms = r->began_ms + session_of(c)->ttl_ms;
     } else if (is_error(a.bytes, "-NOSESSION ")) {
         close_on_session_loss(n, c);
     }
@@ -55,7 +57,7 @@ static void renew(struct node *n, struct conn *c)
 {
     struct lock_op op = {.kind = LOCK_OP_SESSION_KEEPALIVE, .session = session_of(c)->id};
     route_lock_op(n, 0, &op, done_renewed, c->id, session_of(c)->id);
-    session_of(c)->renew_ms = n->now_ms + TTL_MS / 3;
+    session_of(c)->renew_ms = n->now_ms + RENEW_MS;
 }
 
 static void end_session(struct node *n, uint64_t session)
@@ -83,8 +85,8 @@ static void done_conn_session(struct node *n, struct request *r, struct reply a)
     session_of(c)->id = id;
     session_of(c)->requested = id != 0;
     session_of(c)->failed = id == 0;
-    session_of(c)->renew_ms = r->began_ms + TTL_MS / 3;
-    session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
+    session_of(c)->renew_ms = r->began_ms + RENEW_MS;
+    session_of(c)->valid_until_ms = r->began_ms + session_of(c)->ttl_ms;
     doors_wake(n, session_of(c)->renew_ms);
     c->retry = false;
     conn_resume(n, c);
@@ -96,7 +98,9 @@ void conn_session_request(struct node *n, struct conn *c)
         return;
     }
     session_of(c)->requested = true;
-    struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE, .ttl_ms = TTL_MS, .owner = SLICE_LIT("connection")};
+    session_of(c)->ttl_ms = gateway_extend_ms(n, TTL_MS);
+    struct lock_op op = {
+        .kind = LOCK_OP_SESSION_CREATE, .ttl_ms = session_of(c)->ttl_ms, .owner = SLICE_LIT("connection")};
     route_lock_op(n, 0, &op, done_conn_session, c->id, 0);
 }
 

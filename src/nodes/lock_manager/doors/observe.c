@@ -6,6 +6,7 @@
 #include "nodes/lock_manager/doors/observe.h"
 
 #include "communication/resp_fields.h"
+#include "nodes/access/freshness.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/connections/blocked_command.h"
@@ -122,6 +123,8 @@ static void done_read(struct node *n, struct request *r, struct reply a)
         struct observer *w = CONTAINER_OF(it, struct observer, call.link);
         if (failed) {
             parked_call_reply(n, &w->call, a.bytes);
+        } else if (freshness_is_pending(n)) {
+            read_by(n, o, n->now_ms + FAST_POLL_MS);
         } else if (w->first_read > o->reads) {
             read_by(n, o, n->now_ms);
         } else if ((uint64_t)token.num != w->known_token || n->now_ms >= w->until_ms) {

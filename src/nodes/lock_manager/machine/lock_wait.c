@@ -116,6 +116,7 @@ static void waiter_enter(struct lock_sm *sm, struct waiter *w, struct resource *
 
 static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, struct owner *o, struct session *s, struct holder *converts)
 {
+    uint64_t spent_ms = sm->cluster_version < FEATURE_KEPT_WAITS ? 0 : sm->waited_ms < op->wait_ms ? sm->waited_ms : op->wait_ms;
     struct waiter *w = xmalloc(sizeof *w + op->n * sizeof w->places[0]);
     *w = (struct waiter){
         .owner = o,
@@ -123,7 +124,7 @@ static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, s
         .converts = converts,
         .req = op->req,
         .began_ms = sm->time_ms - sm->waited_ms,
-        .until_ms = op->wait_ms == LOCK_WAIT_FOREVER ? UINT64_MAX : sm->time_ms + op->wait_ms,
+        .until_ms = op->wait_ms == LOCK_WAIT_FOREVER ? UINT64_MAX : sm->time_ms + op->wait_ms - spent_ms,
         .ttl_ms = (uint32_t)op->ttl_ms,
         .maxhold_ms = (uint32_t)op->maxhold_ms,
         .permits = op->permits,
