@@ -244,7 +244,8 @@ void scenario_gateway_members(struct episode *e)
         return;
     }
     uint32_t gateway = random_gateway(e), old = choose_victim(e), member = member_other_than(e, old);
-    uint32_t delay_us = episode_draw(e, 12) == 0 ? LONG_REMOVAL_US : episode_draw(e, LASTING_US);
+    bool has_time = s->now_us + LONG_REMOVAL_US < (uint64_t)s->o.seconds * SECOND;
+    uint32_t delay_us = has_time ? LONG_REMOVAL_US : episode_draw(e, LASTING_US);
     bool starts_meanwhile = episode_draw(e, 2);
     if (starts_meanwhile) {
         begin_replacement(e, old, delay_us);
