@@ -10,6 +10,7 @@
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/base_node/routing/write_order.h"
 #include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
@@ -221,6 +222,8 @@ static bool on_request(struct node *n, struct gateway *w, const struct peer_forw
         verdict = can_judge_writes(n, g) ? judge_write(n, g, &w->peer, f->payload) : POSTPONED;
     } else if (verdict == ADMITTED && f->payload.ptr[0] == SERVICE_ENGINE && group_leads(g)) {
         verdict = ADMITTED_BATCH; /* A script that only reads may count subscribers too. */
+    } else if (verdict == ADMITTED && f->payload.ptr[0] == SERVICE_CACHE && f->payload.ptr[1] == CACHE_QUERY_CHANGES) {
+        change_log_open(n, g);
     }
     if (verdict == POSTPONED) {
         write_order_refused(n, &w->peer, f);

@@ -94,17 +94,17 @@ void change_log_close(struct group_cache *q)
     cache_here(q->n)->n_change_logs--;
 }
 
-static struct change_log *open_log(struct node *n, struct node_group *g)
+void change_log_open(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    if (q->changes == NULL) {
+    if (q->changes == NULL && q->home != NULL) {
         q->changes = xcalloc(1, sizeof *q->changes);
         q->changes->floor = g->applied;
+        q->changes->polled_ms = n->now_ms;
         q->changes->bytes_max = LIMIT_CHANGE_LOG_BYTES / n->opt.groups;
         buf_reserve(&q->changes->keys, 1);
         cache_here(n)->n_change_logs++;
     }
-    return q->changes;
 }
 
 enum query_result change_log_poll(struct node *n, struct node_group *g, const struct pending_read *rd)
@@ -116,11 +116,12 @@ enum query_result change_log_poll(struct node *n, struct node_group *g, const st
     if (!reader_done(&r) || filter.len == 0 || filter.len > CHANGE_FILTER_BYTES || !id_is_gateway(rd->from)) {
         return QUERY_UNKNOWN;
     }
-    if (group_cache(g)->home == NULL) {
+    change_log_open(n, g);
+    struct change_log *log = group_cache(g)->changes;
+    if (log == NULL) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }
-    struct change_log *log = open_log(n, g);
     for (uint32_t i = log->n_polls; i-- > 0;) {
         if (log->polls[i].from == rd->from && log->polls[i].req > rd->req) {
             return QUERY_LATER; /* The lease has confirmed its successor while this poll waited for a round. */

@@ -29,6 +29,10 @@ struct key_change {
 };
 #define CHANGES_REPLY_FORMAT "qq[qqws]"
 
+/* Creates the group's log if this node is its home. Call it as soon as a poll arrives, because the gateway's next read
+ * may be executed before that poll is confirmed. */
+void change_log_open(struct node *n, struct node_group *g);
+
 /* Records a change by the entry that is being applied. Does nothing if the group has no log. */
 void change_log_add(struct group_cache *q, struct key_change change);
 
