@@ -23,6 +23,7 @@ sim_files = files(
   'checks/check_messages.c',
   'checks/check_placement.c',
   'checks/check_sessions.c',
+  'checks/check_succession.c',
   'checks/check_visibility.c',
   'checks/check_work_queue.c',
   'checks/cluster_state.c',

@@ -5,6 +5,7 @@
  *
  * Invariants: N1 no event reaches a node that is down, nor one of another life. N2 events to one node keep their order while it is
  * busy. N3 effects are carried out in list order, and what follows a death in the list never happens. */
+#include "checks/check_succession.h"
 #include "faults/operators.h"
 #include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
@@ -269,7 +270,9 @@ void sim_node_give(struct sim *s, struct sim_node *n, struct event *ev)
     s->applying = n;
     sim_mix(s, (uint64_t)ev->type << 40 ^ (uint64_t)n->index << 32 ^ ev->data.len);
     effects_clear(&n->fx);
+    struct succession_mark before = succession_mark(n);
     node_step(n->node, ev, &n->fx);
+    succession_check_step(s, n, before);
     s->applying = NULL;
     cache_check_step(s, n);
     if (ev->type != EV_TURN_END && !n->turn_pending) {
@@ -292,6 +295,7 @@ static void turn_end(struct sim *s, struct sim_node *n)
     }
     n->turns++;
     n->last_turn_ms = n->last_now_ms;
+    succession_check_holders(s, n);
     agreement_check_turn(s, n);
     clock_check_turn(s, n);
     divergence_check_turn(s, n);

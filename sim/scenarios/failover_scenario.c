@@ -5,6 +5,7 @@
  */
 #include "sim_cache.h"
 
+#include "checks/check_succession.h"
 #include "nodes/base_node/replica/disk_health.h"
 
 enum { OUTAGE_US = 4000000, DEFAULT_LEASE_MS = 2000, DEFAULT_SHORT_LEASE_MS = 400, LATENCY_US = 200, SYNC_US = 1000 };
@@ -90,6 +91,8 @@ void failover_end(struct sim *s)
         if (sum_of_terms(s) != s->failover_terms) {
             sim_fail(s, "a leadership moved although all disks were equally slow");
         }
+    } else if (s->o.failover != FAILOVER_NONE) {
+        succession_check_forgotten(s, &s->nodes[s->failover_node]);
     }
     for (uint64_t i = 1; i < s->n_ops; i++) {
         const struct sim_op *op = &s->ops[i];

@@ -50,7 +50,7 @@ static void on_release(void *arg, uint64_t ticket)
 
 static void open_home(const node_id_t *holders, uint32_t n)
 {
-    struct home_options options = {.epoch = EPOCH, .lease_ms = LEASE_MS};
+    struct home_options options = {.epoch = EPOCH, .lease_ms = LEASE_MS, .unholds = true};
     struct home_io io = {
         .send = on_send, .lookup = on_lookup, .hold = on_hold, .vouch = on_vouch, .release = on_release};
     home = home_new(&options, &io, now_ms, holders, n);
@@ -214,6 +214,49 @@ static void test_a_holder_that_only_renews_does_not_block_a_write(void **state)
     assert_true(grant.low > number);
 }
 
+static void test_a_silent_holder_is_removed_once_it_has_been_waited_for(void **state)
+{
+    (void)state;
+    home_free(home);
+    open_home((node_id_t[]){ONE}, 1);
+    pass_time(LEASE_MS);
+    home_unreachable(home, ONE);
+    assert_int_equal(home_to_forget(home), 0);
+    pass_time(LEASE_MS / 16);
+    assert_true(home_is_active(home));
+    assert_int_equal(home_to_forget(home), ONE);
+}
+
+static void test_a_broken_link_ends_no_lease(void **state)
+{
+    (void)state;
+    grant_full_lease();
+    pass_time(LEASE_MS - 1);
+    home_unreachable(home, ONE);
+    assert_int_equal(home_to_forget(home), 0);
+    ask_for(ONE, 0);
+    assert_int_equal(n_grants, 2);
+}
+
+/* A second HOLD could be applied after the first has led to a lower limit, and allow a lease beyond that limit. */
+static void test_a_repeated_removal_causes_no_second_hold(void **state)
+{
+    (void)state;
+    grant_full_lease();
+    for (int i = 0; i < 2; i++) {
+        pass_time(LEASE_MS);
+        home_unreachable(home, ONE);
+        assert_int_equal(home_to_forget(home), ONE);
+    }
+    holds = n_grants = 0;
+    ask_for(ONE, 0);
+    home_unheld(home, ONE);
+    home_unheld(home, ONE);
+    assert_true(holds == 1 && n_grants == 0);
+    home_held(home, ONE, 0);
+    assert_int_equal(n_grants, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -224,6 +267,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_no_lease_is_longer_than_the_recorded_limit, begin, end),
         cmocka_unit_test_setup_teardown(test_a_new_home_waits_for_the_longest_limit_of_the_silent_holders, begin, end),
         cmocka_unit_test_setup_teardown(test_a_holder_that_only_renews_does_not_block_a_write, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_silent_holder_is_removed_once_it_has_been_waited_for, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_broken_link_ends_no_lease, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_repeated_removal_causes_no_second_hold, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -70,6 +70,7 @@ test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('replaced_disk', executable('test_replaced_disk', 'test_replaced_disk.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('link_health', executable('test_link_health', 'test_link_health.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
+test('successor', executable('test_successor', 'test_successor.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('new_cluster', executable('test_new_cluster', 'test_new_cluster.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('processors', executable('test_processors', 'test_processors.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('replica_moves', executable('test_replica_moves', 'test_replica_moves.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
