@@ -18,7 +18,7 @@ from faults import Faults
 from harness import needs_one_program, needs_raft, wait_for, wait_raised
 from proxy import ProxiedCluster
 from python_client_help import LONG, PATIENCE, addresses, in_background, synaxis, working
-from support.disks import fill, give_small_disks, status, wait_for_redundancy
+from support.disks import fill, give_small_disks, leave_free, status, wait_for_redundancy
 from support.programs import Process, javascript, leader_of_database_0
 
 PACE = 0.03  # the seconds between two steps of an application
@@ -133,6 +133,7 @@ def slow_cpu(cluster, sick):
 
 def full_disk(_, sick):
     fill([sick], leaving=0)
+    return repeating(lambda: leave_free(sick, 0), pause=0.2)  # The node may free enough space to recover.
 
 
 def slow_disk(_, sick):
