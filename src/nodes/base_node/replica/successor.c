@@ -63,8 +63,8 @@ static uint32_t reported_flaws(const struct node *n, const struct node_peer *p)
            (peer_has_condition(n, p, CONDITION_DISK_FULL | CONDITION_DISK_STALLED) ? FLAW_NO_DISK : 0);
 }
 
-static uint32_t raft_flaws(const struct node *n, const struct node_group *g, const struct node_peer *p,
-                           const struct consensus_peer_status *r)
+static uint32_t voter_flaws(const struct node *n, const struct node_group *g, const struct node_peer *p,
+                            const struct consensus_peer_status *r)
 {
     struct consensus_status status;
     consensus_status(g->consensus, &status);
@@ -80,7 +80,7 @@ static uint32_t raft_flaws(const struct node *n, const struct node_group *g, con
 
 /* The only way to a healthy primary leads through the next view. The primary of that view therefore has no flaw that
  * would keep a failing one in office. One bad link is no reason to resign, because its other end may be lying. */
-static uint32_t pbft_flaws(const struct node *n, const struct node_peer *p, enum handover_reason reason)
+static uint32_t next_primary_flaws(const struct node *n, const struct node_peer *p, enum handover_reason reason)
 {
     if (reason == HANDOVER_WORSE_LINKS || reason == HANDOVER_WRONG_CLOCK) {
         return n->link_health.shunned ? 0 : FLAW_NO_BETTER;
@@ -101,7 +101,7 @@ node_id_t successor_find(struct node *n, const struct node_group *g, enum handov
     for (const struct consensus_peer_status *r = replicas; r < replicas + count; r++) {
         const struct node_peer *p = node_peer_of(n, r->id);
         if (p != NULL && (is_bft ? r->id == consensus_transfer_target(g->consensus) : r->voter && !r->amnesiac)) {
-            uint32_t flaws = is_bft ? pbft_flaws(n, p, reason) : raft_flaws(n, g, p, r);
+            uint32_t flaws = is_bft ? next_primary_flaws(n, p, reason) : voter_flaws(n, g, p, r);
             s.candidates[s.count++] = (struct successor_candidate){r->id, flaws, r->match};
         }
     }
