@@ -125,7 +125,7 @@ static void a_burst_of_reads_is_paced(void **state)
     (void)state;
     send_reads();
     expect_replies('$');
-    assert_in_range(longest_queue, MIB, 3 * MIB);
+    assert_in_range(longest_queue, MIB / 2, 2 * MIB);
 }
 
 static void a_write_does_not_overtake_a_paced_read(void **state)

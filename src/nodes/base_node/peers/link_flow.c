@@ -8,7 +8,7 @@
 
 enum {
     MARK_BYTES = 64 * 1024,
-    WINDOW_BYTES = 2 * 1024 * 1024,
+    WINDOW_BYTES = 1024 * 1024, /* At 10 Mbit/s, a follower just tolerates this much between two heartbeats. */
     /* Beyond this memory for waiting reads, they are answered, and the bounds on a link's output apply. */
     HELD_BYTES_MAX = 8 * 1024 * 1024,
     HELD_READ_BYTES = 512,
@@ -54,15 +54,22 @@ bool link_flow_on_send(struct node *n, struct node_peer *p, size_t bytes)
     return true;
 }
 
+bool link_flow_has_backlog(const struct node *n, const struct node_peer *p)
+{
+    uint64_t waited_ms = p != NULL && p->flow.awaits_pong ? n->now_ms - p->flow.pinged_ms : 0;
+    return waited_ms >= BUSY_PAUSE_MS && waited_ms <= PING_MS_MAX;
+}
+
 /* Handles a sign that data is moving. Only a backlog on the link to a leader delays this node's requests. */
 static void on_progress(struct node *n, struct node_peer *p, bool is_late)
 {
     struct link_flow *f = &p->flow;
     bool leads = false;
     for (uint32_t i = 0; i < n->opt.groups && !leads; i++) {
-        leads = group_leader_hint(n, &n->groups[i]) == p->member.id;
+        node_id_t leader = group_leader_hint(n, &n->groups[i]);
+        leads = leader == p->member.id || leader == 0; /* Its heartbeats may be waiting in the backlog. */
     }
-    if (leads && (is_late || (f->awaits_pong && n->now_ms - f->pinged_ms >= BUSY_PAUSE_MS))) {
+    if (leads && (is_late || link_flow_has_backlog(n, p))) {
         busy_wait_for_peers(n, n->now_ms + PROGRESS_MS, AS_PAUSE_MS);
     }
     if (leads && n->now_ms - f->pinged_ms >= (f->awaits_pong ? PING_MS_MAX : INTERVAL_MS)) {

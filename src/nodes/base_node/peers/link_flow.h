@@ -17,6 +17,9 @@ bool link_flow_on_send(struct node *n, struct node_peer *p, size_t bytes);
 /* Records that a part of a long frame has arrived. */
 void link_flow_on_partial_frame(struct node *n, struct node_peer *p);
 
+/* Returns true if a ping to the peer, which may be NULL, is overdue. */
+bool link_flow_has_backlog(const struct node *n, const struct node_peer *p);
+
 /* Handles ADMIN_FLOW. Returns false if it is malformed. */
 bool link_flow_receive(struct node *n, struct node_peer *p, struct reader *r);
 

@@ -1,6 +1,7 @@
 /* Routes clients' commands and transactions into the engine (route_command.h). */
 #include "nodes/keyspace/routing/route_command.h"
 
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/audit.h"
@@ -316,6 +317,29 @@ static bool fetch_is_wasted(const struct node *n, const struct engine_call *e, s
     return edited_ms != 0 && n->now_ms < edited_ms + RECENT_EDIT_MS;
 }
 
+/* Returns true if a missing copy should not be fetched, because the link to the leader has a backlog or could get one.
+ * Unlike reads at the leader, fetches are not paced, and they all start again if the backlog outlasts the lease. */
+static bool fetch_would_queue(const struct call *c, struct cache_place at, slice_t key)
+{
+    enum { FETCH_BYTES_MAX = 256 * 1024 };
+    const struct node *n = c->n;
+    const struct node_group *g = &n->groups[at.group];
+    if (g->leads || n->opt.cache_back || cache_conn(c->conn)->tracking ||
+        cacher_has_copy(cache_here(n)->cacher, at, key)) {
+        return false;
+    }
+    struct cacher_stats stats;
+    cacher_stats(cache_here(n)->cacher, &stats);
+    uint64_t version, value_bytes = stats.bytes / (stats.lines + 1);
+    if (stats.busy > 0 && g->hosted && !g->state_released) {
+        struct cache_item item;
+        cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);
+        value_bytes = item.value.len;
+    }
+    return link_flow_has_backlog(n, node_peer_of(c->n, group_leader_hint(n, g))) ||
+           stats.busy * value_bytes > FETCH_BYTES_MAX;
+}
+
 bool route_avoids_copies(const struct call *c)
 {
     return c->n->link_health.avoids_copies && !cache_conn(c->conn)->tracking;
@@ -349,7 +373,7 @@ static bool uses_line(const struct call *c, const struct engine_call *e, struct 
     if (!engine_may_use_line(c) || (e->join != NULL && e->join->kind == JOIN_ENTRY)) {
         return engine_may_use_line(c);
     }
-    if (route_avoids_copies(c)) {
+    if (route_avoids_copies(c) || fetch_would_queue(c, at, key)) {
         return false;
     }
     /* The line of a hash, for example, would only redirect the command. A tracking client needs that line anyway. */
