@@ -58,12 +58,12 @@ static inline link_id_t link_gateway(struct one_node *o, uint64_t uuid)
 /* Sends an administrative message on a link, without ending the node's turn. */
 static inline void say_notice(struct one_node *o, link_id_t link, uint8_t code, slice_t arguments)
 {
-    static uint64_t number;
+    static uint64_t sent;
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, code);
     buf_append_slice(&op, arguments);
-    struct peer_forward f = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op), .number = ++number};
+    struct peer_forward f = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op), .number = ++sent};
     o->peer_link = link;
     one_peer_says(o, &(struct peer_msg){.kind = PEER_FORWARD, .u.forward = f});
     buf_fini(&op);

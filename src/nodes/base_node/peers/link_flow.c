@@ -8,7 +8,7 @@
 
 enum {
     MARK_BYTES = 64 * 1024,
-    WINDOW_BYTES = 1024 * 1024, /* At 10 Mbit/s, a follower just tolerates this much between two heartbeats. */
+    WINDOW_BYTES = 1024 * 1024,
     /* Beyond this memory for waiting reads, they are answered, and the bounds on a link's output apply. */
     HELD_BYTES_MAX = 8 * 1024 * 1024,
     HELD_READ_BYTES = 512,
@@ -64,12 +64,15 @@ bool link_flow_has_backlog(const struct node *n, const struct node_peer *p)
 static void on_progress(struct node *n, struct node_peer *p, bool is_late)
 {
     struct link_flow *f = &p->flow;
-    bool leads = false;
-    for (uint32_t i = 0; i < n->opt.groups && !leads; i++) {
-        node_id_t leader = group_leader_hint(n, &n->groups[i]);
-        leads = leader == p->member.id || leader == 0; /* Its heartbeats may be waiting in the backlog. */
+    bool leads = false, has_backlog = link_flow_has_backlog(n, p);
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        leads |= group_leader_hint(n, g) == p->member.id;
+        /* Heartbeats wait in the backlog too. A follower that lost its leader would resend all its requests. */
+        if (has_backlog && g->hosted && g->leader == p->member.id) {
+            consensus_on_peer_busy(g->consensus, p->member.id, 0, 0, n->now_ms);
+        }
     }
-    if (leads && (is_late || link_flow_has_backlog(n, p))) {
+    if (leads && (is_late || has_backlog)) {
         busy_wait_for_peers(n, n->now_ms + PROGRESS_MS, AS_PAUSE_MS);
     }
     if (leads && n->now_ms - f->pinged_ms >= (f->awaits_pong ? PING_MS_MAX : INTERVAL_MS)) {
