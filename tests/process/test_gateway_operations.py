@@ -171,6 +171,11 @@ def test_a_broken_link_is_reported_unless_its_member_is_down() -> None:
         cluster.break_link(gateway, last, 'reset')
         wait_for('the verdict', lambda: re.match('DEGRADED: .*gateway gateway1 has no direct link to n3', status(first)))
         wait_for('the metric', lambda: first.metric('synaxis_gateway_broken_links{node_id="n1",peer="n3"}') == 1)
+        wait_for('the relayed link', lambda: info(last)['gateways_broken_links'] == '1')
+        with gateway.client() as client, last.client() as admin:
+            assert is_open(client)
+            admin.cmd('CLIENT', 'KILL', 'USER', 'default')
+            wait_for('a kill over that link', lambda: not is_open(client))
         last.kill()
         wait_for('the report to end', lambda: first.metric('synaxis_gateway_broken_links') == 0)
 

@@ -57,6 +57,8 @@ def display(panel, value):
 
 def console_values(nodes, queries):
     """Returns the values that the console's evaluator gives for each query, from the metrics of the running nodes."""
+    # The console sees only members, so its queries lack the clause that leaves out gateways.
+    queries = [re.sub(r' unless on \([^)]*\) \(synaxis_is_gateway[^)]*\)', '', query) for query in queries]
     view = {'nodes': []}
     for node in filter(lambda node: node.alive(), nodes):
         text = re.sub(r'node_id="\w+",?', '', node.request('GET', '/metrics')[1]).replace('{}', '')
