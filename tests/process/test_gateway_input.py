@@ -4,11 +4,12 @@ import itertools
 import struct
 
 from command_table import all_calls
-from harness import free_port, wait_for
+from harness import free_port, needs_one_program, wait_for
 from resp import RespError
 from support.gateways import FrameRelay, behind_gateways
 
 FORWARD, PUBSUB, SERVICE_ENGINE = 3, 13, 12
+GATEWAY_REPORT = 62
 REQUEST, NUMBER_ON_LINK = 3, 5  # These are fields of a FORWARD message.
 INTEGER_BYTES, LENGTH_BYTES, COUNT_BYTES = {0xcc: 1, 0xcd: 2, 0xce: 4, 0xcf: 8}, {0xc4: 1, 0xc5: 2, 0xc6: 4}, {0xdc: 2, 0xdd: 4}
 
@@ -106,3 +107,30 @@ def test_damaged_polls_for_changed_keys_abort_no_member() -> None:
             relay.inject(pack([message]))
             assert writer.cmd('SET', 'k', 1) == 'OK'
         gateway.kill()
+
+
+def test_false_reports_add_few_series_and_no_lines() -> None:
+    needs_one_program('it reads no reports', since=11)
+    numbers = itertools.count(1_000_000)
+
+    def claim(relay: FrameRelay, release: bytes) -> None:
+        """Sends a report with 255 broken links. Its high number makes the member ignore the gateway's own."""
+        sent = (message for body in relay.bodies for message in unpack(body)[0] if message[0] == FORWARD)
+        for report in itertools.islice((message for message in sent if payload_of(message)[1] == GATEWAY_REPORT), 1):
+            payload = payload_of(report)[:2] + struct.pack('<IQQQI', 0, 2**64 - 1, 0, 0, len(release)) + release + b'\xff' + struct.pack('<I', 1) * 255
+            report[NUMBER_ON_LINK] = next(numbers)
+            relay.inject(pack([[payload if isinstance(value, bytes) else value for value in report]]))
+
+    with behind_gateways(0, members=1) as (cluster,), contextlib.ExitStack() as stack, cluster.all[0].client() as client:
+        member = cluster.all[0]
+        relays = [stack.enter_context(FrameRelay(free_port(), member)) for _ in range(10)]
+        for relay in relays:
+            cluster.gateway(CLUSTER_NODES=f'127.0.0.1:{relay.port}')
+
+        def all_claimed() -> bool:
+            for i, relay in enumerate(relays):
+                claim(relay, b'%d\r\nforged:"' % i + b'x' * 100)
+            shown = client.cmd('INFO', 'synaxis')
+            assert 'forged:' not in shown and member.request('GET', '/metrics')[1].count('synaxis_gateway_releases{') <= 9
+            return ',other=2\r\n' in shown
+        wait_for('eight releases, and the others together', all_claimed)
