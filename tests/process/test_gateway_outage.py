@@ -17,6 +17,8 @@ def test_a_subscriber_gets_a_message_from_before_a_restart() -> None:
         with cluster.all[0].client() as publisher:
             for number in range(100):
                 publisher.cmd('PUBLISH', 'news', number)
+            for _ in range(40):  # Otherwise the messages would be in the log's tail, which is not replayed at start-up.
+                publisher.cmd('SET', 'filler', 'x' * 100_000)
         cluster.all[0].kill()
         cluster.start()
         gateway.signal(signal.SIGCONT)
