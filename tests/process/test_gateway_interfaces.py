@@ -16,14 +16,14 @@ Answers = dict[tuple[int, str], Any]
 REFERRAL = 'not available through a gateway: connect to a member'
 # These are all the commands, apart from those of Sentinel, and all the routes that a gateway refuses.
 MEMBER_COMMANDS = set("""
-acl|deluser acl|load acl|save acl|setuser cache.state cache.stats client|pause client|unpause cluster.add cluster.backup
+acl|deluser acl|load acl|save acl|setuser cache.state client|pause client|unpause cluster.add cluster.backup
 cluster.rebalance cluster.remove cluster.switch cluster.transfer cluster.upgrade lock.watch script|allow script|denied
 script|deny""".split())
-MEMBER_ROUTES = {'/', '/connections', '/consensus/state', '/console/{file}', '/events', '/raft/state', '/stats'}
+MEMBER_ROUTES = {'/', '/connections', '/consensus/state', '/console/{file}', '/events', '/raft/state'}
 # These describe the node or its connections, so only the types of the answers are compared.
 LOCAL = set("""
-acl|log cache.invalidate client|id client|info client|list cluster.groups cluster.nodes info latency|histogram lock.unwatch
-slowlog|get slowlog|len /cache/invalidate /cluster /health /metrics""".split())
+acl|log cache.invalidate cache.stats client|id client|info client|list cluster.groups cluster.nodes info latency|histogram lock.unwatch
+slowlog|get slowlog|len /cache/invalidate /cluster /health /metrics /stats""".split())
 # These answers, and these fields of any answer, depend on chance, time, the node or log positions. Their structure is compared.
 VARYING = set("""
 acl|genpass hpttl hrandfield httl object|idletime pttl randomkey session.create spop srandmember time ttl zrandmember""".split())
@@ -127,7 +127,7 @@ def test_the_command_line_works_or_says_where_to_go() -> None:
     shown = {'status': '1 of 1 nodes up', 'cluster upgrade': 'version', 'lock acquire report --ttl 10m': '', 'lock list': 'report',
              'lock run other -- echo held': 'held', 'queue publish mail hello': '', 'queue list': 'mail', 'cache set price 42': '',
              'cache get price': '42', 'cache keys': 'price', 'user list': 'default', 'export keys.rdb': '1 copied'}
-    refused = ['lock watch report', 'cache state price', 'cache stats', 'backup all', 'backup --follow archive', 'switch']
+    refused = ['lock watch report', 'cache state price', 'backup all', 'backup --follow archive', 'switch']
     with behind_gateways(members=1) as (cluster, gateway):
         for line in [*shown, *refused]:
             done = subprocess.run([os.path.abspath(BINARY), '--nodes', f'127.0.0.1:{gateway.resp}', *line.split()],

@@ -8,8 +8,8 @@
 static const struct {
     const char *name, *subcommand;
 } MEMBER_COMMANDS[] = {
-    {"ACL", "SETUSER"},    {"ACL", "DELUSER"},   {"ACL", "LOAD"},       {"ACL", "SAVE"},       {"CLIENT", "PAUSE"},
-    {"CLIENT", "UNPAUSE"}, {"LOCK.WATCH", NULL}, {"CACHE.STATE", NULL}, {"CACHE.STATS", NULL},
+    {"ACL", "SETUSER"},  {"ACL", "DELUSER"},    {"ACL", "LOAD"},      {"ACL", "SAVE"},
+    {"CLIENT", "PAUSE"}, {"CLIENT", "UNPAUSE"}, {"LOCK.WATCH", NULL}, {"CACHE.STATE", NULL},
 };
 
 static bool is_call_of(const struct call *c, const char *name, const char *subcommand)
@@ -55,8 +55,7 @@ bool gateway_refuses_command(struct call *c)
 
 bool gateway_refuses_route(const char *path)
 {
-    static const char *const PATHS[] = {"/",      "/connections", "/console/",       "/events",
-                                        "/stats", "/raft/state",  "/consensus/state"};
+    static const char *const PATHS[] = {"/", "/connections", "/console/", "/events", "/raft/state", "/consensus/state"};
     bool refused = false;
     for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
         refused = refused || strcmp(path, PATHS[i]) == 0;

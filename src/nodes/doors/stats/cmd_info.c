@@ -255,9 +255,7 @@ static void put_info(struct call *c)
     }
     put_sections(c, &stats, 1, &b);
     apis_each (k) {
-        if (!c->n->opt.is_gateway || k->keyspace != NULL) { /* A gateway has no figures about locks and queues. */
-            put_sections(c, &k->info, 1, &b);
-        }
+        put_sections(c, &k->info, 1, &b);
     }
     put_sections(c, after, sizeof after / sizeof after[0], &b);
     if (is_section_requested(c, "keyspace")) {
