@@ -23,6 +23,7 @@ struct rounds {
     uint32_t number;
     uint32_t writer;   /* The connection that writes in this round: WRITER, or CONTROL at a member. */
     uint64_t since_us; /* The round must end within SERVICE_US of this time. */
+    uint64_t lease_us; /* It may take this much longer, because all writes wait for the lease of a lost member. */
     uint64_t lock_id;
 };
 
@@ -101,7 +102,8 @@ static void end_round(struct rounds *r)
     expect_number(r, episode_call(e, WRITER, "GET %s", e->name), "the count");
 
     uint64_t took_us = e->sim->now_us - r->since_us;
-    expect_if_healthy(e, took_us <= SERVICE_US, "GW-served: round %u took %" PRIu64 " ms", r->number, took_us / MS);
+    expect_if_healthy(e, took_us <= SERVICE_US + r->lease_us, "GW-served: round %u took %" PRIu64 " ms", r->number,
+                      took_us / MS);
 }
 
 /* Ends the round in flight, and runs more for `us`. It leaves another round in flight. */
@@ -209,12 +211,11 @@ void scenario_gateway_link(struct episode *e)
 
 /* Lets the operator replace a member. For `delay_us` the new node is either absent or cannot flush, so the old one
  * keeps its replicas, as it does while a large data set is copied. */
-static void begin_replacement(struct episode *e, uint32_t old, uint32_t delay_us)
+static void begin_replacement(struct episode *e, uint32_t old, bool is_lost, uint32_t delay_us)
 {
     struct sim *s = e->sim;
     struct operators *w = s->operators;
     uint32_t successor = operators_new_nodes(s, 1);
-    bool is_lost = episode_draw(e, 4) == 0;
     TRACE(s, "operator: n%u replaces n%u%s", successor + 1, old + 1, is_lost ? ", which is lost" : "");
     w->any = true;
     w->at = w->count = 0;
@@ -246,17 +247,18 @@ void scenario_gateway_members(struct episode *e)
     uint32_t gateway = random_gateway(e), old = choose_victim(e), member = member_other_than(e, old);
     bool has_time = s->now_us + LONG_REMOVAL_US < (uint64_t)s->o.seconds * SECOND;
     uint32_t delay_us = has_time ? LONG_REMOVAL_US : episode_draw(e, LASTING_US);
-    bool starts_meanwhile = episode_draw(e, 2);
+    bool starts_meanwhile = episode_draw(e, 2), is_lost = episode_draw(e, 4) == 0;
     if (starts_meanwhile) {
-        begin_replacement(e, old, delay_us);
+        begin_replacement(e, old, is_lost, delay_us);
         episode_sleep(e, episode_draw(e, 3 * SECOND));
         restart_gateway(e, gateway);
     }
     /* Some episodes bypass the gateway, to show that the same expectations hold at a member. */
     struct rounds r = open_rounds(e, episode_draw(e, 6) == 0 ? member : gateway, member);
+    r.lease_us = is_lost ? s->nodes[old].opt.cache_lease_ms * (uint64_t)MS : 0;
     begin_round(&r, SECOND);
     if (!starts_meanwhile) {
-        begin_replacement(e, old, delay_us);
+        begin_replacement(e, old, is_lost, delay_us);
     }
     uint64_t deadline_us = s->now_us + delay_us + SETTLE_US;
     while (operators_busy(s) && expect_if_healthy(e, s->now_us < deadline_us, "the replacement does not end")) {
@@ -268,26 +270,58 @@ void scenario_gateway_members(struct episode *e)
 
 /* --- Outages */
 
-void scenario_gateway_outage(struct episode *e)
+/* Restarts all members or cuts all links of the gateway, and returns when they have had time to recover. */
+static void pass_outage(struct episode *e, uint32_t gateway, bool restarts, uint32_t outage_us)
 {
     struct sim *s = e->sim;
-    uint32_t gateway = random_gateway(e), member = choose_victim(e), outage_us = episode_draw(e, 2 * LASTING_US);
     enum link_fault fault = episode_draw(e, LINK_FAULTS);
-    bool restarts = episode_draw(e, 2);
-    struct rounds r = open_rounds(e, gateway, restarts ? gateway : member);
-    begin_round(&r, SECOND);
+    bool links_late = episode_draw(e, 4) > 0;
     for (struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
         if (restarts) {
             n->starting = true; /* This keeps it down until the following event. */
             sim_node_die(s, n, DEATH_PROCESS);
             sim_at(s, s->now_us + outage_us, SIM_START, n->index, 0, 0, NULL);
+            /* The gateway links after the election, so it sends its requests before it knows the new term. */
+            cut_link(e, gateway, n->index, CUT_BOTH_WAYS, links_late ? outage_us + SECOND / 2 : 0);
         } else {
             cut_link(e, gateway, n->index, fault, outage_us);
         }
     }
-    /* Dialling and elections take their time, too. */
     episode_sleep(e, outage_us + SERVICE_US);
-    r.since_us = s->now_us;
+}
+
+/* A pop that times out during an outage must leave no waiter behind, which would take the next element. */
+static void time_out_pops(struct episode *e, uint32_t gateway)
+{
+    episode_connect(e, CONTROL, gateway);
+    for (uint32_t i = 0; i < CONTROL; i++) {
+        episode_connect(e, i, gateway);
+        episode_send(e, i, "BRPOP %s:jobs 1", e->name);
+    }
+    episode_sleep(e, PLACING_US);
+    episode_send(e, CONTROL, "RPUSH %s:jobs 1 2 3 4 5 6", e->name);
+    pass_outage(e, gateway, true, SERVICE_US);
+    uint64_t left = reply_number(episode_receive(e, CONTROL));
+    for (uint32_t i = 0; i < CONTROL; i++) {
+        left -= !reply_begins(episode_receive(e, i), "_");
+    }
+    expect(e, reply_number(episode_call(e, CONTROL, "LLEN %s:jobs", e->name)) == left,
+           "GW-once: an element was popped for nobody");
+}
+
+void scenario_gateway_outage(struct episode *e)
+{
+    uint32_t gateway = random_gateway(e);
+    /* A snapshot just before a restart disconnects subscribers (docs/gateway-outages.md, "Bounds"). */
+    bool restarts = !e->sim->on[FAULT_OP_SNAPSHOT];
+    for (uint32_t i = 0; i < 3; i++) {
+        time_out_pops(e, gateway);
+        episode_call(e, CONTROL, "DEL %s:jobs", e->name);
+    }
+    struct rounds r = open_rounds(e, gateway, restarts ? gateway : random_member(e));
+    begin_round(&r, SECOND);
+    pass_outage(e, gateway, restarts, episode_draw(e, 2 * LASTING_US));
+    r.since_us = e->sim->now_us;
     continue_rounds(&r, LASTING_US);
     end_round(&r);
 }

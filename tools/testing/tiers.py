@@ -33,6 +33,7 @@ SEEDS = {
     'simulator-gateway-link':      ('--scenario gateway-link',         (0, 1, 6, 100, 4, 2000)),
     'simulator-gateway-link-five': ('--scenario gateway-link --nodes 5', (0, 0, 1, 20, 1, 400)),
     'simulator-gateway-members':   ('--scenario gateway-members',      (0, 1, 5, 60, 3, 1000)),
+    'simulator-gateway-outage':    ('--scenario gateway-outage --seconds 4', (0, 0, 6, 60, 3, 1000)),
     'simulator-gateway-removal':   ('--scenario gateway-members --seconds 323', (0, 0, 0, 4, 0, 50)),
     'simulator-replies-gateways':  ('--work replies --gateways',       (0, 1, 3, 40, 2, 1000)),
     'simulator-pbft':              ('--consensus pbft',                (2, 12, 8, 500, 30, 25000)),

@@ -311,7 +311,10 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
         wake_at(n, b, UINT64_MAX);
         return;
     } else {
-        answer_first(n, b, nil_reply(b), true);
+        /* A gateway may send WAIT twice to one leader: by a guess, and when it learns who leads. A copy that follows
+         * END leaves a waiter behind, so the pop is withdrawn once more, like that of a client that has gone. */
+        finished = !n->opt.is_gateway || r->uncertain <= 1;
+        answer_first(n, b, nil_reply(b), finished);
     }
     if (finished) {
         remove_client(n, b);
