@@ -4,6 +4,8 @@
 #include "one_node.h"
 
 #include "nodes/access/freshness.h"
+#include "nodes/base_node/peers/link_flow.h"
+#include "nodes/node_state.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -39,6 +41,27 @@ static void test_a_revocation_holds_within_the_lease(void **state)
     assert_memory_equal(four_take(f, 3, 0), "-NOQUORUM", 9);
     assert_memory_equal(four_take(f, 3, 1), "-NOQUORUM", 9);
     assert_true(freshness_has_lapsed(four_node(f, 3)));
+    four_stop(f);
+}
+
+static void test_a_slow_link_does_not_postpone_a_revocation(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft();
+    four_run(f, 8000);
+    int leader = (int)four_node(f, 0)->groups[0].leader - 1, slow = (leader + 1) % FOUR;
+    struct node *n = four_node(f, slow);
+    assert_string_equal(four_ask(f, leader, 0, "ACL SETUSER eve on nopass ~* +@all"), "+OK\r\n");
+    four_run(f, 100);
+    assert_string_equal(four_ask(f, slow, 0, "AUTH eve x"), "+OK\r\n");
+    four_hold(f, leader, slow, true);
+    four_send(f, leader, 0, "ACL DELUSER eve");
+    for (int ms = 0; ms < LEASE_MS + 200; ms += 50) { /* A long frame keeps arriving ahead of the revocation. */
+        links_partial_frame(n, node_peer_of(n, leader + 1)->link);
+        four_run(f, 50);
+    }
+    assert_true(link_flow_has_backlog(n, node_peer_of(n, leader + 1)));
+    assert_true(freshness_has_lapsed(n));
     four_stop(f);
 }
 
@@ -124,6 +147,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_revocation_holds_within_the_lease),
+        cmocka_unit_test(test_a_slow_link_does_not_postpone_a_revocation),
         cmocka_unit_test(test_an_idle_cluster_orders_nothing_and_then_serves_at_once),
         cmocka_unit_test(test_a_change_of_leader_refuses_nobody),
         cmocka_unit_test(test_an_unconfirmed_node_answers_only_status_commands),

@@ -3,6 +3,7 @@
 #include "nodes/access/freshness.h"
 
 #include "nodes/access/accounts.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -50,14 +51,25 @@ bool freshness_use(struct node *n)
     return freshness_is_current(n);
 }
 
+/* Returns how long a renewal has taken, without long commands. A slow link stops other timeouts too, but a revocation
+ * may be waiting on it, and only a gateway holds back its notifications meanwhile. */
+static uint64_t renewal_age_ms(const struct node *n)
+{
+    uint64_t since_ms = freshness_of(n)->wanted_ms;
+    bool excuses_pauses = n->opt.is_gateway || n->busy.own_pause.until_ms >= since_ms;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        excuses_pauses |= n->peers[i].busy.heard_ms >= since_ms;
+    }
+    return excuses_pauses ? busy_waited_ms(n, since_ms) : n->now_ms - since_ms;
+}
+
 bool freshness_has_lapsed(const struct node *n)
 {
     const struct freshness *f = freshness_of(n);
     if (freshness_is_current(n)) {
         return false;
     }
-    return !f->confirmed || !access_is_loaded(n) ||
-           (f->wanted && busy_waited_ms(n, f->wanted_ms) >= renewal_window_ms(n));
+    return !f->confirmed || !access_is_loaded(n) || (f->wanted && renewal_age_ms(n) >= renewal_window_ms(n));
 }
 
 bool freshness_is_pending(const struct node *n)
@@ -172,10 +184,12 @@ bool freshness_take_lapse(struct node *n)
 
 void freshness_duty(struct node *n)
 {
-    /* A replica of group 0 notices when the group loses its leader, so it can leave renewals to client commands until
-     * then. A node without a replica finds out only when a read fails, so it always renews. */
+    /* A replica of group 0 notices when the group loses its leader or their link has a backlog, so it can leave
+     * renewals to client commands until then. A node without a replica finds out only when a read fails, so it
+     * always renews. */
     const struct node_group *g = &n->groups[0];
-    if (!group_takes_part(n, g) || !group_is_reachable(n) || group_reachable_leader(n, g) == 0) {
+    if (!group_takes_part(n, g) || !group_is_reachable(n) || group_reachable_leader(n, g) == 0 ||
+        link_flow_has_backlog(n, node_peer_of(n, g->leader))) {
         want_confirmation(n);
     }
 }
