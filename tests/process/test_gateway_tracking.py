@@ -126,6 +126,22 @@ def test_expiry_eviction_and_flushes() -> None:
         assert invalidated(gateway, writer, (), reads, [('CONFIG', 'SET', 'maxmemory', '2mb')]) == {'k'}
 
 
+def test_a_null_is_repeated_and_its_keys_stay_tracked() -> None:
+    """node-redis stores a reply that arrives together with a null."""
+    with tracked_cluster() as (_, gateway, writer):
+        def attempt() -> set[str] | None:
+            writer.cmd('SET', 'k', 1)
+            with tracking(gateway) as client:
+                client.cmd('GET', 'k')
+                writer.cmd('FLUSHALL')
+                assert client.read_push(PATIENCE_S) == client.read_push(PATIENCE_S) == NULL
+                client.cmd('GET', 'last')  # If the machine stalls, this key gets a null.
+                writer.cmd('INCR', 'k')
+                writer.cmd('INCR', 'last')
+                return names_until(client, 'last')
+        assert without_gap(attempt) == {'k', 'last'}
+
+
 def test_a_blocked_client_is_notified() -> None:
     with tracked_cluster() as (_, gateway, writer):
         def attempt() -> set[str] | None:

@@ -47,6 +47,9 @@ void bcast_refuse_waiting(struct node *n, slice_t error);
 /* Sends an invalidation after the replies that the connection is now waiting for. NULL stands for all keys. */
 void track_delay(struct node *n, struct conn *c, const slice_t *key);
 
+/* Schedules the repetition of an invalidation that has just been sent, if it is a null or closely follows one. */
+void track_note_sent(struct node *n, struct conn *c, const slice_t *key);
+
 /* Sends the delayed invalidations that are due. Call it before output is flushed. */
 void track_send_delayed(struct node *n);
 

@@ -30,6 +30,7 @@ struct tracker {
     struct tracked_key *key;
     struct conn *conn;
     uint64_t read_at;           /* On a gateway, the oldest entry as of which the client has read the key. */
+    bool is_dropped;            /* A null has covered the read. Such trackers come first in their connection's list. */
 };
 
 static bool key_eq(const struct map_node *m, const void *key)
@@ -100,6 +101,9 @@ static struct conn *send_keys(struct node *n, struct conn *c, const slice_t *key
     }
     conn_notify(n, to, buf_slice(&b));
     buf_fini(&b);
+    if (n->opt.is_gateway && cache_conn(c)->tracking && !cache_conn(c)->track_bcast) {
+        track_note_sent(n, c, count > 0 ? keys : NULL); /* Only BCAST names several keys at once. */
+    }
     return to;
 }
 
@@ -252,7 +256,10 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
         return;
     }
     struct tracker *r = tracker_of(n, c, cache_group(n, key), key);
-    if (index < r->read_at) {
+    if (index < r->read_at || r->is_dropped) {
+        list_remove(&r->of_conn);
+        list_push_back(&cache_conn(c)->tracked, &r->of_conn);
+        r->is_dropped = false;
         r->read_at = index;
         change_feed_rewind(n, r->key->group, index);
     }
@@ -280,15 +287,29 @@ void track_key_changed(struct node *n, const struct key_change *change)
     }
 }
 
+/* Returns the tracker before `it` in the connection's list, or NULL if there is none or a null has covered it. */
+static struct tracker *undropped_before(struct conn *c, struct list *it)
+{
+    struct tracker *r = it->prev != &cache_conn(c)->tracked ? CONTAINER_OF(it->prev, struct tracker, of_conn) : NULL;
+    return r != NULL && !r->is_dropped ? r : NULL;
+}
+
+/* The keys stay tracked, because a driver may keep a value in spite of the null (track_delay.c). */
+static void drop_all(struct node *n, struct conn *c)
+{
+    track_delay(n, c, NULL);
+    for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
+        r->is_dropped = true;
+    }
+}
+
 void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64_t index)
 {
     list_each(conns, &n->doors->all) {
         struct conn *c = CONTAINER_OF(conns, struct conn, all);
-        list_each(it, &cache_conn(c)->tracked) {
-            const struct tracker *r = CONTAINER_OF(it, struct tracker, of_conn);
+        for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
             if (r->key->group == group && r->read_at < index && databases >> database_of(slice_of(r->key->key, r->key->len)) & 1) {
-                track_delay(n, c, NULL);
-                forget_keys(n, cache_conn(c));
+                drop_all(n, c);
                 break;
             }
         }
