@@ -27,6 +27,22 @@ def plain(port, request):
         return answer.decode()
 
 
+def test_a_peer_that_resets_the_connection_is_not_said_to_lack_tls() -> None:
+    needs_one_program('it logs that the peer does not use TLS', since=11)
+    with Cluster(2, tls=True) as cluster:
+        node, peer = cluster.nodes
+        peer.kill()
+        with socket.create_server((peer.host, peer.peer)) as listener:
+            listener.settimeout(30 * SLOW)
+
+            def reset_is_logged() -> bool:
+                with listener.accept()[0] as sock:
+                    sock.recv(1)
+                return f':{peer.peer} closed the connection without a reply' in node.log()
+            wait_for('the warning', reset_is_logged)
+        assert 'does not use TLS' not in node.log()
+
+
 def test_clients_and_nodes_speak_tls():
     with Cluster(3, tls=True) as cluster:
         ca = cluster.nodes[0].env['TLS_CA']

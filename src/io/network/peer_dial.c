@@ -72,6 +72,26 @@ static void dial_done(struct dial *d, struct peer_link *l, slice_t first)
     link_up(l, first);
 }
 
+/* A node that is starting or stopping closes connections without a reply, and so does one without TLS. The address
+ * comes from the dial, because a socket that was reset has none. */
+static void report_silent_close(const struct dial *d)
+{
+    struct shell *s = d->shell;
+    const char *port = d->host + strlen(d->host) + 1;
+    struct buf text = {0};
+    uint64_t held;
+    if (log_limit_pass(&s->refusals, shell_now_ms(s), &held)) {
+        buf_printf(&text,
+                   "the peer at %s:%s closed the connection without a reply, and may be starting or stopping. If this "
+                   "persists, check that it has TLS_CERT, or set TLS_PLAIN=peers on this node until it has",
+                   d->host, port);
+        buf_put_u8(&text, 0);
+        shell_log(s, LOG_WARN, ABOUT(LINK_REFUSED), (const char *)text.ptr);
+        buf_fini(&text);
+    }
+    shell_event(s, &(struct event){.type = EV_CONN_REFUSED, .value = REFUSED_TLS_OR_PLAIN});
+}
+
 static void on_handshake_done(void *owner, const struct handshake_result *g)
 {
     struct peer_link *l = owner;
@@ -86,6 +106,8 @@ static void on_handshake_done(void *owner, const struct handshake_result *g)
                   "a peer does not use TLS yet: connecting without TLS, as TLS_PLAIN allows");
         d->plain = true;
         d->next = d->at;
+    } else if (g->outcome == HANDSHAKE_TLS_REQUIRED && g->early_data.len == 0) {
+        report_silent_close(d);
     } else {
         shell_refused(s, g->outcome == HANDSHAKE_TLS_REQUIRED ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
                       g->outcome == HANDSHAKE_TLS_REQUIRED ? "it does not use TLS: set TLS_CERT on that node, or "
