@@ -120,7 +120,7 @@ def test_a_gateway_follows_its_secret_file() -> None:
             client.cmd('AUTH', 'password')
             store('short', 'the earlier secret stays in use')
             for secret in ('a-secret-that-nobody-has', NEW_SECRET):
-                store(secret, 'GATEWAY_SECRET_FILE has changed')
+                store(secret, 'no linked member accepts the secret')
             for member in cluster.all:  # The file has changed first, and no member ever has both secrets.
                 member.env['GATEWAY_SECRET'] = NEW_SECRET
                 restart(cluster)

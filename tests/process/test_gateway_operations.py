@@ -157,7 +157,8 @@ def test_members_report_failures_releases_and_the_old_secret() -> None:
         wait_for('both reports', lambda: info(member)['gateways_releases'] == releases)
         assert (member.metric(FAILED), member.metric('synaxis_gateway_old_secret_links'), member.metric('synaxis_gateway_releases')) == (2, 1, 2)
         shown = status(member)
-        assert re.search(rf'By release: {releases}\n  Failed requests: 2, .* by gateway2\n  Using GATEWAY_SECRET_OLD: 1\n', shown), shown
+        number = re.findall(r'this gateway as (number \d+)', cluster.gateways[1].log())[-1]
+        assert re.search(rf'By release: {releases}\n  Failed requests: 2, .* by gateway2 \({number}\)\n  Using GATEWAY_SECRET_OLD: 1\n', shown), shown
         gateway.kill()
         wait_for('the old secret to be unused', lambda: json.loads(status(member, '--json'))['gateways_old_secret'] == 0)
         assert member.metric(FAILED) == 2
@@ -169,7 +170,7 @@ def test_a_broken_link_is_reported_unless_its_member_is_down() -> None:
         wait_raised(cluster)
         gateway, (first, _, last) = cluster.gateway(), cluster.all
         cluster.break_link(gateway, last, 'reset')
-        wait_for('the verdict', lambda: re.match('DEGRADED: .*gateway gateway1 has no direct link to n3', status(first)))
+        wait_for('the verdict', lambda: re.match(r'DEGRADED: .*gateway gateway1 \(number \d+\) has no direct link to n3', status(first)))
         wait_for('the metric', lambda: first.metric('synaxis_gateway_broken_links{node_id="n1",peer="n3"}') == 1)
         wait_for('the relayed link', lambda: info(last)['gateways_broken_links'] == '1')
         with gateway.client() as client, last.client() as admin:

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-enum { SECRET_BYTES = 256, RELINK_INTERVAL_MS = 1000 };
+enum { SECRET_BYTES = 256, RELINK_INTERVAL_MS = 1000, WARNING_INTERVAL_MS = 60 * 1000 };
 
 /* What all members that share one of the gateway's secrets demand. */
 struct keyed_rule {
@@ -29,6 +29,7 @@ struct gateway_credentials {
     uint32_t last_tag;
     bool is_secret_known; /* Some member has had the current secret. */
     uint64_t relink_ms;
+    uint64_t warn_ms; /* The earliest time of the next warning that no member has the current secret. */
 };
 
 /* --- Logins */
@@ -176,6 +177,9 @@ void gateway_set_secret(struct node *n, const char *secret)
         c->is_secret_known = false;
         memcpy(o->secret_old, o->secret, sizeof o->secret);
     }
+    if (c != NULL) {
+        c->warn_ms = 0;
+    }
     snprintf(o->secret, sizeof o->secret, "%s", secret);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         n->as_gateway->members[i].uses_old_secret = true;
@@ -188,6 +192,12 @@ void gateway_credentials_duty(struct node *n)
     struct gateway_options *o = &n->opt.gateway;
     struct cluster_description d;
     gateway_update_logins(n);
+    if (!c->is_secret_known && o->secret_old[0] != '\0' && members_linked(n) > 0 && n->now_ms >= c->warn_ms) {
+        c->warn_ms = n->now_ms + WARNING_INTERVAL_MS;
+        node_log(n, LOG_WARN, ABOUT(SETTINGS),
+                 "no linked member accepts the secret in GATEWAY_SECRET_FILE, and the previous one works only until "
+                 "this gateway restarts: correct the file, or give the members the new secret");
+    }
     bool is_rotated = members_linked(n) == n->opt.n_members;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i]) && n->as_gateway->members[i].uses_old_secret) {

@@ -96,7 +96,8 @@ bool gateway_report_receive(struct node *n, struct gateway *w, struct reader *r)
         /* The cast bounds what one false report can add. */
         metrics_add(&n->metrics, METRIC_GATEWAY_FAILED_REQUESTS_TOTAL,
                     (uint32_t)(in.failed_requests - w->report->failed_requests));
-        memcpy(n->gateways.last_failing, w->peer.member.name, sizeof n->gateways.last_failing);
+        snprintf(n->gateways.last_failing, sizeof n->gateways.last_failing, "%.43s (number %u)", w->peer.member.name,
+                 w->peer.member.id);
         n->gateways.last_failure_ms = n->now_ms;
     }
     in.broken_since_ms = w->report->n_broken > 0 ? w->report->broken_since_ms : n->now_ms;
@@ -194,8 +195,8 @@ static void put_summary(const struct node *n, struct buf *out)
     buf_printf(out, "gateways_linked:%u\r\ngateways_not_reporting:%u\r\n", gateways_linked(n), s.unreported);
     buf_printf(out, "gateways_old_secret:%u\r\ngateways_broken_links:%u\r\n", s.old_secret, s.broken_links);
     if (s.broken != NULL) {
-        buf_printf(out, "gateways_warning:gateway %s has no direct link to %s\r\n", s.broken->peer.member.name,
-                   node_name_of(n, s.broken->report->broken[0]));
+        buf_printf(out, "gateways_warning:gateway %s (number %u) has no direct link to %s\r\n",
+                   s.broken->peer.member.name, s.broken->peer.member.id, node_name_of(n, s.broken->report->broken[0]));
     }
     buf_printf(out, "gateways_failed_requests:%" PRIu64 "\r\n",
                metrics_get(&n->metrics, METRIC_GATEWAY_FAILED_REQUESTS_TOTAL));

@@ -111,6 +111,7 @@ void gateway_begin(struct node *n)
     if (has_description) {
         apply_description(n, &d);
         n->opt.work_ceiling_ms = d.work_ceiling_ms;
+        node_log(n, LOG_INFO, ABOUT(SETTINGS), "the members list this gateway as number %u", n->opt.self);
     }
     gateway_credentials_begin(n, has_description ? &d : NULL);
 }

@@ -116,7 +116,7 @@ void gateways_link_up(struct node *n, struct link *l, const struct peer_hello *h
     peer_replace_link(n, p, l);
     snprintf(p->member.name, sizeof p->member.name, "%.*s", (int)h->name.len, (const char *)h->name.ptr);
     p->version_max = gateway_hello_version(h);
-    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with gateway %s", p->member.name);
+    node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with gateway %s (number %u)", p->member.name, h->node);
     admin_notify(n, p, 0, buf_slice(&n->gateways.description));
     client_pause_announce(n, p);
     killed_users_announce(n, p, 0);
