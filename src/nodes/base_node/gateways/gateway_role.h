@@ -17,7 +17,6 @@ enum { GATEWAY_EXIT_SETTINGS = 2, GATEWAY_EXIT_CLUSTER = 69 };
 struct gateway_role {
     /* By index in node.peers: each member's description, the link that brought it, and the last report's time. */
     struct member_link {
-        struct login_rule login;
         link_id_t described;
         struct buf description;
         bool uses_old_secret; /* The link was authenticated with the gateway's previous secret. */
