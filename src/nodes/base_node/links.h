@@ -35,6 +35,7 @@ struct link_flow {
     uint64_t paced, echoed; /* The bytes of all replies to reads, and how many of them the peer has received. */
     uint64_t unmarked;      /* The bytes that have been sent since the last mark. */
     uint64_t marked_ms, pinged_ms, reported_ms; /* When the last mark, ping and report of a partial frame left. */
+    uint64_t backlog_began_ms, backlog_seen_ms; /* When the latest backlog was first and last noticed. */
     bool awaits_pong;
     bool holds_reads; /* A read waits for the next echo. */
     bool is_late;     /* Since the last mark, a read has been answered that had waited long. */
@@ -197,6 +198,9 @@ void links_start(struct node *n);
 /* Registers a new link. `peer` is the node that was dialled, or 0 for an incoming link. `names` lists the names in the
  * peer's certificate and is copied; it is NULL if no certificate was required. */
 void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names);
+
+/* Registers a link as links_up() does, but does not send its HELLO. */
+struct link *link_add(struct node *n, link_id_t id, node_id_t peer, const char *names);
 
 /* Verifies a received frame and handles its messages. Returns true if the link is still open and its HELLO has been
  * accepted. */

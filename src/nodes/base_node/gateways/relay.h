@@ -45,7 +45,4 @@ void relay_on_link_down(struct node *n, const struct link *l);
 /* Passes to the carriers what their windows allow, and frees closed channels. Returns false if there were none. */
 bool relay_flush(struct node *n);
 
-/* Registers a link without sending its HELLO. It is implemented in links.c, and takes the arguments of links_up(). */
-struct link *link_add(struct node *n, link_id_t id, node_id_t peer, const char *names);
-
 #endif

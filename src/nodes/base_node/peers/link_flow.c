@@ -13,9 +13,10 @@ enum {
     HELD_BYTES_MAX = 8 * 1024 * 1024,
     HELD_READ_BYTES = 512,
     INTERVAL_MS = 100,
-    PROGRESS_MS = 1000,  /* Each sign of progress stops timeouts for this long. */
-    AS_PAUSE_MS = 5000,  /* Pauses of this length extend a timeout by at most 30 s. */
-    PING_MS_MAX = 30000, /* An unanswered ping is repeated after this time. */
+    PROGRESS_MS = 1000,     /* Each sign of progress stops timeouts for this long. */
+    AS_PAUSE_MS = 5000,     /* Pauses of this length extend a timeout by at most 30 s. */
+    PING_MS_MAX = 30000,    /* An unanswered ping is repeated after this time. */
+    BACKLOG_MS_MAX = 30000, /* A backlog delays elections for this long, and again only after a break as long. */
 };
 
 /* ADMIN_FLOW has a u8 of this type and a u64. In a mark and its echo, that is the sender's link_flow.paced. */
@@ -60,15 +61,25 @@ bool link_flow_has_backlog(const struct node *n, const struct node_peer *p)
     return waited_ms >= BUSY_PAUSE_MS && waited_ms <= PING_MS_MAX;
 }
 
+/* Records a backlog, and returns true if it may still delay elections. The peer may have stopped leading meanwhile. */
+static bool note_backlog(const struct node *n, struct link_flow *f)
+{
+    if (f->backlog_seen_ms == 0 || n->now_ms - f->backlog_seen_ms > BACKLOG_MS_MAX) {
+        f->backlog_began_ms = n->now_ms;
+    }
+    f->backlog_seen_ms = n->now_ms;
+    return n->now_ms - f->backlog_began_ms <= BACKLOG_MS_MAX;
+}
+
 /* Handles a sign that data is moving. Only a backlog on the link to a leader delays this node's requests. */
 static void on_progress(struct node *n, struct node_peer *p, bool is_late)
 {
     struct link_flow *f = &p->flow;
-    bool leads = false, has_backlog = link_flow_has_backlog(n, p);
+    bool leads = false, has_backlog = link_flow_has_backlog(n, p), delays_elections = has_backlog && note_backlog(n, f);
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         leads |= group_leader_hint(n, g) == p->member.id;
         /* Heartbeats wait in the backlog too. A follower that lost its leader would resend all its requests. */
-        if (has_backlog && g->hosted && g->leader == p->member.id) {
+        if (delays_elections && g->hosted && g->leader == p->member.id) {
             consensus_on_peer_busy(g->consensus, p->member.id, 0, 0, n->now_ms);
         }
     }
