@@ -311,9 +311,10 @@ static void wait_done(struct node *n, struct request *r, struct reply a)
         wake_at(n, b, UINT64_MAX);
         return;
     } else {
-        /* A gateway may send WAIT twice to one leader: by a guess, and when it learns who leads. A copy that follows
-         * END leaves a waiter behind, so the pop is withdrawn once more, like that of a client that has gone. */
-        finished = !n->opt.is_gateway || r->uncertain <= 1;
+        /* A node without a replica may send WAIT twice to one leader: by a guess, and when it learns who leads. A copy
+         * that follows END leaves a waiter behind, so the pop is withdrawn once more, like that of a client that has
+         * gone. */
+        finished = n->groups[r->group].hosted || r->uncertain <= 1;
         answer_first(n, b, nil_reply(b), finished);
     }
     if (finished) {
