@@ -48,7 +48,7 @@ struct cli_options {
     uint64_t keys, reads;
     const char *type; /* cache keys */
     const char *role, *new_password_file; /* user */
-    bool replace, keep_old;
+    bool replace, keep_old, force;
     bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls, verify;
 };
 

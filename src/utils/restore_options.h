@@ -7,6 +7,7 @@
 
 struct restore_options {
     const char *source; /* a backup file, or the directory of an archive */
+    const char *http;   /* the HOST:PORT at which a standby serves its metrics, or NULL */
     /* Command-line arguments of `synaxis server`. Settings in the environment apply as well. */
     char *const *settings;
     int n_settings;

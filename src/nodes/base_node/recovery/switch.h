@@ -28,6 +28,9 @@ struct switch_progress {
      * read that asks the next one. */
     uint32_t followed;
     uint64_t read_seq;
+    /* When this node last saw a request that resharding could break, by now_ms, or 0 (slot_span.h). */
+    uint64_t cross_slot_ms;
+    bool is_standby; /* The node looks for such requests in the entries that it replays. */
 };
 
 /* Returns true if this node knows of a switch that keeps the cluster from serving clients. */
