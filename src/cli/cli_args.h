@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-enum { CLI_LIST_MAX = 256, CLI_OPTIONS_MAX = 128 };
+enum { CLI_LIST_MAX = 256, CLI_OPTIONS_MAX = 160 };
 #define CLI_UNSET UINT64_MAX /* a number that was not given, where the server's default is wanted */
 
 struct cli_list {
@@ -39,6 +39,8 @@ struct cli_options {
     uint64_t lock_pause_ms;     /* CLI_UNSET unless given */
     bool old_cluster_stopped, abandon, commit;
     uint64_t keep;   /* backup; 0 keeps all files */
+    uint64_t min_free, max_size; /* backup; 0 unless given */
+    const char *retire;          /* backup */
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
     bool until_done, timeout_given; /* cluster */

@@ -24,6 +24,7 @@
 #include "nodes/base_node/groups.h"
 #include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/recovery/archive_holds.h"
+#include "nodes/base_node/recovery/archive_registry.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/service_layout.h"
 #include "nodes/base_node/observability/protocol_trace.h"
@@ -134,6 +135,7 @@ struct node {
     uint64_t upgrade_term;
     struct cluster_meta meta;
     struct archive_holds archives;
+    struct archive_registry archive_registry;
     struct bootstrap bootstrap;
     struct replication_factor replication;
     struct divergence divergence;

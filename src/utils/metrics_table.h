@@ -206,6 +206,10 @@
       "Unix time at which this node's certificate expires, or 0 if it has none.")                                      \
     X(BACKUP_LAST_SUCCESS, GAUGE, "synaxis_backup_last_success_timestamp_seconds", NONE,                                  \
       "Unix time at which the last backup was completed. Absent until one completes after this node's start.")            \
+    X(ARCHIVE_RESTORABLE, GAUGE, "synaxis_archive_restorable_timestamp_seconds", ARCHIVE,                              \
+      "The latest Unix time to which this archive can be restored, or 0 if no base leads to its last mark.")           \
+    X(ARCHIVE_STATE, GAUGE, "synaxis_archive_state", ARCHIVE_STATE, "1 for the archive's present state.")              \
+    X(ARCHIVES_RETIRED, GAUGE, "synaxis_archives_retired", NONE, "The retired archives that this member remembers.")   \
     X(ARCHIVE_LAST_MARK, GAUGE, "synaxis_archive_last_mark_timestamp_seconds", NONE,                                   \
       "The latest Unix time to which an archive can be restored. 0 until an archiver reports to this process.")        \
     X(ARCHIVE_LAST_GAP, GAUGE, "synaxis_archive_last_gap_timestamp_seconds", NONE,                                     \

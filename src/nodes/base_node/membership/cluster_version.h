@@ -135,6 +135,7 @@ enum {
     FEATURE_REDRIVE_ORDER = 11,     /* A redriven message goes before the undelivered ones of its ORDERED key. */
     FEATURE_SIZED_CLAIMS = 11,      /* Every claim takes only the messages that its reply can hold. */
     FEATURE_REPORTED_READERS = 11,  /* Every leader reports that the query of a blocked XREAD waits. */
+    FEATURE_ARCHIVE_REGISTRY = 11,  /* Members exchange what they know about archives, and store it in KNOWN. */
     FEATURE_KEPT_WAITS = 11,        /* A waiter that regains its place also keeps the end of its WAIT. */
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
     FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
