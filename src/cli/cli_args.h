@@ -34,6 +34,7 @@ struct cli_options {
     uint64_t days;
     const char *dir; /* backup */
     uint64_t cluster_time; /* restore, on every node */
+    bool wait_for_replicas; /* restore */
     const char *until; /* restore */
     uint64_t shards, retain_ms; /* 0 unless given */
     uint64_t lock_pause_ms;     /* CLI_UNSET unless given */

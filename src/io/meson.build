@@ -14,6 +14,7 @@ endif
 io_store_files = files(
   'files_posix.c',
   'log_thread.c',
+  'offline/deletion_list.c',
   'offline/files_overlay.c',
   'redis_store/redis_link.c',
   'redis_store/redis_tls.c',

@@ -29,7 +29,7 @@
     X(LOCK_RESOURCES, GAUGE, "synaxis_lock_resources", NONE, "Resources that have a holder or a waiter.")              \
     X(LOCK_WAITERS, GAUGE, "synaxis_lock_waiters", NONE, "Requests that are waiting for a lock.")                      \
     X(LOCK_PAUSE_SECONDS, GAUGE, "synaxis_lock_pause_seconds", NONE,                                                   \
-      "The time until a standby that was promoted after a disaster grants locks.")                                     \
+      "The time until a restored cluster or a promoted standby grants new locks.")                                     \
     X(SESSIONS, GAUGE, "synaxis_sessions", NONE, "Live sessions.")                                                        \
     X(LOCK_GRANTS_TOTAL, COUNTER, "synaxis_lock_grants_total", NONE, "Locks granted.")                                    \
     X(LOCK_RELEASES_TOTAL, COUNTER, "synaxis_lock_releases_total", NONE, "Locks released by their holders.")              \

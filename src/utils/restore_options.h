@@ -17,8 +17,11 @@ struct restore_options {
     /* True if every node is restored, and not only this one. Under Raft, each then seeds its own share of the groups.
      * It needs a cluster_time by the time that the restore finishes. */
     bool every_node;
-    uint64_t cluster_time;  /* --cluster-time in Unix seconds, or 0 */
-    uint64_t lock_pause_ms; /* For this long after its start, the new cluster grants no lock. */
+    uint64_t cluster_time; /* --cluster-time in Unix seconds, or 0 */
+    /* For this long after its start, the new cluster grants no lock. UINT64_MAX stands for the default. */
+    uint64_t lock_pause_ms;
+    bool awaits_replicas; /* --wait-for-replicas */
+    bool check;           /* The data goes to temporary files, and the node's own store is never opened. */
 };
 
 /* A standby's number is a multiple of this prime, so that a typing error is noticed before a switch is committed. */

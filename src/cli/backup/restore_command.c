@@ -50,10 +50,17 @@ int cmd_restore(struct cli *c)
                                       .n_settings = server_flags(c, argv),
                                       .follow = c->opt.follow,
                                       .quiet = c->opt.quiet,
+                                      .check = c->opt.check,
+                                      .awaits_replicas = c->opt.wait_for_replicas,
+                                      .lock_pause_ms = c->opt.lock_pause_ms,
                                       .shards = (uint32_t)c->opt.shards,
                                       .every_node = c->opt.cluster_time != 0,
                                       .cluster_time = c->opt.cluster_time};
     int code = parse_until(c, &options.until_ms, &error);
+    if (code == CLI_OK && options.follow && (options.check || options.lock_pause_ms != CLI_UNSET)) {
+        buf_append_str(&error, "for a standby, give --check and --lock-pause to synaxis promote instead");
+        code = CLI_USAGE;
+    }
     code = code == CLI_OK ? c->offline->restore(&options, &report, &error) : code;
     if (report.len > 0 && !c->opt.quiet) {
         fwrite(report.ptr, 1, report.len, c->out);

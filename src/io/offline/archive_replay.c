@@ -3,6 +3,7 @@
 
 #include "io/exit_codes.h"
 #include "io/offline/instant.h"
+#include "io/offline/reseed_common.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/node_state.h"
 
@@ -132,6 +133,16 @@ bool archive_replay_has_later_base(const struct archive_replay *p)
     return found;
 }
 
+/* The replica's own notes are complete even if the entries were archived without theirs. */
+static void collect_deletions(struct archive_replay *p, struct archive_run run)
+{
+    struct buf notes = {0};
+    deletion_notes_put(&p->restore.node->groups[run.group], run.first, run.first + run.count - 1, &notes);
+    run.notes = buf_slice(&notes);
+    deletion_list_add(&p->deletions, &run, p->reached_ms, p->step.mark->wall_ms);
+    buf_fini(&notes);
+}
+
 static bool apply_runs(struct archive_replay *p)
 {
     struct restore *r = &p->restore;
@@ -145,6 +156,9 @@ static bool apply_runs(struct archive_replay *p)
         if (st != STORE_OK) {
             p->fatal = st == STORE_CORRUPT ? 0 : st == STORE_MISMATCH ? EXIT_DATA : EXIT_IO;
             return false;
+        }
+        if (!r->opt.follow) {
+            collect_deletions(p, run);
         }
     }
     if (status != ARCHIVE_END) {
@@ -208,9 +222,16 @@ enum replay_result archive_replay_step(struct archive_replay *p, uint64_t until_
     return REPLAY_ADVANCED;
 }
 
-static int explain_failure(const struct archive_replay *p)
+static int explain_failure(const struct archive_replay *p, uint64_t until_ms)
 {
     struct buf *error = p->restore.error;
+    /* This is checked only now, because an archive's times may be ahead of this machine's clock. */
+    if (until_ms > reseed_wall_ms() && p->fatal == 0) {
+        buf_clear(error);
+        buf_printf(error, "%s is in the future: check the date and the time zone; a time without a date means today",
+                   instant_text(until_ms).text);
+        return EXIT_DATA;
+    }
     if (error->len == 0) {
         buf_printf(error, "%s ends too early: it is incomplete, or the rest has not arrived yet",
                    p->restore.opt.source);
@@ -246,10 +267,10 @@ int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
     if (p->has_step && p->reached_ms != limit_ms && p->step.mark->wall_ms > p->reached_ms + ARCHIVE_PAUSE_MS) {
         buf_printf(p->restore.error, "the archiver was interrupted at that time, and its next mark is of %s",
                    instant_text(p->step.mark->wall_ms).text);
-        return explain_failure(p);
+        return explain_failure(p, until_ms);
     }
     bool arrived = result == REPLAY_AT_LIMIT || (result == REPLAY_AT_END && p->reached_ms >= needed_ms);
-    return arrived && p->reached_ms != 0 ? 0 : explain_failure(p);
+    return arrived && p->reached_ms != 0 ? 0 : explain_failure(p, until_ms);
 }
 
 int archive_replay_finish(struct archive_replay *p)
@@ -269,5 +290,6 @@ int archive_replay_finish(struct archive_replay *p)
 void archive_replay_close(struct archive_replay *p)
 {
     drop_state(p);
+    deletion_list_clear(&p->deletions);
     restore_close(&p->restore);
 }

@@ -5,6 +5,7 @@
 #define SYN_IO_OFFLINE_ARCHIVE_REPLAY_H
 
 #include "io/offline/archive_reader.h"
+#include "io/offline/deletion_list.h"
 #include "io/offline/restore.h"
 #include "nodes/base_node/recovery/switch_state.h"
 
@@ -22,6 +23,7 @@ struct archive_replay {
     uint64_t reached_ms;            /* the time of the last mark whose digests were verified, or 0 */
     struct switch_state switched;   /* the switch at that mark, if it is sealed or committed */
     bool has_seen_uncommitted_mark; /* The base is older than the first mark of a committed switch. */
+    struct deletion_list deletions; /* those that were replayed; a standby collects none */
     int fatal;                      /* the exit code of a failure that no further file can repair, or 0 */
 };
 

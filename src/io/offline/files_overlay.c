@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -25,6 +26,7 @@ struct body {
     int fd;                /* -1 if not open */
     /* True if `fd` is a private, writable file. */
     bool copy;
+    bool is_unlinked;
     /* The number of open handles. */
     uint32_t opened;
 };
@@ -40,7 +42,8 @@ struct overlay {
     uint32_t n_bodies, cap_bodies;
     struct name *names; /* sorted by text */
     uint32_t n_names, cap_names;
-    uint64_t scratches; /* number of scratch files created, for unique names */
+    uint64_t floor_bytes; /* If not 0, writes leave this much free space in `scratch`. */
+    uint64_t scratches;   /* number of scratch files created, for unique names */
 };
 
 /* Returns the index of `name` in o->names, or the index at which it would be inserted. */
@@ -157,8 +160,8 @@ static void overlay_close(void *ctx, int at)
 {
     struct body *b = &((struct overlay *)ctx)->bodies[at];
     /* A file of the real directory is closed with its last handle, because there may be more of them than a process can
-     * keep open. A private copy has no name, so it must stay open. */
-    if (--b->opened == 0 && !b->copy) {
+     * keep open. A private copy has no name, so it stays open until it is unlinked. */
+    if (--b->opened == 0 && (!b->copy || b->is_unlinked)) {
         close(b->fd);
         b->fd = -1;
     }
@@ -179,7 +182,8 @@ static ssize_t overlay_pread(void *ctx, int at, void *p, size_t n, uint64_t off)
 static ssize_t overlay_pwrite(void *ctx, int at, const void *p, size_t n, uint64_t off)
 {
     struct overlay *o = ctx;
-    int err = copy_on_write(o, &o->bodies[at]);
+    bool is_full = o->floor_bytes != 0 && free_space_of(o->scratch) < o->floor_bytes + n;
+    int err = is_full ? -ENOSPC : copy_on_write(o, &o->bodies[at]);
     for (size_t done = 0; err == 0 && done < n;) {
         ssize_t w = pwrite(o->bodies[at].fd, (const char *)p + done, n - done, (off_t)(off + done));
         err = w < 0 ? -errno : w == 0 ? -EIO : 0;
@@ -215,6 +219,7 @@ static int overlay_unlink(void *ctx, const char *path)
         return -ENOENT;
     }
     struct body *b = &o->bodies[o->names[i].body];
+    b->is_unlinked = true;
     if (b->copy && b->opened == 0) {
         close(b->fd);
         b->fd = -1;
@@ -300,6 +305,50 @@ static int read_names(struct overlay *o)
     return n < 0 ? -errno : 0;
 }
 
+static struct files overlay_files(struct overlay *o)
+{
+    return (struct files){.ctx = o,
+                          .open = overlay_open,
+                          .close = overlay_close,
+                          .pread = overlay_pread,
+                          .pwrite = overlay_pwrite,
+                          .sync = overlay_sync,
+                          .uncache = overlay_sync,
+                          .size = overlay_size,
+                          .truncate = overlay_truncate,
+                          .rename = overlay_rename,
+                          .unlink = overlay_unlink,
+                          .sync_dir = overlay_sync_dir,
+                          .list = overlay_list,
+                          .room = overlay_room};
+}
+
+static const char *scratch_why(void *ctx, int err)
+{
+    (void)ctx;
+    return err == -ENOSPC ? "temporary files may take only half of the free space: set TMPDIR to a larger disk"
+                          : strerror(-err);
+}
+
+enum store_status files_overlay_open_empty(const char *scratch, struct files *out, struct buf *error)
+{
+    int dir = access(scratch, W_OK) == 0 ? open(scratch, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (dir < 0) {
+        buf_printf(error, "cannot write temporary files in %s: %s; set TMPDIR to another directory", scratch,
+                   strerror(errno));
+        return STORE_FAILED;
+    }
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) { /* Every file stays open, because it has no name. */
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max});
+    }
+    struct overlay *o = xmalloc(sizeof *o);
+    *o = (struct overlay){.dir = dir, .lock = -1, .scratch = dir, .floor_bytes = free_space_of(dir) / 2};
+    *out = overlay_files(o);
+    out->why = scratch_why;
+    return STORE_OK;
+}
+
 enum store_status files_overlay_open(const char *dir, int scratch, struct files *out, struct buf *error)
 {
     struct overlay *o = xmalloc(sizeof *o);
@@ -322,20 +371,7 @@ enum store_status files_overlay_open(const char *dir, int scratch, struct files 
         overlay_free(o);
         return st;
     }
-    *out = (struct files){.ctx = o,
-                          .open = overlay_open,
-                          .close = overlay_close,
-                          .pread = overlay_pread,
-                          .pwrite = overlay_pwrite,
-                          .sync = overlay_sync,
-                          .uncache = overlay_sync,
-                          .size = overlay_size,
-                          .truncate = overlay_truncate,
-                          .rename = overlay_rename,
-                          .unlink = overlay_unlink,
-                          .sync_dir = overlay_sync_dir,
-                          .list = overlay_list,
-                          .room = overlay_room};
+    *out = overlay_files(o);
     return STORE_OK;
 }
 

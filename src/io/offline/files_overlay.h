@@ -12,6 +12,9 @@
  * Returns STORE_LOCKED if a node is running on `dir`, STORE_CORRUPT if it is not a data directory, or STORE_FAILED if
  * it cannot be read. In these cases it appends a message to `error`. */
 enum store_status files_overlay_open(const char *dir, int scratch, struct files *out, struct buf *error);
+/* Opens an empty view whose files are in the directory `scratch`. A running node may need the same disk, so writes fail
+ * once half of its free space is gone. On failure, it returns STORE_FAILED and appends a message to `error`. */
+enum store_status files_overlay_open_empty(const char *scratch, struct files *out, struct buf *error);
 /* Discards all writes, unlocks the directory and frees the view. */
 void files_overlay_close(struct files *f);
 

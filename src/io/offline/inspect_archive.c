@@ -5,29 +5,12 @@
 #include "communication/resp_fields.h"
 #include "io/exit_codes.h"
 #include "io/offline/instant.h"
-#include "nodes/base_node/recovery/deletion_notes.h"
-#include "utils/array.h"
-
-enum {
-    SAME_FLUSH_MS = 5000, /* The groups apply one flush within this time. */
-    DELETIONS_MAX = 20000,
-};
-
-struct deletion {
-    enum deletion_kind kind;
-    uint32_t database;
-    struct buf topic;
-    uint64_t before_ms, after_ms; /* the marks around it; before_ms is 0 if that one cannot be restored */
-    uint64_t groups[ARCHIVE_GROUPS_MAX / 64];
-};
 
 struct survey {
     const char *dir;
     struct buf ranges, problems; /* RESP maps */
     uint32_t n_ranges, n_problems;
-    struct deletion *deletions;
-    uint32_t n_deletions, cap_deletions;
-    uint64_t omitted;
+    struct deletion_list deletions;
     uint64_t from_ms, until_ms; /* the current range, or zeros */
 };
 
@@ -49,53 +32,12 @@ static void end_range(struct survey *s)
     s->from_ms = s->until_ms = 0;
 }
 
-static void drop_oldest_deletions(struct survey *s, uint32_t count)
-{
-    for (uint32_t i = 0; i < s->n_deletions; i++) {
-        if (i < count) {
-            buf_fini(&s->deletions[i].topic);
-        } else {
-            s->deletions[i - count] = s->deletions[i];
-        }
-    }
-    s->n_deletions -= count;
-    s->omitted += count;
-}
-
-/* A flush has an entry in several groups, and is listed once, with the time of the first. */
-static void add_deletion(struct survey *s, const struct deletion_note *note, uint32_t group, uint64_t mark_ms)
-{
-    struct deletion *same = NULL;
-    uint64_t bit = UINT64_C(1) << group % 64, earliest_ms = s->until_ms != 0 ? s->until_ms : mark_ms;
-    for (uint32_t i = s->n_deletions; i-- > 0 && s->deletions[i].after_ms + SAME_FLUSH_MS >= earliest_ms;) {
-        struct deletion *d = &s->deletions[i];
-        if (d->kind == note->kind && d->database == note->database && slice_eq(buf_slice(&d->topic), note->topic) &&
-            (d->kind == DELETION_UNKNOWN || (d->groups[group / 64] & bit) == 0)) {
-            same = d;
-        }
-    }
-    if (same == NULL) {
-        if (s->n_deletions == DELETIONS_MAX) {
-            drop_oldest_deletions(s, DELETIONS_MAX / 2);
-        }
-        same = array_push(s->deletions, s->n_deletions, s->cap_deletions);
-        *same = (struct deletion){note->kind, note->database, .before_ms = s->until_ms, .after_ms = mark_ms};
-        buf_append_slice(&same->topic, note->topic);
-    }
-    same->groups[group / 64] |= bit;
-}
-
 static enum archive_status read_notes(struct survey *s, struct archive_reader *reader, uint64_t mark_ms)
 {
     struct archive_run run;
-    struct deletion_note note;
     enum archive_status status;
     while ((status = archive_next_run(reader, &run)) == ARCHIVE_OK) {
-        for (struct reader notes = reader_of(run.notes); deletion_notes_get(&notes, &note);) {
-            if (note.index >= run.first || note.kind == DELETION_UNKNOWN) {
-                add_deletion(s, &note, run.group, mark_ms);
-            }
-        }
+        deletion_list_add(&s->deletions, &run, s->until_ms, mark_ms);
     }
     return status == ARCHIVE_END ? ARCHIVE_OK : status;
 }
@@ -128,10 +70,9 @@ static uint64_t follow_base(struct survey *s, const struct archive_file *base, u
 
 static void put_deletion(struct buf *out, const struct deletion *d)
 {
-    static const char *const COMMANDS[DELETION_KINDS] = {"unknown", "FLUSHALL", "FLUSHDB", "QUEUE.DELETE"};
     resp_map(out, 5);
     resp_field_str(out, "time", instant_text(d->after_ms).text);
-    resp_field_str(out, "command", COMMANDS[d->kind]);
+    resp_field_str(out, "command", DELETION_COMMANDS[d->kind]);
     if (d->kind == DELETION_FLUSHDB || d->kind == DELETION_TOPIC) {
         resp_field_u64(out, "database", d->database);
     } else {
@@ -173,14 +114,13 @@ int inspect_archive(const char *dir, const struct archive_listing *files, struct
     resp_map(reply, 5);
     resp_field_u64(reply, "bases", files->n_bases);
     put_rows(reply, "restorable", s.n_ranges, buf_slice(&s.ranges));
-    put_rows(reply, "deletions", s.n_deletions, SLICE_NONE);
-    for (uint32_t i = 0; i < s.n_deletions; i++) {
-        put_deletion(reply, &s.deletions[i]);
+    put_rows(reply, "deletions", s.deletions.count, SLICE_NONE);
+    for (uint32_t i = 0; i < s.deletions.count; i++) {
+        put_deletion(reply, &s.deletions.items[i]);
     }
-    resp_field_u64(reply, "older_deletions", s.omitted);
+    resp_field_u64(reply, "older_deletions", s.deletions.omitted);
     put_rows(reply, "problems", s.n_problems, buf_slice(&s.problems));
-    drop_oldest_deletions(&s, s.n_deletions);
-    free(s.deletions);
+    deletion_list_clear(&s.deletions);
     buf_fini(&s.ranges);
     buf_fini(&s.problems);
     return s.n_problems > 0 ? EXIT_DATA : 0;

@@ -114,8 +114,11 @@ static int create_store(struct restore *r)
         staged_store_clear(&r->staged);
         return open_store(r);
     }
-    data_owner_assign(&r->config, NULL, r->opt.n_settings, r->opt.settings);
-    int code = store_exit(staged_store_create(&r->staged, &r->config, r->error));
+    if (!r->opt.check) {
+        data_owner_assign(&r->config, NULL, r->opt.n_settings, r->opt.settings);
+    }
+    int code = store_exit(r->opt.check ? staged_store_create_scratch(&r->staged, r->error)
+                                       : staged_store_create(&r->staged, &r->config, r->error));
     return code == 0 ? open_store(r) : code;
 }
 
@@ -178,11 +181,21 @@ static void print_result(const struct restore *r)
 {
     char made[32];
     reseed_format_time(r->complete_ms, made);
-    buf_printf(r->report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&r->config)->name,
-               (int)r->base.members.len, (const char *)r->base.members.ptr, made);
+    buf_printf(r->report, "%s %s a new cluster with the data that %.*s had at %s\n", config_self(&r->config)->name,
+               r->opt.check ? "would start" : "starts", (int)r->base.members.len, (const char *)r->base.members.ptr,
+               made);
     if (restore_splits(r)) {
         buf_printf(r->report, "database 0 now has %u shards, and the cluster has %u groups\n", r->opt.shards,
                    r->node_options.groups);
+    }
+    if (r->opt.lock_pause_ms != 0 && !r->opt.follow) {
+        buf_printf(r->report, "it grants no new lock for %g s after its start (--lock-pause)\n",
+                   (double)r->opt.lock_pause_ms / 1000);
+    }
+    if (r->opt.check) {
+        buf_append_str(r->report,
+                       "the check passed: nothing was changed, and the restore itself needs an empty DATA_DIR\n");
+        return;
     }
     if (!r->opt.every_node) {
         reseed_print_next_steps(&r->config, r->report);
@@ -211,10 +224,14 @@ static uint64_t shared_cluster_id(const struct restore *r)
 
 int restore_finish(struct restore *r)
 {
+    if (r->opt.lock_pause_ms == UINT64_MAX) {
+        r->opt.lock_pause_ms = r->from_archive ? r->node_options.lock_ttl_ms : 0;
+    }
     bool has_share = r->opt.every_node && !is_pbft(r);
     struct reseed job = {.cluster_id = has_share ? shared_cluster_id(r) : reseed_new_cluster_id(),
                          .share = has_share ? &r->plan : NULL,
-                         .awaits_replicas = r->from_archive,
+                         .awaits_replicas = r->from_archive || r->opt.awaits_replicas,
+                         .keeps_holders = !r->opt.follow,
                          .lock_pause_ms = r->opt.lock_pause_ms,
                          .backup_time_ms = r->newest_ms,
                          .disk = r->staged.recovered.node_uuid,

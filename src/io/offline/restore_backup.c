@@ -37,6 +37,7 @@ static int restore_archive(const struct restore_options *options, struct buf *re
     }
     int code = restore_open(&p.restore, options, report, error);
     code = code == 0 ? archive_replay_to(&p, options->until_ms) : code;
+    deletion_list_report(&p.deletions, report);
     code = code == 0 ? archive_replay_finish(&p) : code;
     archive_replay_close(&p);
     return code;

@@ -3,9 +3,11 @@
  * of starting with part of the data. */
 #include "io/offline/staged_store.h"
 
+#include "io/offline/files_overlay.h"
 #include "io/server.h"
 #include "nodes/node.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
+#include "storage/embedded/embedded.h"
 #include "utils/array.h"
 #include "utils/config.h"
 
@@ -150,15 +152,8 @@ static void find_data(void *arg, const char *name)
     *(bool *)arg = *(bool *)arg || data;
 }
 
-enum store_status staged_store_create(struct staged_store *p, struct config *c, struct buf *error)
+static void wrap_backend(struct staged_store *p)
 {
-    bool data = false;
-    *p = (struct staged_store){0};
-    enum store_status st = store_backend_open(c, server_random(), BACKEND_TOOL, &p->backend, error);
-    if (st != STORE_OK) {
-        p->backend.files.ctx = NULL;
-        return st;
-    }
     p->files = *backend_files(p);
     p->files.ctx = p;
     p->files.open = staged_open;
@@ -178,6 +173,29 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
     p->files.direct = backend_files(p)->direct != NULL ? staged_direct : NULL;
     p->files.allocate = backend_files(p)->allocate != NULL ? staged_allocate : NULL;
     p->location = (struct store_location){p->backend.location.table, &p->files};
+}
+
+enum store_status staged_store_create_scratch(struct staged_store *p, struct buf *error)
+{
+    const char *dir = getenv("TMPDIR");
+    *p = (struct staged_store){.is_scratch = true};
+    enum store_status st =
+        files_overlay_open_empty(dir != NULL && *dir != '\0' ? dir : "/var/tmp", &p->backend.files, error);
+    p->backend.location = embedded_location(&p->backend.files);
+    wrap_backend(p);
+    return st;
+}
+
+enum store_status staged_store_create(struct staged_store *p, struct config *c, struct buf *error)
+{
+    bool data = false;
+    *p = (struct staged_store){0};
+    enum store_status st = store_backend_open(c, server_random(), BACKEND_TOOL, &p->backend, error);
+    if (st != STORE_OK) {
+        p->backend.files.ctx = NULL;
+        return st;
+    }
+    wrap_backend(p);
     int err = backend_files(p)->list(backend_files(p)->ctx, find_data, &data);
     if (err < 0 || data) {
         if (err < 0) {
@@ -257,7 +275,11 @@ enum store_status staged_store_finish(struct staged_store *p, bool ok, struct bu
         buf_printf(error, "cannot rename the new files to their final names: %s", files_why(backend_files(p), err));
     }
     remove_staged_files(p);
-    store_backend_close(&p->backend);
+    if (p->is_scratch) {
+        files_overlay_close(&p->backend.files);
+    } else {
+        store_backend_close(&p->backend);
+    }
     p->backend.files.ctx = NULL;
     return err < 0 ? STORE_FAILED : STORE_OK;
 }

@@ -14,6 +14,7 @@ struct staged_store {
     struct store_backend backend;   /* The directory or Redis namespace; backend.files.ctx is NULL if it is not open. */
     struct files files;             /* The backend's files, with a prefix added to every name. */
     struct store_location location; /* The embedded store on `files`. */
+    bool is_scratch;                /* The backend is an overlay, whose files vanish when it is closed. */
     struct store *store;
     struct store_recovery recovered;
 };
@@ -22,6 +23,8 @@ struct staged_store {
  * directory stays locked until staged_store_finish, so that no node starts on it. Returns STORE_MISMATCH and changes
  * nothing if the backend already holds a node's data. On any failure it appends a message to `error`. */
 enum store_status staged_store_create(struct staged_store *p, struct config *c, struct buf *error);
+/* Works like staged_store_create, but uses unnamed files in TMPDIR or /var/tmp, which do not outlive the process. */
+enum store_status staged_store_create_scratch(struct staged_store *p, struct buf *error);
 /* Opens p->store for the node that `o` describes, and fills p->recovered. It may be called again after
  * staged_store_close. On failure it appends a message to `error`. */
 enum store_status staged_store_open(struct staged_store *p, const struct config *c, const struct node_options *o,

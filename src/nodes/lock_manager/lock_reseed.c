@@ -66,7 +66,12 @@ void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
     struct ids ids = {.sessions = lock_machine(&n->groups[0])};
     lock_sm_waiting(lock_machine(g), collect_origin, &ids);
     apply_each(n, g, &ids, (struct lock_op){.kind = LOCK_OP_ORIGIN_GONE});
-    if (reseed->lock_pause_ms != 0) {
+    if (reseed->lock_pause_ms != 0 && reseed->keeps_holders) {
+        /* Under PBFT, the first entry counts some of the downtime as log time. */
+        uint64_t start_ms =
+            g->applied_time + (consensus_is_bft(n->opt.protocol) ? PBFT_STEP_MS_MAX + g->clock.pause_ms : 0);
+        lock_sm_delay_grants(lock_machine(g), start_ms + reseed->lock_pause_ms);
+    } else if (reseed->lock_pause_ms != 0) {
         pause_grants(n, g, reseed, &ids);
     }
     if (g->id != 0) {

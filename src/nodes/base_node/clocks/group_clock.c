@@ -24,9 +24,6 @@ enum {
     RESUME_MARGIN_MS = 100,
     CLOCKS_RETRY_MS = 50,  /* How often a new leader polls its peers while it knows none of their clocks. */
     CLOCKS_WAIT_MS = 2000, /* How long a node that has just started waits for the clocks of its peers. */
-    /* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
-     * the cluster was down. */
-    PBFT_STEP_MS_MAX = 2000,
     /* An entry explains a longer gap by one millisecond for this much work, which allows for a machine that is eight
      * times slower than the work meter assumes. */
     PBFT_WORK_PER_MS = 125000,

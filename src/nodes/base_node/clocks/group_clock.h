@@ -12,6 +12,10 @@
 
 struct applied_op;
 
+/* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
+ * the cluster was down. */
+enum { PBFT_STEP_MS_MAX = 2000 };
+
 /* The replicated part of a group's clocks. It is stored in the head of a snapshot. */
 struct group_clock {
     uint64_t downtime_ms; /* Key time minus log time. It never decreases. */

@@ -137,6 +137,7 @@ enum {
     FEATURE_REPORTED_READERS = 11,  /* Every leader reports that the query of a blocked XREAD waits. */
     FEATURE_ARCHIVE_REGISTRY = 11,  /* Members exchange what they know about archives, and store it in KNOWN. */
     FEATURE_KEPT_WAITS = 11,        /* A waiter that regains its place also keeps the end of its WAIT. */
+    FEATURE_RESTORED_HOLDERS = 11,  /* During a lock pause, a holder can re-enter and convert its lock. */
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
     FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
     CLUSTER_VERSION_NEWEST = 11,

@@ -28,6 +28,7 @@ struct reseed {
     struct store *from;      /* The store from which the node was restored. */
     bool salvage;            /* The source may be damaged and is the only copy, so unreadable messages are dropped. */
     uint64_t lock_pause_ms;  /* For how long the new cluster grants no lock; 0 for no pause. */
+    bool keeps_holders;      /* The pause leaves the restored locks and sessions as they are. */
     uint64_t lost_messages;  /* Output: the number of messages that were dropped. */
 };
 

@@ -3,6 +3,8 @@
 
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#define PLACEHOLDER_SUFFIX " (unconfirmed)"
+
 void lock_sm_refuse_waiters(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t error,
                             struct lock_out *out)
 {
@@ -28,7 +30,7 @@ static uint64_t reliance_ms(const struct holder *h, const struct lock_pause *pau
  * relies on it, so it must not be granted either. */
 static void replace_holder(struct lock_sm *sm, struct holder *h, const struct lock_pause *pause)
 {
-    const slice_t suffix = SLICE_LIT(" (unconfirmed)");
+    const slice_t suffix = SLICE_LIT(PLACEHOLDER_SUFFIX);
     size_t room = LIMIT_OWNER_BYTES - suffix.len;
     struct buf name = {0};
     buf_append(&name, h->owner->name, h->owner->name_len < room ? h->owner->name_len : room);
@@ -40,12 +42,26 @@ static void replace_holder(struct lock_sm *sm, struct holder *h, const struct lo
     buf_fini(&name);
 }
 
+void lock_sm_delay_grants(struct lock_sm *sm, uint64_t until_ms)
+{
+    sm->paused_until_ms = until_ms > sm->paused_until_ms ? until_ms : sm->paused_until_ms;
+}
+
+bool lock_pause_freezes(const struct lock_sm *sm, const struct holder *h)
+{
+    if (sm->paused_until_ms == 0 || h == NULL) {
+        return false;
+    }
+    const slice_t name = owner_name(h->owner), suffix = SLICE_LIT(PLACEHOLDER_SUFFIX);
+    return sm->cluster_version < FEATURE_RESTORED_HOLDERS ||
+           (name.len >= suffix.len && slice_eq(slice_of(name.ptr + name.len - suffix.len, suffix.len), suffix));
+}
+
 void lock_sm_pause(struct lock_sm *sm, const struct lock_pause *pause)
 {
     struct lock_out out = {0};
     lock_apply_begin(sm, sm->index, sm->term, pause->from_ms, SLICE_LIT("pause"), &out);
-    uint64_t until_ms = pause->from_ms + pause->duration_ms;
-    sm->paused_until_ms = until_ms > sm->paused_until_ms ? until_ms : sm->paused_until_ms;
+    lock_sm_delay_grants(sm, pause->from_ms + pause->duration_ms);
     list_each (it, &sm->retained) {
         CONTAINER_OF(it, struct resource, all)->token = pause->token;
     }
@@ -74,6 +90,10 @@ void lock_end_pause(struct lock_sm *sm)
     }
     sm->paused_until_ms = 0;
     list_each (it, &sm->waiters_all) {
-        regrant_mark(sm, CONTAINER_OF(it, struct waiter, all)->places[0].resource);
+        const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
+        /* A waiter need not be first in the queue of a resource that it already holds. */
+        for (uint32_t i = 0; i < (sm->cluster_version >= FEATURE_RESTORED_HOLDERS ? w->n : 1); i++) {
+            regrant_mark(sm, w->places[i].resource);
+        }
     }
 }

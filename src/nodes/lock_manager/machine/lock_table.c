@@ -6,6 +6,7 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp_fields.h"
+#include "nodes/lock_manager/machine/lock_switch.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -222,8 +223,8 @@ static const struct holder *first_holder(const struct resource *r, const struct 
 void describe_blocked(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s, struct buf *out)
 {
     if (sm->paused_until_ms != 0) {
-        buf_printf(out, "%.*s may still be in use: this cluster was promoted after a disaster, and grants no lock for another %llu ms", (int)r->name_len,
-                   (const char *)r->name, (unsigned long long)(sm->paused_until_ms > sm->time_ms ? sm->paused_until_ms - sm->time_ms : 1));
+        buf_printf(out, "%.*s may still be in use: this cluster was %spromoted after a disaster, and grants no lock for another %llu ms", (int)r->name_len,
+                   (const char *)r->name, sm->cluster_version >= FEATURE_RESTORED_HOLDERS ? "restored, or " : "", (unsigned long long)(sm->paused_until_ms > sm->time_ms ? sm->paused_until_ms - sm->time_ms : 1));
         return;
     }
     if (r->n_holders == 0) {
@@ -332,7 +333,8 @@ static struct resource *first_blocked(const struct lock_sm *sm, struct resource 
 {
     for (uint32_t i = 0; i < n; i++) {
         struct holder *own = holder_of(rs[i], o);
-        if (holder_bars_reentry(sm, own, s)) {
+        bool is_paused = sm->paused_until_ms != 0 && (own == NULL || own->mode < mode || lock_pause_freezes(sm, own));
+        if (is_paused || holder_bars_reentry(sm, own, s)) {
             return rs[i];
         }
         bool again = own != NULL && (own->mode >= mode || rs[i]->n_holders == 1);
@@ -448,7 +450,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         rs[i] = resource_get(sm, op->resources[i]);
     }
     o->n_holds++; /* keeps it while the operation runs */
-    struct resource *blocked = sm->paused_until_ms != 0 ? rs[0] : first_blocked(sm, rs, op->n, (uint8_t)op->mode, op->permits, o, s);
+    struct resource *blocked = first_blocked(sm, rs, op->n, (uint8_t)op->mode, op->permits, o, s);
     const struct resource *has = op->once ? owner_has(o, rs, op->n) : NULL;
     if (has != NULL) {
         reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,
@@ -457,7 +459,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         refuse_limit(sm, op, bound_of(sm->opt.bounds, BOUND_SHARERS), "share");
     } else if (blocked == NULL) {
         grant_now(sm, op, rs, o, s);
-    } else if (op->wait_ms == 0 || (sm->paused_until_ms != 0 && holder_of(blocked, o) != NULL)) { /* A re-entry cannot wait. */
+    } else if (op->wait_ms == 0 || lock_pause_freezes(sm, holder_of(blocked, o))) { /* A re-entry cannot wait. */
         refuse_locked(sm, op, blocked, o, s);
     } else {
         wait_or_refuse(sm, op, rs, o, s);
@@ -527,7 +529,7 @@ static void reply_converted(struct lock_sm *sm, const struct lock_op *op, struct
 static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder *h)
 {
     struct resource *r = h->resource;
-    if (sm->paused_until_ms != 0) {
+    if (lock_pause_freezes(sm, h)) {
         refuse_locked(sm, op, r, h->owner, h->session);
     } else if (h->mode == op->mode) {
         reply_converted(sm, op, h);
@@ -539,7 +541,7 @@ static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder 
         lock_event(sm, LOCK_EV_CONVERTED, r, h->owner, h->lock_id, h->token);
         reply_converted(sm, op, h);
         regrant_mark(sm, r);
-    } else if (r->n_holders == 1) {
+    } else if (r->n_holders == 1 && sm->paused_until_ms == 0) {
         lock_upgrade(sm, h);
         reply_converted(sm, op, h);
     } else if (op->wait_ms == 0) {
