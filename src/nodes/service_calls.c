@@ -8,6 +8,8 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/memory_sharing.h"
 #include "nodes/doors/connections/killed_users.h"
+#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/keyspace/engine_service.h"
@@ -50,6 +52,14 @@ void services_flush(struct node *n)
 {
     cache_flush_output(n);
     pubsub_turn(n);
+}
+
+void services_release_replayed(struct node *n, const struct node_group *g)
+{
+    replaced_values_fini(n);
+    if (engine_node(n)->backlogs != NULL) {
+        message_backlog_reset(n, g->id);
+    }
 }
 
 void services_node_cron(struct node *n)

@@ -35,6 +35,10 @@ void cache_entry_applied(struct node_group *g, uint64_t index);
  */
 void services_node_cron(struct node *n);
 
+/* Frees what the group's last entry has left for clients to read: replaced large values and published messages. Called
+ * only on a node that replays an archive, which has no clients, and no clock that would expire these. */
+void services_release_replayed(struct node *n, const struct node_group *g);
+
 /* Makes the leader give all locks and sessions their full TTL again before it expires any. Called after an election,
  * and for every group, with or without a replica here, after this process was paused for several seconds. */
 void locks_restart_ttls(struct node *n, struct node_group *g);

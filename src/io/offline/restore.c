@@ -3,6 +3,7 @@
 #include "io/offline/restore.h"
 
 #include "io/exit_codes.h"
+#include "io/memory/allocator.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
 #include "io/offline/restore_shards.h"
@@ -26,6 +27,7 @@ int restore_open(struct restore *r, const struct restore_options *options, struc
 {
     *r = (struct restore){.opt = *options, .report = report, .error = error};
     umask(077);
+    allocator_start_purging(); /* Otherwise an idle standby would keep the pages that it has freed. */
     return server_settings(options->n_settings, options->settings, &r->config, error) ? 0 : EXIT_USAGE;
 }
 

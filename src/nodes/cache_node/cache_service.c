@@ -416,6 +416,7 @@ const struct service CACHE_SERVICE = {
     .cron = housekeeping,
     .authorize = authorize,
     .apply = apply,
+    .discard_results = replaced_values_turn, /* There are no turns while the log is replayed. */
     .propose_due = propose_due,
     .next_due_ms = cache_next_due_ms,
     .leader_wake_ms = cache_wake_ms,

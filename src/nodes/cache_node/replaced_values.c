@@ -33,9 +33,6 @@ void replaced_values_collect(struct node *n, const struct node_group *g)
         *array_push(r->all, r->n, r->cap) = (struct replaced_value){
             .value = l, .next_seq = n->next_seq, .until_ms = cache_large_was_read(l) ? grace_end_ms(n) : 0};
     }
-    if (n->fx == NULL) {
-        replaced_values_turn(n); /* There are no turns while the log is replayed. */
-    }
 }
 
 static void release(struct node *n, struct cache_large *l)

@@ -49,8 +49,8 @@ static enum store_status write_snapshot(struct restoring *r, struct effect *e)
     return job.status;
 }
 
-/* Executes the pending disk writes and defers all other effects. Completing one write may queue another, so the list
- * can grow during the loop. */
+/* Executes the pending disk writes and frees, and defers all other effects. Completing one write may queue another, so
+ * the list can grow during the loop. */
 static enum store_status run_effects(struct restoring *r)
 {
     enum store_status st = STORE_OK;
@@ -59,6 +59,9 @@ static enum store_status run_effects(struct restoring *r)
         if (e->type == EF_SNAP_ATTACH || e->type == EF_SNAP_WRITE) {
             st = write_snapshot(r, e);
             continue;
+        }
+        if (e->type == EF_DISCARD) {
+            continue; /* effects_clear frees it. */
         }
         if (e->type != EF_BACKLOG_WRITE) {
             effects_move(&r->n->startup_effects, e);
@@ -243,6 +246,7 @@ static void replay_archived(struct restoring *r, uint64_t index, slice_t run)
             if (r->st != STORE_OK) {
                 buf_append_str(r->error, store_error(r->s, STORE_UPKEEP));
             }
+            services_release_replayed(r->n, r->g);
             run_backlog_effects(r);
         }
         if (r->n->version_too_old) {
