@@ -2,6 +2,7 @@
 #include "communication/archive_codec.h"
 
 #include "communication/backup_codec.h"
+#include "communication/compressed_record.h"
 #include "consensus/consensus.h"
 #include "utils/crc32c.h"
 
@@ -79,7 +80,7 @@ void archive_put_head(struct buf *out, const struct archive_head *head)
 {
     size_t at = begin_record(out, ARCHIVE_RECORD_HEAD);
     buf_append_str(out, MAGIC);
-    buf_put_u16(out, FORMAT);
+    buf_put_u16(out, head->is_compressed ? COMPRESSED_FORMAT : FORMAT);
     buf_put_u64(out, head->archive_id);
     buf_put_u64(out, head->segment);
     buf_put_u64(out, head->chain);
@@ -170,7 +171,9 @@ static const char *get_head(struct archive_scan *scan)
     if (!slice_eq(reader_take(&r, sizeof MAGIC - 1), SLICE_LIT(MAGIC))) {
         return "it does not begin with a segment's header";
     }
-    if (reader_u16(&r) != FORMAT) {
+    uint16_t format = reader_u16(&r);
+    scan->head.is_compressed = format == COMPRESSED_FORMAT;
+    if (format != FORMAT && !scan->head.is_compressed) {
         return "it has a newer format, and needs the Synaxis release that wrote it";
     }
     scan->head.archive_id = reader_u64(&r);
@@ -182,6 +185,9 @@ static const char *get_head(struct archive_scan *scan)
 /* Decodes the record that was read. Returns NULL, or a description of the problem. */
 static const char *get_record(struct archive_scan *scan)
 {
+    if (!compressed_record_unpack(&scan->record, ARCHIVE_RECORD_RUN, ARCHIVE_RECORD_MAX)) {
+        return "a compressed record is malformed or has a wrong checksum";
+    }
     slice_t record = buf_slice(&scan->record);
     if (scan->offset == 0) {
         return get_head(scan);
@@ -227,7 +233,7 @@ bool archive_scan_is_at_tail(const struct archive_scan *scan)
         if (got != sizeof head) {
             return got >= 0;
         }
-        if (head[0] != ARCHIVE_RECORD_RUN) {
+        if (head[0] != ARCHIVE_RECORD_RUN && head[0] != COMPRESSED_RECORD) {
             return head[0] == 0; /* A power failure can leave zeros at the end of a file. */
         }
     }

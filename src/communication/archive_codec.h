@@ -52,6 +52,7 @@ struct archive_head {
     uint64_t archive_id; /* A random number, which names the archive's hold. */
     uint64_t segment;
     uint64_t chain; /* The first segment after the last gap, or the archive's first. */
+    bool is_compressed;
 };
 
 enum archive_record {

@@ -2,6 +2,7 @@
  * u32 CRC32C of the record's preceding bytes. Integers are little-endian. */
 #include "communication/backup_codec.h"
 
+#include "communication/compressed_record.h"
 #include "utils/crc32c.h"
 
 static const char MAGIC[] = BACKUP_MAGIC;
@@ -26,7 +27,7 @@ void backup_put(struct buf *out, const struct backup_record *r, struct backup_di
     buf_put_u32(out, 0);
     if (r->type == BACKUP_HEAD) {
         buf_append(out, MAGIC, sizeof MAGIC - 1);
-        buf_put_u16(out, BACKUP_FORMAT);
+        buf_put_u16(out, r->format != 0 ? r->format : BACKUP_FORMAT);
         buf_put_u32(out, r->groups);
         buf_put_u32(out, r->cluster_version);
         buf_put_u64(out, r->wall_ms);
@@ -51,7 +52,8 @@ void backup_put(struct buf *out, const struct backup_record *r, struct backup_di
 size_t backup_record_size(const uint8_t head[BACKUP_HEAD_BYTES])
 {
     uint32_t n = le32_get(head + 1);
-    bool known = head[0] == BACKUP_HEAD || head[0] == BACKUP_GROUP || head[0] == BACKUP_DATA || head[0] == BACKUP_END;
+    bool known = head[0] == BACKUP_HEAD || head[0] == BACKUP_GROUP || head[0] == BACKUP_DATA || head[0] == BACKUP_END ||
+                 head[0] == COMPRESSED_RECORD;
     return known && n <= BACKUP_DATA_MAX ? (size_t)BACKUP_HEAD_BYTES + n + BACKUP_TAIL_BYTES : 0;
 }
 
@@ -62,7 +64,7 @@ static const char *get_head(struct reader *in, struct backup_record *r)
     if (!in->ok || !slice_eq(magic, slice_of(MAGIC, sizeof MAGIC - 1))) {
         return "the file is not a Synaxis backup";
     }
-    if (r->format != BACKUP_FORMAT) {
+    if (r->format != BACKUP_FORMAT && r->format != COMPRESSED_FORMAT) {
         return "the backup has a newer format: restore it with the Synaxis release that wrote it";
     }
     r->groups = reader_u32(in);
@@ -93,6 +95,8 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
         r->term = reader_u64(&in);
     } else if (r->type == BACKUP_DATA) {
         r->data = reader_take(&in, reader_left(&in));
+    } else if (r->type != BACKUP_END) {
+        why = "a compressed record is malformed"; /* The caller has unpacked the intact ones. */
     } else {
         digest_so_far(d, digest);
         r->wall_ms = reader_u64(&in);

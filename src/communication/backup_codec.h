@@ -37,7 +37,7 @@ enum backup_type {
 struct backup_record {
     enum backup_type type;
     /* Fields of BACKUP_HEAD. */
-    uint16_t format;
+    uint16_t format; /* 0 is written as BACKUP_FORMAT. */
     /* The number of groups, and the cluster version, which selects the formats of their data. */
     uint32_t groups, cluster_version;
     /* The wall time at which the backup started or, in BACKUP_END, finished. */

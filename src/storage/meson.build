@@ -1,5 +1,4 @@
 # What any store owes a node, and the embedded one. No store has threads or locks of its own: they are src/io's.
-zstd_dep = dependency('libzstd')
 storage_files = files('store_job.c', 'log_codec.c', 'replay.c', 'store.c', 'snapshot_verify.c',
         'embedded/backlog.c', 'embedded/block.c', 'embedded/embedded.c', 'embedded/files_mem.c', 'embedded/files_mem_inode.c', 'embedded/identity.c',
         'embedded/cluster_meta_file.c', 'embedded/log_read.c', 'embedded/log_write.c', 'embedded/handoff.c', 'embedded/open.c', 'embedded/probe_directory.c',

@@ -138,7 +138,7 @@ static bool base_is_due(const struct archive_bases *b)
     const struct archive_writer *w = b->writer;
     return w->fd >= 0 && !w->must_close && !w->needs_chain && now_ms() >= b->next_attempt_ms &&
            (base_is_requested || !archive_bases_reach_mark(b) ||
-            (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes) ||
+            (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes + w->saved_bytes) ||
             w->mark.wall_ms >= b->newest.wall_ms + min_u64(b->retain_ms / 2, DAY_MS));
 }
 
@@ -198,7 +198,7 @@ bool archive_bases_publish(struct archive_bases *b)
     fsync(w->dir);
     b->newest = base;
     b->base_bytes = size_of(b, &base);
-    b->log_bytes = b->backoff_ms = 0;
+    b->log_bytes = w->saved_bytes = b->backoff_ms = 0;
     if (!b->c->opt.quiet) {
         fprintf(b->c->err, "%s/%s: a new base of %.1f MB\n", w->path, name, (double)b->base_bytes / 1e6);
     }

@@ -3,6 +3,7 @@
 
 #include "cli/resp_client.h"
 #include "client/words.h"
+#include "communication/compressed_record.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -237,6 +238,7 @@ static bool prepare_segment(struct archive_writer *w)
     w->bytes = w->marked_bytes = w->first_entry_ms = 0;
     w->opened_ms = now_ms();
     w->must_close = false;
+    w->head.is_compressed = w->mark.cluster_version >= COMPRESSED_SINCE_VERSION;
     archive_put_head(&w->record, &w->head);
     archive_put_mark(&w->record, &w->mark);
     if (!commit_record(w)) {
@@ -271,7 +273,14 @@ bool archive_writer_put_run(struct archive_writer *w, const struct archive_run *
     w->written[run->group] += run->count;
     w->last_entry[run->group] = archive_run_last_entry(*run);
     w->first_entry_ms = w->first_entry_ms != 0 ? w->first_entry_ms : now_ms();
-    return append(w, record) || failed(w, "write");
+    buf_append_slice(&w->record, record);
+    if (w->head.is_compressed) {
+        compressed_record_pack(&w->record);
+    }
+    bool ok = append(w, buf_slice(&w->record)) || failed(w, "write");
+    w->saved_bytes += ok ? record.len - w->record.len : 0;
+    buf_clear(&w->record);
+    return ok;
 }
 
 bool archive_writer_put_mark(struct archive_writer *w, const struct archive_mark *mark)

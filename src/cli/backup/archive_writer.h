@@ -19,7 +19,8 @@ struct archive_writer {
     uint64_t bytes, marked_bytes;            /* The open segment's size now, and after the mark. */
     uint64_t opened_ms, first_entry_ms;      /* by now_ms(); the latter is 0 if the segment has no entries */
     bool has_marked_entries;                 /* The open segment may have entries before its last mark. */
-    bool must_close; /* A reader may have seen a mark that was lost, so the segment must not grow again. */
+    bool must_close;      /* A reader may have seen a mark that was lost, so the segment must not grow again. */
+    uint64_t saved_bytes; /* What compression has saved since the owner last reset this. */
     struct buf record;
     char why[4400];
 };

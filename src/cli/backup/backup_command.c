@@ -18,6 +18,7 @@
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "client/system.h"
+#include "communication/compressed_record.h"
 #include "communication/resp.h"
 #include "utils/alloc.h"
 
@@ -312,7 +313,9 @@ static int read_all(struct backup *b)
 
 static int write_all(struct backup *b)
 {
+    bool compresses = b->base_path != NULL && b->version >= COMPRESSED_SINCE_VERSION;
     struct backup_record head = {.type = BACKUP_HEAD,
+                                 .format = compresses ? COMPRESSED_FORMAT : BACKUP_FORMAT,
                                  .groups = b->groups,
                                  .cluster_version = b->version,
                                  .wall_ms = unix_time_ms(),

@@ -1,6 +1,8 @@
 /* Writes a backup file under a temporary name and renames it when it is complete (backup_file.h). */
 #include "cli/backup/backup_file.h"
 
+#include "communication/compressed_record.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -67,6 +69,11 @@ bool backup_file_put(struct backup_file *f, const struct backup_record *r)
 {
     buf_clear(&f->record);
     backup_put(&f->record, r, &f->digest);
+    if (r->type == BACKUP_HEAD) {
+        f->is_compressed = r->format == COMPRESSED_FORMAT;
+    } else if (r->type == BACKUP_DATA && f->is_compressed) {
+        compressed_record_pack(&f->record);
+    }
     slice_t bytes = buf_slice(&f->record);
     for (size_t at = 0; at < bytes.len;) {
         ssize_t n = write(f->fd, bytes.ptr + at, bytes.len - at);

@@ -14,8 +14,9 @@
 struct backup_file {
     const char *name; /* borrowed; "-" means standard output */
     char temporary[4200];
-    int fd;         /* -1 if not open */
-    uint64_t bytes; /* the number of bytes written so far */
+    int fd;             /* -1 if not open */
+    uint64_t bytes;     /* the number of bytes written so far */
+    bool is_compressed; /* The header has COMPRESSED_FORMAT. */
     struct backup_digest digest;
     /* A scratch buffer for the record that is being encoded. */
     struct buf record;

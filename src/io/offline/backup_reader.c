@@ -2,6 +2,7 @@
  * delivers its snapshots. */
 #include "io/offline/backup_reader.h"
 
+#include "communication/compressed_record.h"
 #include "io/exit_codes.h"
 #include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/reseed.h"
@@ -39,6 +40,8 @@ static int next_record(struct backup_reader *s)
     buf_append(&s->record, head, sizeof head);
     got = fread(buf_reserve(&s->record, size - sizeof head), 1, size - sizeof head, s->in);
     s->record.len += got;
+    /* If this fails, the record stays compressed, and backup_get reports that. */
+    compressed_record_unpack(&s->record, BACKUP_DATA, BACKUP_HEAD_BYTES + BACKUP_DATA_MAX + BACKUP_TAIL_BYTES);
     const char *why = got == size - sizeof head ? backup_get(buf_slice(&s->record), &s->r, &s->digest)
                                                 : "the file ends unexpectedly: it was truncated";
     if (why != NULL) {
