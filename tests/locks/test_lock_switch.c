@@ -93,6 +93,28 @@ static void the_lock_of_a_session_outlasts_the_session(void **state)
     expect("time 1", "b granted");
 }
 
+static void a_restore_delays_only_new_grants(void **state)
+{
+    (void)state;
+    lock_sm_set_version(w.sm, w.rules = FEATURE_RESTORED_HOLDERS, w.time_ms);
+    expect("a acquire r X ttl 9000", "a granted");
+    expect("b acquire s S ttl 9000", "b granted");
+    expect("c acquire s S ttl 9000", "c granted");
+    lock_sm_delay_grants(w.sm, w.time_ms + PAUSE_MS);
+    expect("a acquire r X", "a granted r X token 1");
+    expect("a acquire r+t X", "-LOCKED");
+    expect("a convert r S", "a granted r S token 1");
+    expect("b acquire r S", "-LOCKED");
+    expect("a acquire r X", "-LOCKED");
+    expect("a convert r X", "-LOCKED");
+    expect("a convert r X wait", "");
+    expect("b convert s X wait", "");
+    expect("c acquire s+t S wait", "");
+    expect("time 999", "");
+    expect("time 1", "a granted r X");
+    assert_int_not_equal(world_lock_id(&w, "t", "c"), 0);
+}
+
 static void a_seal_grants_nothing_and_uses_up_no_id(void **state)
 {
     (void)state;
@@ -113,6 +135,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(waiters_are_served_in_order_after_the_pause, begin, end),
         cmocka_unit_test_setup_teardown(a_restored_holder_is_never_confirmed, begin, end),
         cmocka_unit_test_setup_teardown(the_lock_of_a_session_outlasts_the_session, begin, end),
+        cmocka_unit_test_setup_teardown(a_restore_delays_only_new_grants, begin, end),
         cmocka_unit_test_setup_teardown(a_seal_grants_nothing_and_uses_up_no_id, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

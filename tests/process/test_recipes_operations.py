@@ -58,7 +58,7 @@ def test_procedures_stop_at_a_failed_step():
     stubs = 'step() { case $1 in status|healthcheck) return;; esac; echo "$*" >>steps; [ $(wc -l <steps) != $failing ]; }\n'
     stubs += ''.join(f'{name}() {{ step "$@"; }}\n' for name in 'synaxis mv ssh scp systemctl apt-get docker helm kubectl'.split())
     with shell() as sh:
-        for procedure in (*procedures, help_example('cluster remove')):
+        for procedure in (*procedures, manual('docker/README.md', 'restore --check'), help_example('cluster remove')):
             sh.run(f'{stubs}failing=0; >steps\n{procedure}')
             for failing in range(1, len(sh.lines('steps')) + 1):
                 sh.run(f'{stubs}failing={failing}; >steps\n{procedure}', succeeds=False)

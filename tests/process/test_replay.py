@@ -92,10 +92,10 @@ def test_a_restore_goes_back_to_before_the_deletions_that_inspect_lists():
         assert sorted((row['command'], row['database'], row['topic']) for row in found['deletions']) == [
             ('FLUSHALL', None, ''), ('FLUSHDB', 2, ''), ('FLUSHDB', 3, ''), ('QUEUE.DELETE', 0, 'jobs')], found
         assert found['restorable'][0]['from'] in tool('restore', archive.path, '--until', '1d ago', env=env, code=65)
-        assert found['restorable'][-1]['until'] in tool('restore', archive.path, '--until', '2999-01-01', env=env, code=65)
+        assert 'in the future' in tool('restore', archive.path, '--until', '2999-01-01', env=env, code=65)
         assert 'write a time' in tool('restore', archive.path, '--until', 'soon', env=env, code=2)
         before = found['deletions'][0]['restore_until']
-        assert before in tool('restore', archive.path, '--until', before, env=env)
+        assert before in tool('restore', archive.path, '--until', before, '--lock-pause', '0', env=env)
         new.start()
         say = speaker(new.nodes[0])
         assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]

@@ -161,21 +161,32 @@ def test_shares_of_a_cluster_that_is_divided_by_node_type():
         check_services(new.nodes[1], token)
 
 
+def check_waits_for_replicas(new):
+    first = new.nodes[0]
+    first.start()
+    wait_for('a leader', lambda: 'once more replicas have joined' in str(first.request('GET', '/health')))
+    writes = [('SET', 'key', 'new'), ('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE'), ('QUEUE.CREATE', 'jobs')]
+    clients = [first.client(timeout=30) for _ in writes]
+    for client, write in zip(clients, writes):
+        client.send(encode(*write))
+    for client in clients:
+        assert 'just restored' in expect_error('NOQUORUM', client.cmd_reply)
+    new.nodes[1].start()
+    new.wait_ready(new.nodes[:2])
+    assert speaker(first)('SET', 'key', 'new', 'GET') == 'old'
+
+
 def test_a_restored_archive_accepts_no_write_on_one_disk():
     needs_raft('PBFT has no archive')
     with Cluster(1) as old, Cluster(3, start=False) as new, Archiver(old) as archiver:
         speaker(old.nodes[0])('SET', 'key', 'old')
         archiver.catch_up()
         restore(archiver.path, new)
-        first = new.nodes[0]
-        first.start()
-        wait_for('a leader', lambda: 'once more replicas have joined' in str(first.request('GET', '/health')))
-        writes = [('SET', 'key', 'new'), ('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE'), ('QUEUE.CREATE', 'jobs')]
-        clients = [first.client(timeout=30) for _ in writes]
-        for client, write in zip(clients, writes):
-            client.send(encode(*write))
-        for client in clients:
-            assert 'just restored' in expect_error('NOQUORUM', client.cmd_reply)
-        new.nodes[1].start()
-        new.wait_ready(new.nodes[:2])
-        assert speaker(first)('SET', 'key', 'new', 'GET') == 'old'
+        check_waits_for_replicas(new)
+
+
+def test_a_restored_backup_can_wait_for_its_replicas():
+    with Cluster(1) as old, Cluster(3, start=False) as new:
+        speaker(old.nodes[0])('SET', 'key', 'old')
+        tool('restore', backup_of(old), '--wait-for-replicas', env=new.nodes[0].env)
+        check_waits_for_replicas(new)

@@ -83,10 +83,14 @@ static void add_name(struct overlay *o, const char *text, uint32_t body)
 /* Creates an unlinked temporary file. Returns its descriptor, or a negative errno. */
 static int scratch_file(struct overlay *o)
 {
+    int fd = o->scratch >= 0 ? openat(o->scratch, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, 0600) : -1;
+    if (fd >= 0) { /* Not every file system has O_TMPFILE. */
+        return fd;
+    }
     char name[64];
     snprintf(name, sizeof name, ".synaxis-%ld-%llu", (long)getpid(), (unsigned long long)o->scratches++);
-    int fd = o->scratch < 0 ? memfd_create(name, MFD_CLOEXEC)
-                            : openat(o->scratch, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    fd = o->scratch < 0 ? memfd_create(name, MFD_CLOEXEC)
+                        : openat(o->scratch, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd >= 0 && o->scratch >= 0) {
         unlinkat(o->scratch, name, 0);
     }

@@ -14,7 +14,9 @@
 {{- if regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name }}
 {{- fail (printf "a restore needs empty volumes, but the claim %s exists: delete the old cluster's claims, or restore under another release name" .metadata.name) }}
 {{- end }}
-{{- end -}}
+{{- end }}
+{{- $check := .Values.restore.check }}
+{{- if not $check -}}
 # The StatefulSet adopts this claim for its first pod.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -25,10 +27,11 @@ metadata:
 spec:
   {{- include "synaxis.claim" .Values.storage | nindent 2 }}
 ---
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-restore
+  name: {{ $name }}-{{ if $check }}check{{ else }}restore{{ end }}
   labels: {{ include "synaxis.jobLabels" . }}
   annotations:
     helm.sh/hook: post-install
@@ -41,7 +44,21 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
+      {{- if and $check .Values.restore.until }}
+      {{- include "synaxis.pod" . | nindent 6 }}
+      affinity:
+        nodeAffinity: {{ toJson ((.Values.affinity).nodeAffinity | default dict) }}
+        # While the archiver runs, only its machine can mount the archive's volume.
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{ include "synaxis.archiveLabels" . }}
+      {{- else }}
       {{- include "synaxis.jobPod" . | nindent 6 }}
+      {{- end }}
       containers:
         - name: restore
           {{- include "synaxis.container" . | nindent 10 }}
@@ -53,8 +70,10 @@ spec:
               ls -l
               [ "$FILE" != latest ] || FILE=$(printf '%s\n' synaxis-*.backup | tail -n 1)
               [ "$UNTIL" != latest ] || UNTIL=
-              exec synaxis restore "$FILE" ${UNTIL:+--until "$UNTIL"}
+              exec synaxis restore "$FILE" ${UNTIL:+--until "$UNTIL"} ${PAUSE:+--lock-pause "$PAUSE"} --wait-for-replicas{{ if $check }} --check{{ end }}
           env:
+            - {name: TMPDIR, value: /var/lib/synaxis}
+            - {name: PAUSE, value: {{ .Values.restore.lockPause | default "" | quote }}}
             - {name: FILE, value: {{ .Values.restore.file | quote }}}
             - {name: UNTIL, value: {{ .Values.restore.until | default "" | quote }}}
             - {name: SYNAXIS_NODE_ID, value: {{ $name }}-0}
@@ -66,7 +85,11 @@ spec:
             {{- include "synaxis.secretMounts" . | nindent 12 }}
       volumes:
         - name: data
+          {{- if $check }}
+          emptyDir: {}
+          {{- else }}
           persistentVolumeClaim: {claimName: data-{{ $name }}-0}
+          {{- end }}
         - name: backup
           persistentVolumeClaim: {claimName: {{ include "synaxis.sourceClaim" . }}}
         {{- include "synaxis.secretVolumes" . | nindent 8 }}
