@@ -159,7 +159,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "Copies the cluster's keys to an RDB file or a running Redis, and names the locks and topics that Redis cannot hold. Stop the writers first.",
      "synaxis export dump.rdb\nsynaxis export redis://new-redis:6379 --nodes n1:7379,n2:7379,n3:7379\n"
      "SYNAXIS_TARGET_PASSWORD=secret synaxis export rediss://new-redis:6380/0 --db 2 --replace"},
-    {"backup", cmd_backup, "FILE|-|--dir DIR|--follow DIR", 0, 1, false, "dir keep follow retain verify quiet",
+    {"backup", cmd_backup, "FILE|-|--dir DIR|--follow DIR", 0, 1, false, "dir keep follow retain min-free max-size retire verify quiet",
      "Writes all data of the running cluster to a file, which appears only when it is complete, or to standard output (-). With --follow, it archives all writes continuously.",
      "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
     {"restore", cmd_restore, "FILE|DIR", 1, 1, false, "config data-dir node-id cluster-nodes cluster-time check lock-pause wait-for-replicas until follow shards quiet",

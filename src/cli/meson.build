@@ -2,6 +2,7 @@
 cli_files = files(
   'backup/archive_bases.c',
   'backup/archive_follow.c',
+  'backup/archive_upkeep.c',
   'backup/archive_writer.c',
   'backup/backup_command.c',
   'backup/backup_directory.c',
@@ -35,6 +36,7 @@ cli_files = files(
   'cli_args.c',
   'cli_ask.c',
   'cli_output.c',
+  'cluster/archive_status.c',
   'cluster/can_stop.c',
   'cluster/cluster_commands.c',
   'cluster/cluster_view.c',

@@ -2,6 +2,7 @@
  * of the cluster, and status_check.c implements --check. */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
+#include "cli/cluster/archive_status.h"
 #include "cli/cluster/survey.h"
 #include "cli/cluster/verdict.h"
 #include "cli/commands.h"
@@ -157,7 +158,7 @@ static void print_json(const struct cli *c, const struct view *view, const char 
     buf_init(&b);
     struct tolerance tolerance;
     bool known = view_tolerance(view, &tolerance);
-    resp_map(&b, 16);
+    resp_map(&b, 17);
     resp_field_str(&b, "verdict", verdict);
     put_json_number(&b, "nodes_up", view->n_up);
     put_json_number(&b, "groups_led", view->n_led);
@@ -187,6 +188,8 @@ static void print_json(const struct cli *c, const struct view *view, const char 
         buf_fini(&problem);
     }
     put_json_leaving(&b, view);
+    resp_bulk_str(&b, "archives");
+    archive_status_put(view, &b);
     resp_bulk_str(&b, "groups");
     resp_array(&b, view->n_groups);
     for (uint32_t i = 0; i < view->n_groups; i++) {
@@ -257,6 +260,12 @@ static void print_view(const struct cli *c, const struct view *view)
     fputc('\n', c->out);
     print_groups(c, view);
     fputc('\n', c->out);
+    struct buf archives = {0};
+    if (archive_status_put(view, &archives) > 0) {
+        output_reply(c, buf_slice(&archives));
+        fputc('\n', c->out);
+    }
+    buf_fini(&archives);
     print_tolerance(c, view);
     print_gateways(c, &view->gateways);
     if (view->keyspace[0] != '\0') {

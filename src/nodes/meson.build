@@ -76,6 +76,7 @@ service_files += files(
   'base_node/peers/peer_table.c',
   'base_node/reads.c',
   'base_node/recovery/archive_holds.c',
+  'base_node/recovery/archive_registry.c',
   'base_node/recovery/archive_source.c',
   'base_node/recovery/backup_notice.c',
   'base_node/recovery/backup_parts.c',

@@ -78,6 +78,10 @@ backup:
 archive:
   enabled: false
   retain: 7d
+  # Beyond this size, such as 80gb, the oldest history is deleted even within `retain`.
+  maxSize: ""
+  # The archiver pauses at this much free space. The default leaves room for a node, because claims may share a disk.
+  minFree: ""
   # The archive's directory in its claim. A restored or reinstalled cluster needs a new one.
   directory: archive
   # An existing claim. Without one, the chart creates NAME-archive, which `helm uninstall` keeps.

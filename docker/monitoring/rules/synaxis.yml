@@ -56,7 +56,10 @@ groups:
               or last_over_time(synaxis:cluster:last_backup_timestamp_seconds[1d])
           ) and synaxis:cluster:last_seen_timestamp_seconds
 
-      # Nodes also forget the archive when they restart. One that has been silent for seven days counts as retired.
+      - record: synaxis:archive:restorable_timestamp_seconds
+        expr: max by (cluster, namespace, job, archive) (synaxis_archive_restorable_timestamp_seconds < time() + 60)
+
+      # This stands in while no member lists archives, as in release 0.8.0. Seven days of silence then count as retired.
       - record: synaxis:cluster:last_archive_mark_timestamp_seconds
         expr: |
           max by (cluster, namespace, job) (
@@ -232,12 +235,44 @@ groups:
           description: Run synaxis backup, and check the timer or CronJob that should have run it.
           runbook_url: *runbook
 
-      - alert: SynaxisArchiveStalled
-        expr: time() - synaxis:cluster:last_archive_mark_timestamp_seconds > 120 and on (cluster, namespace, job) synaxis:target:member
+      - alert: SynaxisArchiveHasNoBase
+        expr: synaxis:archive:restorable_timestamp_seconds == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: the archive {{ $labels.archive }} of cluster {{ or $labels.cluster $labels.job }} has no usable base
+          description: New writes cannot be restored until a base is complete. Read the archiver's log.
+          runbook_url: *runbook
+
+      - alert: SynaxisArchiveDiskFull
+        expr: max by (cluster, namespace, job, archive) (synaxis_archive_state{state="no_space"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: the archive of cluster {{ or $labels.cluster $labels.job }} is {{ $value | humanizeDuration }} behind
+          summary: the archive {{ $labels.archive }} of cluster {{ or $labels.cluster $labels.job }} has paused for lack of space
+          description: Make room, or lower --retain or --max-size. The archiver resumes by itself.
+          runbook_url: *runbook
+
+      - alert: SynaxisArchiveCannotShrink
+        expr: max by (cluster, namespace, job, archive) (synaxis_archive_state{state=~"base_failed|over_cap"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: the archive {{ $labels.archive }} of cluster {{ or $labels.cluster $labels.job }} cannot delete old files
+          description: New bases fail, or the newest one and its writes exceed --max-size. See synaxis status.
+          runbook_url: *runbook
+
+      - alert: SynaxisArchiveStalled
+        expr: |
+          time() - (
+            synaxis:archive:restorable_timestamp_seconds > 0
+              or (synaxis:cluster:last_archive_mark_timestamp_seconds
+                unless on (cluster, namespace, job) (synaxis:archive:restorable_timestamp_seconds or synaxis_archives_retired > 0))
+          ) > 120 and on (cluster, namespace, job) synaxis:target:member
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: the archive {{ with $labels.archive }}{{ . }} {{ end }}of cluster {{ or $labels.cluster $labels.job }} is {{ $value | humanizeDuration }} behind
           description: Newer writes cannot be restored, and reach no standby. Check that the archiver runs, its log, and its disk.
           runbook_url: *runbook
 
@@ -255,7 +290,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: the archive of cluster {{ or $labels.cluster $labels.job }} got a gap {{ $value | humanizeDuration }} ago
-          description: The times in the gap cannot be restored. Run synaxis inspect on the archive, and find out why the archiver fell behind.
+          description: The times in the gap cannot be restored. Run synaxis inspect on the archive, and find out why the archiver fell behind or a file was lost.
           runbook_url: *runbook
 
       # Releases before 0.6.0 export only the expiry of the leaf certificate, which is 0 without TLS.

@@ -1,13 +1,14 @@
-/* Decides when an archive needs a new base, and which files it no longer needs (archive_bases.h). */
+/* Decides when an archive needs a new base, and when its files are checked (archive_bases.h). */
 #include "cli/backup/archive_bases.h"
 
 #include "cli/backup/backup_command.h"
 #include "cli/backup/backup_file.h"
 #include "cli/cli.h"
 
-#include <errno.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define DOWNLOAD_NAME "base" BACKUP_UNFINISHED
@@ -16,7 +17,12 @@ enum {
     DAY_MS = 24 * 60 * 60 * 1000,
     DEFAULT_RETAIN_MS = 7 * DAY_MS,
     LOG_BYTES_MIN = 256 * 1024 * 1024, /* Fewer entries are replayed in seconds, and are not worth a new base. */
-    PRUNING_INTERVAL_MS = 60 * 1000,
+    /* The pause after a pass of the upkeep grows with the number of files, within these bounds. */
+    UPKEEP_PAUSE_MIN_MS = 2000,
+    UPKEEP_PAUSE_MAX_MS = 30 * 1000,
+    /* The default floor has a margin of a tenth of the disk, within these bounds. */
+    MARGIN_BYTES_MIN = 128 * 1024 * 1024,
+    MARGIN_BYTES_MAX = 1024 * 1024 * 1024,
     BACKOFF_MIN_MS = 1000,
     BACKOFF_MAX_MS = 10 * 60 * 1000,
 };
@@ -35,6 +41,11 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* Returns 0 if the file is missing. */
 static uint64_t size_of(const struct archive_bases *b, const struct archive_file *file)
 {
@@ -44,37 +55,28 @@ static uint64_t size_of(const struct archive_bases *b, const struct archive_file
     return fstatat(b->writer->dir, name, &st, 0) == 0 ? (uint64_t)st.st_size : 0;
 }
 
-struct base_search {
-    uint64_t until_ms;
-    struct archive_file found;
-};
-
 static void note_base(void *arg, const struct archive_file *file)
 {
-    struct base_search *s = arg;
-    if (file->kind == ARCHIVE_BASE && file->wall_ms <= s->until_ms && file->segment > s->found.segment) {
-        s->found = *file;
+    struct archive_file *newest = arg;
+    if (file->kind == ARCHIVE_BASE && file->segment > newest->segment) {
+        *newest = *file;
     }
-}
-
-static struct archive_file newest_base(const struct archive_bases *b, uint64_t until_ms)
-{
-    struct base_search search = {.until_ms = until_ms};
-    archive_each_file(b->writer->dir, note_base, &search);
-    return search.found;
 }
 
 void archive_bases_init(struct archive_bases *b, struct cli *c, struct archive_writer *writer,
                         const struct resp_client *client)
 {
-    *b = (struct archive_bases){.c = c, .writer = writer};
+    *b = (struct archive_bases){.c = c, .writer = writer, .upkeep = {.c = c, .writer = writer}};
+    struct statvfs disk = {0};
+    fstatvfs(writer->dir, &disk);
+    b->margin_bytes = min_u64(max_u64(disk.f_blocks * disk.f_frsize / 10, MARGIN_BYTES_MIN), MARGIN_BYTES_MAX);
     b->retain_ms = c->opt.retain_ms != 0 ? c->opt.retain_ms : DEFAULT_RETAIN_MS;
     resp_client_init(&b->client, client->endpoints, client->n_endpoints, client->login);
     b->client.stop = &b->stop;
     sigaction(SIGUSR1, &(struct sigaction){.sa_handler = request_base, .sa_flags = SA_RESTART}, NULL);
     unlinkat(writer->dir, DOWNLOAD_NAME, 0);
     unlinkat(writer->dir, DOWNLOAD_NAME BACKUP_UNFINISHED, 0);
-    b->newest = newest_base(b, UINT64_MAX);
+    archive_each_file(writer->dir, note_base, &b->newest);
     b->base_bytes = size_of(b, &b->newest);
     for (uint64_t i = b->newest.segment; b->newest.segment != 0 && i < writer->head.segment; i++) {
         uint64_t bytes = size_of(b, &(struct archive_file){.kind = ARCHIVE_SEGMENT, .segment = i});
@@ -89,42 +91,34 @@ void archive_bases_fini(struct archive_bases *b)
     if (b->state == BASES_WORKING) {
         pthread_join(b->thread, NULL);
     }
+    if (b->upkeep_is_running) {
+        pthread_join(b->upkeep_thread, NULL);
+    }
+    free(b->upkeep.files);
     unlinkat(b->writer->dir, DOWNLOAD_NAME, 0);
     resp_client_fini(&b->client);
 }
 
-static void delete_if_old(void *arg, const struct archive_file *file)
+/* The base stands in for the data of a node that does not report its reserve, or that has fewer groups than others. */
+static uint64_t floor_bytes(const struct archive_bases *b)
 {
-    struct archive_bases *b = arg;
-    char name[ARCHIVE_NAME_BYTES];
-    archive_name(file, name);
-    if (file->segment < b->job.oldest_needed.segment && unlinkat(b->writer->dir, name, 0) < 0 && errno != ENOENT) {
-        fprintf(b->c->err, "synaxis: backup: cannot delete %s/%s: %s\n", b->writer->path, name, strerror(errno));
-        b->job.oldest_needed.segment = 0;
-    }
+    uint64_t reserve = max_u64(b->node_reserve_bytes, 2 * b->base_bytes);
+    return b->c->opt.min_free != 0 ? b->c->opt.min_free : reserve + b->margin_bytes;
 }
 
-static void delete_if_old_base(void *arg, const struct archive_file *file)
+uint64_t archive_bases_room(const struct archive_bases *b)
 {
-    if (file->kind == ARCHIVE_BASE) {
-        delete_if_old(arg, file);
-    }
+    /* Callers check before they know the size of a record, so the largest one is set aside. */
+    return backup_disk_room(b->writer->dir, floor_bytes(b) + ARCHIVE_RECORD_MAX);
 }
 
 static void *work(void *arg)
 {
     struct archive_bases *b = arg;
-    b->job.oldest_needed = newest_base(b, b->job.retain_from_ms);
-    /* The bases go first, so that none is left without its segments. */
-    if (archive_each_file(b->writer->dir, delete_if_old_base, b)) {
-        archive_each_file(b->writer->dir, delete_if_old, b);
-    }
-    if (b->job.takes_base) {
-        char path[PATH_MAX + sizeof DOWNLOAD_NAME];
-        snprintf(path, sizeof path, "%s/" DOWNLOAD_NAME, b->writer->path);
-        b->job.code = backup_write_base(b->c, &b->client, path, b->job.cluster_id);
-        resp_client_close(&b->client);
-    }
+    char path[PATH_MAX + sizeof DOWNLOAD_NAME];
+    snprintf(path, sizeof path, "%s/" DOWNLOAD_NAME, b->writer->path);
+    b->job.code = backup_write_base(b->c, &b->client, path, b->job.cluster_id, b->job.floor_bytes);
+    resp_client_close(&b->client);
     return NULL;
 }
 
@@ -136,7 +130,8 @@ bool archive_bases_reach_mark(const struct archive_bases *b)
 static bool base_is_due(const struct archive_bases *b)
 {
     const struct archive_writer *w = b->writer;
-    return w->fd >= 0 && !w->must_close && !w->needs_chain && now_ms() >= b->next_attempt_ms &&
+    return w->fd >= 0 && !w->must_close && !w->needs_chain &&
+           archive_bases_room(b) > (now_ms() >= b->next_attempt_ms ? 0 : b->retry_room) &&
            (base_is_requested || !archive_bases_reach_mark(b) ||
             (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes + w->saved_bytes) ||
             w->mark.wall_ms >= b->newest.wall_ms + min_u64(b->retain_ms / 2, DAY_MS));
@@ -147,31 +142,61 @@ static void retry_later(struct archive_bases *b)
     b->backoff_ms = min_u64(2 * b->backoff_ms + BACKOFF_MIN_MS, BACKOFF_MAX_MS);
     base_is_requested = true;
     b->next_attempt_ms = now_ms() + b->backoff_ms;
+    b->retry_room = archive_bases_room(b) / 4 * 5 + ARCHIVE_RECORD_MAX;
     fprintf(b->c->err, "synaxis: backup: a new base failed, and is retried in %u s\n", (unsigned)b->backoff_ms / 1000);
+}
+
+static void finish_upkeep(struct archive_bases *b)
+{
+    const struct archive_upkeep *u = &b->upkeep;
+    uint64_t cap = b->c->opt.max_size;
+    b->upkeep_is_running = false;
+    b->next_upkeep_ms = now_ms() + min_u64(UPKEEP_PAUSE_MIN_MS + u->count, UPKEEP_PAUSE_MAX_MS);
+    b->found_loss = b->found_loss || u->found_loss;
+    b->is_over_cap = u->is_over_cap;
+    if (b->upkeep_base != b->newest.segment) {
+        return; /* The pass may not have seen the newest base. */
+    }
+    b->newest.segment = u->usable_base == b->newest.segment ? u->usable_base : 0;
+    /* The cap can delete only what a later base replaces. */
+    if (cap != 0 && b->state == BASES_IDLE && u->log_bytes >= max_u64(cap, b->base_bytes) / 4) {
+        base_is_requested = true;
+    }
+}
+
+static void poll_upkeep(struct archive_bases *b, uint64_t wall_ms)
+{
+    if (b->upkeep_is_running && pthread_tryjoin_np(b->upkeep_thread, NULL) == 0) {
+        finish_upkeep(b);
+    }
+    if (!b->upkeep_is_running && (now_ms() >= b->next_upkeep_ms || b->upkeep_base != b->newest.segment)) {
+        b->upkeep_base = b->newest.segment;
+        b->upkeep.open_segment = b->writer->head.segment;
+        b->upkeep.open_bytes = b->writer->fd >= 0 ? b->writer->bytes : 0;
+        b->upkeep.retain_from_ms = wall_ms - min_u64(wall_ms, b->retain_ms);
+        b->upkeep_is_running = pthread_create(&b->upkeep_thread, NULL, archive_upkeep_run, &b->upkeep) == 0;
+    }
 }
 
 void archive_bases_poll(struct archive_bases *b, uint64_t wall_ms)
 {
     const struct archive_writer *w = b->writer;
     if (b->state == BASES_WORKING && pthread_tryjoin_np(b->thread, NULL) == 0) {
-        b->state = b->job.takes_base && b->job.code == CLI_OK ? BASES_DOWNLOADED : BASES_IDLE;
+        b->state = b->job.code == CLI_OK ? BASES_DOWNLOADED : BASES_IDLE;
         if (b->job.code != CLI_OK) {
             retry_later(b);
         }
     }
-    if (b->state != BASES_IDLE || (!base_is_due(b) && now_ms() < b->next_pruning_ms)) {
+    poll_upkeep(b, wall_ms);
+    if (b->state != BASES_IDLE || !base_is_due(b)) {
         return;
     }
-    b->newest.segment = size_of(b, &b->newest) > 0 ? b->newest.segment : 0;
+    /* A base gives up before the segments have to stop, because it is of no use without a later mark. */
     b->job = (struct base_job){.cluster_id = w->mark.cluster_id,
                                .chain = w->head.chain,
                                .segment = w->head.segment,
-                               .retain_from_ms = wall_ms - min_u64(wall_ms, b->retain_ms),
-                               .takes_base = base_is_due(b)};
-    if (b->job.takes_base) {
-        base_is_requested = false;
-    }
-    b->next_pruning_ms = now_ms() + PRUNING_INTERVAL_MS;
+                               .floor_bytes = floor_bytes(b) + 2 * (uint64_t)ARCHIVE_RECORD_MAX};
+    base_is_requested = false;
     if (pthread_create(&b->thread, NULL, work, b) == 0) {
         b->state = BASES_WORKING;
     } else {
@@ -198,7 +223,7 @@ bool archive_bases_publish(struct archive_bases *b)
     fsync(w->dir);
     b->newest = base;
     b->base_bytes = size_of(b, &base);
-    b->log_bytes = w->saved_bytes = b->backoff_ms = 0;
+    b->log_bytes = w->saved_bytes = b->backoff_ms = b->next_attempt_ms = 0;
     if (!b->c->opt.quiet) {
         fprintf(b->c->err, "%s/%s: a new base of %.1f MB\n", w->path, name, (double)b->base_bytes / 1e6);
     }

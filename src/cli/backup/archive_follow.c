@@ -14,6 +14,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum {
     MARK_INTERVAL_MS = 500,
@@ -22,6 +23,7 @@ enum {
     ROUND_BYTES = 1024 * 1024,
     ROUND_ENTRIES = 5000,
     RETRY_MS = 250,
+    REPORT_INTERVAL_MS = 5000,
     PAUSE_MS = 2000,
     GAP_PATIENCE_MS = 5000, /* A replica that is just restarting may have the entries that the others lack. */
     STOP_PATIENCE_MS = 5000,
@@ -40,6 +42,8 @@ struct archiver {
     uint64_t load; /* What this round has fetched, in bytes, with a surcharge for each entry. */
     /* These times are by now_ms(). */
     uint64_t mark_due_ms, hold_due_ms, missing_since_ms, stop_by_ms, next_warning_ms, next_notice_ms;
+    uint64_t report_due_ms;
+    const char *reported; /* The condition in the last report. */
     bool interrupted;
     int failure; /* The exit code for what ended this round, or CLI_OK. */
     bool fatal;
@@ -63,6 +67,15 @@ static bool interrupt(struct archiver *a, int code, slice_t why)
 static bool write_failed(struct archiver *a)
 {
     return interrupt(a, CLI_IO, slice_str(a->writer.why));
+}
+
+/* Ends the round if the disk's free space has reached the floor. */
+static bool has_room(struct archiver *a)
+{
+    return archive_bases_room(&a->bases) > 0 ||
+           interrupt(a, CLI_IO,
+                     SLICE_LIT("its disk has reached the floor of free space: make room, or lower --retain, --max-size "
+                               "or --min-free"));
 }
 
 /* Ends the command, and returns false. */
@@ -153,6 +166,35 @@ static bool choose_target(struct archiver *a)
     }
 }
 
+/* Tells the cluster where the archive is and how it fares, and learns how much space a node needs. */
+static bool report(struct archiver *a)
+{
+    struct archive_bases *b = &a->bases;
+    const char *condition = archive_bases_room(b) == 0 ? "no_space"
+                            : b->backoff_ms != 0       ? "base_failed"
+                            : b->is_over_cap           ? "over_cap"
+                                                       : "ok";
+    a->gap_wall_ms = b->found_loss ? a->writer.mark.wall_ms : a->gap_wall_ms;
+    b->found_loss = false;
+    if (condition == a->reported && now_ms() < a->report_due_ms) {
+        return true;
+    }
+    char host[65] = "", location[256];
+    slice_t reply;
+    gethostname(host, sizeof host - 1);
+    snprintf(location, sizeof location, "%s:%.160s", host, a->writer.path);
+    struct words w = WORDS("CLUSTER.BACKUP", "REPORT", condition, location);
+    words_number(&w, a->writer.head.archive_id);
+    if (!call(a, &w, &reply)) {
+        return false;
+    }
+    struct resp_value reserve = resp_first_value(reply); /* A node of release 0.8.0 replies with an error. */
+    b->node_reserve_bytes = reserve.type == RT_INT ? (uint64_t)reserve.num : b->node_reserve_bytes;
+    a->report_due_ms = now_ms() + (reserve.type == RT_INT ? REPORT_INTERVAL_MS : WARNING_INTERVAL_MS);
+    a->reported = condition;
+    return true;
+}
+
 static bool renew_hold(struct archiver *a)
 {
     struct buf mark = {0};
@@ -190,7 +232,7 @@ static bool take_entries(struct archiver *a, slice_t reply)
         run.first != a->writer.written[run.group] + 1 || run.first + run.count - 1 > a->target.index[run.group]) {
         return false;
     }
-    if (archive_writer_put_run(&a->writer, &run, record) || write_failed(a)) {
+    if (has_room(a) && (archive_writer_put_run(&a->writer, &run, record) || write_failed(a))) {
         a->bases.log_bytes += record.len;
         a->load += record.len + (uint64_t)run.count * (ROUND_BYTES / ROUND_ENTRIES);
     }
@@ -353,11 +395,11 @@ static bool run_round(struct archiver *a)
     if (a->interrupted && a->writer.has_marked_entries) {
         archive_writer_close_segment(&a->writer); /* The next write repeats and reports a failure. */
     }
-    if (!choose_target(a) || (has_paused(a) && !compare_last_entries(a)) ||
+    if (!choose_target(a) || !report(a) || (has_paused(a) && !compare_last_entries(a)) ||
         ((a->writer.needs_chain || history_was_rewound(a)) && !begin_chain(a))) {
         return false;
     }
-    if (now_ms() >= a->hold_due_ms && !renew_hold(a)) {
+    if ((now_ms() >= a->hold_due_ms && !renew_hold(a)) || !has_room(a)) {
         return false;
     }
     prefetch(a);

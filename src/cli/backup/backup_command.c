@@ -37,9 +37,9 @@ struct backup_part {
 
 struct backup {
     struct cli *c;
-    /* For the base of an archive, these are its file and its cluster. Otherwise the path is NULL. */
+    /* For the base of an archive, these are its file, its cluster and its floor. Otherwise the path is NULL. */
     const char *base_path;
-    uint64_t cluster_id;
+    uint64_t cluster_id, floor_bytes;
     struct backup_source source;
     bool pbft;
     struct backup_file file;
@@ -120,7 +120,9 @@ static int open_base(struct backup *b, slice_t settings)
         resp_client_leave(b->source.client);
         return CLI_FAILED;
     }
-    return backup_file_open(&b->file, b->base_path) ? CLI_OK : write_failed(b);
+    bool is_open = backup_file_open(&b->file, b->base_path);
+    b->file.floor_bytes = b->floor_bytes;
+    return is_open ? CLI_OK : write_failed(b);
 }
 
 /* Reads the cluster's settings, and opens the file, whose name may depend on them. */
@@ -357,9 +359,11 @@ static int take_backup(struct backup *b, struct resp_client *client)
     return code;
 }
 
-int backup_write_base(struct cli *c, struct resp_client *client, const char *path, uint64_t cluster_id)
+int backup_write_base(struct cli *c, struct resp_client *client, const char *path, uint64_t cluster_id,
+                      uint64_t floor_bytes)
 {
-    return take_backup(&(struct backup){.c = c, .base_path = path, .cluster_id = cluster_id}, client);
+    return take_backup(
+        &(struct backup){.c = c, .base_path = path, .cluster_id = cluster_id, .floor_bytes = floor_bytes}, client);
 }
 
 static int run(struct cli *c, struct resp_client *client)
@@ -370,5 +374,9 @@ static int run(struct cli *c, struct resp_client *client)
 int cmd_backup(struct cli *c)
 {
     int code = backup_target_check(c);
+    if (code == CLI_OK && c->opt.retire != NULL) {
+        struct words w = WORDS("CLUSTER.BACKUP", "RETIRE", c->opt.retire);
+        return cli_request(c, &w, 0, cli_show);
+    }
     return code == CLI_OK ? cli_with_client(c, run) : code;
 }

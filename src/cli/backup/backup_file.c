@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 /* One sync of gigabytes would hold up the other writers on the disk, such as an archive's marks. */
@@ -37,6 +38,16 @@ static bool claim(int fd, const char *path)
         return false;
     }
     return fstat(fd, &opened) == 0 && lstat(path, &named) == 0 && opened.st_ino == named.st_ino;
+}
+
+uint64_t backup_disk_room(int fd, uint64_t floor_bytes)
+{
+    struct statvfs disk;
+    if (fstatvfs(fd, &disk) < 0 || disk.f_blocks == 0) {
+        return INT64_MAX;
+    }
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    return free_bytes > floor_bytes ? free_bytes - floor_bytes : 0;
 }
 
 bool backup_file_open(struct backup_file *f, const char *name)
@@ -75,6 +86,10 @@ bool backup_file_put(struct backup_file *f, const struct backup_record *r)
         compressed_record_pack(&f->record);
     }
     slice_t bytes = buf_slice(&f->record);
+    if (f->floor_bytes != 0 && backup_disk_room(f->fd, f->floor_bytes) < bytes.len) {
+        errno = ENOSPC;
+        return failed(f, "stay above the floor of free space (--min-free) with", f->temporary);
+    }
     for (size_t at = 0; at < bytes.len;) {
         ssize_t n = write(f->fd, bytes.ptr + at, bytes.len - at);
         if (n < 0 && errno != EINTR) {

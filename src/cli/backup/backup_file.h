@@ -14,14 +14,18 @@
 struct backup_file {
     const char *name; /* borrowed; "-" means standard output */
     char temporary[4200];
-    int fd;             /* -1 if not open */
-    uint64_t bytes;     /* the number of bytes written so far */
-    bool is_compressed; /* The header has COMPRESSED_FORMAT. */
+    int fd;               /* -1 if not open */
+    uint64_t bytes;       /* the number of bytes written so far */
+    uint64_t floor_bytes; /* the free space that writes must leave, or 0 */
+    bool is_compressed;   /* The header has COMPRESSED_FORMAT. */
     struct backup_digest digest;
     /* A scratch buffer for the record that is being encoded. */
     struct buf record;
     char why[4400]; /* error message after a failure */
 };
+
+/* Returns the free bytes above a floor on the file system of `fd`, or INT64_MAX if that reports no size. */
+uint64_t backup_disk_room(int fd, uint64_t floor_bytes);
 
 /* Opens NAME.unfinished, or standard output if `name` is "-" and that is not a terminal. Returns false and sets f->why
  * on failure, also if another backup is writing to that name. The caller must call backup_file_close in either case. */

@@ -8,7 +8,11 @@
 int backup_target_check(struct cli *c)
 {
     const char *mistake = NULL;
-    if (c->opt.follow && (c->opt.dir != NULL || c->opt.keep > 0 || c->opt.verify)) {
+    if (c->opt.retire != NULL && (c->opt.follow || c->opt.dir != NULL || c->argc > 0)) {
+        mistake = "--retire takes only the ID that synaxis status shows";
+    } else if (!c->opt.follow && (c->opt.min_free != 0 || c->opt.max_size != 0)) {
+        mistake = "--min-free and --max-size need --follow";
+    } else if (c->opt.follow && (c->opt.dir != NULL || c->opt.keep > 0 || c->opt.verify)) {
         mistake = "--follow takes its directory as the operand, and cannot be combined with --dir, --keep or --verify";
     } else if (c->opt.follow && (c->argc == 0 || strcmp(c->argv[0], "-") == 0)) {
         mistake = "--follow needs a directory";
@@ -16,7 +20,7 @@ int backup_target_check(struct cli *c)
         mistake = "--retain needs --follow";
     } else if (c->opt.dir == NULL && c->opt.keep > 0) {
         mistake = "--keep needs --dir";
-    } else if (c->opt.dir == NULL && c->argc == 0) {
+    } else if (c->opt.dir == NULL && c->argc == 0 && c->opt.retire == NULL) {
         mistake = "too few operands: name a file, or a directory with --dir";
     } else if (c->opt.dir != NULL && c->argc > 0) {
         mistake = "name either a file or --dir, not both";

@@ -114,6 +114,7 @@ static void fill_node(struct node *n)
     struct metrics *m = &n->metrics;
     metrics_set(m, METRIC_PEER_LINKS, linked);
     gateways_fill_metrics(n);
+    archive_registry_fill_metrics(n);
     metrics_set(m, METRIC_CLUSTER_NODES, n->opt.n_members);
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));
     metrics_set(m, METRIC_CLUSTER_VERSION, n->cluster_version);

@@ -37,6 +37,8 @@ spec:
             - >-
               SYNAXIS_PASSWORD=$(head -n 1 "$PASSWORD_FILE")
               exec synaxis backup --follow /archive/{{ .Values.archive.directory }} --retain {{ .Values.archive.retain }}
+              {{- with .Values.archive.maxSize }} --max-size {{ . }}{{ end }}
+              {{- with .Values.archive.minFree }} --min-free {{ . }}{{ end }}
           env:
             - name: SYNAXIS_NODES
               value: {{ include "synaxis.addresses" . }}

@@ -109,6 +109,10 @@ static void encode(struct node *n, struct buf *out)
     if (n->cluster_version >= FEATURE_REDIS_7_4) {
         encode_peer_addresses(n, out);
     }
+    if (n->cluster_version >= FEATURE_ARCHIVE_REGISTRY && n->archive_registry.count > 0) {
+        buf_put_u32(out, 0);
+        archive_registry_encode(n, out);
+    }
     buf_fini(&members);
 }
 
@@ -126,7 +130,7 @@ static void decode_initial_members(struct node *n, struct reader *r, bool typed)
     n->meta.n_initial_members = r->ok ? count : 0;
 }
 
-/* Consumes the number that begins the list of keys or of addresses, and returns true, if it comes next. */
+/* Consumes the number that begins the list of keys, addresses or archives, and returns true, if it comes next. */
 static bool begins_next_list(struct reader *r)
 {
     struct reader ahead = *r;
@@ -149,7 +153,7 @@ static void decode_peer_keys(struct node *n, struct reader *r)
 
 static void decode_peer_addresses(struct node *n, struct reader *r)
 {
-    while (r->ok && reader_left(r) > 0) {
+    while (r->ok && reader_left(r) > 0 && !begins_next_list(r)) {
         struct node_peer *p = node_peer_of(n, reader_u32(r));
         slice_t saved = reader_bytes(r);
         r->ok = r->ok && (p == NULL || announced_address_load(p, saved));
@@ -213,6 +217,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     decode_peers(n, &r);
     decode_peer_keys(n, &r);
     decode_peer_addresses(n, &r);
+    archive_registry_merge(n, &r);
     if (cluster_meta_processor(bytes) == PROCESSOR_UNKNOWN && n->opt.processor != PROCESSOR_UNKNOWN) {
         cluster_meta_mark_dirty(n);
     }

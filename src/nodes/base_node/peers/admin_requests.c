@@ -31,6 +31,7 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_LINKS] = FEATURE_FAULT_REPORTS,
         [ADMIN_REPLACED_DISK] = FEATURE_FAULT_REPORTS,
         [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE,
+        [ADMIN_ARCHIVES] = FEATURE_ARCHIVE_REGISTRY,
         [ADMIN_SWITCH] = FEATURE_SWITCH,
     };
     uint8_t code = op.ptr[1];
@@ -48,7 +49,8 @@ bool admin_for_any_node(slice_t op)
 {
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
                        op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
-                       op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_FLOW || op.ptr[1] == ADMIN_RELAY)) {
+                       op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_ARCHIVES || op.ptr[1] == ADMIN_FLOW ||
+                       op.ptr[1] == ADMIN_RELAY)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -71,7 +73,9 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
     } else if (code == ADMIN_BACKUP_DONE) {
         backup_notice_receive(n);
     } else if (code == ADMIN_ARCHIVE_HOLD && from != NULL) {
-        archive_on_hold(n, r);
+        archive_on_hold(n, r, from->version_max < FEATURE_ARCHIVE_REGISTRY);
+    } else if (code == ADMIN_ARCHIVES && from != NULL) {
+        archive_registry_merge(n, r);
     } else if (code == ADMIN_CONDITION && from != NULL) {
         peer_condition_receive(n, from, r);
     } else if (code == ADMIN_MASTER && from != NULL) {

@@ -115,7 +115,7 @@ static bool holds_replaced_entries(const struct node *n)
     return false;
 }
 
-enum archive_hold_result archive_on_hold(struct node *n, struct reader *r)
+enum archive_hold_result archive_on_hold(struct node *n, struct reader *r, bool is_first)
 {
     struct archive_mark mark;
     uint64_t id = reader_u64(r), restorable_ms = reader_u64(r), gap_ms = reader_u64(r);
@@ -126,6 +126,7 @@ enum archive_hold_result archive_on_hold(struct node *n, struct reader *r)
     }
     raise_timestamp(n, METRIC_ARCHIVE_LAST_MARK, restorable_ms);
     raise_timestamp(n, METRIC_ARCHIVE_LAST_GAP, gap_ms);
+    archive_registry_on_hold(n, id, restorable_ms, gap_ms, is_first);
     if (!space_can_hold_log(n)) {
         return ARCHIVE_HELD; /* The hold would end at once here, but other replicas may have space. */
     }
@@ -144,6 +145,7 @@ enum archive_hold_result archive_on_hold(struct node *n, struct reader *r)
 
 void archive_duty(struct node *n)
 {
+    archive_registry_duty(n);
     if (archive_holds_expire(&n->archives, &n->disk, n->now_ms)) {
         snapshot_trim(n);
         cluster_meta_mark_dirty(n);

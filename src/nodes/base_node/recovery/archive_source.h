@@ -26,8 +26,9 @@ void archive_on_log_read(struct node *n, struct node_group *g, const struct even
 enum archive_hold_result { ARCHIVE_HELD, ARCHIVE_HOLD_INVALID, ARCHIVE_HOLDS_FULL };
 
 /* Handles ADMIN_ARCHIVE_HOLD. Its arguments are the u64 ID of an archive, the u64 Unix times in ms of its last
- * restorable mark and of its last gap, either of which may be 0, and the record of its last mark. */
-enum archive_hold_result archive_on_hold(struct node *n, struct reader *r);
+ * restorable mark and of its last gap, either of which may be 0, and the record of its last mark. `is_first` is passed
+ * to archive_registry_on_hold. */
+enum archive_hold_result archive_on_hold(struct node *n, struct reader *r, bool is_first);
 
 /* Ends the holds that have reached a limit, and trims the log. It must be called periodically. */
 void archive_duty(struct node *n);

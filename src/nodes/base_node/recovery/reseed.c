@@ -263,6 +263,7 @@ static void write_cluster_meta(struct reseeding *r, const struct reseed *reseed)
         n->meta.initial_members[0] =
             (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
     }
+    n->archive_registry.count = 0; /* The archives belong to the old cluster. */
     n->meta.bootstrapped = true;
     n->replication = (struct replication_factor){n->opt.replication_factor, 1};
     cluster_meta_mark_dirty(n);

@@ -1,4 +1,4 @@
-/* Implements CLUSTER.BACKUP MARK, LOG and HOLD (cmd_archive.h). Any member accepts them. */
+/* Implements CLUSTER.BACKUP MARK, LOG, HOLD, REPORT and RETIRE (cmd_archive.h). Any member accepts them. */
 #include "nodes/doors/server/cmd_archive.h"
 
 #include "communication/archive_codec.h"
@@ -7,6 +7,8 @@
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
+
+#include <stdlib.h>
 
 /* A mark reads the groups in the order of a backup, so that a restore can reconcile them in the same way. */
 enum mark_stage { OTHER_GROUPS, FIRST_GROUPS, GROUP_ZERO, MARK_STAGES };
@@ -153,7 +155,7 @@ static void handle_hold(struct call *c)
     buf_put_u64(&op, gap_ms);
     buf_append_slice(&op, c->argv[5]);
     struct reader arguments = reader_of(slice_of(op.ptr + 2, op.len - 2));
-    enum archive_hold_result result = archive_on_hold(c->n, &arguments);
+    enum archive_hold_result result = archive_on_hold(c->n, &arguments, true);
     if (result == ARCHIVE_HELD) {
         for (uint32_t i = 0; i < c->n->n_peers; i++) {
             admin_notify(c->n, &c->n->peers[i], 0, buf_slice(&op));
@@ -170,12 +172,37 @@ static void handle_hold(struct call *c)
     buf_fini(&op);
 }
 
+/* The reply is the free space that this node needs: for new snapshots, and for the store's reserve beside them. */
+static void handle_report(struct call *c)
+{
+    uint64_t id;
+    if (arg_u64(c, c->argv[4], "the archive", 0, UINT64_MAX, &id)) {
+        archive_registry_on_report(c->n, id, c->argv[2], c->argv[3]);
+        resp_u64(c->reply, 2 * (c->n->disk.state + c->n->disk.grown));
+    }
+}
+
+static void handle_retire(struct call *c)
+{
+    char id[17] = "";
+    if (c->argv[2].len == sizeof id - 1) {
+        memcpy(id, c->argv[2].ptr, sizeof id - 1);
+    }
+    if (strspn(id, "0123456789abcdef") == sizeof id - 1 && archive_registry_retire(c->n, strtoull(id, NULL, 16))) {
+        resp_simple(c->reply, "OK");
+    } else {
+        call_error(c, "ERR", "no archive has this ID: synaxis status lists them");
+    }
+}
+
 bool archive_handle_subcommand(struct call *c)
 {
-    void (*handle)(struct call *) = slice_ieq(c->argv[1], "MARK") && c->argc == 2   ? handle_mark
-                                    : slice_ieq(c->argv[1], "LOG") && c->argc == 6  ? handle_log
-                                    : slice_ieq(c->argv[1], "HOLD") && c->argc == 6 ? handle_hold
-                                                                                    : NULL;
+    void (*handle)(struct call *) = slice_ieq(c->argv[1], "MARK") && c->argc == 2     ? handle_mark
+                                    : slice_ieq(c->argv[1], "LOG") && c->argc == 6    ? handle_log
+                                    : slice_ieq(c->argv[1], "HOLD") && c->argc == 6   ? handle_hold
+                                    : slice_ieq(c->argv[1], "REPORT") && c->argc == 5 ? handle_report
+                                    : slice_ieq(c->argv[1], "RETIRE") && c->argc == 3 ? handle_retire
+                                                                                      : NULL;
     if (handle == NULL) {
         return false;
     }

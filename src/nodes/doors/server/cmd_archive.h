@@ -6,7 +6,8 @@
 
 struct call;
 
-/* Handles MARK, LOG and HOLD. Returns false, without replying, for any other subcommand or number of arguments. */
+/* Handles MARK, LOG, HOLD, REPORT and RETIRE. Returns false, without replying, for any other subcommand or number of
+ * arguments. */
 bool archive_handle_subcommand(struct call *c);
 
 #endif

@@ -119,7 +119,8 @@ static void handle_raft(struct call *c)
     } else if (!handle_common(c)) {
         call_error(c, "ERR",
                    "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, DONE, "
-                   "MARK, LOG cluster group first last, or HOLD archive mark-time gap-time mark");
+                   "MARK, LOG cluster group first last, HOLD archive mark-time gap-time mark, REPORT condition "
+                   "location archive, or RETIRE id");
     }
 }
 
@@ -147,9 +148,10 @@ static const struct command ROWS[] = {
     {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
      "Serves synaxis backup. It returns the cluster's settings, takes a snapshot of a Raft group, reads part of that "
      "snapshot, or reports a complete backup to the nodes' metrics. For a continuous archive, it returns a mark or "
-     "committed entries, and holds the log.",
+     "committed entries, holds the log, records the archive's condition, or retires it.",
      "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE | MARK | "
-     "LOG cluster group first last | HOLD archive mark-time gap-time mark",
+     "LOG cluster group first last | HOLD archive mark-time gap-time mark | REPORT condition location archive | RETIRE "
+     "id",
      "0.4.0", NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

@@ -135,6 +135,7 @@ static void info_synaxis(struct node *n, struct buf *b)
     }
     buf_append_str(b, "\r\n");
     members_info_removed(n, b);
+    archive_registry_info(n, b);
     buf_printf(b, "is_gateway:%d\r\n", n->opt.is_gateway);
     gateways_info(n, b);
 }
