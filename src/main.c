@@ -35,5 +35,6 @@ int main(int argc, char **argv)
                                           .restore = restore_backup,
                                           .contact_standby = standby_contact,
                                           .rescue = rescue_directory,
+                                          .node_can_start = standby_node_can_start,
                                           .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

@@ -3,55 +3,22 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
-#include "cli/resp_client.h"
+#include "cli/connection/http_get.h"
 
-#include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
-
-/* Reads until the peer closes, the deadline passes or b is full enough; what came is in b. */
-static void read_all(struct channel *wire, uint64_t deadline_ms, struct buf *b)
-{
-    while (b->len < 64 * 1024) {
-        uint64_t now = now_ms();
-        struct pollfd p = {.fd = wire->fd, .events = POLLIN};
-        if (now >= deadline_ms || poll(&p, 1, (int)(deadline_ms - now)) == 0) {
-            return;
-        }
-        ssize_t n = channel_recv(wire, b);
-        if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-            return;
-        }
-    }
-}
 
 static int ask_readyz(struct cli *c, const struct endpoint *e)
 {
-    static const char request[] = "GET /readyz?verbose HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    uint64_t deadline = now_ms() + c->opt.timeout_ms;
     char why[512];
-    struct buf b;
-    struct channel wire;
-    if (!channel_open(&wire, e, deadline, why, sizeof why)) {
-        fprintf(c->err, "synaxis: healthcheck: %s\n", why);
-        return CLI_FAILED;
-    }
-    buf_init(&b);
-    if (channel_send(&wire, slice_of(request, sizeof request - 1)) == (ssize_t)sizeof request - 1) {
-        read_all(&wire, deadline, &b);
-    }
-    const char *refusal = channel_failure(&wire, NULL);
-    channel_close(&wire);
+    struct buf b = {0};
+    slice_t body;
+    http_get(e, "/readyz?verbose", now_ms() + c->opt.timeout_ms, &b, &body, why);
     bool ready = b.len > 12 && memcmp(b.ptr, "HTTP/1.", 7) == 0 && memcmp(b.ptr + 8, " 200", 4) == 0;
-    const uint8_t *body = b.len > 0 ? memmem(b.ptr, b.len, "\r\n\r\n", 4) : NULL;
-    if (body != NULL) {
-        output_lines(ready ? c->out : c->err, slice_of(body + 4, (size_t)(b.ptr + b.len - body - 4)));
+    if (body.ptr != NULL) {
+        output_lines(ready ? c->out : c->err, body);
         fputc('\n', ready ? c->out : c->err);
-    } else if (refusal != NULL) {
-        fprintf(c->err, "synaxis: healthcheck: %s:%u: %s\n", e->host, e->port, refusal);
     } else {
-        fprintf(c->err, "synaxis: healthcheck: %s:%u did not answer within %llu ms\n", e->host, e->port,
-                (unsigned long long)c->opt.timeout_ms);
+        fprintf(c->err, "synaxis: healthcheck: %s\n", why);
     }
     buf_fini(&b);
     return ready ? CLI_OK : CLI_FAILED;

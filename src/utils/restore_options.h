@@ -7,7 +7,8 @@
 
 struct restore_options {
     const char *source; /* a backup file, or the directory of an archive */
-    const char *http;   /* the HOST:PORT at which a standby serves its metrics, or NULL */
+    const char *http;   /* the host at which a standby serves its metrics, or NULL */
+    uint16_t http_port;
     /* Command-line arguments of `synaxis server`. Settings in the environment apply as well. */
     char *const *settings;
     int n_settings;

@@ -22,6 +22,8 @@ struct cli_offline {
     /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
      * what would be recovered. The other parameters are as above. */
     int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
+    /* Returns true if these settings would let a promoted standby's node start. */
+    bool (*node_can_start)(int n, char *const *settings, struct buf *error);
     /* The newest cluster version that the server in this program supports. */
     uint32_t newest_cluster_version;
 };

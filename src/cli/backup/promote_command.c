@@ -2,7 +2,7 @@
  * whether it may be promoted (src/io/offline/archive_standby.c). */
 #include "cli/backup/cli_offline.h"
 #include "cli/cli.h"
-#include "cli/cli_ask.h"
+#include "cli/cluster/switch_checks.h"
 #include "cli/commands.h"
 #include "communication/resp_fields.h"
 #include "communication/resp_values.h"
@@ -46,6 +46,42 @@ static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
     }
 }
 
+/* Checks without waiting for a seal. `client` is NULL if the old cluster cannot be asked. */
+static int check_now(struct promoting *p, struct resp_client *client)
+{
+    struct switch_checks k = {.cli = p->cli};
+    if (client != NULL) {
+        checks_of_seal(&k);
+        checks_of_archiver(&k, client);
+    } else {
+        buf_append_str(checks_add(&k, FINDING_NOT_CHECKED), p->cli->opt.old_cluster_stopped ? "that the old cluster stays stopped" : "the old cluster and its archiver: add --nodes");
+    }
+    int code = contact(p, NULL);
+    if (code != CLI_OK) {
+        buf_fini(&k.lines);
+        return code;
+    }
+    checks_of_standby(&k, buf_slice(&p->reply), 0, 0);
+    return checks_report(&k);
+}
+
+static int check_before_commit(struct promoting *p, struct resp_client *client, uint64_t id, uint64_t limit_ms)
+{
+    struct switch_checks k = {.cli = p->cli};
+    struct words w = WORDS("CLUSTER.SWITCH", "STATUS");
+    slice_t reply;
+    checks_of_standby(&k, buf_slice(&p->reply), id, p->cli->opt.force ? 0 : limit_ms);
+    if (resp_map_int(buf_slice(&p->reply), "every_node") != 0 && !k.failed) {
+        checks_of_archiver(&k, client); /* These machines learn of the commit from the archive. */
+    }
+    /* Another machine may have committed the switch meanwhile, and no longer answers once it is promoted. */
+    if (k.failed && cli_ask(p->cli, client, &w, 0, &reply) == CLI_OK && slice_ieq(resp_field_text(reply, "state"), "COMMITTED")) {
+        buf_fini(&k.lines);
+        return CLI_OK;
+    }
+    return checks_report(&k);
+}
+
 /* A commit cannot be undone, so it is sent only when the standby has verified all data up to the seal. */
 static int commit_switch(struct promoting *p, struct resp_client *client, uint64_t *id)
 {
@@ -62,7 +98,15 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
         buf_append_str(&p->error, "the standby follows the archive of another cluster: check --nodes");
         return CLI_FAILED;
     }
-    if (!slice_ieq(state, "SEALING") && !slice_ieq(state, "SEALED") && !slice_ieq(state, "COMMITTED")) {
+    bool is_committed = slice_ieq(state, "COMMITTED");
+    if (p->cli->opt.check && is_committed && resp_map_int(reply, "standby") != resp_map_int(buf_slice(&p->reply), "standby")) {
+        buf_append_str(&p->error, "the switch was committed to another standby");
+        return CLI_FAILED;
+    }
+    if (p->cli->opt.check) {
+        return check_now(p, client);
+    }
+    if (!slice_ieq(state, "SEALING") && !slice_ieq(state, "SEALED") && !is_committed) {
         buf_append_str(&p->error, "the old cluster still serves clients: run synaxis switch there first");
         return CLI_FAILED;
     }
@@ -74,6 +118,7 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
         buf_append_slice(&p->error, resp_field_text(status, "problem"));
         return CLI_FAILED;
     }
+    code = code == CLI_OK && !is_committed ? check_before_commit(p, client, *id, limit_ms) : code;
     w.v[1] = SLICE_LIT("COMMIT");
     words_number(&w, *id);
     words_number(&w, (uint64_t)resp_map_int(status, "standby"));
@@ -86,7 +131,7 @@ static int prepare_switch(struct promoting *p, uint64_t *committed)
 {
     struct resp_client client;
     int code = await_mark(p, 0, p->cli->opt.nodes != NULL ? 0 : p->cli->opt.timeout_ms);
-    if (code != CLI_TIMEOUT) {
+    if (code != CLI_TIMEOUT && (code != CLI_OK || !p->cli->opt.check)) {
         return code;
     }
     buf_clear(&p->error);
@@ -113,13 +158,14 @@ int cmd_promote(struct cli *c)
         buf_append_str(&p.error, "use --nodes for a planned switch, or --old-cluster-stopped after a disaster");
     } else if (o->old_cluster_stopped) {
         code = parse_until(c, &request.until_ms, &p.error);
+        code = code == CLI_OK ? check_now(&p, NULL) : code;
     } else if (o->until != NULL || o->cluster_time != 0 || o->lock_pause_ms != CLI_UNSET) {
         buf_append_str(&p.error, "--until, --cluster-time and --lock-pause need --old-cluster-stopped");
     } else {
-        code = prepare_switch(&p, &request.committed_switch);
+        code = o->check && o->nodes == NULL ? check_now(&p, NULL) : prepare_switch(&p, &request.committed_switch);
     }
-    code = code == CLI_OK ? contact(&p, &request) : code;
-    if (code == CLI_OK && !o->quiet) {
+    code = code == CLI_OK && !o->check ? contact(&p, &request) : code;
+    if (code == CLI_OK && !o->check && !o->quiet) {
         fwrite(p.reply.ptr, 1, p.reply.len, c->out);
     } else if (p.error.len > 0) {
         fprintf(c->err, "synaxis: promote: %.*s\n", (int)p.error.len, (const char *)p.error.ptr);

@@ -2,6 +2,7 @@
  * handles options and output; src/io/offline/restore_backup.c creates the directory. */
 #include "cli/cli.h"
 #include "cli/commands.h"
+#include "cli/resp_client.h"
 #include "cli/backup/cli_offline.h"
 #include "cli/backup/past_time.h"
 #include "client/system.h"
@@ -56,6 +57,16 @@ int cmd_restore(struct cli *c)
                                       .shards = (uint32_t)c->opt.shards,
                                       .every_node = c->opt.cluster_time != 0,
                                       .cluster_time = c->opt.cluster_time};
+    struct endpoint http[ENDPOINTS_MAX];
+    char why[300];
+    if (c->opt.http != NULL) {
+        if (!c->opt.follow || endpoints_parse(c->opt.http, 8000, http, why, sizeof why) != 1) {
+            fputs("synaxis: restore: --http takes one host:port, and needs --follow\n", c->err);
+            return CLI_USAGE;
+        }
+        options.http = http->host;
+        options.http_port = http->port;
+    }
     int code = parse_until(c, &options.until_ms, &error);
     if (code == CLI_OK && options.follow && (options.check || options.lock_pause_ms != CLI_UNSET)) {
         buf_append_str(&error, "for a standby, give --check and --lock-pause to synaxis promote instead");

@@ -1,7 +1,7 @@
 /* Implements `synaxis switch`. The cluster carries out each step by itself, so the command only requests it and waits,
  * and may be interrupted or repeated. */
 #include "cli/cli.h"
-#include "cli/cli_ask.h"
+#include "cli/cluster/switch_checks.h"
 #include "cli/commands.h"
 #include "client/system.h"
 #include "communication/resp_fields.h"
@@ -77,8 +77,40 @@ static int report(const struct switch_run *run)
     return CLI_OK;
 }
 
+static int check(struct switch_run *run)
+{
+    struct switch_checks k = {.cli = run->c};
+    uint64_t began_ms = now_ms();
+    if (state_is(run, "none") && run->c->opt.commit) {
+        return report(run);
+    }
+    if (!run->c->opt.commit) {
+        checks_of_seal(&k);
+    }
+    checks_of_archiver(&k, &run->client);
+    buf_append_str(checks_add(&k, FINDING_NOT_CHECKED),
+                   "the standby's machines, memory and shards: synaxis promote --check does that there");
+    run->until_ms += now_ms() - began_ms;
+    return checks_report(&k);
+}
+
+static int carry_out(struct switch_run *run)
+{
+    const struct cli *c = run->c;
+    int code = ask(run, c->opt.abandon ? "ABANDON" : c->opt.commit ? "STATUS" : "BEGIN", NULL);
+    code = code == CLI_OK ? await_completion(run) : code;
+    if (code == CLI_OK && c->opt.commit && !state_is(run, "none")) {
+        code = ask(run, "COMMIT", c->argv[0]);
+    }
+    return code == CLI_OK ? report(run) : code;
+}
+
 int cmd_switch(struct cli *c)
 {
+    if (c->opt.abandon && c->opt.check) {
+        fputs("synaxis: switch: --abandon has no checks, so leave out --check\n", c->err);
+        return CLI_USAGE;
+    }
     if ((c->opt.abandon && c->opt.commit) || c->opt.commit != (c->argc == 1)) {
         fputs("synaxis: switch: give either --abandon, or --commit with the ID that the standby prints, or neither\n",
               c->err);
@@ -95,12 +127,12 @@ int cmd_switch(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    code = ask(&run, c->opt.abandon ? "ABANDON" : c->opt.commit ? "STATUS" : "BEGIN", NULL);
-    code = code == CLI_OK ? await_completion(&run) : code;
-    if (code == CLI_OK && c->opt.commit && !state_is(&run, "none")) {
-        code = ask(&run, "COMMIT", c->argv[0]);
+    code = c->opt.abandon ? CLI_OK : ask(&run, "STATUS", NULL);
+    if (code == CLI_OK && !c->opt.abandon) {
+        bool is_repeated = state_is(&run, "committed") || (!c->opt.commit && (state_is(&run, "sealing") || state_is(&run, "sealed")));
+        code = is_repeated && !c->opt.check ? CLI_OK : check(&run);
     }
-    code = code == CLI_OK ? report(&run) : code;
+    code = code == CLI_OK && !c->opt.check ? carry_out(&run) : code;
     resp_client_fini(&run.client);
     return code;
 }

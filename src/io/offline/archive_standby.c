@@ -8,6 +8,7 @@
 #include "io/offline/data_owner.h"
 #include "io/offline/instant.h"
 #include "io/offline/reseed_common.h"
+#include "nodes/node_state.h"
 #include "utils/hash.h"
 
 #include <inttypes.h>
@@ -20,7 +21,9 @@ enum { POLL_MS = 100, RETRY_MS = 500, LAG_LINE_MS = 10000, CLOCK_WAIT_MS = 10000
 struct archive_standby {
     struct archive_replay replay;
     struct standby_files files;
+    struct standby_ports ports;
     uint64_t number;
+    uint64_t cross_slot_ms; /* the time of the last replayed request that resharding could break, or 0 */
     uint64_t late_base_ms; /* the oldest base that turned out to be later than the commit of the switch */
     struct buf problem, published;
     uint64_t retry_ms, publish_ms, lag_line_ms; /* when each is due, on the monotonic clock */
@@ -56,7 +59,7 @@ static void publish_status(struct archive_standby *s)
     struct buf status = {0};
     char cluster[24];
     snprintf(cluster, sizeof cluster, "%" PRIu64, p->cluster_id);
-    resp_map(&status, 7);
+    resp_map(&status, 10 + STANDBY_FACTS);
     resp_field_u64(&status, "replayed_until_ms", p->reached_ms);
     resp_field_u64(&status, "standby", s->number);
     resp_field_u64(&status, "every_node", p->restore.opt.every_node);
@@ -64,6 +67,10 @@ static void publish_status(struct archive_standby *s)
     resp_field_str(&status, "switch", switch_phase_name(p->switched.phase));
     resp_field_u64(&status, "switch_id", p->switched.id);
     resp_field_bulk(&status, "problem", is_clock_behind(p) ? slice_str(CLOCK_PROBLEM) : buf_slice(&s->problem));
+    resp_field_u64(&status, "has_problem", is_clock_behind(p) || s->problem.len > 0);
+    resp_field_u64(&status, "cross_slot_ms", s->cross_slot_ms);
+    resp_field_u64(&status, "plan_hash", p->reached_ms != 0 ? (uint32_t)(p->restore.plan.hash ^ p->cluster_id) : 0);
+    standby_put_facts(&p->restore, p->reader != NULL, s->files.dir, &status);
     if (!slice_eq(buf_slice(&status), buf_slice(&s->published))) {
         standby_files_publish(&s->files, buf_slice(&status));
         buf_swap(&status, &s->published);
@@ -125,7 +132,13 @@ static bool advance(struct archive_standby *s)
         return false; /* Every machine stops at the first mark of a committed switch. */
     }
     if (p->reader != NULL) {
+        struct switch_progress *seen = &p->restore.node->switching;
+        seen->is_standby = p->restore.opt.shards != 0;
         enum replay_result result = archive_replay_step(p, UINT64_MAX);
+        if (seen->cross_slot_ms != 0 && p->reached_ms != 0) {
+            s->cross_slot_ms = p->reached_ms;
+            seen->cross_slot_ms = 0;
+        }
         if (p->fatal != 0) {
             return false;
         }
@@ -292,10 +305,15 @@ int standby_run(const struct restore_options *options, struct buf *report, struc
         withdraws = code != 0 && is_new;
     }
     if (code == 0) {
+        code = standby_ports_open(&s.ports, &r->config, options, error);
+        withdraws = code != 0 && is_new;
+    }
+    if (code == 0) {
         buf_printf(report, "standby %" PRIu64 " follows %s\n", s.number, options->source);
         connection = follow(&s);
         code = connection >= 0 ? archive_replay_finish(&s.replay) : s.replay.fatal;
     }
+    standby_ports_close(&s.ports);
     archive_replay_close(&s.replay); /* The server will need the memory. */
     standby_files_close(&s.files, code == 0 || withdraws);
     if (connection >= 0) {

@@ -6,6 +6,12 @@
 #include "utils/buf.h"
 #include "utils/restore_options.h"
 
+#include <poll.h>
+#include <pthread.h>
+
+struct config;
+struct restore;
+
 /* This file holds the standby's number and first start, and is locked while the standby runs. */
 #define STANDBY_FILE "STANDBY"
 
@@ -30,8 +36,26 @@ void standby_files_answer(int connection, int code, slice_t text);
 /* Closes the files. Removing them lets a node start in the directory. */
 void standby_files_close(struct standby_files *f, bool remove_files);
 
+/* Appends STANDBY_FACTS fields of the status: the new cluster's shape, and this machine's data and limits. `dir` is
+ * DATA_DIR's descriptor. A limit of 0 is unknown. */
+enum { STANDBY_FACTS = 10 };
+void standby_put_facts(const struct restore *r, bool is_loaded, int dir, struct buf *status);
+
+/* The thread that answers at --http, and at PEER_PORT if the standby has several machines. It starts zeroed. */
+struct standby_ports {
+    struct pollfd fds[3];
+    pthread_t thread;
+    char *data_dir;
+};
+
+/* These start and stop the thread. Closing ports that were not opened does nothing. */
+int standby_ports_open(struct standby_ports *p, const struct config *c, const struct restore_options *o, struct buf *error);
+void standby_ports_close(struct standby_ports *p);
+
 /* --- For other commands */
 
+/* Returns false, with a message, if the addresses, keys or certificates in these settings would stop a node's start. */
+bool standby_node_can_start(int n, char *const *settings, struct buf *error);
 /* Returns true if the directory belongs to a standby that has not been promoted. */
 bool standby_owns(const char *data_dir);
 /* Appends the status as a RESP map. Returns 1 unless the standby runs, has no problem, and lags under five minutes. */

@@ -38,6 +38,9 @@ static void info_server(struct node *n, struct buf *b)
                REDIS_VERSION, SYNAXIS_VERSION);
     buf_printf(b, "cluster_version:%u\r\n", n->cluster_version);
     buf_printf(b, "switch_state:%s\r\n", switch_phase_name(n->switching.known.phase));
+    uint64_t crossed_ms = n->switching.cross_slot_ms;
+    buf_printf(b, "switch_needs_all_members:%d\r\ncross_slot_last_time:%llu\r\n", n->opt.cache_back,
+               (unsigned long long)(crossed_ms != 0 ? (n->wall_ms - (n->now_ms - crossed_ms)) / 1000 : 0));
     buf_append_str(b, "cluster_id:");
     if (n->cluster_id != 0) { /* The field is empty until the node has learned the ID. PBFT has none. */
         buf_printf(b, "%016llx", (unsigned long long)n->cluster_id);

@@ -11,6 +11,7 @@
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/gather.h"
+#include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/errors.h"
@@ -482,7 +483,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
-    metrics_add_at(&c->n->metrics, METRIC_CROSS_SLOT_TOTAL, CROSS_SLOT_TRANSACTION,
+    cross_slot_count(c->n, CROSS_SLOT_TRANSACTION,
                    t->slots.several && m->until_ms == 0);
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);

@@ -3,6 +3,7 @@
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/blocking/handover.h"
@@ -249,6 +250,10 @@ static enum command_stop run_command(struct execution *x, const struct command *
                                 .run = x};
     x->current.large_stored = false;
     x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
+    /* A running cluster counts a transaction at the client's node, of which a standby knows nothing. */
+    if (c.nested && x->n->switching.is_standby && (cmd->group == NULL || strcmp(cmd->group, "pubsub") != 0)) {
+        slot_span_add_command(&x->current.slots, cmd, c.argv, c.argc, c.db);
+    }
     execute_command(&c);
     if (s->large_arg != 0 && !x->current.large_stored && x->entry != NULL) {
         cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
@@ -559,9 +564,8 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         counters[COUNTER_KEY_MISSES] = misses;
         x->script_calls.len = calls;
     }
-    if (u->slots.several && status == UNIT_DONE && !x->is_prediction && (x->entry == NULL || group_is_primary(x->g))) {
-        metrics_add_at(&x->n->metrics, METRIC_CROSS_SLOT_TOTAL, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND,
-                       1);
+    if (u->slots.several && status == UNIT_DONE && !x->is_prediction && (x->entry == NULL || x->n->switching.is_standby || group_is_primary(x->g))) {
+        cross_slot_count(x->n, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND, true);
     }
     end_result(x, status, out, body);
     return status;

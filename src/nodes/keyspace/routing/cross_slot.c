@@ -1,4 +1,5 @@
 /* Counts the commands on several keys that resharding would affect (doors/stats/slot_span.h). */
+#include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/route_internal.h"
 
@@ -14,5 +15,5 @@ void route_count_slots(struct call *c, const struct engine_call *e, enum metric_
     if (e->extra_key != NULL) {
         slot_span_add(span, *e->extra_key, false);
     }
-    metrics_add_at(&c->n->metrics, METRIC_CROSS_SLOT_TOTAL, kind, own.several);
+    cross_slot_count(c->n, kind, own.several);
 }

@@ -4,6 +4,7 @@
  * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/doors/stats/slot_span.h"
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -336,7 +337,7 @@ static void handle_lock_acquireall(struct call *c)
     if (c->script == NULL && c->transaction == NULL && !c->again) {
         struct slot_span span = {0};
         slot_span_add_command(&span, c->cmd, c->argv, c->argc, c->conn->db);
-        metrics_add_at(&c->n->metrics, METRIC_CROSS_SLOT_TOTAL, CROSS_SLOT_COMMAND, span.several);
+        cross_slot_count(c->n, CROSS_SLOT_COMMAND, span.several);
     }
 }
 
