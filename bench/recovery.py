@@ -94,7 +94,7 @@ def switch(options: argparse.Namespace, layout: str) -> Figures:
             standby.wait_until(archiver.catch_up())
             before.call([*PROBES, ('SET', 'last', 1)])
             began = time.monotonic()
-            backups.tool('switch', '--nodes', drill.addresses(old))
+            backups.tool('switch', '--force', '--nodes', drill.addresses(old))  # Clients are still served during the check of the archiver.
             sealed = time.monotonic()
             standby.promote('--nodes', drill.addresses(old))
             promoted = time.monotonic()

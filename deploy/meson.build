@@ -16,7 +16,8 @@ foreach shell, place : {'bash' : ['synaxis', share / 'bash-completion/completion
 endforeach
 
 unit_dir = get_option('systemd_unit_dir') != '' ? get_option('systemd_unit_dir') : get_option('prefix') / 'lib/systemd/system'
-foreach unit : ['synaxis.service', 'synaxis-gateway.service', 'synaxis-backup.service', 'synaxis-backup.timer', 'synaxis-archive.service']
+foreach unit : ['synaxis.service', 'synaxis-gateway.service', 'synaxis-backup.service', 'synaxis-backup.timer', 'synaxis-archive.service',
+  'synaxis-standby.service']
   configure_file(input : 'systemd' / unit, output : unit, capture : true, install_dir : unit_dir,
     command : ['sed', 's|/usr/bin/synaxis|' + get_option('prefix') / get_option('bindir') / 'synaxis|', '@INPUT@'])
 endforeach

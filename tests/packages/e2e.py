@@ -145,6 +145,8 @@ def archived(machine):
     archive = '/var/backups/synaxis/archive'
     assert machine.says('systemctl is-enabled synaxis-archive')[1] == 'disabled'
     assert machine.run('systemd-analyze verify --man=no synaxis-archive.service') == ''
+    assert machine.says('systemctl is-enabled synaxis-standby')[1] == 'disabled'
+    assert machine.run('systemd-analyze verify --man=no synaxis-standby.service') == ''
     machine.run('systemctl enable --now synaxis-archive')
     machine.wait('a base', f'ls {archive}/base-*.backup')
     machine.run('systemctl kill --signal=KILL synaxis-archive && redis-cli -p 7379 FLUSHALL')

@@ -84,7 +84,7 @@ SECONDARY = """
     test_random_commands test_redis_outages test_redis_state test_replay test_rescue test_resharding test_restore_cluster test_rotation
     test_run_script test_script_control test_script_limits test_script_table test_scripts test_sentinel test_sentinel_master
     test_sentinel_port test_settings test_setup_script test_shared_memory test_shop test_short_writes test_sick_disks test_strict_redis
-    test_switch test_tls test_tracking_own_writes test_user_commands test_verify test_web_applications test_zones
+    test_switch test_switch_checks test_tls test_tracking_own_writes test_user_commands test_verify test_web_applications test_zones
 """.split()
 
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs

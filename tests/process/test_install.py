@@ -66,6 +66,8 @@ def check_files(prefix):
         assert f'ExecStart={prefix}/bin/synaxis backup' in unit.read()
     with open(f'{prefix}/lib/systemd/system/synaxis-archive.service', encoding='utf-8') as unit:
         assert f'ExecStart={prefix}/bin/synaxis backup --follow' in unit.read()
+    with open(f'{prefix}/lib/systemd/system/synaxis-standby.service', encoding='utf-8') as unit:
+        assert f'ExecStart={prefix}/bin/synaxis restore' in unit.read()
     assert os.path.isfile(f'{prefix}/lib/systemd/system/synaxis-backup.timer')
     typed = 'COMP_WORDS=(synaxis lock run --t); COMP_CWORD=3; _synaxis; echo "${COMPREPLY[@]}"'
     completed = run('bash', '-c', f'source {prefix}/share/bash-completion/completions/synaxis; {typed}')

@@ -248,7 +248,7 @@ def test_the_machines_of_a_standby_agree_in_a_switch():
     def promote(old, archive, first, second):
         second.kill()
         tool('switch', *address(old))
-        first.promote(*address(old))
+        first.promote('--force', *address(old))
         archive.stop()
         with Archiver(old, name='later') as later:  # This base is too new for the second machine.
             later.catch_up()

@@ -209,7 +209,7 @@ def test_a_planned_switch_reshards_what_the_standby_has_replayed():
             data.expected = data.read(say)
             entries, address = say('XRANGE', 'moved', '-', '+'), f'127.0.0.1:{old.nodes[0].resp}'
             tool('switch', '--nodes', address)
-            standby.promote('--nodes', address)
+            standby.promote('--force', '--nodes', address)
         new.start()
         data.check(new.nodes[1], 5)
         assert speaker(new.nodes[1])('XRANGE', 'moved', '-', '+') == entries

@@ -37,7 +37,7 @@ def run(cluster, *words, code=0):
 
 
 def switch(cluster, *options):
-    return json.loads(run(cluster, 'switch', '--json', '--quiet', *options))
+    return json.loads(run(cluster, 'switch', '--json', '--quiet', '--force', *options))
 
 
 def ask(node, *words):

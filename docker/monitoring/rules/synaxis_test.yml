@@ -498,9 +498,28 @@ tests:
     input_series:
       - {series: 'synaxis_switch_sealed{cluster="a",instance="n1"}', values: 1+0x10}
       - {series: 'synaxis_switch_sealed{cluster="a",instance="n2"}', values: 1+0x10}
-      - {series: 'synaxis_switch_sealed{cluster="b",instance="n1"}', values: 0+0x3 1+0x3 0+0x3}
+      - {series: 'synaxis_switch_sealed{cluster="b",instance="n1"}', values: 0 1 0+0x8}
     promql_expr_test:
       - expr: count by (cluster) (ALERTS{alertname="SynaxisClusterSealed",alertstate="firing"})
-        eval_time: 7m
+        eval_time: 1m
         exp_samples:
           - {labels: '{cluster="a"}', value: 1}
+
+  - name: standbys that are healthy, late, stuck, dead and retired
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_standby_lag_seconds{instance="healthy"}', values: 2+0x20}
+      - {series: 'synaxis_standby_problem{instance="healthy"}', values: 0+0x18 1 1}
+      - {series: 'synaxis_standby_lag_seconds{instance="late"}', values: 0+60x20}
+      - {series: 'synaxis_standby_problem{instance="stuck"}', values: 1+0x20}
+      - {series: 'synaxis_standby_lag_seconds{instance="dead"}', values: 2 2 stale}
+      - {series: 'up{instance="dead"}', values: 1 1 0+0x18}
+      - {series: 'synaxis_standby_lag_seconds{instance="retired"}', values: 2 2 stale}
+      - {series: 'up{instance="retired"}', values: 1 1 0 stale}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname=~"SynaxisStandby.*",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SynaxisStandbyBehind",instance="late"}', value: 1}
+          - {labels: '{alertname="SynaxisStandbyBehind",instance="stuck"}', value: 1}
+          - {labels: '{alertname="SynaxisStandbyDown",instance="dead"}', value: 1}

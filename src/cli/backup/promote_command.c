@@ -54,7 +54,9 @@ static int check_now(struct promoting *p, struct resp_client *client)
         checks_of_seal(&k);
         checks_of_archiver(&k, client);
     } else {
-        buf_append_str(checks_add(&k, FINDING_NOT_CHECKED), p->cli->opt.old_cluster_stopped ? "that the old cluster stays stopped" : "the old cluster and its archiver: add --nodes");
+        buf_append_str(checks_add(&k, FINDING_NOT_CHECKED), p->cli->opt.old_cluster_stopped
+                                                                ? "that the old cluster stays stopped"
+                                                                : "the old cluster and its archiver: add --nodes");
     }
     int code = contact(p, NULL);
     if (code != CLI_OK) {
@@ -75,7 +77,8 @@ static int check_before_commit(struct promoting *p, struct resp_client *client, 
         checks_of_archiver(&k, client); /* These machines learn of the commit from the archive. */
     }
     /* Another machine may have committed the switch meanwhile, and no longer answers once it is promoted. */
-    if (k.failed && cli_ask(p->cli, client, &w, 0, &reply) == CLI_OK && slice_ieq(resp_field_text(reply, "state"), "COMMITTED")) {
+    if (k.failed && cli_ask(p->cli, client, &w, 0, &reply) == CLI_OK &&
+        slice_ieq(resp_field_text(reply, "state"), "COMMITTED")) {
         buf_fini(&k.lines);
         return CLI_OK;
     }
@@ -99,7 +102,8 @@ static int commit_switch(struct promoting *p, struct resp_client *client, uint64
         return CLI_FAILED;
     }
     bool is_committed = slice_ieq(state, "COMMITTED");
-    if (p->cli->opt.check && is_committed && resp_map_int(reply, "standby") != resp_map_int(buf_slice(&p->reply), "standby")) {
+    if (p->cli->opt.check && is_committed &&
+        resp_map_int(reply, "standby") != resp_map_int(buf_slice(&p->reply), "standby")) {
         buf_append_str(&p->error, "the switch was committed to another standby");
         return CLI_FAILED;
     }

@@ -43,8 +43,10 @@ int checks_report(struct switch_checks *k)
         fputc('\n', c->err);
     }
     if (k->failed) {
-        fprintf(c->err, "synaxis: %s: nothing was changed: correct what has failed, or add --force. If the cluster is "
-                "sealed, synaxis switch --abandon reopens it\n", c->command->path);
+        fprintf(c->err,
+                "synaxis: %s: nothing was changed: correct what has failed, or add --force. If the cluster is "
+                "sealed, synaxis switch --abandon reopens it\n",
+                c->command->path);
     }
     if (c->opt.check && c->opt.json) {
         fprintf(c->out, "{\"passed\":%s}\n", k->failed ? "false" : "true");
@@ -92,14 +94,17 @@ void checks_of_archiver(struct switch_checks *k, struct resp_client *client)
         uint64_t healthy = info_number(&r, "archives_healthy"), progress = archive_progress(&r.info);
         node_report_fini(&r);
         if (healthy == NOT_REPORTED) {
-            buf_append_str(checks_add(k, FINDING_NOT_CHECKED), "the archiver, because the node is of an older release, or did not answer INFO");
+            buf_append_str(checks_add(k, FINDING_NOT_CHECKED),
+                           "the archiver, because the node is of an older release, or did not answer INFO");
             return;
         }
         if (healthy > 0 && (progress > previous || o->force)) {
             return;
         }
         if (o->force || now_ms() >= until_ms) {
-            buf_append_str(checks_add(k, FINDING_FAILED), "no archiver is running and up to date, so the switch would reach no standby: start synaxis backup --follow, or see synaxis status");
+            buf_append_str(checks_add(k, FINDING_FAILED),
+                           "no archiver is running and up to date, so the switch would reach no standby: start synaxis "
+                           "backup --follow, or see synaxis status");
             return;
         }
         previous = progress;
@@ -127,7 +132,8 @@ void checks_of_seal(struct switch_checks *k)
     const struct view *view = &s->view;
     for (const struct group *g = view->groups; g < view->groups + view->n_groups; g++) {
         if (g->leader == NULL) {
-            buf_printf(checks_add(k, g->unknown ? FINDING_NOT_CHECKED : FINDING_FAILED), "group %u needs a leader for the seal", g->id);
+            buf_printf(checks_add(k, g->unknown ? FINDING_NOT_CHECKED : FINDING_FAILED),
+                       "group %u needs a leader for the seal", g->id);
         }
     }
     if (view->n_up < view->n_members) {
@@ -135,7 +141,8 @@ void checks_of_seal(struct switch_checks *k)
         for (uint32_t i = 0; i < s->n_reports; i++) {
             needs_all |= info_number(&s->reports[i], "switch_needs_all_members") == 1;
         }
-        buf_append_str(checks_add(k, needs_all ? FINDING_FAILED : FINDING_WARNING), "a member is down, which prevents the seal if CACHE_WRITE_POLICY is back");
+        buf_append_str(checks_add(k, needs_all ? FINDING_FAILED : FINDING_WARNING),
+                       "a member is down, which prevents the seal if CACHE_WRITE_POLICY is back");
     }
     survey_close(s);
 }
@@ -157,10 +164,13 @@ static void check_slots(struct switch_checks *k, uint64_t last)
     if (last != 0) {
         buf_printf(checks_add(k, last + CROSS_SLOT_RECENT_S > now ? FINDING_FAILED : FINDING_WARNING),
                    "a script, transaction or command used several hash slots %" PRIu64 " s ago, and can fail with "
-                   "CROSSGROUP in the new shards: add hash tags, or start the standby without --shards", now - MIN(last, now));
+                   "CROSSGROUP in the new shards: add hash tags, or start the standby without --shards",
+                   now - MIN(last, now));
     }
-    buf_printf(checks_add(k, FINDING_NOT_CHECKED), "whether the shards suit work that has not run lately, or reads and "
-               "single commands at %s: see synaxis_cross_slot_total there", asked_all ? "gateways" : "members and gateways");
+    buf_printf(checks_add(k, FINDING_NOT_CHECKED),
+               "whether the shards suit work that has not run lately, or reads and "
+               "single commands at %s: see synaxis_cross_slot_total there",
+               asked_all ? "gateways" : "members and gateways");
 }
 
 /* --- The standby */
@@ -183,8 +193,10 @@ static void ask_machine(struct switch_checks *k, struct endpoint *e, struct mach
     snprintf(m->name, sizeof m->name, "the standby at %.255s:%u", e->host, e->port);
     buf_clear(&m->response);
     if (!http_get(e, "/", now_ms() + ANSWER_MS, &m->response, &m->status, why)) {
-        buf_printf(checks_add(k, FINDING_FAILED), "%s does not answer (%s): each machine needs synaxis restore --follow "
-                   "until it is promoted", m->name, why);
+        buf_printf(checks_add(k, FINDING_FAILED),
+                   "%s does not answer (%s): each machine needs synaxis restore --follow "
+                   "until it is promoted",
+                   m->name, why);
     } else if (m->status.len == 0 || m->status.ptr[0] != '%' || resp_reply_size(m->status) != m->status.len) {
         buf_printf(checks_add(k, FINDING_NOT_CHECKED), "%s, because no standby answers on that port", m->name);
         m->status = SLICE_NONE;
@@ -197,7 +209,8 @@ static bool has_replayed(const struct machine *m, uint64_t switch_id)
            (switch_id != 0 ? fact(m, "switch_id") == switch_id : fact(m, "lag_ms") / 1000 < STANDBY_LAG_MAX_S);
 }
 
-static void check_room(struct switch_checks *k, const struct machine *m, const char *field, const char *what, uint64_t needed)
+static void check_room(struct switch_checks *k, const struct machine *m, const char *field, const char *what,
+                       uint64_t needed)
 {
     uint64_t limit = fact(m, field);
     if (limit == 0) {
@@ -218,14 +231,17 @@ static uint64_t share_of(const struct machine *all, uint32_t n, const char *fiel
     return sum * fact(all, "replicas") / fact(all, "nodes");
 }
 
-static void check_machine(struct switch_checks *k, const struct machine *all, uint32_t n, const struct machine *m, uint64_t switch_id)
+static void check_machine(struct switch_checks *k, const struct machine *all, uint32_t n, const struct machine *m,
+                          uint64_t switch_id)
 {
     if (fact(m, "standby") != fact(all, "standby")) {
         buf_printf(checks_add(k, FINDING_FAILED), "%s has another --cluster-time, --shards or CLUSTER_NODES", m->name);
     } else if (!has_replayed(m, switch_id)) {
-        buf_printf(checks_add(k, FINDING_FAILED), "%s is behind, or has a problem: see synaxis inspect DATA_DIR", m->name);
+        buf_printf(checks_add(k, FINDING_FAILED), "%s is behind, or has a problem: see synaxis inspect DATA_DIR",
+                   m->name);
     } else if (fact(m, "plan_hash") != fact(all, "plan_hash") && fact(all, "plan_hash") != 0) {
-        buf_printf(checks_add(k, FINDING_FAILED), "%s follows another cluster, or has another REPLICATION_FACTOR", m->name);
+        buf_printf(checks_add(k, FINDING_FAILED), "%s follows another cluster, or has another REPLICATION_FACTOR",
+                   m->name);
     } else if (fact(m, "lag_ms") / 1000 > STANDBY_LAG_WARNING_S) {
         buf_printf(checks_add(k, FINDING_WARNING), "%s lags by %" PRIu64 " s", m->name, fact(m, "lag_ms") / 1000);
     }
@@ -244,7 +260,8 @@ static void check_settings(struct switch_checks *k, const struct machine *own)
     }
     if (fact(own, "nodes") > 1) {
         buf_printf(checks_add(k, FINDING_NOT_CHECKED), "the other new nodes' %s there",
-                   fact(own, "every_node") != 0 ? "settings: run synaxis promote --check" : "memory and settings: run synaxis server --check-config");
+                   fact(own, "every_node") != 0 ? "settings: run synaxis promote --check"
+                                                : "memory and settings: run synaxis server --check-config");
     }
     buf_fini(&why);
 }
@@ -268,7 +285,9 @@ void checks_of_standby(struct switch_checks *k, slice_t status, uint64_t switch_
     }
     for (uint32_t i = 0; i < n; i++) {
         struct machine *m = &all[i];
-        for (uint32_t polls = 0; i > 0 && !k->failed && fact(m, "standby") == fact(all, "standby") && !has_replayed(m, switch_id) && now_ms() < until_ms; polls++) {
+        for (uint32_t polls = 0; i > 0 && !k->failed && fact(m, "standby") == fact(all, "standby") &&
+                                 !has_replayed(m, switch_id) && now_ms() < until_ms;
+             polls++) {
             if (polls == ANSWER_MS / POLL_MS) {
                 fprintf(k->cli->err, "synaxis: waiting for %s to replay the seal\n", m->name);
             }

@@ -129,7 +129,8 @@ int cmd_switch(struct cli *c)
     }
     code = c->opt.abandon ? CLI_OK : ask(&run, "STATUS", NULL);
     if (code == CLI_OK && !c->opt.abandon) {
-        bool is_repeated = state_is(&run, "committed") || (!c->opt.commit && (state_is(&run, "sealing") || state_is(&run, "sealed")));
+        bool is_repeated =
+            state_is(&run, "committed") || (!c->opt.commit && (state_is(&run, "sealing") || state_is(&run, "sealed")));
         code = is_repeated && !c->opt.check ? CLI_OK : check(&run);
     }
     code = code == CLI_OK && !c->opt.check ? carry_out(&run) : code;

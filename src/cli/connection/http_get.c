@@ -30,7 +30,8 @@ bool http_get(const struct endpoint *e, const char *path, uint64_t deadline_ms, 
     if (!channel_open(&wire, e, deadline_ms, why, 512)) {
         return false;
     }
-    int len = snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", path);
+    int len =
+        snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", path);
     if (channel_send(&wire, slice_str(request)) == len) {
         read_all(&wire, deadline_ms, response);
     }

@@ -24,7 +24,7 @@ struct archive_standby {
     struct standby_ports ports;
     uint64_t number;
     uint64_t cross_slot_ms; /* the time of the last replayed request that resharding could break, or 0 */
-    uint64_t late_base_ms; /* the oldest base that turned out to be later than the commit of the switch */
+    uint64_t late_base_ms;  /* the oldest base that turned out to be later than the commit of the switch */
     struct buf problem, published;
     uint64_t retry_ms, publish_ms, lag_line_ms; /* when each is due, on the monotonic clock */
 };

@@ -49,7 +49,8 @@ struct standby_ports {
 };
 
 /* These start and stop the thread. Closing ports that were not opened does nothing. */
-int standby_ports_open(struct standby_ports *p, const struct config *c, const struct restore_options *o, struct buf *error);
+int standby_ports_open(struct standby_ports *p, const struct config *c, const struct restore_options *o,
+                       struct buf *error);
 void standby_ports_close(struct standby_ports *p);
 
 /* --- For other commands */

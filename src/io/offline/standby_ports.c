@@ -99,7 +99,8 @@ static const char *listen_on(const char *host, unsigned port, int *listener)
     return why;
 }
 
-int standby_ports_open(struct standby_ports *p, const struct config *c, const struct restore_options *o, struct buf *error)
+int standby_ports_open(struct standby_ports *p, const struct config *c, const struct restore_options *o,
+                       struct buf *error)
 {
     int metrics = -1, peers = -1;
     unsigned peer_port = (unsigned)config_number(c, SETTING_PEER_PORT);

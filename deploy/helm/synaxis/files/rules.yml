@@ -278,7 +278,7 @@ groups:
 
       - alert: SynaxisClusterSealed
         expr: max by (cluster, namespace, job) (synaxis_switch_sealed unless on (cluster, namespace, job, instance) synaxis:target:gateway) == 1
-        for: 5m
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: cluster {{ or $labels.cluster $labels.job }} is sealed and refuses its clients
@@ -291,6 +291,29 @@ groups:
         annotations:
           summary: the archive of cluster {{ or $labels.cluster $labels.job }} got a gap {{ $value | humanizeDuration }} ago
           description: The times in the gap cannot be restored. Run synaxis inspect on the archive, and find out why the archiver fell behind or a file was lost.
+          runbook_url: *runbook
+
+      - record: synaxis:target:standby
+        expr: |
+          group by (cluster, namespace, job, instance) (synaxis_standby_lag_seconds)
+            or (last_over_time(synaxis:target:standby[1d]) and on (cluster, namespace, job, instance) up unless last_over_time(synaxis:target:member[1d]))
+
+      - alert: SynaxisStandbyDown
+        expr: up == 0 and on (cluster, namespace, job, instance) synaxis:target:standby
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: the standby {{ $labels.instance }} does not answer
+          description: Start it again. If it has been promoted, stop scraping it.
+          runbook_url: *runbook
+
+      - alert: SynaxisStandbyBehind
+        expr: synaxis_standby_lag_seconds > 300 or synaxis_standby_problem == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: the standby {{ $labels.instance }} does not keep up with the cluster
+          description: Run synaxis inspect on its DATA_DIR, and check that the archive's files arrive.
           runbook_url: *runbook
 
       # Releases before 0.6.0 export only the expiry of the leaf certificate, which is 0 without TLS.

@@ -483,8 +483,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         return;
     }
     notify_prepared(c);
-    cross_slot_count(c->n, CROSS_SLOT_TRANSACTION,
-                   t->slots.several && m->until_ms == 0);
+    cross_slot_count(c->n, CROSS_SLOT_TRANSACTION, t->slots.several && m->until_ms == 0);
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
         feed_monitors(c, t, m);
     }

@@ -564,7 +564,8 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         counters[COUNTER_KEY_MISSES] = misses;
         x->script_calls.len = calls;
     }
-    if (u->slots.several && status == UNIT_DONE && !x->is_prediction && (x->entry == NULL || x->n->switching.is_standby || group_is_primary(x->g))) {
+    if (u->slots.several && status == UNIT_DONE && !x->is_prediction &&
+        (x->entry == NULL || x->n->switching.is_standby || group_is_primary(x->g))) {
         cross_slot_count(x->n, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND, true);
     }
     end_result(x, status, out, body);
