@@ -57,6 +57,7 @@ nav:
       - docs/upgrading.md
       - docs/backup.md
       - docs/archive.md
+      - docs/undo.md
       - docs/standby.md
       - docs/recovery.md
       - docs/troubleshooting.md

@@ -36,5 +36,6 @@ int main(int argc, char **argv)
                                           .contact_standby = standby_contact,
                                           .rescue = rescue_directory,
                                           .node_can_start = standby_node_can_start,
+                                          .dump_keys = dump_backup_keys,
                                           .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

@@ -147,11 +147,12 @@ const struct cli_command CLI_COMMANDS[] = {
     {"healthcheck", cmd_healthcheck, "", 0, 0, false, "http", "Exits with 0 if the node on this machine is ready.",
      "synaxis healthcheck"},
     {"import", cmd_import, "FILE...|DIR|-|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, MANY, false,
-     "follow match delete check yes source-db source-cacert source-tls-name source-cert source-cert-key quiet",
+     "follow until replace match delete check yes source-db source-cacert source-tls-name source-cert source-cert-key quiet",
      "Copies the keys of RDB files, an append-only directory or a running server into the cluster, replacing keys of the same name. "
-     "With --follow, it replicates a Redis.",
+     "With --follow, it replicates a Redis. From a backup or an archive, it replaces no key without --replace.",
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
      "synaxis import dump.rdb\nsynaxis import master-*.rdb.gz\nsynaxis import /var/lib/redis/appendonlydir\n"
+     "synaxis import /var/backups/synaxis/archive --until '10m ago' --source-db 2 --db 9\n"
      "synaxis import --follow redis://old-redis   # to cut over, stop the writers and press Ctrl-C\n"
      "SYNAXIS_SOURCE_PASSWORD=secret synaxis import rediss://reader:@old-redis:6380 --check"},
     {"export", cmd_export, "FILE.rdb[.gz]|-|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, 1, false,

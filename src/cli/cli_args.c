@@ -134,7 +134,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"role", 0, OPT_TEXT, AT(role), 0, 0, "ROLE", "what the user may do: app, readonly, locks, producer, consumer or admin"},
     {"rules", 0, OPT_LIST, AT(rules), 0, CLI_LIST_MAX, "RULES", "ACL rules that follow those of the role, as in '-lock.list &news'; may be repeated"},
     {"new-password-file", 0, OPT_TEXT, AT(new_password_file), 0, 0, "FILE", "read the user's password from FILE (default: a prompt, or standard input)"},
-    {"replace", 0, OPT_FLAG, AT(replace), 0, 0, NULL, "if the user exists, replace its rights and passwords; export: overwrite keys of the same name"},
+    {"replace", 0, OPT_FLAG, AT(replace), 0, 0, NULL, "if the user exists, replace its rights and passwords; import, export: overwrite keys of the same name"},
     {"keep-old", 0, OPT_FLAG, AT(keep_old), 0, 0, NULL, "the user's other passwords stay valid, so that clients can change over"},
     {"tls", 0, OPT_FLAG, AT(tls), 0, 0, NULL, "connect with TLS; keygen: generate certificates, and a CA if there is none"},
     {"cacert", 0, OPT_TEXT, AT(cacert), 0, 0, "FILE", "the CA of the nodes' certificates (SYNAXIS_TLS_CA; default: the system's)"},

@@ -57,6 +57,7 @@ cli_files = files(
   'export/rdb_file.c',
   'healthcheck.c',
   'import/append_only.c',
+  'import/backup_source.c',
   'import/compare.c',
   'import/copy.c',
   'import/files.c',

@@ -102,6 +102,8 @@ FULL_ONLY = [
     'test_python_asyncio.test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each',
     'test_queue_compaction.test_compaction_frees_a_full_disk_without_using_up_its_reserve',
     'test_gateway_job_queues',
+    'test_import_backup_jobs',
+    'test_import_backup.test_streams_apart_from_keys_come_back_through_a_rolling_restart',
     'test_gateway_operations.test_scraped_gateways_are_not_taken_for_members',
     'test_gateway_deployment.test_compose_merges_the_example',
     'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',

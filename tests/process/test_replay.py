@@ -9,8 +9,7 @@ import struct
 import subprocess
 
 from compat_data import speaker
-from harness import BINARY, Cluster, acquire, expect_error, free_port, needs_one_program, needs_raft, retry, wait_for
-from manual_pages import ROOT
+from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, needs_raft, wait_for
 from support.archiver import Archiver, mark_times
 from support.backups import consume_all, fill, tool
 from support.deployment import nodes_in_redis
@@ -292,45 +291,6 @@ def test_a_standby_deletes_the_message_files_that_it_no_longer_needs():
         say = speaker(new.nodes[0])
         assert [entry[1][1] for entry in say('XRANGE', 'kept', '-', '+')] == [str(i) for i in range(400)]
         assert say('XRANGE', 'passing', '-', '+', 'COUNT', 1)[0][1][1] == payload
-
-
-def test_the_manuals_recipe_brings_one_database_back():
-    with source(3, env={'KEYSPACE': 'sharded'}) as live, Archiver(live) as archive:
-        client = live.nodes[0].client()
-
-        def run(*commands):
-            return [retry(client.cmd, *command.split()) for command in commands]
-
-        run('ACL SETUSER admin on >secret ~* &* +@all', 'AUTH admin secret', 'SET other old', 'SELECT 2', 'SET key old EX 9000',
-            'XADD stream 5-1 field value', 'XGROUP CREATE stream workers 0')
-        rewritten = ['later', 'a "b" \\n\n', b'\xff\0', 'é', '']
-        client.cmd('MSET', *(word for key in rewritten for word in (key, 'old')))
-        until = iso(archive.catch_up())
-        run('FLUSHDB', 'SELECT 0', 'SET other new', 'SELECT 2')
-        client.cmd('MSET', *(word for key in rewritten for word in (key, 'kept')))
-        settings, recipe = re.search(r'```sh\n(archive=.*?)\n(.*?)```', (ROOT / 'docs/archive.md').read_text('utf-8'), re.S).groups()
-        assert re.findall(r'(\w+)=', settings) == ['archive', 'until', 'db', 'live']
-        local = {'/var/tmp': live.base, **{port: str(free_port()) for port in ('7479', '7480', '7481')}}
-        recipe = re.sub('|'.join(local), lambda match: local[match[0]], recipe)
-        os.symlink(os.path.abspath(BINARY), os.path.join(live.base, 'synaxis'))
-        env = {**os.environ, 'PATH': f'{live.base}:{os.environ["PATH"]}', 'archive': archive.path, 'until': until, 'db': '2',
-               'live': ' '.join(address(live)[1:])}
-
-        def succeeds(**variables):
-            return subprocess.run(['bash', '-c', recipe], env={**env, **variables}, check=False).returncode == 0
-
-        work = pathlib.Path(live.base, 'synaxis-recovery')
-        work.mkdir()
-        assert not succeeds(), 'another recovery is running'
-        work.rmdir()
-        for mistake in ({'until': '2020-01-01 00:00'}, {'SYNAXIS_USER': 'admin', 'SYNAXIS_PASSWORD': 'wrong'}):
-            assert not succeeds(**mistake) and not work.exists() and run('EXISTS key') == [0]
-        for login in ({}, {'SYNAXIS_USER': 'admin', 'SYNAXIS_PASSWORD': 'secret'}):
-            assert succeeds(**login)
-            assert client.cmd('MGET', *rewritten) == ['kept'] * len(rewritten)
-            assert run('GET key', 'GET later', 'XLEN stream', 'XGROUP DESTROY stream workers', 'PERSIST key') == ['old', 'kept', 1, 1, 1]
-            run('DEL key stream')
-        assert run('SELECT 0', 'GET other')[1] == 'new'
 
 
 def test_a_standby_in_redis_leaves_a_running_node_of_the_same_name_alone():

@@ -4,6 +4,7 @@
 #define SYN_CLI_BACKUP_CLI_OFFLINE_H
 
 #include "utils/buf.h"
+#include "utils/key_sink.h"
 #include "utils/restore_options.h"
 
 #include <stdbool.h>
@@ -24,6 +25,9 @@ struct cli_offline {
     int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
     /* Returns true if these settings would let a promoted standby's node start. */
     bool (*node_can_start)(int n, char *const *settings, struct buf *error);
+    /* Passes the keys of a backup or an archive to `sink`. options->check must be set. */
+    int (*dump_keys)(const struct restore_options *options, const struct key_sink *sink, struct buf *report,
+                     struct buf *error);
     /* The newest cluster version that the server in this program supports. */
     uint32_t newest_cluster_version;
 };

@@ -281,7 +281,7 @@ static void judge(const struct import *im, struct import_key *key, const struct 
     } else if (from->type == VALUE_NONE) {
         set_state(key, STATE_GONE, "");
     } else if (to->status != READ_DONE) {
-        set_state(key, STATE_DIFFERENT, to->reason);
+        set_state(key, im->keeps_existing && to->status == READ_FAILED ? STATE_FAILED : STATE_DIFFERENT, to->reason);
     } else if (to->type == VALUE_NONE) {
         set_state(key, STATE_MISSING, "it is missing in the target");
     } else if (from->type != to->type) {

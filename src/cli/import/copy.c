@@ -34,6 +34,7 @@ enum {
 enum copy_status {
     COPY_OK,
     COPY_GONE,
+    COPY_NAME_TAKEN,
     COPY_ALONE, /* it is a long string, which needs the connection for itself */
     COPY_INTERRUPTED,
     COPY_CHANGED,
@@ -115,6 +116,19 @@ static void check_visible_write(void *owner, slice_t reply)
     c->complete = true;
 }
 
+/* Checks the reply of SET NX, or of an EXEC whose last command deletes a staging key that RENAMENX has refused. */
+static void check_new_key(void *owner, slice_t reply)
+{
+    struct resp_value v = {0};
+    for (struct reader in = reader_of(reply); reader_left(&in) > 0 && resp_next(&in, &v);) {
+    }
+    slice_t error = resp_error_word(find_error(reply)); /* XLEN fails if the existing key is no stream. */
+    if ((error.len == 0 || slice_ieq(error, "WRONGTYPE")) && (v.type == RT_NULL || (v.type == RT_INT && v.num == 1))) {
+        give_up(owner, COPY_NAME_TAKEN, "a client has just created it");
+    }
+    check_visible_write(owner, reply);
+}
+
 /* Checks the reply of a PEXPIRE on a staging key that must exist. */
 static void check_staging(void *owner, slice_t reply)
 {
@@ -145,7 +159,7 @@ static void flush_if_full(struct import *im)
 static void put(struct copy *c, const slice_t *argv, uint32_t argc)
 {
     struct import *im = c->im;
-    import_handler handler = c->publishing ? check_visible_write : check_write;
+    import_handler handler = !c->publishing ? check_write : im->keeps_existing ? check_new_key : check_visible_write;
     if (c->publishing && im->batch != NULL) {
         lane_add_handled(write_batch_lane(im->batch, im->target.client.login.database, c->key->name), handler, c, argv,
                          argc);
@@ -201,6 +215,16 @@ static void mark_if_stream(struct copy *c, slice_t name)
     }
 }
 
+/* These must be the last commands of their transaction. */
+static void rename_staging(struct copy *c)
+{
+    put(c, ARGS(slice_str(c->im->keeps_existing ? "RENAMENX" : "RENAME"), staging_key(c), c->key->name));
+    mark_if_stream(c, c->key->name);
+    if (c->im->keeps_existing) {
+        put(c, ARGS(WORD("DEL"), staging_key(c)));
+    }
+}
+
 static void commit_staging(struct copy *c)
 {
     put_boundary(c, WORD("MULTI"));
@@ -210,8 +234,7 @@ static void commit_staging(struct copy *c)
     } else {
         put(c, ARGS(WORD("PERSIST"), staging_key(c)));
     }
-    put(c, ARGS(WORD("RENAME"), staging_key(c), c->key->name));
-    mark_if_stream(c, c->key->name);
+    rename_staging(c);
     put_boundary(c, WORD("EXEC"));
 }
 
@@ -222,11 +245,14 @@ static void write_string(struct copy *c, const struct key_reader *r)
     slice_t value = r->records[0].name;
     c->key->is_hyperloglog = value.len >= 16 && memcmp(value.ptr, "HYLL", 4) == 0;
     c->publishing = true;
+    char ttl[IMPORT_WORD_BYTES];
+    slice_t argv[6] = {WORD("SET"), c->key->name, value, WORD("NX")};
+    uint32_t argc = c->im->keeps_existing ? 4 : 3;
     if (r->expiry.latest_ms != 0) {
-        put(c, ARGS(WORD("SET"), c->key->name, value, WORD("PX"), NUMBER(ttl_ms(c, r->expiry, false))));
-    } else {
-        put(c, ARGS(WORD("SET"), c->key->name, value));
+        argv[argc++] = WORD("PX");
+        argv[argc++] = import_number(ttl, ttl_ms(c, r->expiry, false));
     }
+    put(c, argv, argc);
 }
 
 /* Sends the next piece of a long string. APPEND cannot build the longest strings, so all pieces form one SET. It
@@ -302,10 +328,14 @@ static void write_collection(struct copy *c, const struct key_reader *r)
 {
     if (r->status == READ_DONE && !c->staging_exists && fits_transaction(r)) {
         put_boundary(c, WORD("MULTI"));
-        put(c, ARGS(WORD("DEL"), c->key->name));
-        write_elements(c, c->key->name, r);
+        slice_t name = c->im->keeps_existing ? staging_key(c) : c->key->name;
+        put(c, ARGS(WORD("DEL"), name));
+        write_elements(c, name, r);
         if (r->expiry.latest_ms != 0) {
-            put(c, ARGS(WORD("PEXPIRE"), c->key->name, NUMBER(ttl_ms(c, r->expiry, false))));
+            put(c, ARGS(WORD("PEXPIRE"), name, NUMBER(ttl_ms(c, r->expiry, false))));
+        }
+        if (c->im->keeps_existing) {
+            rename_staging(c);
         }
         put_boundary(c, WORD("EXEC"));
         return;
@@ -587,6 +617,8 @@ void import_copy(struct import *im, struct import_key **keys, uint32_t n)
                 import_stop(&im->report, CLI_NO_QUORUM, "writes keep failing (%s). Try again later", key->reason);
             } else if (status == COPY_INTERRUPTED || (status == COPY_CHANGED && attempts < ATTEMPTS_MIN)) {
                 copies[left++] = (struct copy){.im = im, .key = key};
+            } else if (status == COPY_NAME_TAKEN) {
+                key->state = STATE_DIFFERENT;
             } else {
                 key->state = status == COPY_OK ? STATE_COPIED : status == COPY_GONE ? STATE_GONE : STATE_FAILED;
             }

@@ -31,6 +31,7 @@ struct import {
     struct buf source_info;
     /* The files that are imported, or NULL if the source is a server. */
     struct snapshot *file;
+    bool keeps_existing; /* no key of the target may be replaced */
     /* The Unix time, by the source's clock, at which now_ms() was 0. */
     int64_t source_epoch_ms;
     bool source_is_replica;    /* as of the latest import_source_offset() */
@@ -120,6 +121,13 @@ void import_report_extra_databases(struct import *im);
  * ID is not `id`. */
 bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset);
 
+/* --- backup_source.c */
+
+/* Returns true if the path names a backup file or the directory of an archive. */
+bool import_is_backup(const char *path);
+/* Adds a file with the selected keys of that source to im->file. Returns false if it has stopped the import. */
+bool import_convert_backup(struct import *im);
+
 /* --- keys.c */
 
 /* Maps each database to itself. */
@@ -196,7 +204,7 @@ double import_parse_score(slice_t text);
 /* --- copy.c */
 
 /* Copies keys, replacing what the target has under their names. Unless the import stops, each state becomes
- * STATE_COPIED, STATE_GONE or STATE_FAILED. */
+ * STATE_COPIED, STATE_GONE or STATE_FAILED. With im->keeps_existing, a name that is taken yields STATE_DIFFERENT. */
 void import_copy(struct import *im, struct import_key **keys, uint32_t n);
 
 #endif

@@ -166,7 +166,7 @@ static void handle_target_page(void *arg, struct import_key **keys, uint32_t n)
 
 static void report_failure(struct database_import *d, const struct import_key *key, bool remember)
 {
-    report_key(d, OUTCOME_FAILED, key);
+    report_key(d, import_key_differs(key) ? OUTCOME_COLLISION : OUTCOME_FAILED, key);
     if (remember) {
         *array_push(d->failed, d->n_failed, d->cap_failed) = hash_bytes(d->im->seed, key->name);
     }
@@ -192,6 +192,11 @@ static uint32_t keep_importable(struct database_import *d, struct import_key **k
     return kept;
 }
 
+static bool collides(const struct database_import *d, const struct import_key *key)
+{
+    return d->im->keeps_existing && import_key_differs(key) && key->state != STATE_MISSING;
+}
+
 static void copy_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct database_import *d = arg;
@@ -200,15 +205,20 @@ static void copy_page(void *arg, struct import_key **keys, uint32_t n)
     import_compare(d->im, keys, n, true);
     struct import_key **wanted = xcalloc(n, sizeof *wanted);
     for (uint32_t i = 0; i < n; i++) {
-        if (import_key_differs(keys[i])) {
+        if (import_key_differs(keys[i]) && !collides(d, keys[i])) {
             wanted[n_wanted++] = keys[i];
         }
     }
     import_copy(d->im, wanted, n_wanted);
+    for (uint32_t i = 0; i < n_wanted; i++) {
+        if (collides(d, wanted[i])) { /* The key may come from an attempt whose reply was lost. */
+            import_compare(d->im, &wanted[i], 1, true);
+        }
+    }
     free((void *)wanted);
     for (uint32_t i = 0; i < n; i++) {
         const struct import_key *key = keys[i];
-        if (key->state == STATE_FAILED) {
+        if (key->state == STATE_FAILED || collides(d, key)) {
             report_failure(d, key, true);
         } else if (key->state == STATE_EQUAL) {
             report_key(d, OUTCOME_UNCHANGED, key);
@@ -239,7 +249,7 @@ static void repair_ttls(struct database_import *d, struct import_key **keys, uin
 static void verify_page(void *arg, struct import_key **keys, uint32_t n)
 {
     struct database_import *d = arg;
-    bool tolerates = options(d)->check && !import_source_is_synaxis(d->im);
+    bool tolerates = options(d)->check && !import_source_is_synaxis(d->im) && !d->im->report.from_backup;
     n = keep_importable(d, keys, n, false);
     for (int round = 1; n > 0; round++) {
         uint32_t left = 0;
@@ -249,14 +259,14 @@ static void verify_page(void *arg, struct import_key **keys, uint32_t n)
                 report_key(d, OUTCOME_TOLERATED, keys[i]);
             } else if (import_key_differs(keys[i]) && round < COMPARISONS) {
                 keys[left++] = keys[i];
-            } else if (keys[i]->state == STATE_FAILED) {
+            } else if (keys[i]->state == STATE_FAILED || (options(d)->check && collides(d, keys[i]))) {
                 report_failure(d, keys[i], false);
             } else if (keys[i]->state != STATE_GONE) {
                 report_key(d, keys[i]->state == STATE_EQUAL ? OUTCOME_VERIFIED : OUTCOME_DIFFERS, keys[i]);
             }
         }
         n = left;
-        if (!options(d)->check) {
+        if (!options(d)->check && !d->im->keeps_existing) {
             repair_ttls(d, keys, n);
         }
     }
@@ -270,7 +280,7 @@ static void select_database(struct database_import *d)
     import_select(&d->im->target, d->to);
     d->im->source.lacks_database = d->lacks_source;
     d->im->target.lacks_database = d->lacks_target;
-    d->im->report.database = d->from;
+    d->im->report.database = d->im->report.from_backup ? d->to : d->from;
 }
 
 static void run_pass(struct database_import *d, const char *activity, struct import_server *s,
@@ -323,7 +333,9 @@ static void verify_database(struct database_import *d)
         /* A write that was given up during a failover may have been applied after its staging key was deleted. */
         import_scan(&im->target, &STAGING_KEYS, delete_keys, d);
     }
-    run_pass(d, "looking for keys that are only in the target", &im->target, handle_target_page);
+    if (!im->report.from_backup || options(d)->delete_extra) {
+        run_pass(d, "looking for keys that are only in the target", &im->target, handle_target_page);
+    }
 }
 
 void import_databases(struct import *im)

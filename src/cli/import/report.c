@@ -28,6 +28,7 @@ static const struct {
     [OUTCOME_DIFFERS] = {"different", "different", true},
     [OUTCOME_LEFT_OUT] = {"left_out", "left out", true},
     [OUTCOME_TOLERATED] = {"tolerated", "tolerated", true},
+    [OUTCOME_COLLISION] = {"collision", "collision", true},
 };
 
 static void clear_progress(struct import_report *r)
@@ -240,7 +241,8 @@ static void print_summary(struct import_report *r, bool ok)
 int import_report_finish(struct import_report *r)
 {
     const struct cli_options *o = &r->cli->opt;
-    bool ok = !import_stopped(r) && r->counts[OUTCOME_FAILED] == 0 && r->counts[OUTCOME_DIFFERS] == 0;
+    bool ok = !import_stopped(r) && r->counts[OUTCOME_FAILED] == 0 && r->counts[OUTCOME_DIFFERS] == 0 &&
+              r->counts[OUTCOME_COLLISION] == 0;
     clear_progress(r);
     print_summary(r, ok);
     if (r->counts[OUTCOME_ONLY_IN_TARGET] > 0 && !o->quiet) {
@@ -255,7 +257,13 @@ int import_report_finish(struct import_report *r)
         import_say(r,
                    "some keys cannot be copied; change or delete them in the source, or leave them out with --match");
     }
-    if (r->counts[OUTCOME_DIFFERS] > 0 && r->exports_to_server && !o->check) {
+    if (r->counts[OUTCOME_COLLISION] > 0) {
+        import_say(r, "the colliding keys keep their present values; import into an empty database with --source-db "
+                      "and --db to get the old ones too, or overwrite them with --replace");
+    }
+    if (r->counts[OUTCOME_DIFFERS] > 0 && r->from_backup && !o->check) {
+        import_say(r, "the different keys were written, but have been changed, deleted or evicted since");
+    } else if (r->counts[OUTCOME_DIFFERS] > 0 && r->exports_to_server && !o->check) {
         import_say(r, "either writers were active, or the target evicted keys (see evicted_keys in its INFO); "
                       "stop the writers or raise its maxmemory, and export again with --delete or --replace");
     } else if (r->counts[OUTCOME_DIFFERS] > 0) {

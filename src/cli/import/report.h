@@ -19,6 +19,7 @@ enum import_outcome {
     OUTCOME_DIFFERS,
     OUTCOME_LEFT_OUT,  /* data that is not a key, such as a lock or a function */
     OUTCOME_TOLERATED, /* --check has found only differences that a Redis replica has too */
+    OUTCOME_COLLISION, /* the target has another value under the name, and keeps it */
     OUTCOME_COUNT,
 };
 
@@ -26,7 +27,8 @@ struct import_report {
     struct cli *cli;
     bool exports; /* the command is `synaxis export` */
     bool exports_to_server;
-    bool replays; /* commands are applied, from --follow or an append-only file */
+    bool from_backup; /* the source is a backup or an archive, and the target may be in use */
+    bool replays;     /* commands are applied, from --follow or an append-only file */
     uint64_t counts[OUTCOME_COUNT];
     uint64_t denied; /* keys that were not copied because of NOPERM */
     uint64_t writes; /* of the source's clients, which have been replayed */

@@ -135,7 +135,9 @@ static bool prepare_files(struct import *im)
     }
     im->file = xcalloc(1, sizeof *im->file);
     im->file->im = im;
-    for (char **path = c->argv; *path != NULL; path++) {
+    im->report.from_backup = c->argc == 1 && import_is_backup(c->argv[0]);
+    im->keeps_existing = im->report.from_backup && !c->opt.replace;
+    for (char **path = c->argv; *path != NULL && !im->report.from_backup; path++) {
         if (strstr(*path, "://") != NULL || append_only_is_directory(*path)) {
             return c->argc == 1 ? append_only_open_directory(im->file, *path) : refuse_several_sources(im);
         }
@@ -152,6 +154,9 @@ static bool prepare_files(struct import *im)
 bool import_check_files(struct import *im)
 {
     const struct cli *c = im->report.cli;
+    if (im->report.from_backup) {
+        return import_convert_backup(im);
+    }
     bool replays = append_only_check(im->file) && im->file->has_commands;
     if (replays && c->argc > 1) {
         refuse_several_sources(im);
@@ -166,6 +171,12 @@ bool import_check_files(struct import *im)
 static bool check_options(struct import *im)
 {
     const struct cli_options *o = &im->report.cli->opt;
+    if (o->until != NULL && !im->report.from_backup) {
+        return import_stop(&im->report, CLI_USAGE, "--until needs the directory of an archive");
+    }
+    if (o->delete_extra && im->keeps_existing) {
+        return import_stop(&im->report, CLI_USAGE, "--delete discards newer keys, so it also needs --replace");
+    }
     if (o->source_database != CLI_UNSET) {
         if (im->source_database != ALL_DATABASES) {
             return import_stop(&im->report, CLI_USAGE,

@@ -62,12 +62,12 @@ static int prepare_pbft(struct restore *r)
     reseed_put_members(&r->node_options, &members);
     bool same_members = slice_eq(buf_slice(&members), buf_slice(&r->base.members));
     buf_fini(&members);
-    if (!same_members) {
+    if (!same_members && !r->only_reads) {
         buf_printf(r->error, "the members of a PBFT cluster are fixed: CLUSTER_NODES must name %.*s, at any addresses",
                    (int)r->base.members.len, (const char *)r->base.members.ptr);
         return EXIT_USAGE;
     }
-    if (r->opt.cluster_time == 0) {
+    if (r->opt.cluster_time == 0 && !r->only_reads) {
         buf_printf(r->error,
                    "this is the backup of a PBFT cluster, so every node is restored from it, and all must use the same "
                    "time: add --cluster-time %llu on each",

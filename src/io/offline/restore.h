@@ -31,6 +31,7 @@ struct restore {
     /* The data has every write from before the Unix time complete_ms, and none from after newest_ms. A caller that
      * replays entries advances both. */
     uint64_t complete_ms, newest_ms;
+    bool only_reads;   /* No cluster will start from the state, so a PBFT backup needs no members or cluster time. */
     bool from_archive; /* The caller sets it. The new cluster then accepts no write before its replicas have joined. */
 };
 

@@ -6,6 +6,9 @@
 #include "io/offline/archive_replay.h"
 #include "io/offline/reseed_common.h"
 #include "io/offline/archive_standby.h"
+#include "io/offline/instant.h"
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/keyspace/commands/dump/dump_keys.h"
 
 #include <sys/stat.h>
 
@@ -59,5 +62,30 @@ int restore_backup(const struct restore_options *options, struct buf *report, st
     code = code == 0 ? restore_load(&r, options->source) : code;
     code = code == 0 ? restore_finish(&r) : code;
     restore_close(&r);
+    return code;
+}
+
+int dump_backup_keys(const struct restore_options *options, const struct key_sink *sink, struct buf *report,
+                     struct buf *error)
+{
+    struct archive_replay p = {.restore = {.opt = *options, .report = report, .error = error, .only_reads = true}};
+    struct restore *r = &p.restore;
+    struct stat st;
+    bool is_archive = stat(options->source, &st) == 0 && S_ISDIR(st.st_mode);
+    if (!is_archive && options->until_ms != 0) {
+        buf_printf(error, "%s is a file, but --until needs the directory of an archive", options->source);
+        return EXIT_USAGE;
+    }
+    int code = !config_load(&r->config, &(struct config_input){0}, error) ? EXIT_USAGE
+               : is_archive                                               ? archive_replay_to(&p, options->until_ms)
+                                                                          : restore_load(r, options->source);
+    deletion_list_report(&p.deletions, report);
+    if (code == 0) {
+        uint64_t wall_ms = is_archive ? p.reached_ms : r->complete_ms;
+        buf_printf(report, "reading the keys as of %s\n", instant_text(wall_ms).text);
+        node_use_store(r->node, r->staged.store);
+        code = node_dump_keys(r->node, wall_ms, sink, error) ? 0 : EXIT_DATA;
+    }
+    archive_replay_close(&p);
     return code;
 }

@@ -4,6 +4,7 @@
 #define SYN_IO_OFFLINE_RESTORE_BACKUP_H
 
 #include "utils/buf.h"
+#include "utils/key_sink.h"
 #include "utils/restore_options.h"
 
 #include <stdbool.h>
@@ -11,6 +12,10 @@
 /* Creates a data directory from a backup file or an archive, and returns the exit code. `report` receives text for the
  * operator. On failure, `error` receives a one-line message. */
 int restore_backup(const struct restore_options *options, struct buf *report, struct buf *error);
+
+/* Works like restore_backup with options->check, but reads no settings, and passes the restored keys to `sink`. */
+int dump_backup_keys(const struct restore_options *options, const struct key_sink *sink, struct buf *report,
+                     struct buf *error);
 
 /* Verifies a whole backup file, and appends a RESP map that describes it to `reply`, or a message to `error`. Returns
  * the exit code. */

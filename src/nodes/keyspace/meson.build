@@ -21,6 +21,7 @@ service_files += files(
   'commands/geo/geo.c',
   'commands/geo/geo_search.c',
   'commands/dump/dump.c',
+  'commands/dump/dump_keys.c',
   'commands/dump/restore.c',
   'commands/dump/restore_stream.c',
   'commands/hashes/hash_expiry.c',

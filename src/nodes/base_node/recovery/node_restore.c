@@ -161,10 +161,15 @@ static void run_job(void *store, struct store_job *job)
     store_job_run(store, job);
 }
 
+void node_use_store(struct node *n, struct store *s)
+{
+    node_set_blocking_disk(n, (struct blocking_disk){run_job, s});
+}
+
 enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
 {
     struct restoring r = {.n = n, .s = s, .error = error};
-    node_set_blocking_disk(n, (struct blocking_disk){run_job, s});
+    node_use_store(n, s);
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         r.g = &n->groups[i];

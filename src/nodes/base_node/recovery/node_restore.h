@@ -23,4 +23,7 @@ enum store_status node_restore_uncommitted(struct node *n, struct store *s, cons
 enum store_status node_replay(struct node *n, struct store *s, uint32_t group, uint64_t first, slice_t run,
                               struct buf *error);
 
+/* Lets the node read stream entries from `s` synchronously. node_restore includes this. */
+void node_use_store(struct node *n, struct store *s);
+
 #endif

@@ -6,7 +6,6 @@
 #include "nodes/keyspace/commands/streams/stream_state.h"
 #include "nodes/keyspace/engine/collection.h"
 #include "nodes/keyspace/engine/string_value.h"
-#include "rdb/writer.h"
 
 /* The most that a group, a consumer or a pending entry adds to a payload, apart from its name. */
 enum { STREAM_RECORD_BYTES = 48 };
@@ -183,7 +182,7 @@ static void reply_payload(struct command_context *c, struct rdb_value *value)
     }
 }
 
-static void dump_command(struct command_context *c)
+bool dump_value(struct command_context *c, struct key *key, struct rdb_value *value)
 {
     static const struct {
         enum rdb_type type;
@@ -193,20 +192,25 @@ static void dump_command(struct command_context *c)
         [KEY_LIST] = {RDB_LIST, dump_collection}, [KEY_SET] = {RDB_SET, dump_collection},
         [KEY_HASH] = {RDB_HASH, dump_collection}, [KEY_ZSET] = {RDB_ZSET, dump_collection},
     };
+    struct dump d = {.c = c, .value.type = TYPES[key->type].type};
+    bool ok = key->type == KEY_ABSENT || TYPES[key->type].add(&d, key);
+    key->type = key->type == KEY_HASH && d.value.count == 0 ? KEY_ABSENT : key->type;
+    *value = d.value;
+    return ok;
+}
+
+static void dump_command(struct command_context *c)
+{
     struct key key;
-    if (!key_open_read(c, c->argv[1], KEY_ANY, &key)) {
-        return;
-    }
-    struct dump d = {.c = c, .value.type = TYPES[key.type].type};
-    if (key.type == KEY_ABSENT || TYPES[key.type].add(&d, &key)) {
-        /* A hash whose fields have all expired counts as absent. */
-        if (key.type == KEY_ABSENT || (key.type == KEY_HASH && d.value.count == 0)) {
+    struct rdb_value value = {0};
+    if (key_open_read(c, c->argv[1], KEY_ANY, &key) && dump_value(c, &key, &value)) {
+        if (key.type == KEY_ABSENT) {
             resp_null(c->reply);
         } else {
-            reply_payload(c, &d.value);
+            reply_payload(c, &value);
         }
     }
-    rdb_value_fini(&d.value);
+    rdb_value_fini(&value);
 }
 
 static const struct command ROWS[] = {

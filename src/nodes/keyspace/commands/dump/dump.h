@@ -5,9 +5,14 @@
 
 #include "nodes/keyspace/engine/engine.h"
 #include "rdb/reader.h"
+#include "rdb/writer.h"
 
 /* The work for each byte of a payload, which is mostly its checksum, and for converting one element. */
 enum { PAYLOAD_BYTE_WORK = 4, PAYLOAD_ITEM_WORK = 200 };
+
+/* Encodes an open key into *value, which the caller ends and frees. A hash whose fields have all expired becomes
+ * KEY_ABSENT. */
+bool dump_value(struct command_context *c, struct key *key, struct rdb_value *value);
 
 /* A RESTORE command in progress. */
 struct restore {
