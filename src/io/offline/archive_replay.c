@@ -226,7 +226,7 @@ static int explain_failure(const struct archive_replay *p, uint64_t until_ms)
 {
     struct buf *error = p->restore.error;
     /* This is checked only now, because an archive's times may be ahead of this machine's clock. */
-    if (until_ms > reseed_wall_ms() && p->fatal == 0) {
+    if (until_ms > reseed_wall_ms() && !p->has_step && p->fatal == 0) {
         buf_clear(error);
         buf_printf(error, "%s is in the future: check the date and the time zone; a time without a date means today",
                    instant_text(until_ms).text);
