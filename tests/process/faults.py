@@ -9,7 +9,7 @@ from harness import BINARY, Skip, wait_for
 
 FIELDS = {'sync_errno': (0, '<i'), 'write_errno': (4, '<i'), 'sync_delay_ms': (8, '<i'), 'limit': (12, '<i'),
           'wall_ms': (16, '<q'), 'monotonic_ms': (24, '<q'), 'asleep_ms': (40, '<q'), 'socket_bytes': (48, '<i'),
-          'sync_hangs': (52, '<i'), 'reads_hang': (56, '<i'), 'failing_read': (60, '<i')}
+          'sync_hangs': (52, '<i'), 'reads_hang': (56, '<i'), 'failing_read': (60, '<i'), 'free_mib': (64, '<i')}
 
 
 class Faults:
@@ -25,7 +25,7 @@ class Faults:
         subprocess.run([compiler, '-shared', '-fPIC', '-O1', '-o', shim, source, '-ldl'], check=True)
         self.path = os.path.join(base, node.name + '.faults')
         with open(self.path, 'wb') as stream:
-            stream.write(b'\0' * 64)
+            stream.write(b'\0' * 72)
         sanitizer = [] if b'libtsan' not in open(BINARY, 'rb').read() else ['tsan']
         if sanitizer:
             raise Skip('the fault shim and the thread sanitizer both replace libc calls')

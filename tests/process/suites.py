@@ -90,6 +90,7 @@ SECONDARY = """
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_unwell_node',

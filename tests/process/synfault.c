@@ -1,6 +1,6 @@
 /* LD_PRELOAD shim of the real-process tests: makes fsync and writes fail and clocks jump, when told to.
  *
- * SYNFAULT_CONTROL names a file of 64 bytes that is mapped shared; the test writes the fields below (little-endian) and the
+ * SYNFAULT_CONTROL names a file of 72 bytes that is mapped shared; the test writes the fields below (little-endian) and the
  * next call sees them. Of files only those under SYNFAULT_UNDER are touched: logs stay whole.
  *
  *   offset  0  i32  errno of fsync and fdatasync, 0: none        offset 16  i64  milliseconds added to the wall clock
@@ -11,7 +11,8 @@
  *          48  i32  bytes that a socket takes at a time, 0: as many as it can; then it is full for a moment
  *          52  i32  not 0: fsync and fdatasync hang until it is 0 again
  *          56  i32  the same for pread
- *          60  i32  n: the nth pread from now and all later ones fail with EIO, 0: none */
+ *          60  i32  n: the nth pread from now and all later ones fail with EIO, 0: none
+ *          64  i32  the free MiB that fstatvfs reports, 0: the real figure */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -24,6 +25,7 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -31,7 +33,7 @@
 struct control {
     volatile int32_t sync_errno, write_errno, sync_delay_ms, limit;
     volatile int64_t wall_ms, monotonic_ms, played, asleep_ms;
-    volatile int32_t socket_bytes, sync_hangs, reads_hang, failing_read;
+    volatile int32_t socket_bytes, sync_hangs, reads_hang, failing_read, free_mib;
 };
 
 static struct control none;
@@ -216,4 +218,14 @@ int gettimeofday(struct timeval *restrict tv, void *restrict zone)
     tv->tv_sec = t.tv_sec;
     tv->tv_usec = t.tv_nsec / 1000;
     return r;
+}
+
+int fstatvfs64(int fd, struct statvfs64 *disk)
+{
+    int (*real)(int, struct statvfs64 *) = dlsym(RTLD_NEXT, "fstatvfs64");
+    int result = real(fd, disk);
+    if (result == 0 && control->free_mib != 0 && is_target(fd)) {
+        disk->f_bavail = ((uint64_t)control->free_mib << 20) / disk->f_frsize;
+    }
+    return result;
 }

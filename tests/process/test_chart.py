@@ -147,6 +147,8 @@ def test_the_archiver_is_admitted_and_a_restore_reads_its_claim():
     selector = archiver['selector']['matchLabels'].items()
     assert job_labels < labels and selector <= labels and selector - job_labels
     assert archiver['template']['spec']['containers'][0]['command'][-1].endswith('backup --follow /archive/archive --retain 2w')
+    limited = render('archive.enabled=true', 'archive.maxSize=80gb', 'archive.minFree=1gb')['Deployment', name]['spec']
+    assert limited['template']['spec']['containers'][0]['command'][-1].endswith('--retain 7d --max-size 80gb --min-free 1gb')
     assert claims(archiver['template']) == {name} and ('PersistentVolumeClaim', name) in documents
 
     restoring = render('archive.enabled=true', 'archive.claim=own', 'restore.file=old', 'restore.until=latest')
