@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs a busy cluster with real data through wiped nodes, hanging disks, backups and rolling restarts.
 
-Two thirds of the load go through gateways, and an archiver runs through all faults. The soak passes if nothing
+Two thirds of the load go through gateways, and an archiver and a standby run through all faults. The soak passes if nothing
 acknowledged is missing from the cluster or from a restore of the archive, every repair finishes while the load
-continues, no process exceeds its memory cap, and memory ends flat. The defaults need about 12 GB of memory, and 60 GB
+continues, no process exceeds its memory cap, and memory ends flat. The defaults need about 15 GB of memory, and 80 GB
 of disk in $TMPDIR. A small run is:
 
     tests/process/soak.py --minutes 2 --keys-mb 40 --backlog-mb 100 --write-mb 2
@@ -27,8 +27,8 @@ from collections.abc import Callable, Sequence
 from faults import Faults
 from harness import BINARY, CALM, Cluster, Node, Skip, wait_for, wait_raised
 from proxy import Proxy, Rule
-from soak_archive import SoakArchiver
-from soak_loads import Counter, ExpiringKeys, Keys, Load, Stream, Topic
+from soak_archive import SoakArchiver, SoakStandby
+from soak_loads import Counter, ExpiringKeys, Keys, LargeString, Load, Stream, Topic
 from support.disks import leaders
 from support.gateway_links import ProxiedGatewayCluster
 from support.programs import Process, javascript, leader_of_database_0
@@ -80,7 +80,7 @@ class PacedProxy(Proxy):
 class MemoryWatch:
     """Samples the resident memory of processes, and kills one whose peak exceeds the cap, as a container's limit would."""
 
-    def __init__(self, nodes: Sequence[Node | SoakArchiver], cap_mb: int) -> None:
+    def __init__(self, nodes: Sequence[Node | SoakArchiver | SoakStandby], cap_mb: int) -> None:
         self.nodes, self.cap_mb = nodes, cap_mb
         self.samples: dict[str, list[tuple[float, float]]] = {node.name: [] for node in nodes}
         self.peak_mb = 0.0
@@ -94,7 +94,7 @@ class MemoryWatch:
                     self._sample(node)
             time.sleep(0.5)
 
-    def _sample(self, node: Node | SoakArchiver) -> None:
+    def _sample(self, node: Node | SoakArchiver | SoakStandby) -> None:
         status = pathlib.Path(f'/proc/{node.proc.pid}/status').read_text('ascii')
         sizes = {name: int(kib) * 1024 / MB for name, kib in re.findall(r'(VmHWM|VmRSS):\s+(\d+)', status)}
         self.samples[node.name].append((time.monotonic(), sizes['VmRSS']))
@@ -133,7 +133,8 @@ class Soak:
         rate, half = options.write_mb * MB, options.backlog_mb * MB // 2
         first, second = cluster.gateways
         self.loads: list[Load] = [Keys([first], 0.4 * rate, options.keys_mb * MB), Stream(cluster.all, 0.25 * rate, half),
-                                  Topic([second], 0.25 * rate, half), ExpiringKeys(cluster.all, 0.1 * rate), Counter([second], 50)]
+                                  Topic([second], 0.25 * rate, half), ExpiringKeys(cluster.all, 0.1 * rate), Counter([second], 50),
+                                  LargeString([first], 8 * MB)]
 
     def say(self, text: str) -> None:
         print(f'soak: {time.monotonic() - self.begun:5.0f} s: {text}', flush=True)
@@ -167,6 +168,10 @@ class Soak:
     def wait_for_progress(self) -> None:
         before = [load.steps for load in self.loads]
         self.wait('every client to make progress', lambda: all(load.steps > steps + 1 for load, steps in zip(self.loads, before, strict=True)))
+
+    def wait_for_standby(self, standby: SoakStandby) -> None:
+        mark_ms = self.archiver.catch_up()
+        self.wait('the standby to catch up', lambda: standby.reach(0)['replayed_until_ms'] >= mark_ms)
 
     def start_again(self, node: Node) -> None:
         node.start()
@@ -248,13 +253,16 @@ class Soak:
                 load.thread.start()
             self.wait('the data to be loaded', lambda: all(load.filled.is_set() for load in self.loads), 3 * self.repair_seconds)
             self.say(f'{self.data_mb} MB are loaded')
-            with self.archiver:
+            with self.archiver, SoakStandby(self.archiver.path, restored) as standby:
+                self.memory[standby.name] = MemoryWatch([standby], self.options.memory_mb)
                 self.wait('the first base', lambda: self.archiver.files('base-*'))
                 self.say(f'the archive has its first base ({self.usage()})')
+                self.wait_for_standby(standby)
                 growing = self.endure(worker)
                 self.stop_clients(producer, worker)
-                self.archiver.catch_up()
+                self.wait_for_standby(standby)
                 self.archiver.stop()
+        shutil.rmtree(restored.data)
         archived = [load.copy_for(restored) for load in self.loads]
         for load in self.loads:
             self.say(f'verified {load.verify()}; its client retried {load.retries} times')

@@ -153,6 +153,23 @@ class ExpiringKeys(Load):
         return f'{self.steps * self.BATCH} expiring keys'
 
 
+class LargeString(Load):
+    """A large string that is replaced again and again. BITOP does that without filling the log."""
+
+    SIZE = 16 * len(NOISE)
+
+    def fill(self) -> None:
+        self.call([('SET', '{large}source', 16 * NOISE)])
+
+    def step(self) -> int:
+        self.call([('BITOP', 'NOT', '{large}inverse', '{large}source')])
+        return self.SIZE
+
+    def verify(self) -> str:
+        assert sum(self.call([('BITCOUNT', '{large}source'), ('BITCOUNT', '{large}inverse')])) == 8 * self.SIZE, 'the large string is damaged'
+        return f'a large string after {self.steps} replacements'
+
+
 class Counter(Load):
     """A counter, which shows if a gateway loses or repeats a command. Each increment counts as one byte."""
 

@@ -199,7 +199,7 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
     'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
     'kubernetes': ('the Helm chart against a Kubernetes API server (needs root)', [Processes('process-kubernetes', '--tier long --jobs 2')]),
-    'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (12 GB of memory, 60 GB of disk)',
+    'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (15 GB of memory, 80 GB of disk)',
              [ServerScript('soak', ('tests/process/soak.py',), needs=('process', 'drivers'), passes=r'^soak: passed$')]),
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
     'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),

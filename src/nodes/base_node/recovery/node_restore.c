@@ -61,7 +61,7 @@ static enum store_status run_effects(struct restoring *r)
             continue;
         }
         if (e->type == EF_DISCARD) {
-            continue; /* effects_clear frees it. */
+            continue; /* group_replay has freed it, or else effects_clear will. */
         }
         if (e->type != EF_BACKLOG_WRITE) {
             effects_move(&r->n->startup_effects, e);

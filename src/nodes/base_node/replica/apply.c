@@ -118,10 +118,18 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
     }
 }
 
-/* Discards the results of replayed entries, for which no client is waiting. */
-static void discard_replayed_results(struct node *n)
+/* Discards the results of a replayed entry, for which no client is waiting, and frees the memory that it has released.
+ * Its effects begin at `first_effect`. */
+static void discard_replayed_results(struct node *n, uint32_t first_effect)
 {
     services_call(discard_results, n);
+    for (uint32_t i = first_effect; n->fx != NULL && i < n->fx->count; i++) {
+        struct effect *e = &n->fx->items[i];
+        if (e->type == EF_DISCARD) {
+            e->discard(e->what);
+            e->what = NULL;
+        }
+    }
 }
 
 /* Applies one entry. Returns false if this program does not support the entry's cluster version, or if the
@@ -173,6 +181,7 @@ void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t 
     struct reader r = reader_of(run);
     struct entry e;
     while (entry_decode(&r, &e)) {
+        uint32_t first_effect = n->fx != NULL ? n->fx->count : 0;
         e.index = first++;
         if (!apply_entry(n, g, &e)) {
             return;
@@ -182,7 +191,7 @@ void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t 
             syn_assert(ok);
             g->recover.config_computed = false;
         }
-        discard_replayed_results(n);
+        discard_replayed_results(n, first_effect);
     }
     g->recover.applied_index = g->applied;
     g->recover.applied_term = g->applied_term;
