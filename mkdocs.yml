@@ -58,6 +58,7 @@ nav:
       - docs/backup.md
       - docs/archive.md
       - docs/undo.md
+      - docs/archive-copy.md
       - docs/standby.md
       - docs/recovery.md
       - docs/troubleshooting.md

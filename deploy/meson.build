@@ -4,6 +4,7 @@ install_man('../docs/man/synaxis.1', '../docs/man/synaxis-bench.1', '../docs/man
   '../docs/man/synaxis-session.1', '../docs/man/synaxis-user.1', '../docs/man/synaxis.conf.5')
 install_data('../LICENSE', install_dir : share / 'doc/synaxis')
 install_data('synaxis.conf', 'backup.env', install_dir : share / 'doc/synaxis/examples')
+install_data('ship-archive.sh', install_dir : share / 'synaxis', install_mode : 'rwxr-xr-x')
 install_data('../docker/monitoring/rules/synaxis.yml', install_dir : share / 'synaxis/prometheus')
 install_subdir('../docker/monitoring/grafana/dashboards', install_dir : share / 'synaxis/grafana')
 

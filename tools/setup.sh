@@ -16,6 +16,7 @@
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
 #     helm        Helm, for the chart
+#     rclone      rclone, which ships an archive
 #     site        MkDocs, which builds the manual as a site
 #     wheel       pip and setuptools, which build and install the Python library
 #   kubernetes  what ./test --long kubernetes needs besides Helm: the API server, the controller manager, kubectl and etcd
@@ -370,7 +371,7 @@ packages_of() {
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
     browser) echo nodejs npm ca-certificates ;;
-    lintian | clang | ccache) echo "$1" ;;
+    lintian | clang | ccache | rclone) echo "$1" ;;
     package) echo "$run_packages $package_packages" ;;
     diagrams) echo graphviz mscgen fonts-liberation ;;
     site) echo mkdocs ;;
@@ -406,7 +407,7 @@ dry=no list=no
 [ $# -gt 0 ] || usage
 steps="" packages="" from_dpkg=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks prometheus browser helm site wheel package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks prometheus browser helm rclone site wheel package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

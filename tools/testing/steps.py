@@ -34,7 +34,8 @@ PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis
                    'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced', 'tests/legacy/synaxis-no-handlers': 'synaxis-no-handlers'}
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
                     'frameworks': r'fastapi|gunicorn|gevent|pytest',
-                    'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'"}
+                    'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",
+                    'rclone': r"need\('rclone'"}
 
 
 @dataclass(frozen=True)
