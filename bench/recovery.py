@@ -14,8 +14,8 @@ import measured
 
 measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), 'tests', 'process'))
-harness, drill, loads, archives, backups = map(
-    importlib.import_module, ['harness', 'drill_tools', 'soak_loads', 'support.archiver', 'support.backups'])
+harness, drill, loads, archives, backups, sizes = map(
+    importlib.import_module, ['harness', 'drill_tools', 'soak_loads', 'support.archiver', 'support.backups', 'support.archive_sizes'])
 
 Figures = dict[str, float]
 VALUE_BYTES = {'small': 32, 'large': 4096}
@@ -107,6 +107,14 @@ def switch(options: argparse.Namespace, layout: str) -> Figures:
             'pause in s (target: under 30)': ended - began}
 
 
+def job_size(options: argparse.Namespace, rate: str) -> Figures:
+    count = int(rate) * options.seconds
+    with harness.Cluster(1) as cluster:
+        harness.wait_raised(cluster)
+        stored, plain = sizes.archive_jobs(cluster, archives.Archiver(cluster), count, int(rate))
+    return {'bytes per job': stored / count, 'uncompressed': plain / count, 'share (target: a third)': stored / plain}
+
+
 def shown(value: float) -> str:
     return f'{value:,.0f}' if value >= 100 else f'{value:.2f}'
 
@@ -122,7 +130,7 @@ def main() -> None:
     with open(options.raw, 'w', encoding='utf-8') as raw:
         for row in options.rows:
             subject, variant = row.split('-')
-            measure = {'set': set_rate, 'lag': lag, 'replay': replay, 'switch': switch}[subject]
+            measure = {'set': set_rate, 'lag': lag, 'replay': replay, 'switch': switch, 'jobs': job_size}[subject]
             rounds = [measure(options, variant) for _ in range(1 if subject == 'switch' else options.rounds)]
             print(json.dumps({'row': row, 'rounds': rounds}), file=raw, flush=True)
             for name in rounds[0]:

@@ -10,6 +10,7 @@
 #   replay-small, replay-large     how much faster those writes are replayed
 #   switch-one, switch-three       the pause of a switch to three nodes, with a standby on one machine or on each
 #   switch-sharded                 the same to six nodes and 12 shards; it needs about 14 GB of memory
+#   jobs-1, jobs-10, jobs-100, jobs-1000   the archive's bytes for a small BullMQ job, by the jobs per second
 # BENCH_MB         the data of a switch (default: 1024)
 # SYNAXIS          the program to measure
 #
@@ -20,13 +21,13 @@ cd "$(dirname "$0")/.." || exit 1
 
 bench_times "$@"
 rows=()
-for row in set-{1,16} {lag,replay}-{small,large} switch-{one,three,sharded}; do
+for row in set-{1,16} {lag,replay}-{small,large} switch-{one,three,sharded} jobs-{1,10,100,1000}; do
     ! selected "$row" || rows+=("$row")
 done
 [ ${#rows[@]} -gt 0 ] || die "BENCH_ROWS='${BENCH_ROWS:-}' selects no row (see --help)"
 bench_need_synaxis
 bench_begin
-bench_install gcc libc6-dev python3
+bench_install gcc libc6-dev python3 nodejs npm
 bench_build_driver rate_driver
 SYNAXIS=$bin python3 -B bench/recovery.py --work "$work" --raw "$results/recovery.jsonl" \
     --rounds "$rounds" --seconds "$seconds" --megabytes "${BENCH_MB:-1024}" "${rows[@]}"

@@ -10,6 +10,7 @@ test('peer_codec', executable('test_peer_codec', 'test_peer_codec.c', dependenci
   args : [meson.project_source_root() / 'docs' / 'internals' / 'wire.md'], suite : 'communication')
 test('peer_auth', executable('test_peer_auth', 'test_peer_auth.c', dependencies : wire_test_deps), suite : 'communication')
 test('backup_codec', executable('test_backup_codec', 'test_backup_codec.c', dependencies : wire_test_deps), suite : 'communication')
+test('compressed_record', executable('test_compressed_record', 'test_compressed_record.c', dependencies : wire_test_deps), suite : 'communication')
 test('frame_mac', executable('test_frame_mac', 'test_frame_mac.c', dependencies : wire_test_deps), suite : 'communication')
 test('peer_keys', executable('test_peer_keys', 'test_peer_keys.c', dependencies : wire_test_deps), suite : 'communication')
 test('http', executable('test_http', 'test_http.c', dependencies : wire_test_deps), suite : 'communication')

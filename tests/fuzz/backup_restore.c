@@ -11,6 +11,7 @@
 #include "fuzz_input.h"
 
 #include "communication/backup_codec.h"
+#include "communication/compressed_record.h"
 #include "io/offline/archive_replay.h"
 #include "io/offline/data_owner.h"
 #include "io/offline/reseed_common.h"
@@ -127,9 +128,12 @@ static slice_t encode_backup(slice_t records, bool is_base, struct buf *out)
             }
             continue;
         }
-        size_t at = out->len;
-        put_record(out, type, payload);
-        crypto_hash_sha256_update(&digest.state, out->ptr + at, out->len - at);
+        struct buf record = {0};
+        put_record(&record, type, payload);
+        buf_append_slice(out, buf_slice(&record));
+        compressed_record_unpack(&record, BACKUP_DATA, BACKUP_DATA_MAX);
+        crypto_hash_sha256_update(&digest.state, record.ptr, record.len);
+        buf_fini(&record);
     }
     return SLICE_LIT("");
 }
@@ -142,9 +146,9 @@ static void restore(const char *path, uint8_t flags)
     struct buf report = {0}, error = {0};
     directory = files_mem_new();
     prng_init(&random_numbers, 1);
-    struct restore_options options = {path,
-                                      settings,
-                                      COUNT(settings),
+    struct restore_options options = {.source = path,
+                                      .settings = settings,
+                                      .n_settings = COUNT(settings),
                                       .every_node = is_pbft,
                                       .cluster_time = is_pbft ? NOW_S : 0,
                                       .shards = flags & ADDS_SHARDS ? 2 : 0};

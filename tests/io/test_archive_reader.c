@@ -1,4 +1,5 @@
 /* Tests that an archive's reader returns each entry once, however its files arrive, and never passes a defect. */
+#include "communication/compressed_record.h"
 #include "consensus/consensus.h"
 #include "io/offline/archive_reader.h"
 
@@ -10,7 +11,8 @@
 
 #include <cmocka.h>
 
-/* Segment n has the entries 4n + 1 to 4n + 4 of one group, with a mark after every second one. */
+/* Segment n has the entries 4n + 1 to 4n + 4 of one group, with a mark after every second one. Its second run is
+ * compressed. */
 enum { SEGMENTS = 3, CLUSTER = 7 };
 
 struct fixture {
@@ -23,15 +25,21 @@ struct fixture {
 static void encode(struct fixture *f, uint64_t segment, uint64_t chain, uint64_t cluster)
 {
     struct archive_mark mark = {.cluster_id = cluster, .groups = 1, .index = {4 * segment}};
-    struct buf entries = {0};
+    struct buf entries = {0}, run = {0};
     buf_clear(&f->bytes);
-    archive_put_head(&f->bytes, &(struct archive_head){.segment = segment, .chain = chain});
+    archive_put_head(&f->bytes, &(struct archive_head){.segment = segment, .chain = chain, .is_compressed = true});
     archive_put_mark(&f->bytes, &mark);
     for (int step = 0; step < 2; step++) {
         uint64_t first = mark.index[0] + 1;
-        entry_encode(&entries, ++mark.index[0], ENTRY_NORMAL, SLICE_LIT("the term"));
-        entry_encode(&entries, ++mark.index[0], ENTRY_NORMAL, SLICE_LIT("equals the index"));
-        archive_put_run(&f->bytes, &(struct archive_run){.count = 2, .first = first, .entries = buf_slice(&entries)});
+        entry_encode(&entries, ++mark.index[0], ENTRY_NORMAL, slice_of((char[100]){0}, 100));
+        entry_encode(&entries, ++mark.index[0], ENTRY_NORMAL, SLICE_LIT("the term equals the index"));
+        archive_put_run(&run, &(struct archive_run){.count = 2, .first = first, .entries = buf_slice(&entries)});
+        if (step == 1) {
+            compressed_record_pack(&run);
+            assert_int_equal(run.ptr[0], COMPRESSED_RECORD);
+        }
+        buf_append_slice(&f->bytes, buf_slice(&run));
+        buf_fini(&run);
         archive_put_mark(&f->bytes, &mark);
         buf_fini(&entries);
     }

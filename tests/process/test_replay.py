@@ -10,6 +10,7 @@ import subprocess
 
 from compat_data import speaker
 from harness import BINARY, Cluster, acquire, expect_error, needs_one_program, needs_raft, wait_for
+from support.archive_sizes import uncompressed
 from support.archiver import Archiver, mark_times
 from support.backups import consume_all, fill, tool
 from support.deployment import nodes_in_redis
@@ -136,8 +137,8 @@ def test_damage_is_named_with_the_last_time_that_can_be_restored():
             assert broken.name in tool('restore', archive.path, env=other.nodes[0].env)
         broken.unlink()
 
-        segment, = (path for path in map(pathlib.Path, archive.files('*.segment')) if b'second' in path.read_bytes())
-        whole = segment.read_bytes()
+        segment, = (path for path in map(pathlib.Path, archive.files('*.segment')) if b'second' in uncompressed(path))
+        whole = uncompressed(segment)
         for problem, content in (('digest', forged(whole, b'second', b'forged')), ('damaged', whole.replace(b'second', b'broken')),
                                  ('cut short', whole[:whole.index(b'second')]), ('missing', None)):
             segment.unlink()
