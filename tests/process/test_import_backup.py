@@ -4,6 +4,7 @@ import functools
 import lzma
 import socket
 import subprocess
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,8 +17,11 @@ from support.backups import back_up
 from support.gateways import behind_gateways
 from support.imports import MIB, add_everything, run_lines
 from support.layouts import started
-from support.recipes import rolling_restart
+from support.programs import Process
+from support.recipes import finish, rolling_restart
 from test_replay import iso
+
+SECRET = {'GATEWAY_SECRET': 'the-secret-of-gateways'}
 
 
 @contextlib.contextmanager
@@ -121,7 +125,10 @@ def test_an_element_on_its_way_to_a_blocked_client_comes_back() -> None:
 def test_an_archive_undoes_a_flush_through_a_gateway() -> None:
     needs_raft('PBFT has no archive')
     needs_one_program('an archive needs cluster version 10', since=10)
-    with behind_gateways(members=1, sharded=True) as (cluster, gateway), Archiver(cluster) as archive, gateway.client() as client:
+    with (behind_gateways(0, members=1, env=SECRET, sharded=True) as (cluster,),
+          Archiver(cluster) as archive, cluster.nodes[0].client() as client):
+        gateway = cluster.gateway(**SECRET)
+
         def undo(*options: str, code: int = 0) -> str:
             done = run_import(archive.path, [gateway.resp], '--source-db', '2', '--user', 'app', *options, code=code, env={'SYNAXIS_PASSWORD': 'secret'})
             return done.stdout + done.stderr
@@ -175,7 +182,12 @@ def test_streams_apart_from_keys_come_back_through_a_rolling_restart() -> None:
                 done = subprocess.run(command_line(path, [tap.port], '--match', key), capture_output=True, check=False)
             assert (client.cmd('GET', key) == 'new' if 'SET' in command else client.cmd('XRANGE', key, '-', '+')[0][0] in command), done
             client.cmd('FLUSHALL')
-        with Tap(cluster.nodes[0].resp, b'PERSIST', action=lambda: rolling_restart(cluster)) as tap:
-            run_import(path, [tap.port])
+        restarted = threading.Event()
+        with (Tap(cluster.nodes[0].resp, b'PERSIST', action=restarted.wait) as tap,
+              Process(command_line(path, [tap.port], '--timeout', '10m'), {}) as running):
+            wait_for('the staging keys', lambda: tap.fired, 60)
+            rolling_restart(cluster)
+            restarted.set()
+            finish(running)
         with cluster.nodes[0].client() as reconnected:
             assert contents(reconnected) == before
