@@ -50,6 +50,12 @@ static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
 static int check_now(struct promoting *p, struct resp_client *client)
 {
     struct switch_checks k = {.cli = p->cli};
+    int code = contact(p, NULL);
+    if (code != CLI_OK) {
+        return code;
+    }
+    /* After the commit, a promotion no longer depends on the checks. */
+    p->cli->opt.force |= slice_ieq(resp_field_text(buf_slice(&p->reply), "switch"), "COMMITTED");
     if (client != NULL) {
         checks_of_seal(&k);
         checks_of_archiver(&k, client);
@@ -57,11 +63,6 @@ static int check_now(struct promoting *p, struct resp_client *client)
         buf_append_str(checks_add(&k, FINDING_NOT_CHECKED), p->cli->opt.old_cluster_stopped
                                                                 ? "that the old cluster stays stopped"
                                                                 : "the old cluster and its archiver: add --nodes");
-    }
-    int code = contact(p, NULL);
-    if (code != CLI_OK) {
-        buf_fini(&k.lines);
-        return code;
     }
     checks_of_standby(&k, buf_slice(&p->reply), 0, 0);
     return checks_report(&k);
