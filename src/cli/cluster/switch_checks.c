@@ -190,6 +190,7 @@ static void ask_machine(struct switch_checks *k, struct endpoint *e, struct mach
 {
     char why[512];
     e->separate_tls = true;
+    e->tls = NULL;
     snprintf(m->name, sizeof m->name, "the standby at %.255s:%u", e->host, e->port);
     buf_clear(&m->response);
     if (!http_get(e, "/", now_ms() + ANSWER_MS, &m->response, &m->status, why)) {
