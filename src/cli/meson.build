@@ -1,5 +1,6 @@
 # The command line tool; the executable itself is linked by src/meson.build.
 cli_files = files(
+  'backup/archive_age.c',
   'backup/archive_bases.c',
   'backup/archive_follow.c',
   'backup/archive_upkeep.c',

@@ -12,6 +12,8 @@
 
 #define MAGIC "synaxis archive\n"
 enum { FORMAT = 1, FRAME_BYTES = BACKUP_HEAD_BYTES + BACKUP_TAIL_BYTES };
+/* A partial mark must stay readable by release 0.8.0. It has a flag in its switch state, and two special checksums. */
+enum { PARTIAL_FLAG = 0x80, CHECKSUM_BEHIND = 0, CHECKSUM_UNKNOWN = 1 };
 
 void archive_name(const struct archive_file *file, char name[ARCHIVE_NAME_BYTES])
 {
@@ -106,10 +108,11 @@ void archive_put_mark(struct buf *out, const struct archive_mark *mark)
     buf_put_u32(out, mark->cluster_version);
     buf_put_u64(out, mark->switch_id);
     buf_put_u64(out, mark->switch_standby);
-    buf_put_u8(out, mark->switch_state);
+    buf_put_u8(out, (uint8_t)(mark->switch_state | (mark->is_partial ? PARTIAL_FLAG : 0)));
     for (uint32_t g = 0; g < mark->groups; g++) {
         buf_put_u64(out, mark->index[g]);
-        buf_put_u32(out, mark->last_entry[g]);
+        uint32_t checksum = mark->is_partial && mark->last_entry[g] == 0 ? CHECKSUM_UNKNOWN : mark->last_entry[g];
+        buf_put_u32(out, mark->is_behind[g] ? CHECKSUM_BEHIND : checksum);
         buf_put_u64(out, mark->digest[g]);
     }
     end_record(out, at);
@@ -155,10 +158,14 @@ bool archive_get_mark(slice_t record, struct archive_mark *mark)
     mark->cluster_version = reader_u32(&r);
     mark->switch_id = reader_u64(&r);
     mark->switch_standby = reader_u64(&r);
-    mark->switch_state = reader_u8(&r);
+    uint8_t state = reader_u8(&r);
+    mark->switch_state = state % PARTIAL_FLAG;
+    mark->is_partial = state >= PARTIAL_FLAG;
     for (mark->groups = 0; r.ok && reader_left(&r) > 0 && mark->groups < ARCHIVE_GROUPS_MAX; mark->groups++) {
         mark->index[mark->groups] = reader_u64(&r);
-        mark->last_entry[mark->groups] = reader_u32(&r);
+        uint32_t checksum = reader_u32(&r);
+        mark->is_behind[mark->groups] = mark->is_partial && checksum == CHECKSUM_BEHIND;
+        mark->last_entry[mark->groups] = mark->is_partial && checksum == CHECKSUM_UNKNOWN ? 0 : checksum;
         mark->digest[mark->groups] = reader_u64(&r);
         r.ok = r.ok && mark->index[mark->groups] < INT64_MAX;
     }

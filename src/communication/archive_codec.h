@@ -6,6 +6,9 @@
 
 enum { ARCHIVE_GROUPS_MAX = 1024, ARCHIVE_NAME_BYTES = 80, ARCHIVE_RECORD_MAX = 16 * 1024 * 1024 };
 
+/* If two marks are further apart, the archiver was away, and the times between them cannot be restored. */
+enum { ARCHIVE_PAUSE_MS = 10000 };
+
 enum archive_kind { ARCHIVE_BASE, ARCHIVE_SEGMENT, ARCHIVE_OPEN_SEGMENT };
 
 /* What a file's name says. */
@@ -22,7 +25,7 @@ bool archive_parse_name(const char *name, struct archive_file *file);
 
 /* A point to which a cluster can be restored. */
 struct archive_mark {
-    uint64_t wall_ms; /* The mark contains nothing that was applied after this Unix time. */
+    uint64_t wall_ms; /* The mark contains nothing that was applied after this Unix time of the cluster. */
     uint64_t cluster_id;
     uint32_t cluster_version;
     /* The planned switch, or zeros. The mark contains all that was applied before the switch reached this state. */
@@ -31,6 +34,8 @@ struct archive_mark {
     uint32_t groups;
     uint64_t index[ARCHIVE_GROUPS_MAX], digest[ARCHIVE_GROUPS_MAX]; /* Each group's applied index and group_digest. */
     uint32_t last_entry[ARCHIVE_GROUPS_MAX]; /* The CRC-32C of the entry at that index, or 0 if it is not known. */
+    /* In a partial mark, the groups that had no leader are behind: they stay where the previous mark has them. */
+    bool is_partial, is_behind[ARCHIVE_GROUPS_MAX];
 };
 
 /* Consecutive committed entries of one group, in the encoding of consensus.h. */

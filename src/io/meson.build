@@ -46,6 +46,7 @@ io_files = files(
   'network/unix_socket.c',
   'offline/archive_replay.c',
   'offline/archive_standby.c',
+  'offline/archive_times.c',
   'offline/backup_reader.c',
   'offline/archive_reader.c',
   'offline/data_owner.c',

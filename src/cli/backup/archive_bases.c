@@ -130,10 +130,11 @@ bool archive_bases_reach_mark(const struct archive_bases *b)
 static bool base_is_due(const struct archive_bases *b)
 {
     const struct archive_writer *w = b->writer;
-    return w->fd >= 0 && !w->must_close && !w->needs_chain &&
+    return w->fd >= 0 && !w->must_close && !w->needs_chain && !w->mark.is_partial &&
            archive_bases_room(b) > (now_ms() >= b->next_attempt_ms ? 0 : b->retry_room) &&
            (base_is_requested || !archive_bases_reach_mark(b) ||
             (b->log_bytes >= LOG_BYTES_MIN && b->log_bytes >= 2 * b->base_bytes + w->saved_bytes) ||
+            w->mark.wall_ms < b->newest.wall_ms ||
             w->mark.wall_ms >= b->newest.wall_ms + min_u64(b->retain_ms / 2, DAY_MS));
 }
 
@@ -164,7 +165,7 @@ static void finish_upkeep(struct archive_bases *b)
     }
 }
 
-static void poll_upkeep(struct archive_bases *b, uint64_t wall_ms)
+static void poll_upkeep(struct archive_bases *b)
 {
     if (b->upkeep_is_running && pthread_tryjoin_np(b->upkeep_thread, NULL) == 0) {
         finish_upkeep(b);
@@ -173,12 +174,12 @@ static void poll_upkeep(struct archive_bases *b, uint64_t wall_ms)
         b->upkeep_base = b->newest.segment;
         b->upkeep.open_segment = b->writer->head.segment;
         b->upkeep.open_bytes = b->writer->fd >= 0 ? b->writer->bytes : 0;
-        b->upkeep.retain_from_ms = wall_ms - min_u64(wall_ms, b->retain_ms);
+        b->upkeep.retain_ms = b->retain_ms;
         b->upkeep_is_running = pthread_create(&b->upkeep_thread, NULL, archive_upkeep_run, &b->upkeep) == 0;
     }
 }
 
-void archive_bases_poll(struct archive_bases *b, uint64_t wall_ms)
+void archive_bases_poll(struct archive_bases *b)
 {
     const struct archive_writer *w = b->writer;
     if (b->state == BASES_WORKING && pthread_tryjoin_np(b->thread, NULL) == 0) {
@@ -187,7 +188,7 @@ void archive_bases_poll(struct archive_bases *b, uint64_t wall_ms)
             retry_later(b);
         }
     }
-    poll_upkeep(b, wall_ms);
+    poll_upkeep(b);
     if (b->state != BASES_IDLE || !base_is_due(b)) {
         return;
     }
@@ -210,7 +211,7 @@ bool archive_bases_publish(struct archive_bases *b)
     struct archive_file base = {ARCHIVE_BASE, b->job.segment, w->mark.wall_ms};
     char name[ARCHIVE_NAME_BYTES];
     /* The segment is closed first, so that a copy of the closed files can be restored as soon as it has the base. */
-    if (b->state != BASES_DOWNLOADED || !archive_writer_close_segment(w)) {
+    if (b->state != BASES_DOWNLOADED || w->mark.is_partial || !archive_writer_close_segment(w)) {
         return false;
     }
     b->state = BASES_IDLE;

@@ -42,8 +42,8 @@ void archive_bases_init(struct archive_bases *b, struct cli *c, struct archive_w
 /* Stops the threads, and discards an unfinished base. */
 void archive_bases_fini(struct archive_bases *b);
 
-/* Collects the thread's result, or starts the work that is due at the Unix time `wall_ms`. */
-void archive_bases_poll(struct archive_bases *b, uint64_t wall_ms);
+/* Collects the thread's result, or starts the work that is due. */
+void archive_bases_poll(struct archive_bases *b);
 
 /* Gives a downloaded base its name, and returns true if there was one. The writer must have just stored a mark that was
  * requested after the last call of archive_bases_poll, and that therefore covers the base. */

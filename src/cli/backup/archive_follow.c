@@ -28,7 +28,7 @@ enum {
     GAP_PATIENCE_MS = 5000, /* A replica that is just restarting may have the entries that the others lack. */
     STOP_PATIENCE_MS = 5000,
     WARNING_INTERVAL_MS = 60000,
-    CLOCK_SLACK_MS = 10000,
+    CLOCK_JITTER_MS = 1000, /* If the cluster's time goes back by less, the marks' times still increase. */
 };
 
 struct archiver {
@@ -37,14 +37,18 @@ struct archiver {
     struct archive_writer writer;
     struct archive_bases bases;
     struct archive_mark target;
-    uint64_t trusted_wall_ms; /* The earlier of this machine's and the cluster's time, or 0 before the first mark. */
+    uint64_t complete_ms;       /* The time of the last stored mark that is not partial, or 0 if that is unknown. */
+    uint64_t cluster_offset_ms; /* The cluster's time minus now_ms(). */
+    uint64_t steps_back;
     uint64_t gap_wall_ms;
     uint64_t load; /* What this round has fetched, in bytes, with a surcharge for each entry. */
     /* These times are by now_ms(). */
     uint64_t mark_due_ms, hold_due_ms, missing_since_ms, stop_by_ms, next_warning_ms, next_notice_ms;
     uint64_t report_due_ms;
     const char *reported; /* The condition in the last report. */
-    bool interrupted;
+    bool has_begun, interrupted;
+    bool wants_partial; /* The last request for a mark has failed, or its mark was partial. */
+    bool is_in_gap;
     int failure; /* The exit code for what ended this round, or CLI_OK. */
     bool fatal;
 };
@@ -111,7 +115,7 @@ static bool refused(struct archiver *a, slice_t reply)
 {
     slice_t word = resp_error_word(reply);
     bool lacks_rights = slice_ieq(word, "NOAUTH") || slice_ieq(word, "WRONGPASS") || slice_ieq(word, "NOPERM");
-    if (word.len == 0 || lacks_rights || (a->trusted_wall_ms == 0 && !resp_worth_retrying(reply))) {
+    if (word.len == 0 || lacks_rights || (!a->has_begun && !resp_worth_retrying(reply))) {
         give_up(a, cli_refused(a->c, reply));
         if (memmem(reply.ptr, reply.len, "syntax error", strlen("syntax error")) != NULL) {
             fputs("  The node's release is too old for --follow: upgrade all nodes.\n", a->c->err);
@@ -123,12 +127,37 @@ static bool refused(struct archiver *a, slice_t reply)
     return false;
 }
 
+/* Leaves the groups that have no leader at the last stored mark. */
+static bool fill_partial_target(struct archiver *a)
+{
+    const struct archive_mark *last = &a->writer.mark;
+    if (last->is_partial && now_ms() >= a->next_notice_ms) {
+        resp_client_leave(a->client); /* Another node may reach all leaders. */
+    }
+    notice(a, SLICE_LIT("a Raft group has no leader, so only the other groups are archived: see synaxis status"));
+    for (uint32_t g = 0; g < last->groups; g++) {
+        if (a->target.is_behind[g]) {
+            a->target.index[g] = last->index[g];
+            a->target.digest[g] = last->digest[g];
+            /* Closing the segment drops the entries after that mark, which no digest would cover. */
+            if (a->writer.written[g] != last->index[g] && !archive_writer_close_segment(&a->writer)) {
+                return write_failed(a);
+            }
+        }
+    }
+    return true;
+}
+
 static bool request_mark(struct archiver *a)
 {
     const struct archive_mark *last = &a->writer.mark;
     slice_t reply;
-    struct words w = WORDS("CLUSTER.BACKUP", "MARK");
-    if (!call(a, &w, &reply)) {
+    struct words complete = WORDS("CLUSTER.BACKUP", "MARK"), partial = WORDS("CLUSTER.BACKUP", "MARK", "PARTIAL");
+    bool asks_partial = a->wants_partial && !a->writer.needs_chain;
+    a->wants_partial = true;
+    /* A node of release 0.8.0 does not know PARTIAL. */
+    if (!call(a, asks_partial ? &partial : &complete, &reply) ||
+        (asks_partial && slice_ieq(resp_error_word(reply), "ERR") && !call(a, &complete, &reply))) {
         return false;
     }
     if (!archive_get_mark(resp_first_value(reply).str, &a->target)) {
@@ -141,13 +170,14 @@ static bool request_mark(struct archiver *a)
                 a->writer.path, last->cluster_id, a->target.cluster_id);
         return give_up(a, CLI_DATA);
     }
-    uint64_t ours = unix_time_ms(), theirs = a->target.wall_ms;
-    if (ours > theirs + CLOCK_SLACK_MS || theirs > ours + CLOCK_SLACK_MS) {
-        notice(a, SLICE_LIT("this machine's clock, which dates the archive, differs from the cluster's: check both"));
+    a->has_begun = true;
+    a->wants_partial = a->target.is_partial;
+    a->cluster_offset_ms = a->target.wall_ms - now_ms();
+    a->target.wall_ms += 2; /* The node's two clocks were rounded down, and a mark must not precede its entries. */
+    if (last->wall_ms - a->target.wall_ms < CLOCK_JITTER_MS) {
+        a->target.wall_ms = last->wall_ms + 1;
     }
-    a->trusted_wall_ms = ours < theirs ? ours : theirs;
-    a->target.wall_ms = ours + 1; /* The clock was rounded down, and a mark must not precede its entries. */
-    return true;
+    return !a->target.is_partial || fill_partial_target(a);
 }
 
 /* Group 0 is read last, so a mark that shows a new state of the switch may have the other groups from before it. */
@@ -171,6 +201,7 @@ static bool report(struct archiver *a)
 {
     struct archive_bases *b = &a->bases;
     const char *condition = archive_bases_room(b) == 0 ? "no_space"
+                            : a->target.is_partial     ? "partial"
                             : b->backoff_ms != 0       ? "base_failed"
                             : b->is_over_cap           ? "over_cap"
                                                        : "ok";
@@ -199,10 +230,11 @@ static bool renew_hold(struct archiver *a)
 {
     struct buf mark = {0};
     slice_t reply;
+    a->complete_ms = a->writer.mark.is_partial ? a->complete_ms : a->writer.mark.wall_ms;
     archive_put_mark(&mark, &a->writer.mark);
     struct words w = WORDS("CLUSTER.BACKUP", "HOLD");
     words_number(&w, a->writer.head.archive_id);
-    words_number(&w, archive_bases_reach_mark(&a->bases) ? a->writer.mark.wall_ms : 0);
+    words_number(&w, archive_bases_reach_mark(&a->bases) ? a->complete_ms : 0);
     words_number(&w, a->gap_wall_ms);
     words_bytes(&w, buf_slice(&mark));
     bool answered = call(a, &w, &reply);
@@ -323,7 +355,7 @@ static bool compare_last_entries(struct archiver *a)
         struct archive_run run;
         struct words w;
         slice_t reply;
-        if (index == 0 || (archived != 0 && index >= a->target.index[g])) {
+        if (index == 0 || a->target.is_behind[g] || (archived != 0 && index >= a->target.index[g])) {
             continue;
         }
         log_command(a, g, index, index, &w);
@@ -343,7 +375,11 @@ static bool compare_last_entries(struct archiver *a)
 static bool begin_chain(struct archiver *a)
 {
     bool is_gap = a->writer.head.segment != a->writer.head.chain || a->writer.fd >= 0;
-    if (is_gap && a->gap_wall_ms <= a->writer.mark.wall_ms) {
+    if (a->target.is_partial) {
+        return interrupt(a, CLI_NO_QUORUM, SLICE_LIT("it needs a new base, for which every group must have a leader"));
+    }
+    if (is_gap && !a->is_in_gap) {
+        a->is_in_gap = true;
         a->gap_wall_ms = a->target.wall_ms;
         fprintf(a->c->err,
                 "synaxis: backup: the archive has a gap, because entries were lost or not fetched in time, or the "
@@ -358,14 +394,19 @@ static bool begin_chain(struct archiver *a)
 static bool store_mark(struct archiver *a)
 {
     memcpy(a->target.last_entry, a->writer.last_entry, sizeof a->target.last_entry);
-    if (!archive_writer_put_mark(&a->writer, &a->target)) {
+    /* A search for a time looks at the segments' ends, so one ends at each step of the clock. */
+    bool has_stepped = a->target.wall_ms - a->writer.mark.wall_ms > ARCHIVE_PAUSE_MS;
+    a->steps_back += a->target.wall_ms < a->writer.mark.wall_ms;
+    if (!archive_writer_put_mark(&a->writer, &a->target) ||
+        (has_stepped && !archive_writer_close_segment(&a->writer))) {
         return write_failed(a);
     }
-    if (a->interrupted && !a->c->opt.quiet) {
+    if (a->interrupted && !a->target.is_partial && !a->c->opt.quiet) {
         fputs("the archive has caught up\n", a->c->err);
     }
-    a->interrupted = false;
-    a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (unix_time_ms() + MARK_LEAD_MS) % MARK_INTERVAL_MS;
+    a->interrupted = a->is_in_gap = false;
+    uint64_t lead_ms = MARK_LEAD_MS * (1 + a->steps_back % 4); /* A clock that repeats itself then gives new times. */
+    a->mark_due_ms = now_ms() + MARK_INTERVAL_MS - (now_ms() + a->cluster_offset_ms + lead_ms) % MARK_INTERVAL_MS;
     if (archive_bases_publish(&a->bases)) {
         slice_t reply;
         struct words w = WORDS("CLUSTER.BACKUP", "DONE");
@@ -377,7 +418,7 @@ static bool store_mark(struct archiver *a)
 
 static bool has_paused(const struct archiver *a)
 {
-    return a->interrupted || a->mark_due_ms == 0 || now_ms() >= a->hold_due_ms + PAUSE_MS;
+    return a->interrupted || a->writer.mark.is_partial || a->mark_due_ms == 0 || now_ms() >= a->hold_due_ms + PAUSE_MS;
 }
 
 static bool run_round(struct archiver *a)
@@ -388,8 +429,8 @@ static bool run_round(struct archiver *a)
         fprintf(a->c->err, "synaxis: backup: %s was moved or deleted: start the archiver again\n", a->writer.path);
         return give_up(a, CLI_IO);
     }
-    if (a->trusted_wall_ms != 0 && queue_stop == 0) {
-        archive_bases_poll(&a->bases, a->trusted_wall_ms);
+    if (a->has_begun && queue_stop == 0) {
+        archive_bases_poll(&a->bases);
     }
     /* Entries are shipped on time even if no mark follows them, as when the cluster is lost. */
     if (a->interrupted && a->writer.has_marked_entries) {

@@ -1,6 +1,8 @@
 /* Finds lost and damaged files, and deletes old ones (archive_upkeep.h). */
 #include "cli/backup/archive_upkeep.h"
 
+#include "cli/backup/archive_age.h"
+#include "cli/resp_client.h"
 #include "communication/backup_codec.h"
 #include "utils/array.h"
 #include "utils/crc32c.h"
@@ -21,7 +23,8 @@ enum {
 struct checked_file {
     struct archive_file file;
     uint64_t bytes, changed_ns;
-    uint64_t verified; /* The records before this offset are intact. */
+    uint64_t verified;   /* The records before this offset are intact. */
+    int64_t finished_ms; /* The file was finished by this value of now_ms(), which may be before the machine started. */
     bool has_end, is_damaged;
 };
 
@@ -36,7 +39,8 @@ static void add_file(void *upkeep, const struct archive_file *file)
 {
     struct archive_upkeep *u = upkeep;
     if (file->segment < u->open_segment) {
-        *array_push(u->files, u->count, u->cap) = (struct checked_file){.file = *file};
+        *array_push(u->files, u->count, u->cap) =
+            (struct checked_file){.file = *file, .finished_ms = (int64_t)now_ms()};
     }
 }
 
@@ -99,7 +103,8 @@ static void check_file(struct archive_upkeep *u, struct checked_file *f, bool is
     uint64_t changed_ns = (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec;
     if (f->bytes != (uint64_t)st.st_size || f->changed_ns != changed_ns) {
         is_urgent = is_urgent || f->bytes > (uint64_t)st.st_size;
-        *f = (struct checked_file){.file = f->file, .bytes = (uint64_t)st.st_size, .changed_ns = changed_ns};
+        *f = (struct checked_file){
+            .file = f->file, .bytes = (uint64_t)st.st_size, .changed_ns = changed_ns, .finished_ms = f->finished_ms};
     }
     bool is_due = f->has_end ? f->verified<f->bytes && * budget> 0 : is_urgent || *budget > 0;
     if (!is_due || f->is_damaged || f->file.kind == ARCHIVE_OPEN_SEGMENT) {
@@ -165,7 +170,7 @@ static void prune(struct archive_upkeep *u, size_t limit)
     for (size_t i = 0; i < limit; rest -= u->files[i++].bytes) {
         const struct checked_file *f = &u->files[i];
         if (f->file.kind == ARCHIVE_BASE && !f->is_damaged &&
-            (u->is_over_cap || f->file.wall_ms <= u->retain_from_ms)) {
+            (u->is_over_cap || now_ms() - (uint64_t)f->finished_ms >= u->retain_ms)) {
             first_kept = i;
             u->is_over_cap = rest > cap;
         }
@@ -181,6 +186,28 @@ static void prune(struct archive_upkeep *u, size_t limit)
     memmove(u->files, u->files + deleted, u->count * sizeof *u->files);
 }
 
+/* Dates the files of earlier runs by how much time has been archived since. */
+static void date_old_files(struct archive_upkeep *u)
+{
+    uint64_t *end_ms = xcalloc(u->count + 1, sizeof *end_ms), wall_ms = 0;
+    int64_t at_ms = (int64_t)now_ms();
+    for (size_t i = u->count; i-- > 0;) {
+        struct checked_file *f = &u->files[i];
+        if (f->file.kind != ARCHIVE_BASE) {
+            end_ms[i] = wall_ms;
+            f->finished_ms = at_ms;
+            at_ms -= (int64_t)archive_segment_span_ms(u->writer->dir, &f->file, &wall_ms);
+            continue;
+        }
+        size_t last = i; /* A base is finished together with the segment that reaches its time. */
+        while (last + 1 < u->count && end_ms[last] < f->file.wall_ms) {
+            last++;
+        }
+        f->finished_ms = u->files[last].finished_ms;
+    }
+    free(end_ms);
+}
+
 void *archive_upkeep_run(void *upkeep)
 {
     struct archive_upkeep *u = upkeep;
@@ -188,6 +215,9 @@ void *archive_upkeep_run(void *upkeep)
     u->usable_base = 0;
     u->log_bytes = u->open_bytes;
     if (list_files(u)) {
+        if (u->checked_until == 0) {
+            date_old_files(u);
+        }
         size_t newest = check_files(u);
         prune(u, newest + (u->usable_base != 0));
     }

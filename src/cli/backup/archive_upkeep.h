@@ -10,7 +10,7 @@ struct archive_upkeep {
     const struct archive_writer *writer; /* Only its directory is used. */
     /* The caller sets these before each pass. */
     uint64_t open_segment, open_bytes;
-    uint64_t retain_from_ms; /* The archive must stay restorable from this Unix time on. */
+    uint64_t retain_ms;
     /* These are the results of a pass. */
     bool found_loss;      /* A file is missing or damaged, and no earlier pass has reported that. */
     bool is_over_cap;     /* The files that must stay exceed --max-size. */

@@ -17,17 +17,30 @@ static void base_path(const char *dir, const struct archive_file *base, char pat
     snprintf(path, PATH_MAX, "%s/%s", dir, name);
 }
 
-bool archive_base_is_intact(const char *dir, const struct archive_file *base, struct buf *error)
+bool archive_mark_covers(const struct archive_mark *mark, const uint64_t *index)
+{
+    uint32_t g = 0;
+    while (g < mark->groups && index[g] <= mark->index[g]) {
+        g++;
+    }
+    return g == mark->groups;
+}
+
+bool archive_base_is_intact(const char *dir, const struct archive_file *base, uint64_t *index, struct buf *error)
 {
     struct backup_reader reader;
     char path[PATH_MAX];
     base_path(dir, base, path);
     int code = backup_reader_open(&reader, path, error);
+    if (code == 0 && index != NULL && reader.groups <= ARCHIVE_GROUPS_MAX) {
+        memcpy(index, reader.index, reader.groups * sizeof *index);
+    }
     backup_reader_close(&reader);
     return code == 0;
 }
 
-/* Returns true if the segments lead up to the base's time. A copying tool may deliver the base before them. */
+/* Returns true if the segments lead up to the base's time, and do not pass the target before it. A copying tool may
+ * deliver the base before them. */
 static bool has_segments(const struct archive_replay *p, const struct archive_file *base, struct buf *error)
 {
     struct archive_reader *reader = archive_open(p->restore.opt.source, base->segment, NULL, 0);
@@ -35,7 +48,7 @@ static bool has_segments(const struct archive_replay *p, const struct archive_fi
     enum archive_status status;
     do {
         status = archive_next_mark(reader, &step);
-    } while (status == ARCHIVE_OK && step.mark->wall_ms < base->wall_ms);
+    } while (status == ARCHIVE_OK && step.mark->wall_ms < base->wall_ms && !archive_is_target(&p->target, &step));
     bool ok = status == ARCHIVE_OK && (p->cluster_id == 0 || step.cluster_id == p->cluster_id);
     if (!ok) {
         char path[PATH_MAX];
@@ -45,6 +58,7 @@ static bool has_segments(const struct archive_replay *p, const struct archive_fi
                    : status == ARCHIVE_END ? "its segments are missing or incomplete"
                                            : archive_problem(reader));
     }
+    ok = ok && step.mark->wall_ms >= base->wall_ms;
     archive_close(reader);
     return ok;
 }
@@ -63,11 +77,12 @@ static bool load_base(struct archive_replay *p, const struct archive_file *base)
     char path[PATH_MAX];
     base_path(r->opt.source, base, path);
     /* A standby's state may be the last copy of the data. */
-    if (p->reader != NULL && !archive_base_is_intact(r->opt.source, base, r->error)) {
+    if (p->reader != NULL && !archive_base_is_intact(r->opt.source, base, NULL, r->error)) {
         return false;
     }
     drop_state(p);
-    p->reached_ms = p->base_ms = 0;
+    p->reached_ms = p->latest_ms = p->complete_ms = p->base_ms = 0;
+    r->from_archive = true;
     p->has_seen_uncommitted_mark = false;
     int code = restore_load(r, path);
     if (code == 0 && consensus_is_bft(r->node->opt.protocol)) {
@@ -77,20 +92,21 @@ static bool load_base(struct archive_replay *p, const struct archive_file *base)
     if (code == 0) {
         p->reader = archive_open(r->opt.source, base->segment, r->base.index, r->base.groups);
         p->base_ms = base->wall_ms;
+        p->base_segment = base->segment;
     } else if (r->base.is_verified) {
         p->fatal = code;
     }
     return code == 0;
 }
 
-/* Returns the archive's first or last base, or zeros if there is none. */
-static struct archive_file outer_base(const struct archive_replay *p, bool last)
+/* Returns the archive's last base, or zeros if there is none. */
+static struct archive_file last_base(const struct archive_replay *p)
 {
     struct archive_listing files = {0};
     struct archive_file base = {0};
     struct buf ignored = {0};
     if (archive_list(p->restore.opt.source, &files, &ignored) && files.n_bases > 0) {
-        base = files.bases[last ? files.n_bases - 1 : 0];
+        base = files.bases[files.n_bases - 1];
     }
     free(files.bases);
     buf_fini(&ignored);
@@ -110,11 +126,20 @@ int archive_replay_load(struct archive_replay *p, uint64_t until_ms)
             buf_printf(r->report, "trying an older base: %.*s\n", (int)r->error->len, (const char *)r->error->ptr);
             buf_clear(r->error);
         }
-        if (files.bases[i].wall_ms <= until_ms && has_segments(p, &files.bases[i], r->error)) {
-            loaded = load_base(p, &files.bases[i]);
+        const struct archive_file *base = &files.bases[i];
+        const struct archive_target *t = &p->target;
+        if ((t->time_ms != 0 ? base->segment <= t->segment : base->wall_ms <= until_ms) &&
+            has_segments(p, base, r->error)) {
+            /* If the clock was set back during the download, the base's time comes before its contents. */
+            loaded =
+                load_base(p, base) &&
+                (t->time_ms == 0 || (t->mark.groups == r->base.groups && archive_mark_covers(&t->mark, r->base.index)));
         }
     }
-    if (!loaded && r->error->len == 0) {
+    if (!loaded && r->error->len == 0 && files.n_bases > 0) {
+        buf_printf(r->error, "%s begins at %s, after %s: choose a later time", r->opt.source,
+                   instant_text(files.bases[0].wall_ms).text, instant_text(until_ms).text);
+    } else if (!loaded && r->error->len == 0) {
         buf_printf(r->error,
                    "%s has no base yet: it must be a directory that synaxis backup --follow writes, or a copy",
                    r->opt.source);
@@ -125,10 +150,12 @@ int archive_replay_load(struct archive_replay *p, uint64_t until_ms)
 
 bool archive_replay_has_later_base(const struct archive_replay *p)
 {
-    struct archive_file base = outer_base(p, true);
+    struct archive_file base = last_base(p);
     struct buf ignored = {0};
-    bool found = base.wall_ms > p->reached_ms && base.wall_ms > p->base_ms && has_segments(p, &base, &ignored) &&
-                 archive_base_is_intact(p->restore.opt.source, &base, &ignored);
+    bool is_later = (base.wall_ms > p->latest_ms && base.wall_ms > p->base_ms) ||
+                    (base.segment >= p->step.segment && base.segment > p->base_segment);
+    bool found = is_later && has_segments(p, &base, &ignored) &&
+                 archive_base_is_intact(p->restore.opt.source, &base, NULL, &ignored);
     buf_fini(&ignored);
     return found;
 }
@@ -139,7 +166,7 @@ static void collect_deletions(struct archive_replay *p, struct archive_run run)
     struct buf notes = {0};
     deletion_notes_put(&p->restore.node->groups[run.group], run.first, run.first + run.count - 1, &notes);
     run.notes = buf_slice(&notes);
-    deletion_list_add(&p->deletions, &run, p->reached_ms, p->step.mark->wall_ms);
+    deletion_list_add(&p->deletions, &run, p->reached_ms, p->step_ms);
     buf_fini(&notes);
 }
 
@@ -189,7 +216,16 @@ static void reach_mark(struct archive_replay *p)
     bool is_sealed = (mark->switch_state == SWITCH_SEALED || mark->switch_state == SWITCH_COMMITTED) &&
                      (state.phase == SWITCH_SEALED || state.phase == SWITCH_COMMITTED) && state.id == mark->switch_id;
     p->switched = is_sealed ? state : (struct switch_state){0};
-    p->reached_ms = mark->wall_ms;
+    p->reached_ms = p->step_ms;
+    if (archive_is_target(&p->target, &p->step)) {
+        p->reached_ms = p->target.time_ms;
+        p->target.time_ms = 0;
+    }
+    p->latest_ms = p->reached_ms > p->latest_ms ? p->reached_ms : p->latest_ms;
+    p->complete_ms = mark->is_partial ? p->complete_ms : p->reached_ms;
+    for (uint32_t g = 0; g < mark->groups; g++) {
+        p->group_ms[g] = mark->is_behind[g] ? p->group_ms[g] : p->reached_ms;
+    }
     p->cluster_id = p->step.cluster_id;
 }
 
@@ -207,6 +243,7 @@ enum replay_result archive_replay_step(struct archive_replay *p, uint64_t until_
     if (p->has_step) {
         return REPLAY_AT_LIMIT;
     }
+    p->step_ms = p->restore.opt.follow ? p->step.mark->wall_ms : archive_times_add(&p->times, p->step.mark);
     if (!apply_runs(p) || (p->step.restorable && !verify_digests(p))) {
         char name[ARCHIVE_NAME_BYTES];
         archive_name(&(struct archive_file){.kind = ARCHIVE_SEGMENT, .segment = p->step.segment}, name);
@@ -215,7 +252,8 @@ enum replay_result archive_replay_step(struct archive_replay *p, uint64_t until_
         return REPLAY_STUCK;
     }
     /* An idle cluster's earlier marks may match the base too, but --until would not find the base for them. */
-    if (p->step.restorable && (p->reached_ms != 0 || p->step.mark->wall_ms >= p->base_ms)) {
+    if (p->step.restorable &&
+        (p->reached_ms != 0 || p->step.mark->wall_ms >= p->base_ms || archive_is_target(&p->target, &p->step))) {
         reach_mark(p);
         p->has_seen_uncommitted_mark |= p->switched.phase != SWITCH_COMMITTED;
     }
@@ -245,16 +283,12 @@ static int explain_failure(const struct archive_replay *p, uint64_t until_ms)
     return p->fatal != 0 ? p->fatal : EXIT_DATA;
 }
 
-int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
+/* Replays to the archive's end, or finds out why no mark stands for `until_ms`. */
+static int replay_without_target(struct archive_replay *p, uint64_t until_ms)
 {
-    uint64_t limit_ms = until_ms != 0 ? until_ms : UINT64_MAX, first_ms = outer_base(p, false).wall_ms;
-    uint64_t needed_ms = until_ms != 0 ? until_ms : outer_base(p, true).wall_ms;
+    uint64_t limit_ms = until_ms != 0 ? until_ms : UINT64_MAX;
+    uint64_t needed_ms = until_ms != 0 ? until_ms : last_base(p).wall_ms;
     if (p->reader == NULL || p->reached_ms > limit_ms) {
-        if (limit_ms < first_ms) {
-            buf_printf(p->restore.error, "%s begins at %s, after %s: choose a later time", p->restore.opt.source,
-                       instant_text(first_ms).text, instant_text(until_ms).text);
-            return EXIT_DATA;
-        }
         int code = archive_replay_load(p, limit_ms);
         if (code != 0) {
             return code;
@@ -265,19 +299,66 @@ int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
         result = p->reached_ms == limit_ms ? REPLAY_AT_LIMIT : archive_replay_step(p, limit_ms);
     }
     if (p->has_step && p->reached_ms != limit_ms && p->step.mark->wall_ms > p->reached_ms + ARCHIVE_PAUSE_MS) {
-        buf_printf(p->restore.error, "the archiver was interrupted at that time, and its next mark is of %s",
+        buf_printf(p->restore.error,
+                   "the archiver was interrupted at that time, or the clock skipped it; the next mark is of %s",
                    instant_text(p->step.mark->wall_ms).text);
         return explain_failure(p, until_ms);
     }
-    bool arrived = result == REPLAY_AT_LIMIT || (result == REPLAY_AT_END && p->reached_ms >= needed_ms);
+    bool arrived = result == REPLAY_AT_LIMIT ||
+                   (result == REPLAY_AT_END && (until_ms != 0 ? p->reached_ms : p->latest_ms) >= needed_ms);
     return arrived && p->reached_ms != 0 ? 0 : explain_failure(p, until_ms);
+}
+
+static int replay_to_target(struct archive_replay *p, uint64_t until_ms)
+{
+    if (p->target.other_ms != 0) {
+        buf_printf(p->restore.report,
+                   "warning: the clock was set back, and showed that time twice; this is the later occasion, and "
+                   "--until %s gives the earlier one\n",
+                   instant_text(p->target.other_ms).text);
+    }
+    int code = archive_replay_load(p, until_ms);
+    while (code == 0 && p->target.time_ms != 0) {
+        code = archive_replay_step(p, UINT64_MAX) == REPLAY_ADVANCED ? 0 : explain_failure(p, 0);
+    }
+    p->target.time_ms = 0;
+    return code;
+}
+
+static void report_groups(const struct archive_replay *p)
+{
+    struct buf *report = p->restore.report;
+    buf_printf(report,
+               "warning: some groups had no leader, and may lack their last writes; the last mark of all groups is "
+               "--until %s\n",
+               instant_text(p->complete_ms).text);
+    for (uint32_t g = 0; g < p->restore.base.groups; g++) {
+        buf_printf(report, "  group %u reaches %s\n", g, instant_text(p->group_ms[g]).text);
+    }
+}
+
+int archive_replay_to(struct archive_replay *p, uint64_t until_ms)
+{
+    if (until_ms != 0 && (p->reader == NULL || p->reached_ms != until_ms)) {
+        archive_find_target(p->restore.opt.source, until_ms, &p->target);
+    }
+    int code = p->target.time_ms != 0 ? replay_to_target(p, until_ms) : replay_without_target(p, until_ms);
+    if (code == 0 && p->complete_ms != p->reached_ms) {
+        report_groups(p);
+    }
+    return code;
 }
 
 int archive_replay_finish(struct archive_replay *p)
 {
     struct restore *r = &p->restore;
-    r->from_archive = true;
-    r->complete_ms = r->newest_ms = p->reached_ms;
+    r->complete_ms = p->complete_ms;
+    r->newest_ms = p->reached_ms;
+    if (p->reached_ms > reseed_wall_ms() && (r->opt.cluster_time == 0 || r->opt.cluster_time < p->reached_ms / 1000)) {
+        r->newest_ms = 0;
+        buf_append_str(r->report, "warning: the mark is ahead of this machine's clock; if that clock is wrong, correct "
+                                  "it and restore again, because new fencing tokens are derived from it\n");
+    }
     buf_printf(r->report, "replayed the archive until %s, and verified the digests\n",
                instant_text(p->reached_ms).text);
     if (!r->opt.follow && p->switched.phase != SWITCH_NONE) {
@@ -290,6 +371,7 @@ int archive_replay_finish(struct archive_replay *p)
 void archive_replay_close(struct archive_replay *p)
 {
     drop_state(p);
+    free(p->times.sorted);
     deletion_list_clear(&p->deletions);
     restore_close(&p->restore);
 }

@@ -4,13 +4,10 @@
 #ifndef SYN_IO_OFFLINE_ARCHIVE_REPLAY_H
 #define SYN_IO_OFFLINE_ARCHIVE_REPLAY_H
 
-#include "io/offline/archive_reader.h"
+#include "io/offline/archive_times.h"
 #include "io/offline/deletion_list.h"
 #include "io/offline/restore.h"
 #include "nodes/base_node/recovery/switch_state.h"
-
-/* If two marks are further apart, the archiver was away, and the times between them cannot be restored. */
-enum { ARCHIVE_PAUSE_MS = 10000 };
 
 /* The caller zeroes it, and calls restore_open on `restore`. */
 struct archive_replay {
@@ -25,6 +22,13 @@ struct archive_replay {
     bool has_seen_uncommitted_mark; /* The base is older than the first mark of a committed switch. */
     struct deletion_list deletions; /* those that were replayed; a standby collects none */
     int fatal;                      /* the exit code of a failure that no further file can repair, or 0 */
+    uint64_t base_segment;
+    uint64_t step_ms;                      /* the time that names the step's mark */
+    uint64_t latest_ms;                    /* the highest value that reached_ms has had since the base */
+    uint64_t complete_ms;                  /* the time of the last verified mark that is not partial */
+    uint64_t group_ms[ARCHIVE_GROUPS_MAX]; /* how far each group reaches */
+    struct archive_times times;            /* A standby leaves it empty, because it would grow forever. */
+    struct archive_target target;          /* the mark that archive_replay_to has yet to reach */
 };
 
 enum replay_result {
@@ -49,8 +53,11 @@ int archive_replay_finish(struct archive_replay *p);
 /* Frees everything, including `restore`. */
 void archive_replay_close(struct archive_replay *p);
 
-/* Verifies all of a base. Returns false, and appends the reason to `error`, if it is damaged. */
-bool archive_base_is_intact(const char *dir, const struct archive_file *base, struct buf *error);
+/* Verifies all of a base. Returns false, and appends the reason to `error`, if it is damaged. Unless `index` is NULL,
+ * it receives the index of each group's snapshot. */
+bool archive_base_is_intact(const char *dir, const struct archive_file *base, uint64_t *index, struct buf *error);
+/* Returns true if no group's `index` is beyond the mark. */
+bool archive_mark_covers(const struct archive_mark *mark, const uint64_t *index);
 
 /* Describes an archive for `synaxis inspect`: its restorable times, bulk deletions and problems. Appends a RESP map to
  * `reply`. Returns the exit code, which is not 0 if there are problems. */

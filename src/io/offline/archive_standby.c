@@ -45,7 +45,7 @@ static uint64_t shared_number(const struct restore *r)
     return standby_number(sum);
 }
 
-static const char CLOCK_PROBLEM[] = "the archive's marks are from the future: correct the clock of the archiver or of "
+static const char CLOCK_PROBLEM[] = "the archive's marks are from the future: correct the clock of the cluster or of "
                                     "this machine, from which the new fencing tokens are derived";
 
 static bool is_clock_behind(const struct archive_replay *p)
@@ -60,7 +60,7 @@ static void publish_status(struct archive_standby *s)
     char cluster[24];
     snprintf(cluster, sizeof cluster, "%" PRIu64, p->cluster_id);
     resp_map(&status, 10 + STANDBY_FACTS);
-    resp_field_u64(&status, "replayed_until_ms", p->reached_ms);
+    resp_field_u64(&status, "replayed_until_ms", p->complete_ms);
     resp_field_u64(&status, "standby", s->number);
     resp_field_u64(&status, "every_node", p->restore.opt.every_node);
     resp_field_str(&status, "old_cluster", cluster);
@@ -89,8 +89,8 @@ static void report_progress(struct archive_standby *s)
     }
     if (p->reached_ms != 0 && now_ms >= s->lag_line_ms) {
         s->lag_line_ms = now_ms + LAG_LINE_MS;
-        buf_printf(report, "replayed until %s, lag %.1f s%s\n", instant_text(p->reached_ms).text,
-                   ((double)reseed_wall_ms() - (double)p->reached_ms) / 1000,
+        buf_printf(report, "replayed until %s, lag %.1f s%s\n", instant_text(p->complete_ms).text,
+                   ((double)reseed_wall_ms() - (double)p->complete_ms) / 1000,
                    p->switched.phase == SWITCH_NONE ? "" : "; the old cluster is sealed");
     }
     if (report->len > 0 && !p->restore.opt.quiet) {
@@ -240,7 +240,7 @@ static int prepare_promotion(struct archive_standby *s, const struct promotion *
     if (code == 0) {
         code = request->old_cluster_stopped ? prepare_after_disaster(s, request) : prepare_after_switch(s, request);
     }
-    /* A restore refuses data from the future, and the archiver's clock may be slightly ahead. */
+    /* A restore refuses data from the future, and the cluster's clock may be slightly ahead. */
     while (code == 0 && reseed_wall_ms() < p->reached_ms) {
         if (is_clock_behind(p)) {
             buf_append_str(p->restore.error, CLOCK_PROBLEM);

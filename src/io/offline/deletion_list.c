@@ -32,7 +32,8 @@ static void add_deletion(struct deletion_list *list, const struct deletion_note 
                          uint64_t before_ms, uint64_t after_ms)
 {
     struct deletion *same = NULL;
-    uint64_t bit = UINT64_C(1) << group % 64, earliest_ms = before_ms != 0 ? before_ms : after_ms;
+    uint64_t bit = UINT64_C(1) << group % 64,
+             earliest_ms = before_ms != 0 && before_ms < after_ms ? before_ms : after_ms;
     for (uint32_t i = list->count; i-- > 0 && list->items[i].after_ms + SAME_FLUSH_MS >= earliest_ms;) {
         struct deletion *d = &list->items[i];
         if (d->kind == note->kind && d->database == note->database && slice_eq(buf_slice(&d->topic), note->topic) &&

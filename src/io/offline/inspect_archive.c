@@ -6,12 +6,17 @@
 #include "io/exit_codes.h"
 #include "io/offline/instant.h"
 
+#include <stdlib.h>
+
 struct survey {
     const char *dir;
-    struct buf ranges, problems; /* RESP maps */
-    uint32_t n_ranges, n_problems;
+    struct buf ranges, outages, problems; /* RESP maps */
+    uint32_t n_ranges, n_outages, n_problems;
     struct deletion_list deletions;
-    uint64_t from_ms, until_ms; /* the current range, or zeros */
+    uint64_t from_ms, until_ms;       /* the current range, or zeros */
+    uint64_t complete_ms, partial_ms; /* the last complete mark, and the last partial one after it or 0 */
+    struct archive_times times;
+    uint64_t base_index[ARCHIVE_GROUPS_MAX];
 };
 
 static void add_problem(struct survey *s, slice_t text)
@@ -32,6 +37,30 @@ static void end_range(struct survey *s)
     s->from_ms = s->until_ms = 0;
 }
 
+static void end_outage(struct survey *s)
+{
+    if (s->partial_ms != 0) {
+        resp_map(&s->outages, 2);
+        resp_field_str(&s->outages, "all_groups_until", instant_text(s->complete_ms).text);
+        resp_field_str(&s->outages, "some_groups_until", instant_text(s->partial_ms).text);
+        s->n_outages++;
+    }
+    s->partial_ms = 0;
+}
+
+static void add_restorable(struct survey *s, uint64_t mark_ms, bool is_partial)
+{
+    if (mark_ms < s->until_ms || mark_ms > s->until_ms + ARCHIVE_PAUSE_MS) {
+        end_range(s);
+    }
+    s->from_ms = s->from_ms != 0 ? s->from_ms : mark_ms;
+    s->until_ms = mark_ms;
+    if (!is_partial) {
+        end_outage(s);
+    }
+    *(is_partial ? &s->partial_ms : &s->complete_ms) = mark_ms;
+}
+
 static enum archive_status read_notes(struct survey *s, struct archive_reader *reader, uint64_t mark_ms)
 {
     struct archive_run run;
@@ -43,23 +72,22 @@ static enum archive_status read_notes(struct survey *s, struct archive_reader *r
 }
 
 /* Reads on from a base as far as possible. Returns the first segment from which another base could lead further, and
- * sets *last_ms to the time of the last mark. */
+ * sets *last_ms to the highest time of a mark. */
 static uint64_t follow_base(struct survey *s, const struct archive_file *base, uint64_t *last_ms)
 {
     struct archive_reader *reader = archive_open(s->dir, base->segment, NULL, 0);
     struct archive_step step;
     enum archive_status status;
+    *last_ms = 0;
     while ((status = archive_next_mark(reader, &step)) == ARCHIVE_OK &&
-           (status = read_notes(s, reader, step.mark->wall_ms)) == ARCHIVE_OK) {
-        *last_ms = step.mark->wall_ms;
-        if (*last_ms > s->until_ms + ARCHIVE_PAUSE_MS) {
-            end_range(s);
-        }
-        if (*last_ms >= base->wall_ms) {
-            s->from_ms = s->from_ms != 0 ? s->from_ms : *last_ms;
-            s->until_ms = *last_ms;
+           (status = read_notes(s, reader, archive_times_add(&s->times, step.mark))) == ARCHIVE_OK) {
+        *last_ms = step.mark->wall_ms > *last_ms ? step.mark->wall_ms : *last_ms;
+        if (s->until_ms != 0 ||
+            (step.mark->wall_ms >= base->wall_ms && archive_mark_covers(step.mark, s->base_index))) {
+            add_restorable(s, s->times.last_ms, step.mark->is_partial);
         }
     }
+    end_outage(s);
     end_range(s);
     if (status != ARCHIVE_END) {
         add_problem(s, slice_str(archive_problem(reader)));
@@ -97,7 +125,7 @@ int inspect_archive(const char *dir, const struct archive_listing *files, struct
     for (size_t i = 0; i < files->n_bases; i++) {
         const struct archive_file *base = &files->bases[i];
         struct buf why = {0};
-        if (archive_base_is_intact(dir, base, &why) && base->segment >= next_segment) {
+        if (archive_base_is_intact(dir, base, s.base_index, &why) && base->segment >= next_segment) {
             next_segment = follow_base(&s, base, &last_ms);
         }
         if (why.len == 0 && last_ms < base->wall_ms) {
@@ -111,9 +139,10 @@ int inspect_archive(const char *dir, const struct archive_listing *files, struct
     if (files->n_bases == 0) {
         add_problem(&s, SLICE_LIT("the archive has no base yet"));
     }
-    resp_map(reply, 5);
+    resp_map(reply, 6);
     resp_field_u64(reply, "bases", files->n_bases);
     put_rows(reply, "restorable", s.n_ranges, buf_slice(&s.ranges));
+    put_rows(reply, "partial", s.n_outages, buf_slice(&s.outages));
     put_rows(reply, "deletions", s.deletions.count, SLICE_NONE);
     for (uint32_t i = 0; i < s.deletions.count; i++) {
         put_deletion(reply, &s.deletions.items[i]);
@@ -121,6 +150,8 @@ int inspect_archive(const char *dir, const struct archive_listing *files, struct
     resp_field_u64(reply, "older_deletions", s.deletions.omitted);
     put_rows(reply, "problems", s.n_problems, buf_slice(&s.problems));
     deletion_list_clear(&s.deletions);
+    free(s.times.sorted);
+    buf_fini(&s.outages);
     buf_fini(&s.ranges);
     buf_fini(&s.problems);
     return s.n_problems > 0 ? EXIT_DATA : 0;

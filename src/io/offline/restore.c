@@ -173,7 +173,7 @@ int restore_load(struct restore *r, const char *file)
     unload(r);
     int code = backup_reader_open(&r->base, file, r->error);
     r->complete_ms = r->base.began_ms;
-    r->newest_ms = r->base.wall_ms;
+    r->newest_ms = r->from_archive ? 0 : r->base.wall_ms; /* A base has the time of the archiver's clock. */
     code = code == 0 ? prepare_options(r) : code;
     code = code == 0 ? create_store(r) : code;
     return code != 0 ? code : is_pbft(r) ? load_pbft(r) : load_raft(r);

@@ -158,6 +158,7 @@ static bool judge(const struct node *n, const struct known_archive *a, const cha
 {
     *state = a->heard_ms == 0 || n->now_ms > a->heard_ms + SILENT_MS ? "silent"
              : strcmp(a->condition, "no_space") == 0                 ? "no_space"
+             : strcmp(a->condition, "partial") == 0                  ? "partial"
              : a->restorable_ms == 0                                 ? "no_base"
              : n->wall_ms > a->restorable_ms + BEHIND_MS             ? "behind"
                                                                      : a->condition;

@@ -14,10 +14,17 @@
 enum { DISK_RUN_BYTES = 8 * 1024 * 1024 };
 _Static_assert(DISK_RUN_BYTES + 2 * LIMIT_FRAME_BYTES <= ARCHIVE_RECORD_MAX, "a run may end with the largest entry");
 
+/* Unlike n->wall_ms, this time also ignores a small error of this node's clock. */
+static uint64_t agreed_wall_ms(const struct node *n)
+{
+    uint64_t low_ms = n->now_ms + (uint64_t)n->wall.agreed.low_ms;
+    return n->wall.clocks > 2 && n->wall_ms < low_ms ? low_ms : wall_clock_limit(n, n->wall_ms);
+}
+
 void archive_query_mark(const struct node *n, const struct node_group *g, struct buf *reply)
 {
     struct switch_state planned = switch_of_group(g);
-    struct archive_mark mark = {.wall_ms = n->wall_ms,
+    struct archive_mark mark = {.wall_ms = agreed_wall_ms(n),
                                 .cluster_id = n->cluster_id,
                                 .cluster_version = g->cluster_version,
                                 .switch_id = planned.id,

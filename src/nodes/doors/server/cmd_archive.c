@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/recovery/archive_source.h"
+#include "nodes/base_node/recovery/switch_state.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
 
@@ -13,9 +14,13 @@
 /* A mark reads the groups in the order of a backup, so that a restore can reconcile them in the same way. */
 enum mark_stage { OTHER_GROUPS, FIRST_GROUPS, GROUP_ZERO, MARK_STAGES };
 
+/* MARK PARTIAL waits this long for each group other than group 0. */
+enum { PARTIAL_TIMEOUT_MS = 1000 };
+
 struct mark_gather {
     struct gather gather;
     enum mark_stage next_stage;
+    bool may_be_partial;
     struct archive_mark mark;
 };
 
@@ -47,6 +52,20 @@ static void take_group_mark(struct node *n, struct gather *g, uint32_t group, sl
         all->switch_standby = one.switch_standby;
         all->switch_state = one.switch_state;
     }
+    /* A sealed cluster has no further writes, and a standby takes its marks for the final state. */
+    if (all->is_partial && (all->switch_state == SWITCH_SEALED || all->switch_state == SWITCH_COMMITTED)) {
+        gather_fail(g, SLICE_LIT("-LOADING a group of the sealed cluster has no leader: retry\r\n"));
+    }
+}
+
+static void skip_group(struct node *n, struct gather *g, uint32_t group, slice_t error)
+{
+    struct mark_gather *m = (struct mark_gather *)g;
+    (void)n;
+    m->mark.is_partial = m->mark.is_behind[group] = true;
+    if (!m->may_be_partial || group == 0) {
+        gather_fail(g, error);
+    }
 }
 
 static void continue_mark(struct node *n, struct gather *g, struct buf *reply)
@@ -65,7 +84,11 @@ static void continue_mark(struct node *n, struct gather *g, struct buf *reply)
                 struct request *r = gather_ask(n, g, group, group);
                 buf_put_u8(&r->payload, SERVICE_ADMIN);
                 buf_put_u8(&r->payload, BACKUP_MARK);
+                uint64_t seq = r->seq;
                 request_submit(n, r);
+                if (m->may_be_partial && group != 0 && request_find(n, seq) != NULL) {
+                    request_set_timeout(n, r, PARTIAL_TIMEOUT_MS);
+                }
             }
         }
     }
@@ -74,8 +97,9 @@ static void continue_mark(struct node *n, struct gather *g, struct buf *reply)
 static void handle_mark(struct call *c)
 {
     static const struct gather_kind KIND = {
-        .size = sizeof(struct mark_gather), .take = take_group_mark, .end = continue_mark};
+        .size = sizeof(struct mark_gather), .take = take_group_mark, .refused = skip_group, .end = continue_mark};
     struct mark_gather *m = gather_new(c->n, &KIND, c);
+    m->may_be_partial = c->argc == 3;
     m->mark.cluster_id = c->n->cluster_id;
     m->mark.groups = c->n->opt.groups;
     gather_go(c->n, &m->gather);
@@ -197,12 +221,13 @@ static void handle_retire(struct call *c)
 
 bool archive_handle_subcommand(struct call *c)
 {
-    void (*handle)(struct call *) = slice_ieq(c->argv[1], "MARK") && c->argc == 2     ? handle_mark
-                                    : slice_ieq(c->argv[1], "LOG") && c->argc == 6    ? handle_log
-                                    : slice_ieq(c->argv[1], "HOLD") && c->argc == 6   ? handle_hold
-                                    : slice_ieq(c->argv[1], "REPORT") && c->argc == 5 ? handle_report
-                                    : slice_ieq(c->argv[1], "RETIRE") && c->argc == 3 ? handle_retire
-                                                                                      : NULL;
+    bool is_partial = c->argc == 3 && slice_ieq(c->argv[2], "PARTIAL");
+    void (*handle)(struct call *) = slice_ieq(c->argv[1], "MARK") && c->argc == 2U + is_partial ? handle_mark
+                                    : slice_ieq(c->argv[1], "LOG") && c->argc == 6              ? handle_log
+                                    : slice_ieq(c->argv[1], "HOLD") && c->argc == 6             ? handle_hold
+                                    : slice_ieq(c->argv[1], "REPORT") && c->argc == 5           ? handle_report
+                                    : slice_ieq(c->argv[1], "RETIRE") && c->argc == 3           ? handle_retire
+                                                                                                : NULL;
     if (handle == NULL) {
         return false;
     }

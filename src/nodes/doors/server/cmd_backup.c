@@ -117,10 +117,11 @@ static void handle_raft(struct call *c)
     } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
         request_read(c);
     } else if (!handle_common(c)) {
-        call_error(c, "ERR",
-                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, DONE, "
-                   "MARK, LOG cluster group first last, HOLD archive mark-time gap-time mark, REPORT condition "
-                   "location archive, or RETIRE id");
+        call_error(
+            c, "ERR",
+            "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, READ group origin index offset, DONE, "
+            "MARK [PARTIAL], LOG cluster group first last, HOLD archive mark-time gap-time mark, REPORT condition "
+            "location archive, or RETIRE id");
     }
 }
 
@@ -149,8 +150,9 @@ static const struct command ROWS[] = {
      "Serves synaxis backup. It returns the cluster's settings, takes a snapshot of a Raft group, reads part of that "
      "snapshot, or reports a complete backup to the nodes' metrics. For a continuous archive, it returns a mark or "
      "committed entries, holds the log, records the archive's condition, or retires it.",
-     "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE | MARK | "
-     "LOG cluster group first last | HOLD archive mark-time gap-time mark | REPORT condition location archive | RETIRE "
+     "SETTINGS | CUT group index | READ group origin index offset | MANIFEST index | PART index number | DONE | "
+     "MARK [PARTIAL] | LOG cluster group first last | HOLD archive mark-time gap-time mark | REPORT condition location "
+     "archive | RETIRE "
      "id",
      "0.4.0", NO_NAMES},
 };
