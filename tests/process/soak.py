@@ -259,8 +259,9 @@ class Soak:
                 self.say(f'the archive has its first base ({self.usage()})')
                 self.wait_for_standby(standby)
                 growing = self.endure(worker)
-                self.stop_clients(producer, worker)
                 self.wait_for_standby(standby)
+                self.stop_clients(producer, worker)
+                self.archiver.catch_up()
                 self.archiver.stop()
         shutil.rmtree(restored.data)
         archived = [load.copy_for(restored) for load in self.loads]
