@@ -43,6 +43,7 @@ def folders(*patterns: str) -> str:
 # The files that connect the layers: they dispatch events, fill in tables of hooks, or inspect a service for tests.
 WIRING = (
     r'(node|node_api|node_lifecycle|shutdown|services|service_(calls|seal)|gateway_admission|access/access_service)\.c',
+    r'keyspace/dump_keys\.[ch]',
     r'(lock_manager|queue_node|cache_node)/(\w+_(service|txn_ops|sim_probes)|doors/\w+_api)\.c',
     r'keyspace/(engine_service|batch_admission|received_batch)\.[ch]',
 )

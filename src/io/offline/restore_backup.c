@@ -8,7 +8,7 @@
 #include "io/offline/archive_standby.h"
 #include "io/offline/instant.h"
 #include "nodes/base_node/recovery/node_restore.h"
-#include "nodes/keyspace/commands/dump/dump_keys.h"
+#include "nodes/keyspace/dump_keys.h"
 
 #include <sys/stat.h>
 

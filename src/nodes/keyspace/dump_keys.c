@@ -1,5 +1,5 @@
 /* Runs the encoder of DUMP on each key of a restored node, without the limits of a command (dump_keys.h). */
-#include "nodes/keyspace/commands/dump/dump_keys.h"
+#include "nodes/keyspace/dump_keys.h"
 
 #include "nodes/base_node/membership/engine_version.h"
 #include "nodes/cache_node/command_writes.h"

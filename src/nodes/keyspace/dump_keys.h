@@ -1,6 +1,6 @@
 /* Encodes the keys of a restored node as an RDB file (docs/internals/replay.md, "Importing keys"). */
-#ifndef SYN_NODES_KEYSPACE_COMMANDS_DUMP_DUMP_KEYS_H
-#define SYN_NODES_KEYSPACE_COMMANDS_DUMP_DUMP_KEYS_H
+#ifndef SYN_NODES_KEYSPACE_DUMP_KEYS_H
+#define SYN_NODES_KEYSPACE_DUMP_KEYS_H
 
 #include "utils/key_sink.h"
 
