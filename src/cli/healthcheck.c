@@ -12,7 +12,7 @@ static int ask_readyz(struct cli *c, const struct endpoint *e)
     char why[512];
     struct buf b = {0};
     slice_t body;
-    http_get(e, "/readyz?verbose", now_ms() + c->opt.timeout_ms, &b, &body, why);
+    cli_http_get(e, "/readyz?verbose", now_ms() + c->opt.timeout_ms, &b, &body, why);
     bool ready = b.len > 12 && memcmp(b.ptr, "HTTP/1.", 7) == 0 && memcmp(b.ptr + 8, " 200", 4) == 0;
     if (body.ptr != NULL) {
         output_lines(ready ? c->out : c->err, body);

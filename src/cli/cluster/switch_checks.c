@@ -190,10 +190,9 @@ static void ask_machine(struct switch_checks *k, struct endpoint *e, struct mach
 {
     char why[512];
     e->separate_tls = true;
-    e->tls = NULL;
     snprintf(m->name, sizeof m->name, "the standby at %.255s:%u", e->host, e->port);
     buf_clear(&m->response);
-    if (!http_get(e, "/", now_ms() + ANSWER_MS, &m->response, &m->status, why)) {
+    if (!cli_http_get(e, "/", now_ms() + ANSWER_MS, &m->response, &m->status, why)) {
         buf_printf(checks_add(k, FINDING_FAILED),
                    "%s does not answer (%s): each machine needs synaxis restore --follow "
                    "until it is promoted",

@@ -21,8 +21,8 @@ static void read_all(struct channel *wire, uint64_t deadline_ms, struct buf *b)
     }
 }
 
-bool http_get(const struct endpoint *e, const char *path, uint64_t deadline_ms, struct buf *response, slice_t *body,
-              char why[static 512])
+bool cli_http_get(const struct endpoint *e, const char *path, uint64_t deadline_ms, struct buf *response, slice_t *body,
+                  char why[static 512])
 {
     char request[256];
     struct channel wire;

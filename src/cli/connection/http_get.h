@@ -6,7 +6,7 @@
 
 /* Appends what arrives before the deadline to `response`, and sets *body to its body. If there is none, *body is
  * SLICE_NONE, and `why` has the reason. Returns false if no connection was made. */
-bool http_get(const struct endpoint *e, const char *path, uint64_t deadline_ms, struct buf *response, slice_t *body,
-              char why[static 512]);
+bool cli_http_get(const struct endpoint *e, const char *path, uint64_t deadline_ms, struct buf *response, slice_t *body,
+                  char why[static 512]);
 
 #endif
