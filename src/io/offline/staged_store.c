@@ -7,7 +7,6 @@
 #include "io/server.h"
 #include "nodes/node.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
-#include "storage/embedded/embedded.h"
 #include "utils/array.h"
 #include "utils/config.h"
 
@@ -179,9 +178,9 @@ enum store_status staged_store_create_scratch(struct staged_store *p, struct buf
 {
     const char *dir = getenv("TMPDIR");
     *p = (struct staged_store){.is_scratch = true};
+    store_backend_init(&p->backend, BACKEND_TOOL);
     enum store_status st =
         files_overlay_open_empty(dir != NULL && *dir != '\0' ? dir : "/var/tmp", &p->backend.files, error);
-    p->backend.location = embedded_location(&p->backend.files);
     wrap_backend(p);
     return st;
 }

@@ -70,11 +70,16 @@ static enum store_status open_redis(struct config *c, uint64_t token, struct sto
     return st;
 }
 
-enum store_status store_backend_open(struct config *c, uint64_t token, enum store_backend_phase phase,
-                                     struct store_backend *out, struct buf *error)
+void store_backend_init(struct store_backend *out, enum store_backend_phase phase)
 {
     *out = (struct store_backend){.phase = phase};
     out->location = embedded_location(&out->files);
+}
+
+enum store_status store_backend_open(struct config *c, uint64_t token, enum store_backend_phase phase,
+                                     struct store_backend *out, struct buf *error)
+{
+    store_backend_init(out, phase);
     if (phase == BACKEND_STARTING && standby_owns(config_text(c, SETTING_DATA_DIR))) {
         buf_printf(error, "%s belongs to a standby: run synaxis promote first, or empty it to give the standby up",
                    config_text(c, SETTING_DATA_DIR));

@@ -34,6 +34,8 @@ struct store_backend {
 bool store_backend_is_directory(const struct config *c);
 /* Appends a line to `error` if the backend is Redis and REDIS_URL is malformed. It does no I/O. */
 void store_backend_check(const struct config *c, struct buf *error);
+/* Prepares a backend whose `files` the caller opens and closes itself. */
+void store_backend_init(struct store_backend *out, enum store_backend_phase phase);
 /* Opens the backend. `token` is a random number that distinguishes this process from others in Redis. Warnings about
  * Redis' durability settings are appended to c->warnings. On failure it appends a message to `error`, and nothing needs
  * to be closed. */
