@@ -44,6 +44,7 @@ class Journal:
 
     pause = 0.05
     in_one_group = True  # A restore then has a prefix of the writes.
+    uses_gateway = True
 
     def __init__(self):
         self.name = type(self).__name__.lower()
@@ -71,7 +72,7 @@ class Journal:
             self.client = None
 
     def running(self, cluster):
-        self.client, nodes = None, itertools.cycle(cluster.nodes)
+        self.client, nodes = None, itertools.cycle(cluster.gateways if self.uses_gateway else cluster.nodes)
         return Repeating(lambda: self._step(nodes), self.pause)
 
     def has_written(self, since):
@@ -105,6 +106,7 @@ class Strings(Journal):
 
 class Entries(Journal):
     STREAMS = 12
+    uses_gateway = False
 
     def write(self, number):
         self.client.cmd('XADD', f'stream:{number % self.STREAMS}', '*', 'value', payload(number, 0, VALUE_BYTES))
@@ -171,6 +173,7 @@ class Locks(Journal):
 
 class Users(Journal):
     pause = 0.5
+    uses_gateway = False
 
     def write(self, number):
         self.client.cmd('ACL', 'SETUSER', f'user-{number}', 'on', f'>password-{number}', f'~own:{number}', '+get')
@@ -203,8 +206,7 @@ class Jobs(Journal):
 
     @contextlib.contextmanager
     def running(self, cluster):
-        ports = ' '.join(str(node.resp) for node in cluster.nodes)
-        with Process([*self.command, str(len(self.writes))], {'NODE_PORTS': ports}) as self.program:
+        with Process([*self.command, str(len(self.writes))], {'GATEWAY_PORT': str(cluster.gateways[0].resp)}) as self.program:
             yield
             self.program.kill()
             assert 'CROSSGROUP' not in self.program.text()

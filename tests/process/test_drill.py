@@ -1,9 +1,11 @@
 """The recovery drill: one data set goes through a flush, the loss of its cluster, and a switch to more shards.
 
 Clients write and leaders are killed in each act, and each new cluster is compared with the clients' journals.
+Most clients use a gateway. The operator makes the usual mistakes, which must be refused or repaired.
 SYN_DRILL_MB sets the size of the data; 1024 needs about 14 GB of memory. Run this file itself to see the progress.
 """
 import contextlib
+import datetime
 import itertools
 import json
 import math
@@ -13,18 +15,20 @@ import time
 
 from drill_clients import Cut, Entries, Jobs, Locks, Messages, Strings, Users, ask
 from drill_tools import PATIENCE_SECONDS, Repeating, Standby, addresses, marks_of, restored_instant, seconds_of, ship, start
-from harness import HEAVY, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import HEAVY, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import as_map, text
 from soak_loads import Keys
 from support.archiver import Archiver
 from support.backups import tool
+from support.gateways import GatewayCluster
 from support.programs import leader_of_database_0
 from support.status import status
 
 MEGABYTES = int(os.environ.get('SYN_DRILL_MB', '4'))
 KILLS = 1 if MEGABYTES < 100 else 3
 LOCK_TTL_SECONDS = 3 + MEGABYTES // 35
-SETTINGS = {**HEAVY, 'CACHE_MEMORY': f'{256 + 2 * MEGABYTES}mb', 'LOCK_TTL': f'{LOCK_TTL_SECONDS}s'}
+SECRET = {'GATEWAY_SECRET': 'a-secret-for-the-gateways-of-the-drill'}
+SETTINGS = {**HEAVY, **SECRET, 'CACHE_MEMORY': f'{256 + 2 * MEGABYTES}mb', 'LOCK_TTL': f'{LOCK_TTL_SECONDS}s'}
 SHARDS = 12
 
 
@@ -50,6 +54,24 @@ def destroy(cluster):
         shutil.rmtree(node.data)
 
 
+def start_with_lock_pause(cluster):
+    started = time.monotonic()
+    start(cluster)
+    for resource in ('probe', '{probe}'):
+        wait_for('the first grant', lambda resource=resource: ask(cluster, [('LOCK.ACQUIRE', resource, 'SHARED')]), PATIENCE_SECONDS)
+        assert time.monotonic() - started >= LOCK_TTL_SECONDS, 'a lock was granted during the pause'
+
+
+def lose_a_segment(archiver):
+    """Deletes the segment in which the newest base's replay starts, and waits until the archiver has replaced that base."""
+    archiver.catch_up()
+    base = archiver.files('base-*.backup')[-1]
+    number = os.path.basename(base).split('-')[1]
+    os.remove(*wait_for('the segment to be closed', lambda: archiver.files(f'log-{number}.segment'), PATIENCE_SECONDS))
+    wait_for('a new base', lambda: archiver.files('base-*.backup')[-1] != base, PATIENCE_SECONDS)
+    report('the archiver has noticed a lost segment')
+
+
 def cut_at(instant, archiver, disaster=False):
     """A mark is dated when it arrives, and is requested after the previous one, so it has all that preceded that one."""
     return Cut(max(mark for mark in marks_of(archiver) if mark < instant) - 0.002, instant, disaster)
@@ -68,6 +90,7 @@ class Drill:
     @contextlib.contextmanager
     def clients(self, cluster):
         with contextlib.ExitStack() as stack:
+            stack.callback(cluster.gateway(**SECRET).kill)
             for journal in self.journals:
                 stack.enter_context(journal.running(cluster))
             self.wait_for_writes()
@@ -93,9 +116,25 @@ class Drill:
         self.bulk.nodes, self.bulk.client = itertools.cycle(cluster.nodes), None
         report(', '.join([*(journal.compare(cluster, cut) for journal in self.journals), self.bulk.verify()]))
 
+    @staticmethod
+    def recover_one_database(cluster, archiver):
+        with cluster.gateways[0].client(timeout=60) as client:
+            client.cmd('SELECT', 2)
+            retry(client.cmd, 'MSET', 'lost', 'old', 'reused', 'old')
+            until = datetime.datetime.fromtimestamp(archiver.catch_up() / 1000, datetime.timezone.utc)
+            retry(client.cmd, 'FLUSHDB')
+            retry(client.cmd, 'SET', 'reused', 'new')
+            archiver.catch_up()
+            output = tool('import', archiver.path, '--until', until.isoformat(timespec='milliseconds'), '--source-db', '2',
+                          '--nodes', addresses(cluster), code=1)
+            assert 'collision: db2 "reused"' in output
+            assert retry(client.cmd, 'MGET', 'lost', 'reused') == ['old', 'new']
+        report('recovered one database')
+
     def undo_a_flush(self, old, new):
         with archiver_of(old) as archiver, self.clients(old):
-            archiver.catch_up()
+            lose_a_segment(archiver)
+            self.recover_one_database(old, archiver)
             self.kill_leaders(old)
             second = math.ceil(archiver.catch_up() / 1000)
             wait_for('the next second', lambda: time.time() > second)
@@ -104,12 +143,18 @@ class Drill:
             self.wait_for_writes()
             archiver.catch_up()
         assert any('flushall' in node.log().lower() for node in old.nodes), 'the flush left no audit line'
-        destroy(old)
-        flush = next(row for row in json.loads(tool('inspect', archiver.path, '--json'))['deletions'] if row['command'] == 'FLUSHALL')
+        deletions = json.loads(tool('inspect', archiver.path, '--json', code=65))['deletions']  # It reports the lost segment.
+        flush = next(row for row in deletions if row['command'] == 'FLUSHALL')
         until = time.strftime('%F %T +00:00', time.gmtime(second))
-        instant = restored_instant(tool('restore', archiver.path, '--until', until, env=new.nodes[0].env))
+        check = 'restore', archiver.path, '--check'
+        tomorrow = time.strftime('%F %T +00:00', time.gmtime(second + 86400))
+        assert 'future' in tool(*check, '--until', tomorrow, code=65, env=old.nodes[0].env)
+        assert 'replayed FLUSHALL' in tool(*check, env=old.nodes[0].env)
+        assert 'replayed FLUSHALL' not in tool(*check, '--until', until, env=old.nodes[0].env)
+        destroy(old)
+        instant = restored_instant(tool('restore', archiver.path, '--until', until, '--wait-for-replicas', env=new.nodes[0].env))
         assert instant == max(mark for mark in marks_of(archiver) if mark <= second) <= seconds_of(flush['restore_until'])
-        start(new)
+        start_with_lock_pause(new)
         report(f'restored to {second - instant:.2f} s before the second of the flush')
         self.compare(new, cut_at(instant, archiver))
 
@@ -129,16 +174,13 @@ class Drill:
             instant = restored_instant(standby.promote('--old-cluster-stopped'))
         *_, shipped = json.loads(tool('inspect', copy, '--json'))['restorable']
         assert instant == seconds_of(shipped['until']), 'the standby has not used all that it received'
-        started = time.monotonic()
-        start(new)
+        start_with_lock_pause(new)
         report(f'promoted the standby, which lacks the last {lost_at - instant:.1f} s')
-        for resource in ('probe', '{probe}'):
-            wait_for('the first grant', lambda resource=resource: ask(new, [('LOCK.ACQUIRE', resource, 'SHARED')]), PATIENCE_SECONDS)
-            assert time.monotonic() - started >= LOCK_TTL_SECONDS, 'a lock was granted during the pause'
         self.compare(new, cut_at(instant, archiver, disaster=True))
 
     def switch_to_shards(self, old, new):
         copy = f'{new.base}/copy'
+        assert 'no archiver' in tool('switch', '--nodes', addresses(old), code=1)
         with archiver_of(old) as archiver, Standby(copy, new.nodes, '--shards', str(SHARDS)) as standby, self.clients(old):
             first = archiver.catch_up()
             with Repeating(lambda: ship(archiver.path, copy), 0.2):
@@ -146,6 +188,12 @@ class Drill:
                 standby.wait_until(first)
                 assert not any(node.metric('synaxis_cross_slot_total') for node in old.nodes)
                 wait_redundant(old)
+                check = 'promote', '--check', '--nodes', addresses(old)
+                standby.commands[-1].kill()
+                assert 'does not answer' in tool(*check, code=1, env=new.nodes[0].env)
+                standby.commands[-1].start()
+                standby.wait_until(archiver.catch_up())
+                tool(*check, env=new.nodes[0].env)
                 leader = old.leader()
                 tool('switch', '--nodes', addresses(old), '--timeout', f'{PATIENCE_SECONDS}s')
                 sealed = time.time()
@@ -155,7 +203,8 @@ class Drill:
             report(f'switched in {time.time() - sealed:.1f} s')
             leader.start()
             wait_for('the old leader to listen', leader.client, PATIENCE_SECONDS)
-            for node, command in itertools.product(old.nodes, ['GET key:0', 'SET a b', 'LOCK.ACQUIRE a SHARED', 'QUEUE.PUBLISH orders a']):
+            for node, command in itertools.product(old.nodes + old.gateways,
+                                                   ['GET key:0', 'SET a b', 'LOCK.ACQUIRE a SHARED', 'QUEUE.PUBLISH orders a']):
                 expect_error('SEALED', retry, node.client(timeout=60).cmd, *command.split(), timeout=PATIENCE_SECONDS)
         destroy(old)
         self.compare(new, Cut(math.inf, sealed))
@@ -172,7 +221,7 @@ def test_a_flush_a_disaster_and_a_switch_to_six_sharded_nodes():
     needs_raft('there is no archive')
     needs_one_program('an archive needs cluster version 10', since=10)
     with contextlib.ExitStack() as stack:
-        first, restored, promoted, sharded = (stack.enter_context(Cluster(count, env=SETTINGS, start=False)) for count in (3, 3, 3, 6))
+        first, restored, promoted, sharded = (stack.enter_context(GatewayCluster(count, env=SETTINGS, start=False)) for count in (3, 3, 3, 6))
         start(first)
         drill = Drill(first)
         drill.undo_a_flush(first, restored)

@@ -2,13 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
-const connection = {
-  name: 'mymaster',
-  sentinels: process.env.NODE_PORTS.split(' ').map((port) => ({ host: '127.0.0.1', port: Number(port) })),
-  sentinelCommandTimeout: 2000,
-  socketTimeout: 15_000,
-  retryStrategy: () => 200,
-};
+const connection = { host: '127.0.0.1', port: Number(process.env.GATEWAY_PORT) };
 // The hash tag keeps the queue's keys in one shard.
 const options = { connection, prefix: '{bull}' };
 const record = (event, number) => console.log(`${event} ${number} ${Date.now()}`);
