@@ -10,6 +10,7 @@ struct key_sink {
     /* Takes the file's next bytes. Returns false if it has reported a failure. */
     bool (*write)(void *arg, slice_t bytes);
     void *arg;
+    int64_t database; /* the only database that has selected keys, or a negative number for all */
 };
 
 #endif

@@ -2,6 +2,7 @@
 import contextlib
 import functools
 import lzma
+import re
 import socket
 import subprocess
 import threading
@@ -104,8 +105,40 @@ def test_a_killed_or_concurrent_import_is_completed_by_the_next() -> None:
         assert contents(client) == before
         client.cmd('FLUSHALL')
         with Tap(cluster.nodes[0].resp, b'PERSIST', action=lambda: run_import(path, cluster)) as tap:
-            run_import(path, [tap.port], '--timeout', '10m', code=1)
+            run_import(path, [tap.port], '--timeout', '10m')
         assert contents(client) == before
+
+
+def test_a_key_is_whole_although_another_import_deletes_its_staging_key() -> None:
+    with live() as (cluster, client, path):
+        def import_other_key() -> None:
+            wait_for('the staging key', lambda: client.cmd('KEYS', 'synaxis-import-staging:*'))
+            run_import(path, cluster, '--match', 'other')
+
+        # The relay reads at most 64 KiB at once, so it has forwarded the first command when it sees the marker.
+        items = ['x' * 200] * 900 + ['marker'] + ['y'] * 1200
+        pipeline(client, [('SET', 'other', 1), ('RPUSH', 'list', *items)])
+        pipeline(client, [('XADD', 'stream', '*', 'a', value) for value in ('first', 'x' * 70000, 'marker')])
+        before = back_up_and_flush(cluster, client, path)
+        for key in ('list', 'stream'):
+            with Tap(cluster.nodes[0].resp, b'marker', action=import_other_key) as tap:
+                run_import(path, [tap.port], '--match', key, '--timeout', '10m')
+        assert contents(client) == before
+
+
+def test_an_archive_that_ends_after_a_flush_needs_a_time() -> None:
+    needs_raft('PBFT has no archive')
+    with live() as (cluster, client, _), Archiver(cluster) as archive:
+        for lines in ('SET other 1; SELECT 2; SET old 1', 'FLUSHDB; SET new 1'):
+            run_lines(client, lines)
+            archive.catch_up()
+        run_import(archive.path, cluster, '--source-db', '0')
+        run_import(archive.path, cluster, code=1)
+        refusal = run_import(archive.path, cluster, '--source-db', '2', '--quiet', code=1).stderr
+        before, end = re.findall(r'--until (\S+Z)', refusal)
+        for until, keys in ((end, 1), (before, 2)):
+            run_import(archive.path, cluster, '--until', until)
+            assert client.cmd('DBSIZE') == keys
 
 
 def test_an_element_on_its_way_to_a_blocked_client_comes_back() -> None:

@@ -58,7 +58,7 @@ bool import_convert_backup(struct import *im)
     struct input_files *files = &im->file->files;
     struct conversion v = {.im = im, .file.fd = import_temporary_file()};
     struct restore_options options = {.source = c->argv[0], .check = true};
-    struct key_sink sink = {select_key, write_bytes, &v};
+    struct key_sink sink = {select_key, write_bytes, &v, im->source_database};
     struct buf report = {0}, error = {0};
     if (v.file.fd < 0) {
         return import_stop_at_temporary_file(&im->report);

@@ -12,6 +12,7 @@
 #include "cli/import/follow/write_batch.h"
 #include "cli/import/follow/held_ttls.h"
 #include "communication/resp.h"
+#include "communication/resp_values.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 
@@ -106,7 +107,8 @@ static void check_write(void *owner, slice_t reply)
     if (slice_ieq(word, "OOM") || slice_ieq(word, "FULL")) {
         memcpy(c->im->target_full, reason, sizeof reason);
     }
-    give_up(c, resp_worth_retrying(error) ? COPY_INTERRUPTED : COPY_FAILED, reason);
+    bool lost_staging = c->im->batch == NULL && slice_eq(error, SLICE_LIT("-ERR no such key\r\n"));
+    give_up(c, lost_staging ? COPY_CHANGED : resp_worth_retrying(error) ? COPY_INTERRUPTED : COPY_FAILED, reason);
 }
 
 static void check_visible_write(void *owner, slice_t reply)
@@ -129,11 +131,11 @@ static void check_new_key(void *owner, slice_t reply)
     check_visible_write(owner, reply);
 }
 
-/* Checks the reply of a PEXPIRE on a staging key that must exist. */
+/* Checks the reply of a PEXPIRE or PTTL on a staging key, which must exist and have a TTL. */
 static void check_staging(void *owner, slice_t reply)
 {
     check_write(owner, reply);
-    if (slice_eq(reply, SLICE_LIT(":0\r\n"))) {
+    if (resp_first_value(reply).type == RT_INT && resp_first_value(reply).num <= 0) {
         give_up(owner, COPY_CHANGED, "its staging key was deleted or evicted from the target");
     }
 }
@@ -200,11 +202,22 @@ static slice_t staging_key(struct copy *c)
     return slice_str(c->staging);
 }
 
-/* Sets or renews the TTL of the staging key, which must exist by then. */
+/* Sets or renews the staging key's TTL. If another import has deleted the key, later writes have created a part of it
+ * again, without a TTL. So this must follow the very first write, and the last. */
 static void keep_staging(struct copy *c)
 {
+    if (c->staging_exists) {
+        import_queue(&c->im->target, check_staging, c, ARGS(WORD("PTTL"), staging_key(c)));
+    }
     import_queue(&c->im->target, check_staging, c, ARGS(WORD("PEXPIRE"), staging_key(c), NUMBER(STAGING_TTL_MS)));
     c->staging_exists = true;
+}
+
+static void keep_new_staging(struct copy *c)
+{
+    if (!c->staging_exists && !c->publishing) {
+        keep_staging(c);
+    }
 }
 
 /* Where the target stores streams apart from other keys, XLEN tells the transaction that a name means a stream. */
@@ -305,6 +318,7 @@ static void write_elements(struct copy *c, slice_t key, const struct key_reader 
             }
         }
         put(c, argv, argc);
+        keep_new_staging(c);
     }
     for (uint32_t i = 0; i < r->n_records; i++) {
         const struct record *e = &r->records[i];
@@ -340,13 +354,8 @@ static void write_collection(struct copy *c, const struct key_reader *r)
         put_boundary(c, WORD("EXEC"));
         return;
     }
-    if (c->staging_exists) {
-        keep_staging(c);
-    }
     write_elements(c, staging_key(c), r);
-    if (!c->staging_exists) {
-        keep_staging(c);
-    }
+    keep_staging(c);
 }
 
 /* --- Streams */
@@ -400,6 +409,7 @@ static void add_placeholders(struct copy *c, const struct rdb_stream_id *next)
             (c->next_pending == 0 || rdb_stream_id_compare(id, c->pending.ids[c->next_pending - 1]) != 0)) {
             *array_push(c->placeholders.ids, c->placeholders.n, c->placeholders.cap) = id;
             put(c, ARGS(WORD("XADD"), staging_key(c), ENTRY_ID(id), WORD("deleted"), WORD("1")));
+            keep_new_staging(c);
             flush_if_full(c->im);
         }
     }
@@ -468,12 +478,10 @@ static void finish_stream(struct copy *c, const struct stream_header *header)
 static void write_stream(struct copy *c, const struct key_reader *r)
 {
     c->is_stream = true;
-    if (c->staging_exists) {
-        keep_staging(c);
-    }
     for (uint32_t i = 0; i < r->n_records && c->status == COPY_OK; i++) {
         if (r->records[i].kind == RECORD_ENTRY) {
             write_entry(c, &r->records[i]);
+            keep_new_staging(c);
         } else {
             defer_group_record(c, &r->records[i]);
         }
@@ -481,7 +489,7 @@ static void write_stream(struct copy *c, const struct key_reader *r)
     if (r->status == READ_DONE && c->status == COPY_OK) {
         finish_stream(c, &r->stream);
     }
-    if (!c->staging_exists && (c->has_entries || r->status == READ_DONE)) {
+    if (c->has_entries || r->status == READ_DONE) {
         keep_staging(c);
     }
 }
