@@ -41,6 +41,9 @@ def test_a_seal_and_a_commit_need_an_archiver() -> None:
             archive.catch_up()
             assert 'not checked: the standby' in tool('switch', '--check', *address(old))
             assert json.loads(tool('switch', '--check', '--json', '--quiet', *address(old))) == {'passed': True}
+            with Archiver(old, name='second') as second:
+                second.catch_up()
+                wait_for('a remark on both', lambda: 'of 2 archives' in tool('switch', '--check', *address(old)))
             archive.stop()
         assert state(old) == 'none'
         tool('switch', '--force', *address(old))

@@ -40,7 +40,9 @@ static int await_mark(struct promoting *p, uint64_t id, uint64_t limit_ms)
             return CLI_TIMEOUT;
         }
         if (waited_ms == NOTICE_MS && !p->cli->opt.quiet) {
-            fputs("synaxis: waiting for the switch's final mark to arrive in the archive\n", p->cli->err);
+            fputs("synaxis: waiting for the switch's final mark to arrive in the archive\n"
+                  "  That needs the archiver. Until the commit, synaxis switch --abandon reopens the old cluster.\n",
+                  p->cli->err);
         }
         poll(NULL, 0, POLL_MS);
     }

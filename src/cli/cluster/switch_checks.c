@@ -91,6 +91,7 @@ void checks_of_archiver(struct switch_checks *k, struct resp_client *client)
         if (resp_call(client, now_ms() + ANSWER_MS, argv, 2, &reply) == CALL_OK) {
             buf_append_slice(&r.info, resp_first_value(reply).str);
         }
+        uint64_t archives = info_number(&r, "archives");
         uint64_t healthy = info_number(&r, "archives_healthy"), progress = archive_progress(&r.info);
         node_report_fini(&r);
         if (healthy == NOT_REPORTED) {
@@ -99,6 +100,12 @@ void checks_of_archiver(struct switch_checks *k, struct resp_client *client)
             return;
         }
         if (healthy > 0 && (progress > previous || o->force)) {
+            if (archives > 1) {
+                buf_printf(checks_add(k, healthy < archives ? FINDING_WARNING : FINDING_NOT_CHECKED),
+                           "the standby must follow a running archiver, and %" PRIu64 " of %" PRIu64
+                           " archives are healthy: see synaxis status",
+                           healthy, archives);
+            }
             return;
         }
         if (o->force || now_ms() >= until_ms) {

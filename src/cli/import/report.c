@@ -259,7 +259,7 @@ int import_report_finish(struct import_report *r)
     }
     if (r->counts[OUTCOME_COLLISION] > 0) {
         import_say(r, "the colliding keys keep their present values; import into an empty database with --source-db "
-                      "and --db to get the old ones too, or overwrite them with --replace");
+                      "and --db to get the old ones too. --replace would destroy their newer data, such as jobs");
     }
     if (r->counts[OUTCOME_DIFFERS] > 0 && r->from_backup && !o->check) {
         import_say(r, "the different keys were written, but have been changed, deleted or evicted since");

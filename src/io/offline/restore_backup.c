@@ -66,13 +66,17 @@ int restore_backup(const struct restore_options *options, struct buf *report, st
     return code;
 }
 
-/* After a flush, the archive's end has only newer keys, and importing those would look like a recovery. */
-static int refuse_replayed_flush(const struct archive_replay *p, int64_t database, struct buf *error)
+/* If a flush of the selected database was replayed, this refuses, or only warns if the operator has chosen the time. */
+static int check_replayed_flush(const struct archive_replay *p, int64_t database, struct buf *error)
 {
     for (uint32_t i = p->deletions.count; i-- > 0;) {
         const struct deletion *d = &p->deletions.items[i];
         if (d->kind == DELETION_FLUSHALL ||
             (d->kind == DELETION_FLUSHDB && (database < 0 || d->database == database))) {
+            if (p->restore.opt.until_ms != 0) {
+                buf_append_str(p->restore.report, "warning: --until is after a flush, whose keys will not come back\n");
+                return 0;
+            }
             buf_printf(error,
                        "the archive ends after a %s, so nothing was imported. For the keys before it, add --until %s; "
                        "for those at the end, add --until %s",
@@ -100,7 +104,7 @@ int dump_backup_keys(const struct restore_options *options, const struct key_sin
                : is_archive                                               ? archive_replay_to(&p, options->until_ms)
                                                                           : restore_load(r, options->source);
     deletion_list_report(&p.deletions, report);
-    code = code == 0 && options->until_ms == 0 ? refuse_replayed_flush(&p, sink->database, error) : code;
+    code = code == 0 ? check_replayed_flush(&p, sink->database, error) : code;
     if (code == 0) {
         uint64_t wall_ms = is_archive ? p.reached_ms : r->complete_ms;
         buf_printf(report, "reading the keys as of %s\n", instant_text(wall_ms).text);
