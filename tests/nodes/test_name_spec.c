@@ -103,7 +103,7 @@ static const char OTHER_ARGUMENTS[] =
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
     "username value height latitude longitude member1 member2 radius width "
     "element encoding len limit max member min num-matches numfields pivot rank score stop weight "
-    "archive cluster first gap-time last mark mark-time standby switch ";
+    "archive cluster condition first gap-time last location mark mark-time standby switch ";
 
 /* A command generated from its syntax, and the names that were put into it. */
 struct generated {
