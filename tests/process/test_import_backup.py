@@ -137,8 +137,8 @@ def test_an_archive_that_ends_after_a_flush_needs_a_time() -> None:
         refusal = run_import(archive.path, cluster, '--source-db', '2', '--quiet', code=1).stderr
         before, end = re.findall(r'--until (\S+Z)', refusal)
         for until, keys in ((end, 1), (before, 2)):
-            run_import(archive.path, cluster, '--until', until)
-            assert client.cmd('DBSIZE') == keys
+            said = run_import(archive.path, cluster, '--until', until).stderr
+            assert client.cmd('DBSIZE') == keys and ('is after a flush' in said) == (until == end)
 
 
 def test_an_element_on_its_way_to_a_blocked_client_comes_back() -> None:
