@@ -149,8 +149,10 @@ static bool may_be_there(const struct node *n, const struct node_group *g, uint6
     if (w != NULL && w->peer.origin == origin) {
         return peer_linked(&w->peer) || n->now_ms - w->unlinked_ms < RELINK_MS;
     }
-    /* While all members are linked, an unknown origin is a gateway or a process that has ended. */
-    uint64_t heard = g->led_since_ms, limit_ms = gateways_may_return(n) && members_linked(n) == n->opt.n_members ? RELINK_MS : ORIGIN_GONE_MS;
+    /* While all members are linked, an unknown origin is a gateway or a process that has ended. A node that has served no gateway since its start
+     * keeps the stored waiters for the usual time. */
+    bool knows_all = n->gateways.used_ms != 0 && gateways_may_return(n) && members_linked(n) == n->opt.n_members;
+    uint64_t heard = g->led_since_ms, limit_ms = knows_all ? RELINK_MS : ORIGIN_GONE_MS;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         if (p->uuid != 0 && node_origin(p->uuid, p->incarnation) == origin) {
