@@ -41,7 +41,7 @@ def test_one_caller_fills_a_missing_key():
         gate = begin_fill('price')
         # If the lease passes to the second caller, its loader waits too, and returns the same value.
         second.send(f'fill price value=first ttl=600000 until={gate}')
-        wait_for('the second caller', lambda: blocked(node) > 0 or not second.events.empty())
+        wait_for('the second caller', lambda: 'blocked_clients:1' in client.cmd('INFO', 'clients') or not second.events.empty())
         gate.touch()
         assert first.result() == second.result() == second.ok('fill price value=other') == 'first'
         assert client.cmd('TTL', 'price') > 0
