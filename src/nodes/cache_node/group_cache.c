@@ -444,7 +444,7 @@ void cache_home_timers(struct node *n, struct node_group *g)
     settled_advance(n, g);
 }
 
-/* Nodes that have left the cluster or are unreachable are no longer waited for, once their leases are over. */
+/* The leader stops waiting for a removed or unreachable node once its leases have expired. */
 void cache_housekeeping(struct node *n, struct node_group *g)
 {
     if (group_cache(g)->home != NULL) {

@@ -20,7 +20,7 @@
 #include <stdlib.h>
 
 enum { FIRST_WARNING_MS = 2000, WARNING_INTERVAL_MS = 10000 };
-/* A stopping gateway waits this long for an application that connects anew for each request. */
+/* A stopping gateway waits this long for an application that reconnects for each request. */
 enum { IDLE_MS = 3000 };
 
 void gateway_set_identity(struct node_options *o, uint64_t uuid)

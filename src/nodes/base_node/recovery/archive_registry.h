@@ -10,7 +10,7 @@ enum { ARCHIVE_REGISTRY_MAX = 16 };
 
 struct known_archive {
     uint64_t id;
-    uint64_t version;               /* Of two records of an archive, the one with the higher version counts. */
+    uint64_t version;               /* A record replaces any record of its archive with a lower version. */
     uint64_t restorable_ms, gap_ms; /* These Unix times are 0 if the archive has no usable base, or no gap. */
     char condition[16];             /* The archiver's last report, or "retired". */
     char location[160];
