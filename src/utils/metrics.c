@@ -12,7 +12,7 @@
 enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
                      LABELS_CROSS_SLOT, LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER, LABELS_VERSION,
-                     LABELS_ARCHIVE, LABELS_ARCHIVE_STATE };
+                     LABELS_ARCHIVE, LABELS_ARCHIVE_STATE, LABELS_DATABASE, LABELS_DATABASE_TOPIC };
 
 static const char *const type_names[] = {"counter", "gauge", "histogram", "histogram", "gauge"};
 
@@ -47,6 +47,8 @@ static const struct layout {
 #define LABEL_NAMES_PART "part"
 #define LABEL_NAMES_ARCHIVE "archive"
 #define LABEL_NAMES_ARCHIVE_STATE "archive, state"
+#define LABEL_NAMES_DATABASE "db, resource"
+#define LABEL_NAMES_DATABASE_TOPIC "db, topic"
 #define LABEL_NAMES_TOPIC "topic"
 #define LABEL_NAMES_CONSUMER_GROUP "topic, consumer_group"
 #define LABEL_NAMES_FOLLOWER "group, follower"
@@ -319,6 +321,8 @@ static void put_labels(struct buf *out, const char *node, enum metric_labels lab
     case LABELS_PART:
     case LABELS_ARCHIVE:
     case LABELS_ARCHIVE_STATE:
+    case LABELS_DATABASE:
+    case LABELS_DATABASE_TOPIC:
     case LABELS_TOPIC:
     case LABELS_CONSUMER_GROUP:
     case LABELS_FOLLOWER:

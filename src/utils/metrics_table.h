@@ -25,6 +25,18 @@
     X(CONNECTIONS_TOTAL, COUNTER, "synaxis_connections_total", DOOR, "Client connections accepted.")                      \
     X(BYTES_IN_TOTAL, COUNTER, "synaxis_bytes_in_total", NONE, "Bytes received from clients.")                            \
     X(BYTES_OUT_TOTAL, COUNTER, "synaxis_bytes_out_total", NONE, "Bytes sent to clients.")                                \
+    X(DATABASE_USED_BYTES, GAUGE, "synaxis_database_used_bytes", DATABASE,                                             \
+      "A database's use of keys, queues, locks or disk on this node. Unused databases are left out.")                  \
+    X(DATABASE_LIMIT_BYTES, GAUGE, "synaxis_database_limit_bytes", DATABASE,                                           \
+      "The use at which the database would be refused, or 0 without a limit.")                                         \
+    X(DATABASE_QUOTA_BYTES, GAUGE, "synaxis_database_quota_bytes", DATABASE,                                           \
+      "The database's quota, or 0 without one.")                                                                       \
+    X(DATABASE_FULL, GAUGE, "synaxis_database_full", DATABASE,                                                         \
+      "1 while the database is refused more of the resource.")                                                         \
+    X(DATABASE_REFUSED_TOTAL, COUNTER, "synaxis_database_refused_total", DATABASE,                                     \
+      "Requests that were refused because the database was full.")                                                     \
+    X(DATABASE_LARGEST_TOPIC, GAUGE, "synaxis_database_largest_topic", DATABASE_TOPIC,                                 \
+      "1 for the largest topic of a database that is refused queues or disk.")                                         \
     X(ACTIVE_LOCKS, GAUGE, "synaxis_active_locks", LOCK_TYPE, "Locks held.")         \
     X(LOCK_RESOURCES, GAUGE, "synaxis_lock_resources", NONE, "Resources that have a holder or a waiter.")              \
     X(LOCK_WAITERS, GAUGE, "synaxis_lock_waiters", NONE, "Requests that are waiting for a lock.")                      \
