@@ -59,6 +59,7 @@ struct blocked_command {
     uint8_t state;  /* an enum blocked_state */
     uint8_t reason; /* an enum unblock; the command is ending unless this is UNBLOCK_NONE */
     bool notified;  /* `end` has been called with that reason */
+    uint32_t bytes; /* what the command counts towards CLIENT_MEMORY until it is answered */
 };
 
 /* A reply slot. It is zeroed for each command, so the fields are ordered to avoid padding. */
@@ -270,8 +271,8 @@ struct conn {
     const struct long_arg_ops *long_arg_ops;
     struct buf long_error; /* if not empty, the error reply to the command with the long argument */
     struct buf long_tail;  /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
-    /* The memory that large values hold while they are uploaded or downloaded, and that of subscriptions and long
-     * names. It counts towards CLIENT_MEMORY, but not towards output_max. */
+    /* The memory that large values hold while they are uploaded or downloaded, and that of subscriptions, watches,
+     * blocked commands and long names. It counts towards CLIENT_MEMORY, but not towards output_max. */
     uint64_t long_bytes;
     bool long_waits;                    /* input is paused until the service calls long_arg_resume() */
     bool partial_reply;                 /* the oldest reply has been written only in part */
