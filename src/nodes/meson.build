@@ -5,6 +5,8 @@ dedup_files = legacy_replay_files['dedup'] + files(
   'state_machine/idem.c',
   'state_machine/snapshot_records.c',
   'state_machine/snapshot_writer.c',
+  'tenants/tenant_rule.c',
+  'tenants/tenant_table.c',
 )
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])

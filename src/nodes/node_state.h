@@ -35,6 +35,7 @@
 #include "nodes/node.h"
 #include "nodes/service.h"
 #include "nodes/shutdown.h"
+#include "nodes/tenants/tenant_table.h"
 #include "utils/assert.h"
 #include "utils/bounds.h"
 #include "utils/log.h"
@@ -219,6 +220,7 @@ struct node {
     struct doors *doors;
     struct metrics metrics;
     struct server_counters counters;
+    struct tenant_table tenants;
     struct effects *fx;             /* the output list of the current step; NULL between steps */
     struct effects startup_effects; /* effects produced during start-up, emitted by the first step */
     struct node_observer observer;

@@ -31,6 +31,7 @@ struct node_peer;
 struct pending_read;
 struct reseed;
 struct request;
+struct tenant_levels;
 struct view;
 
 struct transaction_entry;
@@ -255,6 +256,10 @@ struct service {
      * turn. NULL means UINT64_MAX. */
     uint64_t (*next_timer_ms)(const struct node *n);
 
+    /* Passes what each database uses on this node to tenants_update(). Called about ten times a second, and more often
+     * while many entries are applied. */
+    void (*measure_tenants)(struct node *n);
+
     /* --- A group's replica. These hooks run on every node that has one, and must not change replicated state. */
 
     /* Initializes the private memory for a replica. Called right after the service's empty machine has been created,
@@ -288,6 +293,10 @@ struct service {
     /* Applies an operation to the machine, in log order. The change must depend only on `e` and the replicated state.
      * The service either sends the result at once or buffers it for send_results. Must not be NULL. */
     void (*apply)(struct node *n, struct node_group *g, const struct applied_op *e);
+
+    /* Copies the group's recorded levels into the machine, which starts with LEVEL_AMPLE and leaves them out of its
+     * snapshots. Called when an entry changes them, and after a snapshot has been restored. */
+    void (*set_levels)(struct node *n, struct node_group *g, const struct tenant_levels *levels);
 
     /* Sends the results and events that the service has buffered, and empties the buffer. Called after each run of
      * applied entries, even an empty one, and before another group applies any. */

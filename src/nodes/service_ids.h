@@ -33,6 +33,8 @@ enum {
     SERVICE_ENGINE_SNAPSHOT = 11,
     SERVICE_ENGINE = 12,
 
+    SERVICE_LEVELS = 13,
+
     SERVICE_IDS = 16 /* Every ID is below this. */
 };
 

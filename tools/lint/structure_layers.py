@@ -50,7 +50,7 @@ WIRING = (
 
 # The lowest layer comes first. A file that matches several layers belongs to the highest of them.
 LAYERS = (
-    Layer('building blocks', folders('state_machine')),
+    Layer('building blocks', folders('state_machine', 'tenants')),
     Layer('core', folders(r'base_node(/\w+)?') + '|[^/]+'),
     Layer('state machines', folders('lock_manager/machine', 'queue_node/(machine|log)',
                                     'cache_node/(machine|ops|coherence)', 'keyspace/machine')),

@@ -140,6 +140,7 @@ enum {
     FEATURE_RESTORED_HOLDERS = 11,  /* During a lock pause, a holder can re-enter and convert its lock. */
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
     FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
+    FEATURE_TENANTS = 11,           /* Memory and disk are refused by database (docs/internals/tenants.md). */
     CLUSTER_VERSION_NEWEST = 11,
 };
 

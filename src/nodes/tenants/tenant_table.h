@@ -1,0 +1,30 @@
+/* What each database uses on one node, by resource (docs/internals/tenants.md). None of it is replicated. */
+#ifndef SYN_NODES_TENANTS_TENANT_TABLE_H
+#define SYN_NODES_TENANTS_TENANT_TABLE_H
+
+#include "nodes/tenants/tenant_rule.h"
+
+struct tenant_usage {
+    uint64_t used;
+    uint64_t limit;          /* tenant_limit(), which is UINT64_MAX if there is none */
+    uint64_t quota;          /* 0 means none */
+    uint64_t refusals;       /* since this node started */
+    enum tenant_level level; /* by this node's own figures */
+    bool is_refused;         /* The database is refused now, possibly because of another node. */
+};
+
+struct tenant_table {
+    struct tenant_usage of[RESOURCE_COUNT][DATABASES];
+    /* An estimate of what applied entries have added since queues and locks were measured. Each entry counts with its
+     * size. A service adds to it if a small entry can take much memory. */
+    uint64_t unmeasured_bytes;
+};
+
+/* Stores the use of one resource, and derives each database's `limit`, `level` and `is_refused` from it. */
+void tenants_update(struct tenant_table *t, enum tenant_resource resource, struct tenant_budget budget,
+                    const uint64_t used[DATABASES]);
+
+/* Counts a refusal, and names the database and the resource in `error` (tenant_put_refusal). */
+void tenants_refuse(struct tenant_table *t, struct buf *error, uint32_t database, enum tenant_resource resource);
+
+#endif
