@@ -7,13 +7,14 @@
 
 enum tenant_resource { RESOURCE_KEYS, RESOURCE_QUEUES, RESOURCE_LOCKS, RESOURCE_DISK, RESOURCE_COUNT };
 
-/* A full database may not grow. Only queues refuse anything to a scarce one. The values are stored in the log. */
-enum tenant_level { LEVEL_AMPLE, LEVEL_SCARCE, LEVEL_FULL };
+/* A full database may not grow. Only queues refuse anything to a scarce one. LEVEL_EXHAUSTED means that it has also
+ * used up its allowance for draining; tenant_level() never rises to that. The values are stored in the log. */
+enum tenant_level { LEVEL_AMPLE, LEVEL_SCARCE, LEVEL_FULL, LEVEL_EXHAUSTED };
 
 /* The enum tenant_level of each database. `topics` is the highest level of its queues on any node, because the topic
  * directory creates partitions in other groups. */
 struct tenant_levels {
-    uint8_t queues[DATABASES], locks[DATABASES], topics[DATABASES];
+    uint8_t queues[DATABASES], locks[DATABASES], disk[DATABASES], topics[DATABASES];
 };
 
 /* One resource on one node. A database may grow while total < limit + reserve * (1 - its use / largest). */
@@ -38,7 +39,8 @@ enum tenant_level tenant_level(struct tenant_budget budget, uint64_t used, uint6
 /* Returns "keys", "queues", "locks" or "disk". */
 const char *tenant_resource_name(enum tenant_resource resource);
 
-/* Appends a suffix such as " (database 3, queues)" to an error. If `error` ends with CRLF, the suffix goes before it. */
+/* Appends a suffix such as " (database 3, queues)" to an error. If `error` ends with CRLF, the suffix goes before it.
+ */
 void tenant_put_refusal(struct buf *error, uint32_t database, enum tenant_resource resource);
 
 #endif

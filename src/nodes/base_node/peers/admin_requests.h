@@ -30,6 +30,7 @@ enum {
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
 enum { ADMIN_BACKUP_DONE = 30 /* backup_notice.h */, ADMIN_CONDITION = 35 /* peer_condition.h */ };
 enum { ADMIN_ARCHIVE_HOLD = 31 /* archive_source.h */, ADMIN_ARCHIVES = 32 /* archive_registry.h */ };
+enum { ADMIN_LEVELS = 36 /* recorded_levels.h */ };
 enum { ADMIN_MASTER = 40, ADMIN_REFERRAL = 41 }; /* master_choice.h */
 enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
 enum { ADMIN_SWITCH = 48 /* switch.h */ };

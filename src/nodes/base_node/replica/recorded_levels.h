@@ -1,0 +1,44 @@
+/* Records in each group's log which databases may grow (docs/internals/tenants.md, "Levels"). Measurements differ
+ * between replicas, so state machines refuse by the recorded level alone. */
+#ifndef SYN_NODES_BASE_NODE_REPLICA_RECORDED_LEVELS_H
+#define SYN_NODES_BASE_NODE_REPLICA_RECORDED_LEVELS_H
+
+#include "nodes/node_state.h"
+
+/* The replicated state. An entry consists of SERVICE_LEVELS and a struct tenant_levels, which is its proposer's vote.
+ */
+struct level_machine {
+    struct tenant_levels levels;
+    /* Under PBFT each member has a vote. Under Raft there is one, which belongs to the current leader. */
+    struct tenant_levels votes[CONSENSUS_MEMBERS_MAX];
+    uint32_t n_votes;
+    struct buf snapshot; /* the votes that are being saved or restored */
+};
+
+extern const struct machine_ops LEVEL_MACHINE;
+
+/* Returns the levels in effect in a hosted group. */
+static inline const struct tenant_levels *recorded_levels(const struct node_group *g)
+{
+    return &((const struct level_machine *)g->machine[SERVICE_LEVELS])->levels;
+}
+
+/* Reads the encoding of a struct tenant_levels. Returns false, and leaves `out` unchanged, if it is malformed. */
+bool levels_decode(slice_t bytes, struct tenant_levels *out);
+
+/* Implements service.apply. */
+void levels_apply(struct node *n, struct node_group *g, const struct applied_op *e);
+
+/* Passes the group's levels to the services. Call it when its machines have been restored from a snapshot. */
+void levels_distribute(struct node *n, struct node_group *g);
+
+/* Forgets all votes, for a group that becomes part of a new cluster. */
+void levels_reset(struct node *n, struct node_group *g);
+
+/* Measures this node, and sends the reports and entries that are due. Call it about ten times a second. */
+void levels_update(struct node *n);
+
+/* Handles ADMIN_LEVELS, with which a peer reports its own levels under Raft. */
+void levels_receive(struct node *n, const struct node_peer *from, struct reader *r);
+
+#endif
