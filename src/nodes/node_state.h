@@ -99,6 +99,7 @@ struct node {
     bool space_low, space_full, log_ends;
     enum store_reach store_reach;
     struct space_ration ration;
+    struct disk_sharing disk_sharing;
     uint64_t held_bytes; /* memory used by log entries and by messages that are still in RAM */
     struct snapshot_disk disk;
     /* The number of log blocks that this data directory has ever made durable. Peers remember it, and so notice if the

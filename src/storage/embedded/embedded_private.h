@@ -146,6 +146,7 @@ struct upkeep_side {
     struct segment_sum gone;
     bool low;                     /* room_is_low answered so */
     uint64_t room, reserve;       /* as it saw them last */
+    uint64_t usable;              /* See store_state.usable_bytes. */
 
     /* As the log side told last. */
     struct segment_list segments;

@@ -5,6 +5,7 @@
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_DISK_SPACE_H
 
 #include "nodes/base_node/snapshots/snapshot_policy.h"
+#include "utils/database.h"
 
 struct node;
 struct node_group;
@@ -32,6 +33,18 @@ struct space_ration {
     uint64_t log_bytes;   /* of entries that no snapshot covers yet */
     uint64_t grown_bytes; /* by which scripts have enlarged the data */
     uint64_t text_bytes;  /* of scripts that their groups did not have */
+};
+
+/* How the databases share this node's disk (keyspace/disk_sharing.h). */
+struct disk_sharing {
+    uint32_t refused;                    /* A bit for each database that all groups refuse. */
+    uint32_t lacks_chunks;               /* A bit for each database that has used its share of PBFT's chunks. */
+    uint64_t count_chunks_ms;            /* When the chunks are counted next. */
+    uint64_t full_at_bytes[DATABASES];   /* The use of a full database when its refusal took effect. */
+    uint32_t refusing_groups[DATABASES]; /* The most groups that have refused it since it became full. */
+    uint64_t agreed_ms;                  /* When the groups last refused every database that is full here. */
+    uint64_t pace_bytes_per_ms;          /* How fast large writes are admitted; 0 if there is no limit. */
+    uint64_t admitted_bytes, paced_ms;   /* What had been admitted ahead of that pace at that time. */
 };
 
 /* Initializes the node's disk accounting, with the free space unknown. */

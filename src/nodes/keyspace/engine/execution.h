@@ -45,6 +45,8 @@ struct unit_state {
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
     bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
+    bool disk_granted;       /* it drains, and may write to a database that lacks disk space (disk_admission.h) */
+    uint8_t disk_refused;    /* 1 plus the database for which its script was refused disk space, or 0 */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
     bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */

@@ -39,16 +39,34 @@ void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start)
 
 /* Recounts the chunks that are open or still needed. Unneeded chunks are left out, because another replica may already
  * have discarded them. */
+void queue_log_each_chunk_count(struct queue_log *q, void (*fn)(void *arg, uint64_t topic, uint32_t chunks), void *arg)
+{
+    list_each (it, &q->parts) {
+        const struct part *p = CONTAINER_OF(it, struct part, all);
+        uint32_t chunks = 0;
+        for (uint32_t i = 0; i < p->n; i++) {
+            const struct chunk *c = part_chunk(p, i);
+            chunks += c->state == CHUNK_OPEN || chunk_needed(q, p, c);
+        }
+        fn(arg, p->topic, chunks);
+    }
+}
+
+static void add_chunks(void *sum, uint64_t topic, uint32_t chunks)
+{
+    (void)topic;
+    *(uint32_t *)sum += chunks;
+}
+
 static void count_chunks(struct queue_log *q)
 {
     q->bft_chunks = 0;
-    list_each (it, &q->parts) {
-        const struct part *p = CONTAINER_OF(it, struct part, all);
-        for (uint32_t i = 0; i < p->n; i++) {
-            const struct chunk *c = part_chunk(p, i);
-            q->bft_chunks += c->state == CHUNK_OPEN || chunk_needed(q, p, c);
-        }
-    }
+    queue_log_each_chunk_count(q, add_chunks, &q->bft_chunks);
+}
+
+uint32_t queue_log_chunks_bound(const struct queue_log *q)
+{
+    return q->bft_chunks;
 }
 
 bool queue_log_full(struct queue_log *q, uint64_t limit)

@@ -55,4 +55,10 @@ bool queue_log_import(struct queue_log *q, slice_t bytes);
  * chunk may be open. */
 void queue_log_describe(struct queue_log *q, struct buf *table, struct buf *locations, struct buf *files);
 
+/* Returns an upper bound of the number of chunks in use. */
+uint32_t queue_log_chunks_bound(const struct queue_log *q);
+
+/* Calls `fn` with the number of chunks that each partition uses. It visits every chunk, and changes nothing. */
+void queue_log_each_chunk_count(struct queue_log *q, void (*fn)(void *arg, uint64_t topic, uint32_t chunks), void *arg);
+
 #endif
