@@ -93,7 +93,7 @@ struct event {
     uint64_t index;
     uint64_t offset;
     uint64_t blocks;
-    uint64_t usable_bytes; /* EV_LOG_DONE and EV_LOG_SPACE: as in struct store_state */
+    uint64_t usable_bytes, segment_bytes; /* EV_LOG_DONE and EV_LOG_SPACE: as in struct store_state */
     bool last;
     bool ok;
     void *what;        /* borrowed */

@@ -96,6 +96,7 @@ struct store_state {
     uint64_t log_bytes, segments;
     uint64_t room_bytes;    /* as store_prepare saw it last */
     uint64_t usable_bytes;  /* That room plus the size of all log segments and newest snapshots; 0 if it is unknown. */
+    uint64_t segment_bytes; /* The size of a whole log segment. */
     bool log_ends;          /* No further segment is ready, and the current one has little room left. */
     bool needs_prepare;     /* the upkeep side should call it now */
     bool shared;            /* others can reach the place, too: store_prepare notices, so call it each second whatever there is to do */

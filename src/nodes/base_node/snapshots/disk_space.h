@@ -37,7 +37,7 @@ struct space_ration {
 
 /* How the databases share this node's disk (keyspace/disk_sharing.h). */
 struct disk_sharing {
-    uint32_t refused;                    /* A bit for each database that all groups refuse. */
+    uint32_t refused;                    /* A bit for each database that any group here refuses. */
     uint32_t lacks_chunks;               /* A bit for each database that has used its share of PBFT's chunks. */
     uint64_t count_chunks_ms;            /* When the chunks are counted next. */
     uint64_t full_at_bytes[DATABASES];   /* The use of a full database when its refusal took effect. */

@@ -16,6 +16,7 @@ struct snapshot_disk {
     uint64_t log;        /* The total size of the log files. */
     uint64_t free_bytes; /* The free disk space; UINT64_MAX if unknown. */
     uint64_t usable;     /* See store_state.usable_bytes. */
+    uint64_t segment;    /* The size of a whole log segment. */
     uint64_t slack;      /* What logs and obsolete data may take before the disk is low; 0 if that is not tracked. */
     bool low;            /* Space is so low that only writes that free space are accepted. */
     uint32_t writer;     /* The group that last began a snapshot because it was due. */
