@@ -257,6 +257,9 @@ bool streams_await_adoption(const struct node_group *g);
 /* Returns the number of streams in a database that count as keys, but are not in the key table yet. */
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database);
 
+/* Returns the stored name of the database's topic with the most memory or disk on this node, or an empty slice. */
+slice_t services_largest_topic(struct node *n, uint32_t database, bool by_disk);
+
 /* Returns how EXEC encodes a transaction in this cluster. */
 const struct transaction_format *services_transaction_format(const struct node *n);
 
