@@ -259,6 +259,7 @@ struct node_options {
     bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
     uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshots/snapshot_policy.h); equal on all nodes where replicas may lie */
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
+    uint64_t lock_memory_bytes;       /* LOCK_MEMORY, which the node's groups share; 0 means no limit */
     uint64_t queue_memory_bytes;      /* QUEUE_MEMORY, which the node's groups share; 0 means no limit */
     uint32_t queue_chunk_bytes, queue_fragment_bytes;
     uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/settings/key_event_classes.h) */

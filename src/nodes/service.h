@@ -200,7 +200,7 @@ enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_NEEDS_ROUND, QU
 /* How a write affects disk space. A full disk accepts more of the later kinds (base_node/routing/full_disk.h). */
 enum space_need {
     SPACE_CONSUMES,
-    SPACE_LITTLE, /* It only reads, or adds a few bytes to an existing key. */
+    SPACE_LITTLE, /* It only reads, acquires a lock, or adds a few bytes to an existing key. */
     SPACE_RENEWS, /* It extends a lock, a session or an expiry. */
     SPACE_FREES,
     SPACE_BULK_DELETION, /* It deletes a database, a topic or a large key, or changes the cluster's members. */

@@ -311,6 +311,7 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
     /* Keys get at most half of the memory: a snapshot in progress, cached copies, clients, queues and scripts need the rest. */
     fit_to_memory(&l, SETTING_CACHE_MEMORY, 2, 1);
     fit_to_memory(&l, SETTING_QUEUE_MEMORY, 4, 1);
+    fit_to_memory(&l, SETTING_LOCK_MEMORY, 8, 1);
     fit_to_memory(&l, SETTING_SCRIPT_MEMORY, 4, 16);
     l.file = config_variable(&l, "SYNAXIS_CONFIG");
     l.file = l.file != NULL && l.file[0] != '\0' ? l.file : NULL;
@@ -368,6 +369,7 @@ const char *setting_computed_default(const struct setting_info *s)
         [SETTING_STREAMS_WITH] = "queue in a new cluster, and otherwise the cluster's own value",
         [SETTING_CACHE_MEMORY] = "half of the memory that the machine, the cgroup and ulimit allow, at most 8gb",
         [SETTING_QUEUE_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 4gb",
+        [SETTING_LOCK_MEMORY] = "an eighth of the memory that the machine, the cgroup and ulimit allow, at most 64gb",
         [SETTING_SCRIPT_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 2gb",
         [SETTING_CACHE_LEASE] = "adaptive: normally 400 ms, and up to 2000 ms with client tracking, write-back, a slow "
                                 "link or long election timeouts",

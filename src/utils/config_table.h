@@ -117,6 +117,9 @@
     X(QUEUE_MEMORY, BYTES, "4gb", 1048576, 1099511627776, "",                                                          \
       "The memory for the state of topics on this node, mainly delayed, unacknowledged and dead messages. When it "    \
       "is full, publishes fail with OOM, while consumers go on. Give every node the same value.")                      \
+    X(LOCK_MEMORY, BYTES, "64gb", 1048576, 1099511627776, "",                                                          \
+      "The memory for locks, waiters and sessions on this node. When it is full, the largest database gets OOM for "   \
+      "new holders and waiters. Give every node the same value.")                                                      \
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "The time to live of a lock or session that is created without TTL.")   \
     X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "",                                                              \
       "The capacity of this node's cache of recently read strings. It does not limit the stored keys. A number "       \

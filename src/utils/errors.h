@@ -78,7 +78,7 @@
       "The disk is full, or only its reserve is left. The command was not executed.",                                  \
       "Free disk space. Reads and lock releases still work.")                                                          \
     X(OOM, 507,                                                                                                        \
-      "The keys have filled CACHE_MEMORY, or the topics QUEUE_MEMORY. The command was not executed.",                  \
+      "CACHE_MEMORY, QUEUE_MEMORY, LOCK_MEMORY or the database's quota is full. The command was not executed.",        \
       "Delete keys, give them a TTL, or raise the limit. CONFIG SET maxmemory overrides CACHE_MEMORY.")                \
     X(NOSCRIPT, 404, "The cluster has no script with this SHA-1 hash.", "Send the script's text with EVAL.")           \
     X(NOTBUSY, 409,                                                                                                    \

@@ -167,6 +167,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     describe_process(c, o);
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);
+    o->lock_memory_bytes = config_number(c, SETTING_LOCK_MEMORY);
     o->queue_memory_bytes = config_number(c, SETTING_QUEUE_MEMORY);
     o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
     o->work_ceiling_ms = (uint32_t)config_number(c, SETTING_WORK_CEILING);

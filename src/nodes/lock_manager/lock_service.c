@@ -9,6 +9,7 @@
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/lock_authorize.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
+#include "nodes/lock_manager/machine/lock_budget.h"
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
@@ -26,6 +27,7 @@ static void *create(struct node *n, uint32_t group)
         .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
         .retained_count = (uint32_t)bound_of(n->opt.bounds, BOUND_FREE_LOCKS),
         .loose_count = n->opt.loose_locks,
+        .usage = n->tenants.of[RESOURCE_LOCKS],
         .bounds = n->opt.bounds,
         .is_bft = consensus_is_bft(n->opt.protocol),
     };
@@ -147,6 +149,26 @@ const struct lock_sm *node_locks(const struct node *n, uint32_t group)
     return n->groups[group].hosted ? lock_machine(&n->groups[group]) : NULL;
 }
 
+static void measure_tenants(struct node *n)
+{
+    uint64_t used[DATABASES] = {0};
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        struct lock_budget *budget = lock_machine(g) != NULL ? lock_sm_budget(lock_machine(g)) : NULL;
+        for (uint32_t db = 0; budget != NULL && db < DATABASES; db++) {
+            used[db] += budget->bytes[db];
+            n->tenants.of[RESOURCE_LOCKS][db].refusals += g->counts_metrics ? budget->refusals[db] : 0;
+            budget->refusals[db] = 0;
+        }
+    }
+    tenants_update(&n->tenants, RESOURCE_LOCKS, tenant_memory_budget(n->opt.lock_memory_bytes, used), used);
+}
+
+static void set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
+{
+    (void)n;
+    memcpy(lock_sm_budget(lock_machine(g))->levels, levels->locks, sizeof levels->locks);
+}
+
 /* --- replica */
 
 static void close_locks(struct node *n)
@@ -217,6 +239,7 @@ void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
 
 static void discard_results(struct node *n)
 {
+    n->tenants.unmeasured_bytes += locks_of_node(n)->out.added_bytes;
     lock_out_clear(&locks_of_node(n)->out);
     locks_of_node(n)->observed_events = 0;
 }
@@ -335,16 +358,54 @@ static struct reply_format reply_format(bool is_query, slice_t payload)
     return (struct reply_format){count > 0 ? "[=r]" : NULL, count};
 }
 
-/* Classifies a request for a nearly full disk. A heartbeat frees no space but counts as if it did:
- * it takes only a few bytes, and without it the sending node's clients would lose their places in the
- * wait queues. */
+/* Classifies an operation for a nearly full disk. A heartbeat frees no space but counts as if it did: it takes only a
+ * few bytes, and without it the sending node's clients would lose their places in the wait queues. */
+static enum space_need op_space_needed(const struct lock_op *op)
+{
+    switch (op->kind) {
+    case LOCK_OP_RELEASE:
+    case LOCK_OP_FORCE:
+    case LOCK_OP_CANCEL:
+    case LOCK_OP_ORIGIN_GONE:
+    case LOCK_OP_VICTIM:
+    case LOCK_OP_SESSION_END:
+    case LOCK_OP_SESSION_DROP:
+    case LOCK_OP_SESSION_DETACHED:
+    case LOCK_OP_HEARTBEAT:
+        return SPACE_FREES;
+    case LOCK_OP_RENEW:
+    case LOCK_OP_SESSION_KEEPALIVE:
+        return SPACE_RENEWS;
+    /* LOCK.ACQUIREALL stores its META once for each resource, which can be far more than its entry. */
+    case LOCK_OP_ACQUIRE:
+        return op->n * op->meta.len <= LIMIT_META_BYTES ? SPACE_LITTLE : SPACE_CONSUMES;
+    case LOCK_OP_CONVERT:
+    case LOCK_OP_SESSION_CREATE:
+    case LOCK_OP_SESSION_ATTACH:
+    case LOCK_OP_SESSION_ADOPT:
+        return SPACE_LITTLE;
+    default:
+        return SPACE_CONSUMES;
+    }
+}
+
+/* A batch has the greatest need among its operations. */
 static enum space_need space_needed(slice_t payload)
 {
-    uint8_t kind = kind_of(payload) == LOCK_OP_BATCH ? first_kind_of(batch_items(payload)) : kind_of(payload);
-    bool frees = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
-                 kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HEARTBEAT;
-    bool renews = kind == LOCK_OP_RENEW || kind == LOCK_OP_SESSION_KEEPALIVE;
-    return frees ? SPACE_FREES : renews ? SPACE_RENEWS : SPACE_CONSUMES;
+    slice_t names[LIMIT_ACQUIREALL_NAMES];
+    struct lock_op op;
+    if (!lock_op_decode(slice_of(payload.ptr + 1, payload.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES)) {
+        return SPACE_CONSUMES;
+    }
+    if (op.kind != LOCK_OP_BATCH) {
+        return op_space_needed(&op);
+    }
+    enum space_need need = SPACE_FREES;
+    for (struct reader r = lock_batch_reader(op.items); need != SPACE_CONSUMES && reader_left(&r) > 0;) {
+        enum space_need next = lock_batch_next(&r, &op, names) ? op_space_needed(&op) : SPACE_CONSUMES;
+        need = next < need ? next : need;
+    }
+    return need;
 }
 
 /* Returns the log time from which a query measures the remaining TTLs. */
@@ -417,6 +478,8 @@ const struct service LOCK_SERVICE = {
     .leader_changed = leader_changed,
     .leader_ready = locks_restart_ttls,
     .cron = cron,
+    .measure_tenants = measure_tenants,
+    .set_levels = set_levels,
     .inspect = locks_inspect,
     .reseed = locks_reseed,
     .split = locks_split,

@@ -3,6 +3,7 @@ locks_files = legacy_replay_files['locks'] + files(
   'lock_authorize.c',
   'machine/deadlock_query.c',
   'machine/lock_batch.c',
+  'machine/lock_budget.c',
   'machine/lock_codec.c',
   'machine/lock_deadlines.c',
   'machine/lock_dedup.c',

@@ -51,6 +51,7 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .hash_key = n->hash_key,
                                  .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                  .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
+                                 .usage = n->tenants.of[RESOURCE_QUEUES],
                                  .bounds = n->opt.bounds,
                                  .lock_fence = lock_fence,
                                  .has_string = has_string,

@@ -12,6 +12,8 @@
 #include <stdlib.h>
 
 enum { FORGET_PER_APPLY = 8, MORE_ID_BYTES = 64 /* what services put beside a client's id */ };
+/* The reply to one LOCK.ACQUIREALL can take 80 KiB, so the number of IDs alone does not bound their memory. */
+enum { IDEM_REPLY_BYTES_MAX = 64 * 1024 * 1024 };
 enum { ORIGINS, RECORDS, IDEMS };
 
 static bool origin_eq(const struct map_node *n, const void *key)
@@ -28,7 +30,7 @@ static bool record_eq(const struct map_node *n, const void *key)
 static struct idem_key key_of_idem(const struct map_node *n)
 {
     const struct idem *x = CONTAINER_OF(n, struct idem, by_id);
-    return (struct idem_key){idem_name(x), x->scope};
+    return (struct idem_key){idem_name(x), x->scope, x->database};
 }
 
 void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t window_count)
@@ -39,6 +41,9 @@ void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t
     for (size_t i = 0; i < 3; i++) {
         map_init(maps[i]);
         list_init(lists[i]);
+    }
+    for (size_t i = 0; i < DATABASES; i++) {
+        list_init(&d->shares[i].idems);
     }
     dedup_join(d, &d->idle_writer, 1, 1);
 }
@@ -96,6 +101,10 @@ static void idem_free(struct dedup *d, struct idem *i)
 {
     map_remove(&d->idems, &i->by_id);
     snap_remove(d->snap_writer, &d->tables[IDEMS], &i->in_age);
+    list_remove(&i->in_database);
+    d->shares[i->database].count--;
+    d->shares[i->database].reply_bytes -= i->reply_len;
+    d->idem_reply_bytes -= i->reply_len;
     d->n_idems--;
     free(i);
 }
@@ -131,12 +140,29 @@ static void forget_records(struct dedup *d, uint64_t now_ms)
     }
 }
 
+/* Returns the oldest ID of the database with the most IDs or bytes. A tie goes to the lowest number. */
+static struct idem *oldest_of_largest_share(const struct dedup *d, bool by_bytes)
+{
+    const struct dedup_share *largest = d->shares;
+    for (const struct dedup_share *s = largest + 1; s < d->shares + DATABASES; s++) {
+        largest = (by_bytes ? s->reply_bytes > largest->reply_bytes : s->count > largest->count) ? s : largest;
+    }
+    return CONTAINER_OF(largest->idems.next, struct idem, in_database);
+}
+
 static void forget_idems(struct dedup *d, uint64_t now_ms)
 {
     for (int i = 0; i < FORGET_PER_APPLY && !list_empty(&d->idems_all); i++) {
         struct idem *x = CONTAINER_OF(d->idems_all.next, struct idem, in_age);
-        if (!too_many(d, d->n_idems) && !too_old(d, now_ms - x->time_ms)) {
+        bool too_large = d->separates_databases && d->idem_reply_bytes > IDEM_REPLY_BYTES_MAX;
+        if (!too_many(d, d->n_idems) && !too_large && !too_old(d, now_ms - x->time_ms)) {
             break;
+        }
+        if (now_ms - x->time_ms < d->window_ms) {
+            x = oldest_of_largest_share(d, too_large);
+            if (d->usage != NULL) {
+                d->usage[x->database].forgotten_ids++;
+            }
         }
         idem_free(d, x);
     }
@@ -220,20 +246,35 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
     d->reply_bytes += reply.len;
 }
 
-void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply)
+static void insert_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply)
 {
     slice_t id = key.id;
     struct idem *x = malloc(sizeof *x + id.len + reply.len);
     syn_assert(x != NULL);
     *x = (struct idem){.time_ms = now_ms, .code = code, .id_len = (uint16_t)id.len, .reply_len = (uint32_t)reply.len};
     x->scope = key.scope;
+    x->database = key.database;
     memcpy(x->bytes, id.ptr, id.len);
     if (reply.len > 0) {
         memcpy(x->bytes + id.len, reply.ptr, reply.len);
     }
     map_insert(&d->idems, &x->by_id, hash_bytes(d->hash_key, id));
     snap_add(d->snap_writer, &d->idems_all, &x->in_age);
+    list_push_back(&d->shares[x->database].idems, &x->in_database);
+    d->shares[x->database].count++;
+    d->shares[x->database].reply_bytes += reply.len;
+    d->idem_reply_bytes += reply.len;
     d->n_idems++;
+}
+
+void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply)
+{
+    key.database = d->separates_databases ? key.database : 0;
+    insert_idem(d, key, now_ms, code, reply);
+    /* A batch of messages adds far more IDs than dedup_advance() removes. */
+    if (d->separates_databases && d->n_idems > d->window_count) {
+        forget_idems(d, now_ms);
+    }
 }
 
 uint64_t dedup_hash(const struct dedup *d)
@@ -246,7 +287,7 @@ uint64_t dedup_hash(const struct dedup *d)
     list_each(it, (struct list *)&d->idems_all) {
         const struct idem *x = CONTAINER_OF(it, struct idem, in_age);
         h = hash_u64(h ^ x->time_ms ^ hash_bytes(x->code, slice_of(x->bytes, x->id_len + x->reply_len)));
-        h = idem_scope_hash(h, x->scope);
+        h = idem_scope_hash(h, x->scope) + x->database;
     }
     list_each(it, (struct list *)&d->origins_all) {
         const struct origin *o = CONTAINER_OF(it, struct origin, all);
@@ -280,6 +321,9 @@ static void save_idem(const struct snap_item *x, struct buf *out)
     buf_put_bytes(out, idem_name(i));
     buf_put_bytes(out, idem_reply(i));
     idem_scope_put(out, i->scope);
+    if (i->database != 0) {
+        buf_put_u8(out, i->database);
+    }
 }
 
 static const struct list *table_of(const struct dedup *d, unsigned which)
@@ -331,11 +375,13 @@ static bool restore_idem(struct dedup *d, struct reader *r, uint64_t now_ms)
     uint64_t time = reader_u64(r);
     uint8_t code = reader_u8(r);
     slice_t id = reader_bytes(r), reply = reader_bytes(r);
-    struct idem_key key = {id, reader_left(r) > 0 ? idem_scope_get(r) : (struct idem_scope){0}};
-    if (!reader_done(r) || time > now_ms || id.len == 0 || id.len > LIMIT_IDEM_BYTES + MORE_ID_BYTES || dedup_find_idem(d, key) != NULL) {
+    struct idem_key key = {.id = id, .scope = reader_left(r) >= IDEM_SCOPE_BYTES ? idem_scope_get(r) : (struct idem_scope){0}};
+    bool has_database = reader_left(r) > 0;
+    key.database = has_database ? reader_u8(r) : 0;
+    if (!reader_done(r) || key.database >= DATABASES || has_database != (key.database != 0) || time > now_ms || id.len == 0 || id.len > LIMIT_IDEM_BYTES + MORE_ID_BYTES || dedup_find_idem(d, key) != NULL) {
         return false;
     }
-    dedup_add_idem(d, key, time, code, reply);
+    insert_idem(d, key, time, code, reply);
     return true;
 }
 

@@ -9,6 +9,7 @@
 
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/idem.h"
+#include "nodes/tenants/tenant_table.h"
 #include "utils/bounds.h"
 #include "utils/buf.h"
 #include "utils/hash.h"
@@ -67,9 +68,10 @@ struct record {
 struct idem {
     struct map_node by_id;
     struct snap_item in_age;  /* dedup.idems_all */
+    struct list in_database;
     struct idem_scope scope;
     uint64_t time_ms;
-    uint8_t code;
+    uint8_t code, database;
     uint16_t id_len;
     uint32_t reply_len;
     uint8_t bytes[];         /* id, then reply */
@@ -79,6 +81,12 @@ static inline slice_t idem_name(const struct idem *i) { return slice_of(i->bytes
 
 enum { DEDUP_TABLES = 3 };   /* origins, records, idems */
 
+/* The client IDs of one database, oldest first. */
+struct dedup_share {
+    struct list idems;
+    uint64_t count, reply_bytes;
+};
+
 struct dedup {
     uint64_t hash_key;       /* for ids given by clients */
     uint64_t window_ms;      /* by log time */
@@ -86,15 +94,19 @@ struct dedup {
     /* Beyond window_count, the origin with the most records loses its oldest. Otherwise the oldest of all goes, so that a
      * busy origin with a long wait could displace a reply that a disconnected one still needs. */
     bool spares_quiet_origins;
+    bool separates_databases; /* If false, new client IDs count as those of database 0. */
+    struct tenant_usage *usage; /* If not NULL, IDs that are forgotten early are counted here, by database. */
     const struct bounds *bounds; /* told when answers go because there are too many; NULL: nobody is */
     struct map origins, records, idems;
     struct list origins_all, records_all, idems_all;
     uint32_t n_records, n_idems;
     uint64_t reply_bytes;    /* the size of the replies in all records */
+    uint64_t idem_reply_bytes;
     struct origin *recent;   /* the one that was found last: a request looks for its own several times */
     struct snap_writer *snap_writer;         /* of the machine that it is a part of */
     struct snap_table tables[DEDUP_TABLES];
     struct snap_writer idle_writer;          /* never active: until dedup_join */
+    struct dedup_share shares[DATABASES];
 };
 
 void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t window_count);
@@ -113,6 +125,7 @@ struct idem *dedup_find_idem(struct dedup *d, struct idem_key key);             
 /* Adds; the caller has looked that it is not there. Used by applies and when restoring. */
 void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t code, slice_t reply);
 void dedup_remove(struct dedup *d, struct record *take_r);
+/* With separates_databases, this may evict other IDs. */
 void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply);
 /* Equal on replicas with equal histories. */
 uint64_t dedup_hash(const struct dedup *d);

@@ -20,6 +20,7 @@ struct idem_scope {
 struct idem_key {
     slice_t id; /* empty if the request has no id */
     struct idem_scope scope;
+    uint8_t database; /* whose share of the table the id takes; it plays no part in matching */
 };
 
 /* The key of a request that has no id. */

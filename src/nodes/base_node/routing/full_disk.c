@@ -1,6 +1,7 @@
 /* Rations the log while disks are full (full_disk.h). */
 #include "nodes/base_node/routing/full_disk.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/node_state.h"
 
@@ -37,6 +38,28 @@ static bool blocks_quorum(struct node *n, const struct node_group *g, enum peer_
 bool full_disk_rations(struct node *n, const struct node_group *g)
 {
     return n->space_low || (any_peer_has_condition(n, CONDITION_DISK_FULL) && blocks_quorum(n, g, CONDITION_DISK_FULL));
+}
+
+uint64_t full_disk_lock_growth(struct node *n)
+{
+    uint64_t bytes = 1; /* In the ration, 0 means that nothing has been measured. */
+    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        const void *locks = g->machine[SERVICE_LOCKS];
+        bytes += locks != NULL ? service_by_id(SERVICE_LOCKS)->machine->snapshot_bytes(locks) : 0;
+    }
+    n->ration.lock_bytes = n->ration.lock_bytes != 0 ? n->ration.lock_bytes : bytes;
+    return bytes > n->ration.lock_bytes ? bytes - n->ration.lock_bytes : 0;
+}
+
+enum space_need full_disk_classify(struct node *n, const struct node_group *g, slice_t payload)
+{
+    const struct service *s = service_by_id(payload.ptr[0]);
+    enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
+    if (need != SPACE_LITTLE || s->id != SERVICE_LOCKS || g == NULL) {
+        return need;
+    }
+    return g->cluster_version >= FEATURE_TENANTS && full_disk_lock_growth(n) < TOTAL_GROWTH_BYTES ? need
+                                                                                                  : SPACE_CONSUMES;
 }
 
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes)

@@ -5,8 +5,18 @@
 
 #include "nodes/service.h"
 
+/* By how much the scripts of the class SPACE_LITTLE may enlarge the data, and so may locks. */
+enum { TOTAL_GROWTH_BYTES = 2 * 1024 * 1024 };
+
 /* Returns true if the group's writes are rationed here, because of this node's disk or those of the other voters. */
 bool full_disk_rations(struct node *n, const struct node_group *g);
+
+/* Classifies a write request. A lock is SPACE_LITTLE only within TOTAL_GROWTH_BYTES, which is assumed if `g` is NULL.
+ */
+enum space_need full_disk_classify(struct node *n, const struct node_group *g, slice_t payload);
+
+/* Returns by how much this node's lock tables have grown since the first call during this period of rationing. */
+uint64_t full_disk_lock_growth(struct node *n);
 
 /* Decides on a write of `bytes` bytes to a group whose writes are rationed. Returns FORWARD_OK, having charged it to
  * the node's ration, or FORWARD_FULL, or FORWARD_NOT_READY if a leader with room is about to take over. */

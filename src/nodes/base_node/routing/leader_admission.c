@@ -23,7 +23,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
         return g->ready ? FORWARD_SEALED : FORWARD_NOT_READY;
     }
     if (full_disk_rations(n, g)) {
-        enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
+        enum space_need need = full_disk_classify(n, g, payload);
         /* Replacing the full nodes is one way out, so their disks do not prevent a change of members. */
         st = full_disk_admit(n, g, payload.ptr[0] == SERVICE_META ? SPACE_BULK_DELETION : need, payload.len);
         if (st != FORWARD_OK) {

@@ -33,6 +33,7 @@ struct space_ration {
     uint64_t log_bytes;   /* of entries that no snapshot covers yet */
     uint64_t grown_bytes; /* by which scripts have enlarged the data */
     uint64_t text_bytes;  /* of scripts that their groups did not have */
+    uint64_t lock_bytes;  /* the size of the lock tables at the first rationed acquire, or 0 before it */
 };
 
 /* How the databases share this node's disk (keyspace/disk_sharing.h). */

@@ -12,10 +12,9 @@
 
 enum {
     SHORT_BYTES = 256,
-    /* By how much one script and all scripts may enlarge the data, and how much new script text is stored. Scripts that
-     * begin with a renewal or a deletion have twice these limits. */
+    /* By how much one script may enlarge the data, and how much new script text is stored. Scripts that
+     * begin with a renewal or a deletion have twice these limits, and twice TOTAL_GROWTH_BYTES. */
     SCRIPT_GROWTH_BYTES = 256 * 1024,
-    TOTAL_GROWTH_BYTES = 2 * 1024 * 1024,
     TEXT_BYTES = 512 * 1024,
     /* The most growth that a dry run may show and still be admitted, if it ends for lack of work. */
     UNFINISHED_GROWTH_BYTES = 16 * 1024,
@@ -234,14 +233,19 @@ static enum space_need script_step_need(struct execution *x, const struct comman
 
 /* --- Units */
 
-static enum space_need service_op_need(const struct step *s)
+static enum space_need service_op_need(const struct execution *x, const struct step *s)
 {
     const struct service *service = step_service(s);
     if (service == NULL || service->space_needed == NULL || s->bytes.len == 0) {
         return SPACE_CONSUMES;
     }
-    const uint8_t head[] = {s->service, s->bytes.ptr[0]};
-    return s->query ? SPACE_LITTLE : service->space_needed(slice_of(head, sizeof head));
+    /* Only the class of a lock operation depends on more than its first byte. */
+    struct buf payload = {0};
+    buf_put_u8(&payload, s->service);
+    buf_append(&payload, s->bytes.ptr, s->service == SERVICE_LOCKS ? s->bytes.len : 1);
+    enum space_need need = s->query ? SPACE_LITTLE : full_disk_classify(x->n, x->g, buf_slice(&payload));
+    buf_fini(&payload);
+    return need;
 }
 
 /* Returns true if the step flushes a database, or deletes keys that are much larger than its entry. */
@@ -263,7 +267,9 @@ static bool is_bulk_deletion(struct execution *x, const struct command *cmd, con
 static enum space_need step_need(struct execution *x, const struct step *s)
 {
     if (s->kind != STEP_COMMAND) {
-        return s->kind == STEP_WATCH ? SPACE_FREES : s->kind == STEP_SERVICE_OP ? service_op_need(s) : SPACE_CONSUMES;
+        return s->kind == STEP_WATCH        ? SPACE_FREES
+               : s->kind == STEP_SERVICE_OP ? service_op_need(x, s)
+                                            : SPACE_CONSUMES;
     }
     const struct command *cmd = engine_find_command(x->n, s->few[0]);
     if (cmd == NULL || !command_arity_ok(cmd, s->argc) || s->large_arg != 0) {
@@ -295,9 +301,9 @@ static bool records_popped_job(const struct unit *unit)
 static enum space_need unit_need(struct execution *x)
 {
     if (records_popped_job(x->current.unit)) {
-        bool has_grown =
-            x->g != NULL && x->g->space.rationed_from != 0 &&
-            space_estimate_state(x->g) > x->g->space.rationed_estimate + x->n->ration.grown_bytes + TOTAL_GROWTH_BYTES;
+        bool has_grown = x->g != NULL && x->g->space.rationed_from != 0 &&
+                         space_estimate_state(x->g) > x->g->space.rationed_estimate + x->n->ration.grown_bytes +
+                                                          full_disk_lock_growth(x->n) + TOTAL_GROWTH_BYTES;
         return has_grown || x->current.unit->steps.len > limit_for(SPACE_FREES, SCRIPT_GROWTH_BYTES) ? SPACE_CONSUMES
                                                                                                      : SPACE_FREES;
     }

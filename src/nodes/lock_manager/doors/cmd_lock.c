@@ -226,6 +226,7 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
     op->low = request_low(c->n, r->group, r->waits);
     op->user = op->idem.len > 0 ? access_id_user(c) : 0;
     r->wait_ms = op->wait_ms;
+    r->items = op->n > 1 ? (uint32_t)((op->n - 1) * op->meta.len / WORK_UNIT_BYTES) : 0; /* Each holder copies the META. */
     r->on_waiting = lock_on_waiting;
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_op_encode_signed(&r->payload, op, key);
@@ -426,7 +427,7 @@ static void handle_lock_force(struct call *c)
 
 static void handle_session_create(struct call *c)
 {
-    struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE, .ttl_ms = c->n->opt.lock_ttl_ms};
+    struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE, .ttl_ms = c->n->opt.lock_ttl_ms, .group = c->conn->db};
     for (uint32_t i = 1; i < c->argc; i += 2) {
         slice_t word = c->argv[i], v;
         bool ok = option_value(c, i, &v);

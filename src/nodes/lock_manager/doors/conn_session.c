@@ -99,8 +99,10 @@ void conn_session_request(struct node *n, struct conn *c)
     }
     session_of(c)->requested = true;
     session_of(c)->ttl_ms = gateway_extend_ms(n, TTL_MS);
-    struct lock_op op = {
-        .kind = LOCK_OP_SESSION_CREATE, .ttl_ms = session_of(c)->ttl_ms, .owner = SLICE_LIT("connection")};
+    struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE,
+                         .ttl_ms = session_of(c)->ttl_ms,
+                         .owner = SLICE_LIT("connection"),
+                         .group = c->db};
     route_lock_op(n, 0, &op, done_conn_session, c->id, 0);
 }
 

@@ -29,6 +29,7 @@ struct observation {
     uint64_t reads;  /* how many have begun */
     uint64_t due_ms; /* when the next one should begin */
     bool reading;
+    uint32_t database;
     size_t name_len;
     uint8_t name[];
 };
@@ -68,6 +69,8 @@ static struct observation *observation_get(struct node *n, slice_t name)
     struct observation *o = observation_find(n, name);
     if (o == NULL) {
         o = xcalloc(1, sizeof *o + name.len);
+        o->database = database_of(name);
+        table_of(n)->n_resources[o->database]++;
         o->name_len = name.len;
         memcpy(o->name, name.ptr, name.len);
         list_init(&o->calls);
@@ -81,6 +84,7 @@ static void observation_free(struct node *n, struct observation *take_o)
 {
     parked_calls_free(&take_o->calls);
     map_remove(&table_of(n)->by_name, &take_o->by_name);
+    table_of(n)->n_resources[take_o->database]--;
     list_remove(&take_o->link);
     free(take_o);
 }
@@ -88,7 +92,7 @@ static void observation_free(struct node *n, struct observation *take_o)
 static void observer_fini(struct parked_call *p)
 {
     struct observer *w = CONTAINER_OF(p, struct observer, call);
-    w->table->n_calls--;
+    w->table->n_calls[w->observation->database]--;
 }
 
 /* Makes the next read begin by `at_ms`, or after the one that is in flight. */
@@ -220,13 +224,20 @@ static bool parse_options(struct call *c, uint64_t *token, uint64_t *wait_ms)
            option_wait(c, c->argv[wait + 1], wait_ms);
 }
 
+static bool is_at_limit(const struct node *n, const uint64_t counts[DATABASES], uint32_t database)
+{
+    struct tenant_budget budget = tenant_memory_budget(bound_of(n->opt.bounds, BOUND_WAITERS), counts);
+    return bound_reached(n->opt.bounds, BOUND_WAITERS, budget.total) &&
+           counts[database] >= tenant_limit(budget, counts[database], 0);
+}
+
 static void await_change(struct call *c, uint64_t known_token, uint64_t wait_ms)
 {
     static const struct parked_kind KIND = {.size = sizeof(struct observer), .fini = observer_fini, .counted = true};
     struct node *n = c->n;
     struct observations *table = table_of(n);
-    if (bound_reached(n->opt.bounds, BOUND_WAITERS, table->n_calls) ||
-        bound_reached(n->opt.bounds, BOUND_WAITERS, table->by_name.count)) {
+    uint32_t database = database_of(c->argv[1]);
+    if (is_at_limit(n, table->n_calls, database) || is_at_limit(n, table->n_resources, database)) {
         call_error(c, "LIMIT", "too many LOCK.OBSERVE calls wait at this node: retry later, or at another node");
         return;
     }
@@ -234,7 +245,7 @@ static void await_change(struct call *c, uint64_t known_token, uint64_t wait_ms)
     struct observer *w = call_park(c, &KIND, &o->calls);
     call_may_block(c, BLOCKED_WAITING);
     blocked_set_owner(n, c->conn, c->slot, end_wait, w);
-    table->n_calls++;
+    table->n_calls[o->database]++;
     w->table = table;
     w->observation = o;
     w->first_read = o->reads + 1;

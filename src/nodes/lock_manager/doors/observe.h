@@ -3,12 +3,13 @@
 #define SYN_NODES_LOCK_MANAGER_DOORS_OBSERVE_H
 
 #include "nodes/doors/service_api.h"
+#include "utils/database.h"
 
 /* The resources for which this node's clients have sent LOCK.OBSERVE and have no reply yet. */
 struct observations {
     struct map by_name;
     struct list all;
-    uint64_t n_calls;
+    uint64_t n_calls[DATABASES], n_resources[DATABASES];
     uint64_t due_ms; /* No resource needs another read before this time. */
 };
 

@@ -85,7 +85,7 @@ void watch_drop_all(struct node *n, struct conn *c)
 
 bool doors_want_events(const struct node *n)
 {
-    return lock_doors(n)->n_watches > 0 || lock_doors(n)->observations.n_calls > 0;
+    return lock_doors(n)->n_watches > 0 || lock_doors(n)->observations.by_name.count > 0;
 }
 
 const char *lock_event_name(enum lock_event_kind kind)

@@ -42,7 +42,7 @@ struct idem_key op_idem(const struct lock_op *op)
     for (uint32_t i = 0; i < op->n; i++) {
         request += hash_bytes(0, op->resources[i]); /* A sum does not depend on the order of the names. */
     }
-    return (struct idem_key){op->idem, {op->user, request}};
+    return (struct idem_key){op->idem, {op->user, request}, op_database(op)};
 }
 
 bool lock_idem_is_reused(struct lock_sm *sm, const struct lock_op *op, struct buf *reply)

@@ -126,6 +126,7 @@ void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t 
     bool first = sm->cluster_version == CLUSTER_VERSION_FIRST;
     sm->cluster_version = cluster_version;
     sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LATE_REQUESTS;
+    sm->dedup.separates_databases = cluster_version >= FEATURE_TENANTS;
     if (!first) {
         return;
     }

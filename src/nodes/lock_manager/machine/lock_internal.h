@@ -6,7 +6,7 @@
 #define SYN_NODES_LOCKS_LOCK_INTERNAL_H
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/lock_manager/machine/lock_sm.h"
+#include "nodes/lock_manager/machine/lock_budget.h"
 #include "nodes/lock_manager/machine/lock_spares.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
@@ -16,7 +16,9 @@
 #include "utils/map.h"
 #include "utils/mutant.h"
 
-
+/* Owners whose name and key fit in this many bytes are allocated with one size, so that their blocks can be reused. */
+enum { SHORT_OWNER_BYTES = 40 };
+enum { NO_DATABASE = DATABASES };
 enum { PACKED_OWNER_BYTES_MAX = 512 + LOCK_KEY_BYTES }; /* its key is part of them */
 enum due_kind { DUE_HOLDER = 1, DUE_WAITER, DUE_SESSION };
 
@@ -60,6 +62,7 @@ struct owner {
     uint32_t n_holds;
     uint16_t name_len;
     bool has_key;          /* and whoever acts for it proves that he knows its secret */
+    uint8_t database;      /* the one that is charged for it, or NO_DATABASE */
     uint8_t name[];        /* then its key */
 };
 
@@ -74,6 +77,7 @@ struct resource {
     uint32_t n_places;
     uint16_t name_len;
     uint8_t mode;          /* of its holders */
+    uint8_t database;
     bool regrant;          /* in sm.regrants */
     struct resource *next_regrant;
     uint8_t name[];
@@ -138,6 +142,7 @@ struct waiter {
     uint32_t ttl_ms, maxhold_ms;
     uint32_t permits;        /* as in struct lock_op */
     uint8_t mode;
+    uint8_t database;        /* of its first resource */
     struct lock_bytes *meta, *idem;
     struct idem_scope scope; /* of idem */
     uint64_t serial;         /* order in which its request was made; names it in a snapshot */
@@ -160,6 +165,7 @@ struct session {
     uint32_t renewals;
     uint32_t n_holders;
     bool ended;              /* group 0: over, perhaps not yet confirmed everywhere; elsewhere: dropped, remembered for a while */
+    uint8_t database;        /* of the client that created it */
     uint32_t n_groups, cap_groups;
     uint32_t *groups;        /* group 0: attached groups that have not confirmed the end */
     uint16_t name_len;
@@ -186,6 +192,7 @@ struct lock_sm {
     uint64_t n_packed, packed_bytes;
     struct list retained;    /* free resources whose token is remembered, oldest first */
     uint32_t n_retained;
+    uint64_t retained_name_bytes;
     uint64_t floor;          /* tokens of forgotten free resources are at most this */
     struct list sessions_all, sessions_ended;
     struct deadlines deadlines[DEADLINE_CLASSES];
@@ -208,6 +215,7 @@ struct lock_sm {
     struct lock_snap snap;
     struct lock_restore *restore;
     struct lock_sm_stats stats;
+    struct lock_budget budget;
 };
 
 static inline slice_t resource_name(const struct resource *r) { return slice_of(r->name, r->name_len); }
@@ -216,7 +224,12 @@ static inline slice_t owner_key(const struct owner *o) { return slice_of(o->name
 static inline uint64_t owner_hash(uint64_t seed, const struct owner *o) { return hash_bytes(seed, slice_of(o->name, o->name_len + owner_key(o).len)); }
 static inline struct idem_key waiter_idem(const struct waiter *w)
 {
-    return w->idem ? (struct idem_key){slice_of(w->idem->bytes, w->idem->len), w->scope} : IDEM_NONE;
+    return w->idem ? (struct idem_key){slice_of(w->idem->bytes, w->idem->len), w->scope, w->database} : IDEM_NONE;
+}
+/* Returns the database that is charged for an operation. */
+static inline uint8_t op_database(const struct lock_op *op)
+{
+    return (uint8_t)(op->n > 0 ? database_of(op->resources[0]) : op->kind == LOCK_OP_SESSION_CREATE ? op->group % DATABASES : 0);
 }
 static inline uint64_t index_token(const struct lock_sm *sm) { return sm->opt.epoch << 48 | sm->index; }
 static inline const char *mode_name(uint8_t mode) { return mode == LOCK_SHARED ? "SHARED" : "EXCLUSIVE"; }
@@ -241,6 +254,23 @@ void reply_error(struct lock_sm *sm, struct request_id req, struct idem_key idem
 void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct resource *r, const struct owner *o, uint64_t lock_id,
                 uint64_t token);
 uint64_t holder_ttl_left(const struct holder *h, uint64_t now); /* 0: it has no end, or it is over */
+/* lock_budget.c: These add a complete record to its database's use, or subtract it. */
+enum charge { REFUND = -1, CHARGE = 1 };
+void charge_resource(struct lock_sm *sm, const struct resource *r, enum charge sign);
+void charge_holder(struct lock_sm *sm, const struct holder *h, enum charge sign);
+void charge_waiter(struct lock_sm *sm, const struct waiter *w, enum charge sign);
+void charge_session(struct lock_sm *sm, const struct session *s, enum charge sign);
+/* Moves a new session and its charge from database 0 to `database`. */
+void session_set_database(struct lock_sm *sm, struct session *s, uint8_t database);
+/* An owner is charged only once, to the database of its first holder or waiter. */
+void charge_owner(struct lock_sm *sm, struct owner *o, uint8_t database, enum charge sign);
+/* Charges a packed lock in place of `h` and its resource, or reverses that. */
+void charge_packing(struct lock_sm *sm, const struct holder *h, size_t packed_bytes, enum charge sign);
+/* These reply with OOM and return true if `op` would add to a full database. `grantee` is NULL if the request would wait. */
+bool lock_budget_refuses(struct lock_sm *sm, const struct lock_op *op, struct resource **rs, struct owner *grantee);
+bool lock_budget_refuses_session(struct lock_sm *sm, const struct lock_op *op);
+/* Returns true if the operation's databases are small enough to go beyond BOUND_LOCKS. */
+bool lock_count_reserve_admits(const struct lock_sm *sm, const struct lock_op *op);
 /* lock_batch.c */
 void lock_op_batch(struct lock_sm *sm, const struct lock_op *batch);
 /* lock_pack.c */

@@ -4,9 +4,6 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-/* Owners whose name and key fit in this many bytes are allocated with one size, so that their blocks can be reused. */
-enum { SHORT_OWNER_BYTES = 40 };
-
 struct owner_id { slice_t name, key; };
 
 static bool owner_eq(const struct map_node *n, const void *key)
@@ -26,7 +23,7 @@ struct owner *owner_get(struct lock_sm *sm, slice_t name, slice_t key)
     size_t len = name.len + key.len;
     struct owner *o = len <= SHORT_OWNER_BYTES ? spares_take(&sm->spare_owners, sizeof *o + SHORT_OWNER_BYTES) : xmalloc(sizeof *o + len);
     syn_assert(key.len == 0 || key.len == LOCK_KEY_BYTES);
-    *o = (struct owner){.name_len = (uint16_t)name.len, .has_key = key.len > 0};
+    *o = (struct owner){.name_len = (uint16_t)name.len, .has_key = key.len > 0, .database = NO_DATABASE};
     memcpy(o->name, name.ptr, name.len);
     if (key.len > 0) {
         memcpy(o->name + name.len, key.ptr, key.len);
@@ -76,6 +73,7 @@ const struct resource *owner_has(struct owner *o, struct resource **rs, uint32_t
 void owner_rest(struct lock_sm *sm, struct owner *o)
 {
     if (o->n_holds == 0 && o->waits == NULL) {
+        charge_owner(sm, o, o->database, REFUND);
         map_remove(&sm->owners, &o->by_name);
         if (o->name_len + owner_key(o).len <= SHORT_OWNER_BYTES) {
             spares_give(&sm->spare_owners, o);

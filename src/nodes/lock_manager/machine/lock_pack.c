@@ -98,6 +98,7 @@ static void lock_pack(struct lock_sm *sm, struct resource *r)
     sm->n_loose--;
     sm->n_packed++;
     sm->packed_bytes += packed_bytes(p);
+    charge_packing(sm, h, packed_bytes(p), CHARGE);
     list_remove(&h->in_owner);
     o->n_holds--;
     owner_rest(sm, o);
@@ -126,6 +127,7 @@ static void fill_resource(struct resource *r, const struct packed *p)
         .all = p->all, .token = p->lock_id, .n_holders = 1, .name_len = p->all.priv[0], .mode = p->mode};
     r->all.priv[0] = r->all.priv[1] = 0;
     memcpy(r->name, p->names, r->name_len);
+    r->database = (uint8_t)database_of(resource_name(r));
     list_init(&r->holders);
     list_init(&r->places);
     list_init(&r->loose);
@@ -172,6 +174,7 @@ struct resource *lock_unpack(struct lock_sm *sm, struct packed *p)
     sm->n_loose++;
     sm->n_packed--;
     sm->packed_bytes -= packed_bytes(p);
+    charge_packing(sm, h, packed_bytes(p), REFUND);
     free(p);
     return r;
 }

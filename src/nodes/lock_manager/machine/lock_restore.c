@@ -58,6 +58,11 @@ static bool load_session(struct lock_sm *sm, struct reader *r)
     for (uint32_t i = 0; i < groups; i++) {
         session_attach(s, reader_u32(r));
     }
+    uint8_t database = reader_left(r) > 0 && sm->cluster_version >= FEATURE_TENANTS ? reader_u8(r) : 0;
+    if (database >= DATABASES) {
+        return false;
+    }
+    session_set_database(sm, s, database);
     if (over) {
         s->ended = true;
         sm->stats.sessions--;
@@ -89,7 +94,7 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     slice_t meta = reader_bytes(r), idem = reader_bytes(r), key;
     uint32_t n = reader_u32(r);
     bool scoped = reader_left(r) % LOCK_KEY_BYTES == IDEM_SCOPE_BYTES; /* A scope and a key follow, each optional. */
-    struct idem_key id = {idem, scoped ? idem_scope_get(r) : (struct idem_scope){0}};
+    struct idem_key id = {.id = idem, .scope = scoped ? idem_scope_get(r) : (struct idem_scope){0}};
     struct session *s = session ? session_find(sm, session) : NULL;
     if (!load_key(r, &key) || owner.len == 0 || owner.len > 4 * LIMIT_OWNER_BYTES || n == 0 || n > LIMIT_ACQUIREALL_NAMES || (session && (s == NULL || s->ended)) ||
         (mode != LOCK_SHARED && mode != LOCK_EXCLUSIVE) || waiter_find(sm, req) != NULL || serial <= sm->restore->serial ||
@@ -157,6 +162,7 @@ bool lock_load_holder(struct lock_sm *sm, struct resource *res, struct reader *r
     h->renewals = renewals;
     h->count = count;
     h->meta = lock_bytes_new(meta);
+    charge_holder(sm, h, CHARGE);
     if (due != 0) {
         due_set(sm, &h->due, due);
     }
@@ -183,6 +189,10 @@ static bool load_place(struct lock_sm *sm, struct resource *res, struct reader *
     }
     w->places[which].resource = res;
     w->places[which].ahead = ahead;
+    if (which == 0) {
+        w->database = res->database;
+        charge_waiter(sm, w, CHARGE);
+    }
     list_push_back(&res->places, &w->places[which].in_resource);
     res->n_places++;
     sm->restore->places--;

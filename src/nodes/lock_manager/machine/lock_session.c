@@ -37,6 +37,7 @@ struct session *session_new(struct lock_sm *sm, uint64_t id, uint64_t ttl_ms, sl
     map_insert(&sm->sessions, &s->by_id, hash_u64(id));
     snap_add(&sm->snap_writer, &sm->sessions_all, &s->all);
     sm->stats.sessions++;
+    charge_session(sm, s, CHARGE);
     return s;
 }
 
@@ -53,6 +54,7 @@ void session_free(struct lock_sm *sm, struct session *s)
     due_clear(sm, &s->due);
     map_remove(&sm->sessions, &s->by_id);
     snap_leave_session(sm, s);
+    charge_session(sm, s, REFUND);
     free(s->groups);
     free(s);
 }
@@ -162,11 +164,15 @@ static void reply_nosession(struct lock_sm *sm, const struct lock_op *op)
 
 static void op_create(struct lock_sm *sm, const struct lock_op *op)
 {
+    if (lock_budget_refuses_session(sm, op)) {
+        return;
+    }
     if (bound_reached(sm->opt.bounds, BOUND_SESSIONS, sm->stats.sessions)) {
         reply_error(sm, op->req, op_idem(op), "LIMIT", "%llu sessions exist, the limit; end some", (unsigned long long)sm->stats.sessions);
         return;
     }
     struct session *s = session_new(sm, index_token(sm), op->ttl_ms ? op->ttl_ms : LOCK_TTL_MS_DEFAULT, op->owner);
+    session_set_database(sm, s, sm->cluster_version >= FEATURE_TENANTS ? op_database(op) : 0);
     session_arm(sm, s);
     resp_bulk_u64(reply_begin(sm), s->id);
     reply_end(sm, op->req, op_idem(op), LOCK_DONE);

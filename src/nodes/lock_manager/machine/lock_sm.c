@@ -18,6 +18,7 @@ void lock_out_clear(struct lock_out *o)
     o->n_results = 0;
     o->n_events = 0;
     o->n_queued = 0;
+    o->added_bytes = 0;
 }
 
 void lock_out_fini(struct lock_out *o)
@@ -46,6 +47,7 @@ struct lock_sm *lock_sm_new(const struct lock_sm_options *o)
         list_init(lists[i]);
     }
     dedup_init(&sm->dedup, o->hash_key, o->dedup_ms, o->dedup_count);
+    sm->dedup.usage = o->usage;
     sm->dedup.bounds = sm->opt.bounds;
     lock_snapshot_init(sm);
     sm->next_serial = 1;
@@ -285,6 +287,11 @@ void lock_sm_stats(const struct lock_sm *sm, struct lock_sm_stats *out)
     *out = sm->stats;
     out->resources = sm->resources.count - sm->n_retained;
     out->waiters = sm->waiters.count;
+    if (sm->cluster_version >= FEATURE_TENANTS) {
+        out->bytes = sm->budget.total_bytes + sm->n_retained * sizeof(struct resource) + sm->retained_name_bytes + sm->dedup.reply_bytes +
+                     sm->dedup.n_records * sizeof(struct record) + sm->dedup.n_idems * sizeof(struct idem) + sm->dedup.idem_reply_bytes;
+        return;
+    }
     uint64_t held = sm->stats.held_shared + sm->stats.held_exclusive;
     out->bytes = sm->packed_bytes + (held - sm->n_packed) * sizeof(struct holder) + (sm->resources.count - sm->n_packed) * (sizeof(struct resource) + 16) +
                  sm->owners.count * (sizeof(struct owner) + 16) + sm->waiters.count * (sizeof(struct waiter) + sizeof(struct place)) +
@@ -345,7 +352,7 @@ static uint64_t hash_session(const struct session *s)
         h = hash_u64(h ^ s->groups[i]);
     }
     h = hash_u64(h ^ ((uint64_t)s->renewals << 40 | s->ended_ms));
-    return hash_u64(h ^ hash_bytes(6, slice_of(s->name, s->name_len)));
+    return hash_u64(h ^ hash_bytes(6, slice_of(s->name, s->name_len))) + s->database;
 }
 
 uint64_t lock_sm_state_hash(const struct lock_sm *sm)
@@ -431,5 +438,9 @@ void lock_sm_check(const struct lock_sm *sm)
         loose++;
     }
     syn_assert(retained == sm->n_retained && loose == sm->n_loose);
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        syn_assert(sm->budget.bytes[db] <= sm->budget.total_bytes);
+    }
+    syn_assert(sm->budget.total_bytes == 0 || packed + loose + sm->sessions.count > 0);
     deadlines_check(sm);
 }

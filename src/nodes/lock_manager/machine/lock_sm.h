@@ -26,7 +26,7 @@ enum lock_op_kind {
     LOCK_OP_FORCE,            /* resource, reason: frees all holders, audited */
     LOCK_OP_CANCEL,           /* the request `target` leaves its queues, or is withdrawn if it was not applied yet (its connection closed) */
     LOCK_OP_ORIGIN_GONE,      /* target.origin is dead, restarted or cut off: all its waiters leave, without an answer */
-    LOCK_OP_SESSION_CREATE,   /* ttl_ms, name (in `owner`); group 0. Reply: the id */
+    LOCK_OP_SESSION_CREATE,   /* ttl_ms, name (in `owner`), the client's database (in `group`); group 0. Reply: the id */
     LOCK_OP_SESSION_KEEPALIVE,/* session; group 0 */
     LOCK_OP_SESSION_END,      /* session; group 0: frees everything of it in this group, in this one entry */
     LOCK_OP_SESSION_ATTACH,   /* session, group: group 0 records that `group` may hold something of the session */
@@ -110,6 +110,7 @@ struct lock_out {
     uint32_t n_events, cap_events;
     struct request_id *queued; /* The requests that have a place in a wait queue after their entry. */
     uint32_t n_queued, cap_queued;
+    uint64_t added_bytes; /* the memory that was charged to databases, without what was freed */
     bool want_events; /* false: events are not collected */
 };
 void lock_out_clear(struct lock_out *o);
@@ -129,6 +130,7 @@ struct lock_sm_options {
     uint32_t retained_count;    /* free resources whose newest token is remembered for CHECK, default 100000 */
     uint32_t loose_count;       /* held resources that are ready for changes; what exceeds them takes a third of the memory, if one owner has it and nobody waits */
     bool is_bft;                /* nobody is believed who says that another node is gone: what waits for it leaves after LOCK_ORIGIN_TIMEOUT_MS */
+    struct tenant_usage *usage; /* as in struct dedup */
     const struct bounds *bounds; /* outlives the machine; NULL: those of every day */
 };
 

@@ -25,6 +25,9 @@ static void save_session(const struct snap_item *x, struct buf *out)
     for (uint32_t i = 0; i < s->n_groups; i++) {
         buf_put_u32(out, s->groups[i]);
     }
+    if (s->database != 0) {
+        buf_put_u8(out, s->database);
+    }
 }
 
 static void put_bytes(struct buf *out, const struct lock_bytes *b)

@@ -10,6 +10,9 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
+/* Free resources count against no budget, because a client cannot remove them. This bounds their names instead. */
+enum { RETAINED_NAME_BYTES_MAX = 16 * 1024 * 1024 };
+
 static bool resource_eq(const struct map_node *n, const void *key)
 {
     return slice_eq(item_name(&CONTAINER_OF(n, struct resource, by_name)->all), *(const slice_t *)key);
@@ -44,6 +47,7 @@ static void enter_all(struct lock_sm *sm, struct resource *r)
     r->all.order = sm->next_serial++;
     list_push_back(&sm->loose, &r->loose);
     sm->n_loose++;
+    charge_resource(sm, r, CHARGE);
 }
 
 /* It is none of those that are held or waited for any more. */
@@ -52,6 +56,7 @@ static void leave_all(struct lock_sm *sm, struct resource *r)
     snap_leave_resource(sm, r);
     list_remove(&r->loose);
     sm->n_loose--;
+    charge_resource(sm, r, REFUND);
 }
 
 /* A free resource that is asked for again leaves the remembered ones. One that an earlier step of the same transaction freed has not come there yet. */
@@ -65,6 +70,7 @@ static void resource_wake(struct lock_sm *sm, struct resource *r)
     } else {
         snap_leave_free(sm, r);
         sm->n_retained--;
+        sm->retained_name_bytes -= r->name_len;
     }
     enter_all(sm, r);
 }
@@ -78,17 +84,19 @@ struct resource *resource_get(struct lock_sm *sm, slice_t name)
         return r;
     }
     r = xmalloc(sizeof *r + name.len);
-    *r = (struct resource){.name_len = (uint16_t)name.len};
+    *r = (struct resource){.name_len = (uint16_t)name.len, .database = (uint8_t)database_of(name)};
     memcpy(r->name, name.ptr, name.len);
     list_init(&r->holders);
     list_init(&r->places);
     enter_all(sm, r);
+    sm->budget.resources[r->database]++;
     map_insert(&sm->resources, &r->by_name, hash);
     return r;
 }
 
 static void resource_free(struct lock_sm *sm, struct resource *r)
 {
+    sm->budget.resources[r->database]--;
     map_remove(&sm->resources, &r->by_name);
     free(r);
 }
@@ -105,10 +113,13 @@ void resource_rest(struct lock_sm *sm, struct resource *r)
     }
     snap_add(&sm->snap_writer, &sm->retained, &r->all);
     sm->n_retained++;
-    while (sm->n_retained > sm->opt.retained_count) {
+    sm->retained_name_bytes += r->name_len;
+    while (sm->n_retained > sm->opt.retained_count ||
+           (sm->retained_name_bytes > RETAINED_NAME_BYTES_MAX && sm->cluster_version >= FEATURE_TENANTS && sm->restore == NULL)) {
         struct resource *oldest = CONTAINER_OF(sm->retained.next, struct resource, all);
         sm->floor = oldest->token > sm->floor ? oldest->token : sm->floor;
         snap_leave_free(sm, oldest);
+        sm->retained_name_bytes -= oldest->name_len;
         resource_free(sm, oldest);
         sm->n_retained--;
     }
@@ -189,6 +200,7 @@ void holder_free(struct lock_sm *sm, struct holder *h)
 {
     struct resource *r = h->resource;
     snap_leave_holder(sm, h);
+    charge_holder(sm, h, REFUND);
     due_clear(sm, &h->due);
     list_remove(&h->in_resource);
     list_remove(&h->in_owner);
@@ -252,6 +264,9 @@ static void refuse_locked(struct lock_sm *sm, const struct lock_op *op, struct r
 static void grant_now(struct lock_sm *sm, const struct lock_op *op, struct resource **rs, struct owner *o, struct session *s)
 {
     struct holder *granted[LIMIT_ACQUIREALL_NAMES];
+    if (lock_budget_refuses(sm, op, rs, o)) {
+        return;
+    }
     for (uint32_t i = 0; i < op->n; i++) {
         struct lock_grant g = {.resource = rs[i], .owner = o, .session = s, .mode = (uint8_t)op->mode, .ttl_ms = op->ttl_ms,
                                .maxhold_ms = op->maxhold_ms, .meta = op->meta};
@@ -298,6 +313,7 @@ struct holder *lock_grant(struct lock_sm *sm, const struct lock_grant *g)
     h->maxhold_ms = (uint32_t)g->maxhold_ms;
     h->ttl_ms = (uint32_t)(g->ttl_ms ? g->ttl_ms : g->session ? 0 : sm->cluster_version > CLUSTER_VERSION_FIRST ? LOCK_TTL_MS_DEFAULT : sm->opt.default_ttl_ms);
     h->meta = lock_bytes_new(g->meta);
+    charge_holder(sm, h, CHARGE);
     holder_arm(sm, h);
     lock_event(sm, LOCK_EV_GRANTED, r, g->owner, h->lock_id, h->token);
     recheck_mark(sm, g->owner);
@@ -440,7 +456,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         reply_error(sm, op->req, op_idem(op), "ERR", "a resource is named twice: name each once");
         return;
     }
-    if (bound_reached(sm->opt.bounds, BOUND_LOCKS, sm->resources.count + op->n - 1)) {
+    if (bound_reached(sm->opt.bounds, BOUND_LOCKS, sm->resources.count + op->n - 1) && !lock_count_reserve_admits(sm, op)) {
         reply_error(sm, op->req, op_idem(op), "LIMIT", "the group has %llu locks, the limit: release some, or use names with another {tag}", (unsigned long long)sm->resources.count);
         return;
     }

@@ -131,12 +131,14 @@ static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, s
         .mode = (uint8_t)op->mode,
         .meta = lock_bytes_new(op->meta),
         .idem = lock_bytes_new(op->idem),
+        .database = op_database(op),
         .scope = op_idem(op).scope,
         .serial = sm->next_serial++,
         .n = op->n,
     };
     w->due.mark.kind = DUE_WAITER;
     waiter_list(sm, w);
+    charge_waiter(sm, w, CHARGE);
     return w;
 }
 
@@ -153,6 +155,7 @@ void waiter_free(struct lock_sm *sm, struct waiter *w)
     }
     due_clear(sm, &w->due);
     waiter_unlist(sm, w);
+    charge_waiter(sm, w, REFUND);
     owner_rest(sm, w->owner);
     free(w->meta);
     free(w->idem);
@@ -198,6 +201,9 @@ static bool refuse_cycle(struct lock_sm *sm, struct waiter *w, bool newest)
 void lock_wait(struct lock_sm *sm, const struct lock_op *op, struct owner *o, struct session *s, struct resource **rs,
                struct holder *converts)
 {
+    if (lock_budget_refuses(sm, op, rs, NULL)) {
+        return;
+    }
     struct waiter *w = waiter_new(sm, op, o, s, converts);
     waiter_enter(sm, w, rs);
     bool may_close_cycle = sm->waited_ms != 0 && waiter_regain_places(sm, w);

@@ -373,7 +373,7 @@ static struct idem_key dedup_key(const struct publish_item *it, uint8_t key[8 + 
 {
     le64_put(key, topic_root(it->topic));
     memcpy(key + 8, it->dedup.ptr, it->dedup.len);
-    return (struct idem_key){slice_of(key, 8 + it->dedup.len), {.user = it->user}};
+    return (struct idem_key){.id = slice_of(key, 8 + it->dedup.len), .scope.user = it->user};
 }
 
 static bool is_duplicate(struct queue_sm *sm, const struct publish_item *it, uint64_t *offset, struct stream_id *id)
@@ -395,7 +395,7 @@ static bool is_duplicate(struct queue_sm *sm, const struct publish_item *it, uin
     return true;
 }
 
-static void remember(struct queue_sm *sm, const struct publish_item *it, uint64_t offset, struct stream_id id)
+static void remember(struct queue_sm *sm, const struct topic *t, const struct publish_item *it, uint64_t offset, struct stream_id id)
 {
     uint8_t key[8 + LIMIT_IDEM_BYTES], value[28];
     le32_put(value, it->partition);
@@ -403,6 +403,7 @@ static void remember(struct queue_sm *sm, const struct publish_item *it, uint64_
     le64_put(value + 12, id.ms);
     le64_put(value + 20, id.seq);
     struct idem_key name = dedup_key(it, key);
+    name.database = (uint8_t)database_of(slice_of(t->name, t->name_len));
     if (dedup_find_idem(&sm->dedup, name) == NULL) {
         dedup_add_idem(&sm->dedup, name, sm->time_ms, 0, slice_of(value, sizeof value));
     }
@@ -472,7 +473,7 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     }
     part_append(sm, p, it, *id);
     if (it->dedup.len > 0) {
-        remember(sm, it, *offset, *id);
+        remember(sm, t, it, *offset, *id);
     }
     return PUBLISH_OK;
 }

@@ -82,6 +82,7 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     map_init(&sm->streams_by_name);
     list_init(&sm->streams);
     dedup_init(&sm->dedup, o->hash_key, o->dedup_ms, o->dedup_count);
+    sm->dedup.usage = o->usage;
     sm->dedup.bounds = sm->opt.bounds;
     queue_snapshot_init(sm);
     queue_sizes_init(sm);
@@ -243,6 +244,7 @@ void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version)
 {
     sm->cluster_version = cluster_version;
     sm->dedup.spares_quiet_origins = cluster_version >= FEATURE_LATE_REQUESTS;
+    sm->dedup.separates_databases = cluster_version >= FEATURE_TENANTS;
 }
 
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms)

@@ -289,6 +289,7 @@ struct queue_sm_options {
     uint64_t hash_key;     /* for tables keyed by client bytes; may differ between replicas */
     uint64_t dedup_ms;     /* producer ids and answered requests are remembered so long by log time, */
     uint32_t dedup_count;  /* and at most so many */
+    struct tenant_usage *usage; /* as in struct dedup */
     const struct bounds *bounds; /* outlives the machine; NULL: those of every day */
     /* May be NULL. True: of the locks of this group, as they are after the same entries, `resource` has a newer token, and this one holds nothing. */
     bool (*lock_fence)(void *arg, slice_t resource, uint64_t token, uint64_t *newest);
