@@ -10,7 +10,7 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-enum { RING_POINTS_MAX = 16384, TIDY_LOOKS = 8 };
+enum { RING_POINTS_MAX = 16384, TIDY_LOOKS = 8, ROWS_SHARE = 4, ROWS_BYTES_MIN = 8 * 1024 * 1024 };
 
 struct row_name { slice_t name; bool only_stream; };
 
@@ -26,8 +26,14 @@ static bool id_eq(const struct map_node *m, const void *key)
     return CONTAINER_OF(m, struct topic_ref, by_id)->id == *(const uint64_t *)key;
 }
 
+static uint64_t row_bytes(const struct topic_ref *t)
+{
+    return sizeof *t + t->name_len + t->config.partitions * sizeof *t->groups;
+}
+
 static void topic_free(struct queue_doors *d, struct topic_ref *t)
 {
+    d->topics_bytes -= row_bytes(t);
     if (t->id != 0) {
         map_remove(&d->topics_by_id, &t->by_id);
     }
@@ -59,9 +65,9 @@ void topic_release(struct queue_doors *d, struct topic_ref *t)
 }
 
 /* Topics may be deleted without this node's hearing of it. What nobody uses can be asked for again. */
-static void topics_tidy(struct queue_doors *d, uint64_t turn)
+static void topics_tidy(struct queue_doors *d, uint64_t turn, uint64_t bytes_max)
 {
-    for (int i = 0; i < TIDY_LOOKS && d->topics.count >= LIMIT_TOPICS; i++) {
+    for (int i = 0; i < TIDY_LOOKS && (d->topics.count >= LIMIT_TOPICS || d->topics_bytes > bytes_max); i++) {
         struct topic_ref *t = CONTAINER_OF(d->topics_all.next, struct topic_ref, all);
         if (t->held == 0 && list_empty(&t->put_off) && t->named_in != turn) {
             topic_free(d, t);
@@ -81,7 +87,7 @@ static struct topic_ref *row_named(struct node *n, slice_t name, bool only_strea
         CONTAINER_OF(m, struct topic_ref, by_name)->named_in = n->turn_no;
         return CONTAINER_OF(m, struct topic_ref, by_name);
     }
-    topics_tidy(d, n->turn_no);
+    topics_tidy(d, n->turn_no, ROWS_BYTES_MIN + n->opt.queue_memory_bytes / ROWS_SHARE);
     struct topic_ref *t = xcalloc(1, sizeof *t + name.len);
     t->named_in = n->turn_no;
     t->only_stream = only_stream;
@@ -89,6 +95,7 @@ static struct topic_ref *row_named(struct node *n, slice_t name, bool only_strea
     memcpy(t->name, name.ptr, name.len);
     list_init(&t->put_off);
     map_insert(&d->topics, &t->by_name, h);
+    d->topics_bytes += row_bytes(t);
     list_push_back(&d->topics_all, &t->all);
     return t;
 }
@@ -151,7 +158,9 @@ static void topic_learn(struct node *n, struct topic_ref *t, const struct topic_
         map_insert(&queue_doors(n)->topics_by_id, &t->by_id, hash_u64(t->id));
     }
     t->version = row->version;
+    queue_doors(n)->topics_bytes -= row_bytes(t);
     t->config = row->config;
+    queue_doors(n)->topics_bytes += row_bytes(t);
     t->groups = xreallocarray(t->groups, row->config.partitions, sizeof *t->groups);
     memcpy(t->groups, row->groups, row->config.partitions * sizeof *t->groups);
     t->state = TOPIC_KNOWN;
