@@ -51,6 +51,7 @@ struct applied_op {
      * carry it, so that a node cannot act in another's name (base_node/routing/request_origin.h). */
     uint64_t origin;
     const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
+    bool is_validated;                   /* txn_ops.validate has accepted it, which a script's operations skip. */
 };
 
 /* Receives the result of machine_chunks.read. `chunk` is empty if it cannot be read now. */

@@ -303,4 +303,9 @@ bool doors_have_applications(const struct node *n);
  */
 void doors_end_revoked_logins(struct node *n, bool was_open);
 
+/* Completes an error for a client. If it refuses a database's queues or disk, the result names that database's largest
+ * topic, provided that the client may see it. It also counts the refusals of queues. `out` may hold the result. */
+struct conn;
+slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t error, struct buf *out);
+
 #endif

@@ -13,6 +13,7 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
+#include "nodes/queue_node/queue_usage.h"
 #include "utils/database.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
@@ -90,7 +91,9 @@ static void apply_queue(struct node *n, struct node_group *g, const struct appli
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
 {
     struct queue_out *out = out_for(n, g, e);
+    queue_sm_set_validated(queue_machine(g)->sm, e->is_validated);
     queue_sm_apply_txn(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out, answers);
+    queue_sm_set_validated(queue_machine(g)->sm, false);
     take_messages(n, g, out);
     tell_keys(n, g, out, e);
 }
@@ -104,6 +107,7 @@ static void apply_topics(struct node *n, struct node_group *g, const struct appl
     struct topic_row row;
     slice_t deleted = topic_get_head(&r, &head) && head.kind == TOPIC_OP_DELETE ? reader_bytes(&r) : SLICE_NONE;
     bool existed = deleted.len > 0 && topics_find(queue_machine(g)->topics, deleted, &row);
+    creation_applied(n, g, e);
     topics_apply(queue_machine(g)->topics, e->index, e->term, e->time_ms, e->op, out);
     if (existed && !topics_find(queue_machine(g)->topics, deleted, &row)) {
         deletion_notes_add(g, DELETION_TOPIC, database_of(deleted), database_name(deleted));

@@ -9,6 +9,7 @@
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/queue_node/machine/topics.h"
+#include "utils/database.h"
 #include "utils/list.h"
 #include "utils/map.h"
 
@@ -38,6 +39,7 @@ struct group_queue {
     struct leader_entry memory;   /* QUEUE_OP_MEMORY */
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
+    struct { uint64_t bytes, last_ms; } creating[DATABASES]; /* proposed here and not yet applied (queue_usage.c) */
     uint64_t tidy_ms;
     uint64_t tidied_index;      /* what was applied at the last compaction_tick */
     struct leader_entry rewrites; /* queue_compaction.c */

@@ -67,6 +67,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_txn.c',
   'machine/topic_assign.c',
   'machine/topics.c',
+  'machine/topics_budget.c',
   'machine/topics_codec.c',
   'machine/topics_members.c',
   'machine/topics_reshard.c',
@@ -106,6 +107,7 @@ service_files += files(
   'doors/queue_offers.c',
   'doors/queue_publish.c',
   'doors/queue_reassignment.c',
+  'doors/queue_refusals.c',
   'doors/queue_settle_by_id.c',
   'doors/queue_subscription.c',
   'doors/queue_topic_metrics.c',
@@ -130,4 +132,5 @@ service_files += files(
   'queue_service.c',
   'queue_state_transfer.c',
   'queue_txn_ops.c',
+  'queue_usage.c',
 )

@@ -14,6 +14,8 @@
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/queue_memory.h"
+#include "nodes/queue_node/queue_usage.h"
+#include "nodes/queue_node/machine/queue_sizes.h"
 
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 
@@ -163,6 +165,7 @@ static void leader_changed(struct node *n, struct node_group *g)
     group_queue(g)->due = group_queue(g)->topics_due = group_queue(g)->adoption = group_queue(g)->memory =
         (struct leader_entry){0};
     queue_claims_drop(g, 0);
+    memset(group_queue(g)->creating, 0, sizeof group_queue(g)->creating);
     replies_drop(n, g, 0, true);
     group_queue(g)->rewrites = (struct leader_entry){0};
 }
@@ -172,6 +175,7 @@ static void cron(struct node *n, struct node_group *g)
     queue_carry_duty(n, g);
     directory_streams_continue(n, g);
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
+    queue_sm_rank_topics(queue_machine(g)->sm);
     queue_memory_duty(n, g);
     queue_claims_serve(n, g);
     if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
@@ -297,6 +301,10 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
         *st = FORWARD_OK;
         return true;
     }
+    if (a->payload.ptr[0] == SERVICE_TOPICS) {
+        *st = FORWARD_NOT_READY;
+        return creation_must_wait(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
+    }
     *st = FORWARD_BUSY;
     return is_publish(a->payload) && node_memory_above(n, 4);
 }
@@ -305,6 +313,8 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
 {
     if (a->payload.ptr[0] == SERVICE_QUEUE) {
         queue_claims_behind(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
+    } else if (a->payload.ptr[0] == SERVICE_TOPICS) {
+        creation_proposed(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
     }
 }
 
@@ -369,6 +379,8 @@ const struct service QUEUE_SERVICE = {
     .collect_stats = collect_stats,
     .leader_changed = leader_changed,
     .cron = cron,
+    .measure_tenants = queue_measure_tenants,
+    .set_levels = queue_set_levels,
     .authorize = authorize,
     .apply = queue_apply,
     .send_results = queue_deliver,

@@ -11,6 +11,7 @@
 #include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"
+#include "nodes/service_calls.h"
 
 #include "utils/alloc.h"
 #include "utils/database.h"
@@ -114,7 +115,8 @@ static void count_refusal(struct node *n, slice_t error)
 
 static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t error)
 {
-    struct buf translated = {0}, reply = {0};
+    struct buf explained = {0}, translated = {0}, reply = {0};
+    error = queue_explain_refusal(n, c, error, &explained);
     if (n->opt.strict_redis && c->kind == DOOR_RESP) {
         error = strict_redis_error(conn_slot(c, slot), error, &translated);
     }
@@ -122,6 +124,7 @@ static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t e
     conn_answer(n, c, slot, strict_redis_reply(conn_slot(c, slot), error, &reply));
     buf_fini(&reply);
     buf_fini(&translated);
+    buf_fini(&explained);
 }
 
 /* Returns the error that the client may see. Owners belong to the whole cluster, so the cycle in a DEADLOCK error can

@@ -195,12 +195,13 @@ static struct applied_op service_op(const struct execution *x, uint8_t service, 
 }
 
 /* Appends the length-prefixed reply of a lock or queue operation. */
-static void run_service_op(struct execution *x, const struct step *s, struct buf *out)
+static void run_service_op(struct execution *x, const struct step *s, bool is_validated, struct buf *out)
 {
     const struct txn_ops *ops = step_service(s)->txn_ops;
     struct buf part = {0};
     ops->add_op(x->n, &part, s->query, s->bytes);
     struct applied_op op = service_op(x, s->service, &part);
+    op.is_validated = is_validated;
     execution_use_service(x, s->service);
     ops->apply(x->n, x->g, &op, out);
     buf_fini(&part);
@@ -208,7 +209,7 @@ static void run_service_op(struct execution *x, const struct step *s, struct buf
 
 void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result)
 {
-    run_service_op(x, &(struct step){.service = service, .bytes = op}, result);
+    run_service_op(x, &(struct step){.service = service, .bytes = op}, false, result);
     buf_consume(result, sizeof(uint32_t));
 }
 
@@ -425,7 +426,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         enum command_stop stop = STOP_NONE;
         u->replied_bytes = body - start;
         if (s->kind == STEP_SERVICE_OP) {
-            run_service_op(x, s, out);
+            run_service_op(x, s, true, out);
         } else if (s->kind == STEP_COMMAND) {
             buf_put_u32(out, 0);
             stop = run_command(x, next->cmd, s, out);

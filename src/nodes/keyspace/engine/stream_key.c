@@ -9,6 +9,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/service_calls.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 #include "utils/database.h"
 
 enum {
@@ -406,4 +407,15 @@ void stream_key_update(struct node *n, struct node_group *g, const struct applie
     }
     /* A cached copy records only that the key exists, but CLIENT TRACKING relies on its invalidation. */
     cache_key_changed(n, g, name, e->index);
+}
+
+uint32_t unit_drained_databases(const struct execution *x)
+{
+    struct buf part = {0};
+    bool is_valid =
+        queue_machine(x->g) != NULL && unit_service_part(x->n, x->current.unit, service_by_id(SERVICE_QUEUE), &part);
+    uint32_t drained =
+        is_valid && part.len > 0 ? queue_txn_drained_databases(queue_machine(x->g)->sm, buf_slice(&part), false) : 0;
+    buf_fini(&part);
+    return drained;
 }

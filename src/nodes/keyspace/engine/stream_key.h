@@ -77,4 +77,8 @@ void stream_key_update(struct node *n, struct node_group *g, const struct applie
 
 extern const struct key_type_info STREAM_TYPE;
 
+/* Returns queue_txn_drained_databases() for the current transaction, which must be valid and must not have begun. */
+struct execution;
+uint32_t unit_drained_databases(const struct execution *x);
+
 #endif

@@ -212,6 +212,13 @@ static void sought(struct multi *m, uint32_t partition, slice_t reply)
     struct reader r = reader_of(reply);
     uint8_t code = reader_u8(&r);
     uint64_t offset = reader_u64(&r);
+    if (code == QUEUE_LIMIT && m->n->cluster_version >= FEATURE_TENANTS) {
+        struct buf error = {0};
+        topic_limit_error(m->n, &error, slice_of(reply.ptr + 1, reply.len - 1), m->topic);
+        multi_fail(m, buf_slice(&error));
+        buf_fini(&error);
+        return;
+    }
     if (m->args[0] >> 63 && reply.len == 9 && code == QUEUE_DONE && !(m->parts_asked[partition / 64] >> (partition % 64) & 1)) {
         m->parts_asked[partition / 64] |= 1ull << (partition % 64);
         seek_to_offset(m, partition, buf_slice(&m->name), SEEK_OFFSET, offset);

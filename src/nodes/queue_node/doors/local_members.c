@@ -186,6 +186,38 @@ static void local_member_lost(struct node *n, struct local_member *m)
     }
 }
 
+static void positions_checked(struct node *n, struct request *r, struct reply a)
+{
+    struct local_member *m = (struct local_member *)(uintptr_t)r->arg;
+    struct reader rd = reader_of(a.bytes);
+    struct partition_row partition;
+    struct group_info position;
+    uint32_t left = a.kind == REPLY_RESULT && reader_u8(&rd) == QUEUE_DONE ? reader_u32(&rd) : 0;
+    for (m->has_positions = left > 0; left > 0 && m->has_positions; left--) {
+        m->has_positions = partition_row_get(&rd, &partition) && reader_u32(&rd) == 1 && position_row_get(&rd, &position);
+    }
+    m->joining = false;
+    if (m->has_positions && m->used_ms != 0) {
+        local_member_join(n, m);
+        return;
+    }
+    struct buf error = {0};
+    topic_code_error(&error, TOPIC_NO_MEMORY_FOR_GROUP, topic_name(m->topic));
+    local_member_refuse(n, m, a.kind == REPLY_RESULT ? buf_slice(&error) : a.bytes);
+    buf_fini(&error);
+}
+
+/* The directory does not know a consumer group that QUEUE.SEEK has created, although it may hold the backlog. */
+static void check_positions(struct node *n, struct local_member *m)
+{
+    struct request *r = request_new(n, m->topic->groups[0], REQUEST_READ, false, positions_checked);
+    r->arg = (uintptr_t)m;
+    m->joining = true;
+    buf_put_u8(&r->payload, SERVICE_QUEUE);
+    queue_query_encode(&r->payload, &(struct queue_query){.kind = QQ_INFO, .topic = m->topic_id, .name = local_member_group(m)});
+    request_submit(n, r);
+}
+
 /* error: instead of a code. */
 static void join_answer(struct node *n, struct local_member *m, uint8_t code, uint64_t before, slice_t error, enum subscription_state state, uint64_t as_of)
 {
@@ -212,6 +244,9 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
         consumes_topic_gone(n, m);
         local_member_free(n, m);
         return;
+    } else if (code == TOPIC_NO_MEMORY_FOR_GROUP && !m->has_positions) {
+        check_positions(n, m);
+        return;
     } else if (code != TOPIC_DONE) {
         struct buf b = {0};
         topic_code_error(&b, code, topic_name(m->topic));
@@ -222,6 +257,7 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
             subscription_reset(n, m);
         }
         m->joined = true;
+        m->has_positions = false;
         subscription_update(n, m, state, as_of);
         if (!was || m->generation != before) {
             consumes_of_member(n, m, SLICE_NONE);
@@ -288,7 +324,7 @@ static void join_send(struct node *n, struct join *j)
     j->has_terms = n->cluster_version >= FEATURE_SHARED_GROUPS;
     for (uint32_t i = 0; j->has_terms && i < j->n; i++) {
         const struct subscription *s = &j->members[i]->subscription;
-        topic_put_join_terms(&r->payload, &(struct topic_join_terms){j->members[i]->shared, s->is_confirmed ? s->as_of : 0});
+        topic_put_join_terms(&r->payload, &(struct topic_join_terms){j->members[i]->shared, s->is_confirmed ? s->as_of : j->members[i]->has_positions ? SUBSCRIBED_BY_SEEK : 0});
     }
     request_submit(n, r);
 }

@@ -296,7 +296,7 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
         consume_reply_nothing(n, x);
     } else if (code == QUEUE_LIMIT) {
         struct buf b = {0};
-        queue_limit_error(&b, slice_of(r->p, reader_left(r)));
+        topic_limit_error(n, &b, slice_of(r->p, reader_left(r)), x->topic);
         consume_reply(n, x, buf_slice(&b));
         buf_fini(&b);
     } else if (code != QUEUE_DONE) {

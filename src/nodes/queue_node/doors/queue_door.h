@@ -74,6 +74,7 @@ struct topic_ref {
     uint64_t id, version;
     uint64_t asked_ms;          /* when group 0 was asked for it last ... */
     bool asked_create;          /* ... and was to make it if there is none */
+    bool was_created;           /* The directory created the topic for that request. */
     bool only_stream;           /* The row is for stream commands alone (topics_exclude_streams). */
     bool no_stream, is_string;  /* what the group of the name has answered to that question */
     bool is_collection;        /* A list, set, hash or sorted set has the name, which matters only to stream commands. */
@@ -157,6 +158,12 @@ void queue_topics_fini(struct queue_doors *d);
 void topic_code_error(struct buf *b, uint8_t code, slice_t topic);
 void queue_limit_error(struct buf *b, slice_t which); /* which: what follows QUEUE_LIMIT */
 
+/* queue_refusals.c */
+/* Writes the error for a topic_code that refuses a database. Returns false for any other code. */
+bool topic_budget_error(struct buf *b, uint8_t code, slice_t topic);
+/* Works like queue_limit_error(), and names the topic's database if the limit is QUEUE_MEMORY. */
+void topic_limit_error(const struct node *n, struct buf *b, slice_t which, const struct topic_ref *t);
+
 #define IS_STRING "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 /* queue_deferred_call.c */
@@ -214,6 +221,7 @@ struct local_member {
     uint64_t topic_id;
     bool joined, joining, rejoin;
     struct subscription subscription;
+    bool has_positions;         /* Its consumer group was refused for lack of memory, but QUEUE.SEEK has created it. */
     bool force_join;                  /* a client asks for its JOIN: it may have left by another node */
     bool stream;                /* of a bare stream: no assignment, no generations */
     bool shared;                /* It reads every partition, as do the other members of its consumer group. */

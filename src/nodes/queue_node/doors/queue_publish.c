@@ -4,6 +4,8 @@
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
 struct publish_array { /* several messages of one command */
@@ -56,6 +58,9 @@ void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, e
     w->consumer_group = SLICE_NONE;
     w->message = *it;
     w->message.topic = t->id;
+    if ((c->deferred != NULL || (c->transaction != NULL && t->asked_ms >= c->began_ms)) && t->was_created && c->n->cluster_version >= FEATURE_TENANTS) {
+        w->message.flags |= MESSAGE_CREATED_TOPIC;
+    }
     slice_t *parts[] = {&w->message.body, &w->message.dedup, &w->message.guard};
     for (size_t i = 0, used = 0; i < sizeof parts / sizeof parts[0]; used += parts[i++]->len) {
         parts[i]->ptr = parts[i]->len > 0 ? memcpy(w->bytes + used, parts[i]->ptr, parts[i]->len) : NULL;
@@ -82,7 +87,11 @@ bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n
 void target_reply(struct node *n, const struct write_target *t, slice_t reply)
 {
     metrics_request(&n->metrics, METRIC_REQUEST_WRITE, METRIC_OPERATION_PUBLISH, reply, n->now_ms - t->began_ms);
-    if (t->all != NULL) {
+    if (t->all != NULL && reply.len > 0 && reply.ptr[0] == '-' && conn_find(n, t->conn) != NULL) {
+        struct buf explained = {0};
+        gather_answer(n, t->all, t->at, queue_explain_refusal(n, conn_find(n, t->conn), reply, &explained));
+        buf_fini(&explained);
+    } else if (t->all != NULL) {
         gather_answer(n, t->all, t->at, reply);
     } else {
         struct conn *c = conn_find(n, t->conn);
@@ -94,7 +103,7 @@ void target_reply(struct node *n, const struct write_target *t, slice_t reply)
 }
 
 /* newest: of a fencing token that was refused. */
-static void put_refusal(struct buf *b, enum publish_status st, slice_t topic, uint64_t newest, const struct publish_item *it)
+static void put_refusal(struct buf *b, uint32_t cluster_version, enum publish_status st, slice_t topic, uint64_t newest, const struct publish_item *it)
 {
     switch (st) {
     case PUBLISH_SMALL_ID:
@@ -106,7 +115,10 @@ static void put_refusal(struct buf *b, enum publish_status st, slice_t topic, ui
     case PUBLISH_FULL:
         resp_error(b, "BUSY", "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and retry");
         break;
-    case PUBLISH_NO_MEMORY: buf_append_str(b, QUEUE_NO_MEMORY); break;
+    case PUBLISH_NO_MEMORY:
+        buf_append_str(b, QUEUE_NO_MEMORY);
+        budget_name_database(b, cluster_version, topic);
+        break;
     case PUBLISH_TOO_LARGE: resp_error(b, "LIMIT", "the message is too large: nothing was published"); break;
     case PUBLISH_NO_PRIORITIES:
         buf_append_str(b, QUEUE_NO_PRIORITIES);
@@ -157,7 +169,7 @@ void publish_in_script(struct call *c, struct publish_item *it, const slice_t *k
     if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
         put_message_id(c->reply, c->argv[1], it->partition, row.offset);
     } else {
-        put_refusal(c->reply, row.status, c->argv[1], row.offset, it);
+        put_refusal(c->reply, x->g->cluster_version, row.status, c->argv[1], row.offset, it);
     }
     buf_fini(&op);
     buf_fini(&result);
@@ -178,7 +190,7 @@ bool publish_finish(struct node *n, const struct queued_write *w, struct reader 
     }
     buf_clear(scratch);
     if (row.status != PUBLISH_OK && row.status != PUBLISH_DUPLICATE) {
-        put_refusal(scratch, row.status, topic_name(t->topic), row.offset, &w->message);
+        put_refusal(scratch, n->cluster_version, row.status, topic_name(t->topic), row.offset, &w->message);
     } else if (t->view == VIEW_MESSAGE_ID) {
         put_message_id(scratch, topic_name(t->topic), t->partition, row.offset);
     } else {

@@ -53,15 +53,16 @@ static void end_attempt(struct node *n, struct local_member *m)
     buf_fini(&error);
 }
 
-static void note_refusal(struct subscription *s, uint32_t raft_group, struct reply a)
+static void note_refusal(const struct node *n, struct local_member *m, uint32_t raft_group, struct reply a)
 {
+    struct subscription *s = &m->subscription;
     enum error_word word;
     if (a.kind == REPLY_RESULT && a.bytes.ptr[0] != QUEUE_LIMIT) {
         s->is_early = true; /* The topic's OPEN is still in flight, or a QUEUE.FORGET was newer than this attempt. */
     } else if (s->error.len > 0) {
         return;
     } else if (a.kind == REPLY_RESULT) {
-        queue_limit_error(&s->error, slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
+        topic_limit_error(n, &s->error, slice_of(a.bytes.ptr + 1, a.bytes.len - 1), m->topic);
     } else if (error_find(a.bytes, &word) && (word == ERROR_FULL || word == ERROR_BUSY)) {
         buf_append_slice(&s->error, a.bytes);
     } else {
@@ -79,7 +80,7 @@ static void subscribe_done(struct node *n, struct request *r, struct reply a)
     s->seqs[r->group] = 0;
     queue_doors(n)->n_subscribing--;
     if (a.kind != REPLY_RESULT || a.bytes.ptr[0] != QUEUE_DONE) {
-        note_refusal(s, r->group, a);
+        note_refusal(n, m, r->group, a);
     }
     if (--s->n_pending == 0) {
         end_attempt(n, m);

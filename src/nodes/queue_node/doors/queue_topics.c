@@ -10,7 +10,7 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-enum { RING_POINTS_MAX = 16384, TIDY_LOOKS = 8, ROWS_SHARE = 4, ROWS_BYTES_MIN = 8 * 1024 * 1024 };
+enum { RING_POINTS_MAX = 16384, RINGS_MAX = 64, TIDY_LOOKS = 8, ROWS_SHARE = 4, ROWS_BYTES_MIN = 8 * 1024 * 1024 };
 
 struct row_name { slice_t name; bool only_stream; };
 
@@ -170,6 +170,9 @@ void topic_code_error(struct buf *b, uint8_t code, slice_t topic)
 {
     int len = (int)(topic.len < LIMIT_ERROR_ECHO_BYTES ? topic.len : LIMIT_ERROR_ECHO_BYTES);
     const char *name = (const char *)topic.ptr;
+    if (topic_budget_error(b, code, topic)) {
+        return;
+    }
     switch (code) {
     case TOPIC_UNKNOWN: resp_error(b, "NOTOPIC", "no such topic '%.*s': QUEUE.CREATE makes it, QUEUE.LIST shows those there are", len, name); break;
     case TOPIC_EXISTS: resp_error(b, "TOPICEXISTS", "topic '%.*s' exists with other options: QUEUE.INFO shows them. Other PARTITIONS or ORDERED need another topic; QUEUE.ALTER changes the rest", len, name); break;
@@ -256,7 +259,8 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
     } else if (code == TOPIC_DONE && topic_get_row(&rd, &row, groups)) {
         t->state = TOPIC_NOT_ASKED;
         topic_learn(n, t, &row);
-        if (r->arg2 != 0 && reader_u8(&rd) == 1 && groups_need_notify(n)) {
+        t->was_created = r->arg2 != 0 && reader_u8(&rd) == 1;
+        if (t->was_created && groups_need_notify(n)) {
             open_groups(n, t);
         }
     } else {
@@ -571,6 +575,10 @@ static const struct hash_ring *ring_of(struct node *n, uint32_t partitions)
         if (d->rings[i].nodes == partitions) {
             return &d->rings[i];
         }
+    }
+    if (d->n_rings == RINGS_MAX) { /* Rings outlive their topics, and count against no budget. */
+        ring_fini(&d->rings[partitions % RINGS_MAX]);
+        d->rings[partitions % RINGS_MAX] = d->rings[--d->n_rings];
     }
     d->rings = xreallocarray(d->rings, d->n_rings + 1, sizeof *d->rings);
     uint32_t *ids = xmalloc(partitions * sizeof *ids);

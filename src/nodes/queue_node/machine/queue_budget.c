@@ -2,14 +2,68 @@
 #include "nodes/queue_node/machine/queue_budget.h"
 
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/array.h"
 
 /* A position may always have this many pends of each kind, so that its consumers can drain it. */
 enum { PENDS_ALLOWANCE = 256 };
 
+static uint64_t budgeted_bytes(const struct queue_sm *sm, const struct topic_size *size)
+{
+    return size->budgeted + (sm->cluster_version >= FEATURE_TENANTS ? size->overhead : 0);
+}
+
 uint64_t queue_sm_budgeted_bytes(struct queue_sm *sm)
 {
     queue_sm_measure(sm);
-    return sm->sizes.sum.budgeted;
+    return budgeted_bytes(sm, &sm->sizes.sum);
+}
+
+void queue_sm_add_usage(struct queue_sm *sm, struct queue_usage out[DATABASES])
+{
+    queue_sm_measure(sm);
+    for (uint32_t db = 0; db < DATABASES && sm->sizes.n > 0; db++) {
+        out[db].memory += budgeted_bytes(sm, &sm->sizes.databases[db]);
+        out[db].disk += sm->sizes.databases[db].bytes;
+        out[db].fixed += sm->sizes.databases[db].fixed;
+    }
+}
+
+void queue_sm_set_levels(struct queue_sm *sm, const struct tenant_levels *levels, struct queue_out *out)
+{
+    uint32_t fallen = 0;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        fallen |= (uint32_t)(levels->queues[db] < sm->levels.queues[db]) << db;
+    }
+    for (struct list *it = sm->partitions.next; fallen != 0 && it != &sm->partitions; it = it->next) {
+        const struct partition *p = CONTAINER_OF(it, struct partition, all);
+        if (p->n_positions > 0 && !p->topic->config.stream && fallen >> p->topic->database & 1) {
+            *array_push(out->woken, out->n_woken, out->cap_woken) = (struct queue_woken){p->topic->id, p->number};
+        }
+    }
+    sm->levels = *levels;
+}
+
+enum tenant_level part_level(const struct queue_sm *sm, const struct partition *p)
+{
+    uint8_t level = sm->levels.queues[p->topic->database];
+    return level > sm->memory_level ? level : sm->memory_level;
+}
+
+void queue_sm_set_validated(struct queue_sm *sm, bool is_validated)
+{
+    sm->is_validated = is_validated;
+}
+
+bool budget_exempts_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it)
+{
+    return sm->is_validated || (it->flags & MESSAGE_CREATED_TOPIC && p->published == 0);
+}
+
+void budget_name_database(struct buf *error, uint32_t cluster_version, slice_t topic)
+{
+    if (cluster_version >= FEATURE_TENANTS) {
+        tenant_put_refusal(error, database_of(topic), RESOURCE_QUEUES);
+    }
 }
 
 enum queue_memory_level queue_sm_memory_level(const struct queue_sm *sm)
@@ -36,8 +90,8 @@ void queue_op_memory(struct queue_sm *sm, struct reader *r)
 bool budget_refuses_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it)
 {
     /* The delays of a stream's messages count nowhere else. */
-    return it->delay_ms > 0 ? sm->memory_level >= QUEUE_MEMORY_SCARCE
-                            : sm->memory_level == QUEUE_MEMORY_FULL && !p->topic->config.stream;
+    return it->delay_ms > 0 ? part_level(sm, p) >= LEVEL_SCARCE
+                            : part_level(sm, p) >= LEVEL_FULL && !p->topic->config.stream;
 }
 
 const char *part_refuses_position(const struct queue_sm *sm, const struct partition *p)
@@ -45,17 +99,31 @@ const char *part_refuses_position(const struct queue_sm *sm, const struct partit
     if (bound_reached(sm->opt.bounds, BOUND_POSITIONS, p->n_positions)) {
         return "consumer groups of a partition";
     }
-    bool lacks_memory = sm->memory_level >= QUEUE_MEMORY_SCARCE && p->n_positions > 0 && !p->topic->config.stream;
-    return lacks_memory ? "consumer groups for QUEUE_MEMORY: consume or cancel messages, or raise it" : NULL;
+    bool lacks_memory = part_level(sm, p) >= LEVEL_SCARCE && p->n_positions > 0 && !p->topic->config.stream;
+    return lacks_memory ? QUEUE_LIMIT_GROUPS : NULL;
 }
 
-bool budget_caps_pends(const struct queue_sm *sm, uint32_t pends)
+const char *part_refuses_subscription(const struct queue_sm *sm, const struct partition *p, const struct queue_group *o)
 {
-    return sm->memory_level >= QUEUE_MEMORY_SCARCE && pends >= PENDS_ALLOWANCE;
+    uint64_t known_since = o->as_of;
+    if (sm->opt.assigned != NULL) { /* Under PBFT the sender is not trusted, but the directory is at hand. */
+        sm->opt.assigned(sm->opt.assigned_arg, o->topic, o->group, SLICE_NONE, p->number, 0, &known_since);
+    }
+    /* The directory has not counted the pends that a new position gets for the messages below the floor. */
+    bool is_admitted = sm->cluster_version >= FEATURE_TENANTS && known_since != 0 &&
+                       sm->memory_level == QUEUE_MEMORY_AMPLE &&
+                       (p->start == p->floor || part_level(sm, p) < LEVEL_FULL);
+    return is_admitted && p->n_positions < bound_of(sm->opt.bounds, BOUND_POSITIONS) ? NULL
+                                                                                     : part_refuses_position(sm, p);
+}
+
+bool budget_caps_pends(const struct queue_sm *sm, const struct position *pos, uint32_t pends)
+{
+    return pends >= PENDS_ALLOWANCE && part_level(sm, pos->part) >= LEVEL_SCARCE;
 }
 
 bool budget_stops_failures(const struct queue_sm *sm, const struct position *pos)
 {
-    return sm->memory_level == QUEUE_MEMORY_FULL && !pos->part->topic->config.stream &&
+    return part_level(sm, pos->part) >= LEVEL_FULL && !pos->part->topic->config.stream &&
            pos->n_dead + pos->n_retrying >= PENDS_ALLOWANCE;
 }

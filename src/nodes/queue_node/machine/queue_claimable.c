@@ -10,7 +10,7 @@ enum { DELAYED_HEADROOM = 3 };
 
 bool position_has_enough_in_flight(const struct queue_sm *sm, const struct position *pos)
 {
-    return budget_caps_pends(sm, pos->n_in_flight) && !pos->part->topic->config.stream;
+    return budget_caps_pends(sm, pos, pos->n_in_flight) && !pos->part->topic->config.stream;
 }
 
 bool position_would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority)
@@ -23,7 +23,8 @@ bool position_would_block(const struct queue_sm *sm, const struct position *pos,
 static bool lacks_memory_to_wait(const struct queue_sm *sm, const struct position *pos, uint64_t offset,
                                  uint8_t priority)
 {
-    if (sm->memory_level < QUEUE_MEMORY_FULL || !budget_caps_pends(sm, position_unsettled(pos) - pos->n_deferred)) {
+    if (part_level(sm, pos->part) < LEVEL_FULL ||
+        !budget_caps_pends(sm, pos, position_unsettled(pos) - pos->n_deferred)) {
         return false;
     }
     const struct delayed *d = pos->part->is_upgraded ? part_delayed(pos->part, offset) : NULL;

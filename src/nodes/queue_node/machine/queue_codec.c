@@ -163,7 +163,7 @@ bool queue_get_item(struct reader *r, struct publish_item *it)
     it->priority = m & I_PRIORITY ? reader_u8(r) : 0;
     r->ok = r->ok && (!(m & I_PRIORITY) || it->priority != 0);
     it->body = reader_bytes(r);
-    return r->ok && it->priority <= LIMIT_PRIORITY && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) == 0;
+    return r->ok && it->priority <= LIMIT_PRIORITY && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ | MESSAGE_CREATED_TOPIC)) == 0;
 }
 
 void queue_put_claim(struct buf *out, const struct queue_claim *c)

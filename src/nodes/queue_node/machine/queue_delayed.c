@@ -484,7 +484,7 @@ static bool spare(struct queue_sm *sm, struct delayed *d, uint32_t *pends_left)
 
 uint64_t part_expire(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
-    bool has_records = p->is_upgraded && p->delayed.len > 0, is_scarce = sm->memory_level >= QUEUE_MEMORY_SCARCE;
+    bool has_records = p->is_upgraded && p->delayed.len > 0, is_scarce = part_level(sm, p) >= LEVEL_SCARCE;
     uint64_t again_ms = has_records ? expire_due(sm, p, part_includes_held(sm, p) ? to : p->end) : UINT64_MAX;
     uint32_t pends_left = is_scarce ? 0 : SPARED_PENDS_PER_ENTRY;
     delayed_each (d, p, has_records && topic_is_log(p->topic) ? p->floor : p->end) {

@@ -14,6 +14,7 @@
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "nodes/queue_node/machine/queue_vec.h"
+#include "nodes/tenants/tenant_rule.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -186,6 +187,8 @@ struct id_cursor {
 struct topic_size {
     uint64_t messages, bytes, memory;
     uint64_t budgeted;         /* what counts against QUEUE_MEMORY */
+    uint64_t overhead;         /* what counts in addition from FEATURE_TENANTS on */
+    uint64_t fixed;            /* the part of both that the topic directory can predict */
     uint64_t backlog;          /* the messages that wait for a consumer */
     uint64_t ready;            /* the same, but 0 without a consumer group */
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */
@@ -234,6 +237,7 @@ struct topic {
     struct map_node by_id;
     struct map_node by_name;   /* of a stream, unless a newer one has its name */
     struct list of_streams;    /* sm.streams, in the order of creation */
+    uint8_t database;          /* database_of() its name */
     bool is_named;             /* in sm.streams_by_name */
     bool has_fences;           /* sm.fences may have an entry for it */
     bool is_key;               /* counted in sm.keys */
@@ -298,7 +302,9 @@ struct queue_sm {
     uint64_t n_unattached_elsewhere; /* unattached streams outside database 0 */
     uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
     uint64_t group_bytes;      /* the same for their consumer groups; not stored, but recomputed from a snapshot */
-    uint8_t memory_level;      /* enum queue_memory_level */
+    uint8_t memory_level;      /* enum queue_memory_level, for all databases */
+    struct tenant_levels levels; /* a copy of the group's recorded levels */
+    bool is_validated;         /* during a step of a transaction that queue_sm_validate has accepted */
     bool in_command;           /* during queue_sm_execute */
     uint64_t flushed_serial;   /* streams whose partition has a lower serial are deleted, and wait to be freed */
     struct vec spilled;        /* uint8_t *, owned: bodies that queue_out.appended of the last apply points to */
@@ -325,7 +331,9 @@ struct queue_sm {
     struct queue_snap snap;
     struct queue_restore *restore;
     struct queue_sm_stats stats;
-    struct { struct list changed; struct topic **heap, **ready_heap /* owned */; uint32_t n, cap, ready_n, ready_cap; bool ours; struct topic_size sum; } sizes; /* queue_sizes.c */
+    struct { struct list changed; struct topic **heap, **ready_heap /* owned */; uint32_t n, cap, ready_n, ready_cap; bool ours; struct topic_size sum, databases[DATABASES]; } sizes; /* queue_sizes.c */
+    const struct topic *largest[DATABASES][2]; /* by memory and by disk, or NULL */
+    uint32_t ranked_at;        /* where in sizes.heap queue_sm_rank_topics continues */
 };
 
 static inline slice_t topic_name(const struct topic *t) { return slice_of(t->name, t->name_len); }
@@ -461,7 +469,7 @@ struct topic *topic_live(const struct queue_sm *sm, uint64_t id); /* for clients
 const struct topic *queue_newest_named(const struct queue_sm *sm, slice_t name); /* queue_names.c */
 struct topic *topic_find_root(const struct queue_sm *sm, uint64_t id); /* whatever its name is now */
 struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version);
-void topic_set_own_name(struct topic *t, slice_t name);
+void topic_set_own_name(struct queue_sm *sm, struct topic *t, slice_t name);
 void topic_destroy(struct queue_sm *sm, struct topic *t); /* frees it, and reports that to the message store and to waiting consumers */
 struct partition *topic_part(const struct topic *t, uint32_t number);
 struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t number);
@@ -477,8 +485,8 @@ void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint6
 void queue_head_apply(struct queue_sm *sm, const struct queue_head *h);
 void queue_dispatch(struct queue_sm *sm, struct reader *r);
 void queue_apply_end(struct queue_sm *sm);
-/* queue_settle.c: the item would settle its delivery now */
-bool queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it);
+/* queue_settle.c: Returns the delivery that the item would settle now, or NULL. */
+const struct pend *queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it);
 /* queue_fence.c */
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* false: its token is remembered as the newest */
 void queue_op_reset_fence(struct queue_sm *sm, struct reader *r);
@@ -572,6 +580,7 @@ void queue_sizes_add(struct queue_sm *sm, struct topic *t);
 void queue_sizes_leave(struct queue_sm *sm, struct topic *t);
 void queue_sizes_touch(struct queue_sm *sm, struct partition *p);    /* it changes */
 void queue_sizes_drop(struct queue_sm *sm, struct partition *p);     /* it is about to go */
+void queue_sizes_move(struct queue_sm *sm, struct topic *t, uint32_t database); /* Charges it to that database from now on. */
 void queue_sizes_check(const struct queue_sm *sm);
 uint64_t position_lag(const struct position *pos);                   /* messages that it has not taken */
 uint64_t position_lag_from(const struct position *pos, uint64_t from); /* the same, from an offset between `next` and the end */

@@ -97,7 +97,7 @@ void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_
     t->id = o->topic;
     queue_due_renamed(sm, t);
     t->version = o->version;
-    topic_set_own_name(t, o->name);
+    topic_set_own_name(sm, t, o->name);
     queue_keys_name(sm, t);
     queue_names_add(sm, t);
 }
@@ -325,7 +325,7 @@ void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slic
         queue_emit_woken(sm, t->parts[0]);
         queue_fences_drop(sm, t->id);
         sm->stream_bytes += name.len - t->name_len;
-        topic_set_own_name(t, name);
+        topic_set_own_name(sm, t, name);
     }
     t->id = id;
     queue_due_renamed(sm, t);

@@ -347,7 +347,7 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     } else {
         queue_emit_woken(sm, p);
     }
-    struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags, it->body};
+    struct queue_appended m = {p->topic->id, p->number, p->end, id, it->flags & (uint8_t)~MESSAGE_CREATED_TOPIC, it->body};
     if (!p->is_small || !small_append(sm, p, &m)) {
         queue_emit_appended(sm, &m);
     }
@@ -449,7 +449,7 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     if (part_is_full(sm, p, it, 0)) {
         return PUBLISH_LIMIT;
     }
-    if (budget_refuses_message(sm, p, it)) {
+    if (budget_refuses_message(sm, p, it) && !budget_exempts_message(sm, p, it)) {
         return PUBLISH_NO_MEMORY;
     }
     if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, before)) {
@@ -481,6 +481,7 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
 bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it)
 {
     return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS) &&
+           (!(it->flags & MESSAGE_CREATED_TOPIC) || sm->cluster_version >= FEATURE_TENANTS) &&
            (it->priority == 0 || sm->cluster_version >= FEATURE_SHARED_GROUPS);
 }
 

@@ -9,6 +9,7 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -200,7 +201,7 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
 {
     struct position *pos = r->pos;
     queue_snap_pend(sm, r);
-    if (sm->out != NULL && !pos->part->topic->config.stream && (sm->memory_level > 0 || position_unsettled(pos) >= bound_of(sm->opt.bounds, BOUND_PENDING))) {
+    if (sm->out != NULL && !pos->part->topic->config.stream && (part_level(sm, pos->part) > LEVEL_AMPLE || position_unsettled(pos) >= bound_of(sm->opt.bounds, BOUND_PENDING))) {
         queue_emit_woken(sm, pos->part); /* A consumer may be waiting for room. */
     }
     switch (r->state) {

@@ -102,12 +102,12 @@ static struct pend *find_delivery(const struct queue_sm *sm, const struct positi
     return moved || former ? NULL : r;
 }
 
-bool queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)
+const struct pend *queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)
 {
     struct partition *p = topic_part(t, it->receipt.partition);
     const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
     const struct pend *r = pos != NULL ? find_delivery(sm, pos, it) : NULL;
-    return r != NULL && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT);
+    return r != NULL && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT) ? r : NULL;
 }
 
 static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)

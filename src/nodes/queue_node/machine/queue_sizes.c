@@ -8,6 +8,7 @@
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_readiness.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 
 #include "utils/array.h"
 #include "utils/heap.h"
@@ -71,6 +72,7 @@ void queue_sizes_add(struct queue_sm *sm, struct topic *t)
 
 void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 {
+    queue_sizes_move(sm, t, t->database); /* This removes it from sm->largest. */
     heap_remove(&TOPIC_HEAP, sm->sizes.heap, &sm->sizes.n, t->heap_at);
     heap_remove(&READY_HEAP, sm->sizes.ready_heap, &sm->sizes.ready_n, t->ready_heap_at);
 }
@@ -89,7 +91,7 @@ static uint64_t backlog_of(const struct partition *p)
     return backlog;
 }
 
-enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48 };
+enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48, MESSAGE_STORE_BYTES = 256, TOPIC_INDEX_BYTES = 96 };
 
 static struct topic_size size_of(const struct partition *p)
 {
@@ -103,12 +105,21 @@ static struct topic_size size_of(const struct partition *p)
     s.budgeted = sizeof *p + s.memory + (p->lanes != NULL ? p->lanes->newest.count * INDEXED_KEY_BYTES : 0);
     list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
+        s.fixed += pos->name_len;
         s.unsettled += position_unsettled(pos) + pos->n_dead;
         s.budgeted += pos->pends_by_offset.count * (sizeof(struct pend) + MAP_SLOT_BYTES) + pos->note_bytes +
                       pos->keys.count * (sizeof(struct key_chain) + MAP_SLOT_BYTES) +
                       pos->n_consumers * (sizeof(struct consumer) + MAP_SLOT_BYTES);
     }
-    s.budgeted = p->topic->config.stream ? delays_bytes(p) : s.budgeted;
+    if (p->topic->config.stream) {
+        s.budgeted = delays_bytes(p);
+        s.fixed = 0;
+        return s;
+    }
+    s.fixed += PARTITION_BYTES + (p->n_positions > 0 ? p->n_positions : 1) * POSITION_BYTES;
+    s.overhead = s.fixed - sizeof *p - p->n_positions * sizeof(struct position) +
+                 (p->published > 0 ? MESSAGE_STORE_BYTES : 0) + (p->lanes != NULL ? sizeof *p->lanes : 0) +
+                 (p == p->topic->parts[0] ? sizeof *p->topic + p->topic->name_len + TOPIC_INDEX_BYTES : 0);
     return s;
 }
 
@@ -123,6 +134,52 @@ static void update_sum(struct topic_size *sum, const struct topic_size *was, con
     sum->bytes += now->bytes - was->bytes;
     sum->memory += now->memory - was->memory;
     sum->budgeted += now->budgeted - was->budgeted;
+    sum->overhead += now->overhead - was->overhead;
+    sum->fixed += now->fixed - was->fixed;
+}
+
+static uint64_t topic_bytes(const struct topic *t, bool by_disk)
+{
+    return t == NULL ? 0 : by_disk ? t->size.bytes : t->size.budgeted + t->size.overhead;
+}
+
+static void rank_topic(struct queue_sm *sm, const struct topic *t)
+{
+    for (int by_disk = 0; by_disk < 2; by_disk++) {
+        const struct topic **largest = &sm->largest[t->database][by_disk];
+        *largest = topic_bytes(t, by_disk) > topic_bytes(*largest, by_disk) ? t : *largest;
+    }
+}
+
+void queue_sm_rank_topics(struct queue_sm *sm)
+{
+    enum { TOPICS_PER_CALL = 512 };
+    for (uint32_t i = 0; i < TOPICS_PER_CALL && i < sm->sizes.n; i++) {
+        rank_topic(sm, sm->sizes.heap[sm->ranked_at++ % sm->sizes.n]);
+    }
+}
+
+slice_t queue_sm_largest_of(const struct queue_sm *sm, uint32_t database, bool by_disk, uint64_t *bytes)
+{
+    const struct topic *t = sm->largest[database][by_disk];
+    *bytes = topic_bytes(t, by_disk);
+    return *bytes > 0 ? topic_name(t) : SLICE_NONE;
+}
+
+uint64_t queue_sm_topic_bytes(const struct queue_sm *sm, slice_t name, bool by_disk)
+{
+    return topic_bytes(queue_newest_named(sm, name), by_disk);
+}
+
+void queue_sizes_move(struct queue_sm *sm, struct topic *t, uint32_t database)
+{
+    const struct topic_size nothing = {0};
+    const struct topic **largest = sm->largest[t->database];
+    largest[0] = largest[0] != t ? largest[0] : NULL;
+    largest[1] = largest[1] != t ? largest[1] : NULL;
+    update_sum(&sm->sizes.databases[t->database], &t->size, &nothing);
+    update_sum(&sm->sizes.databases[database], &nothing, &t->size);
+    t->database = (uint8_t)database;
 }
 
 void queue_sizes_touch(struct queue_sm *sm, struct partition *p)
@@ -138,6 +195,7 @@ void queue_sizes_drop(struct queue_sm *sm, struct partition *p)
     list_remove(&p->changed);
     update_sum(&p->topic->size, &p->size, &nothing);
     update_sum(&sm->sizes.sum, &p->size, &nothing);
+    update_sum(&sm->sizes.databases[p->topic->database], &p->size, &nothing);
     p->size = nothing;
 }
 
@@ -149,6 +207,8 @@ void queue_sm_measure(struct queue_sm *sm)
         list_remove(&p->changed);
         update_sum(&p->topic->size, &p->size, &now);
         update_sum(&sm->sizes.sum, &p->size, &now);
+        update_sum(&sm->sizes.databases[p->topic->database], &p->size, &now);
+        rank_topic(sm, p->topic);
         p->topic->size.published += sm->sizes.ours ? now.published - p->size.published : 0;
         p->size = now;
         heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, p->topic->heap_at);

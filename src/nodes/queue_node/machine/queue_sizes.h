@@ -11,4 +11,12 @@ uint32_t queue_sm_readiest(const struct queue_sm *sm, uint32_t max, struct topic
  * subtracts its steps from *budget. If that is too small, it adds a lower bound and returns false. */
 bool queue_sm_count_held(const struct queue_sm *sm, uint64_t topic, uint64_t *budget, uint64_t *held);
 
+/* Returns the stored name of a database's largest topic in this group and sets *bytes, or returns an empty slice. After
+ * that topic has shrunk, its successor is found by queue_sm_rank_topics(), which visits some topics at each call. */
+slice_t queue_sm_largest_of(const struct queue_sm *sm, uint32_t database, bool by_disk, uint64_t *bytes);
+void queue_sm_rank_topics(struct queue_sm *sm);
+
+/* Returns the memory or the disk space that a topic takes in this group. */
+uint64_t queue_sm_topic_bytes(const struct queue_sm *sm, slice_t name, bool by_disk);
+
 #endif

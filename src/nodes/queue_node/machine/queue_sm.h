@@ -84,6 +84,7 @@ enum message_flags {
     MESSAGE_FIELDS = 1,    /* the body is a list of stream fields: (u32 length, bytes) pairs, as XADD got them */
     MESSAGE_ID = 2,        /* PUBLISH: `id` is the client's; refused unless it is above the partition's last */
     MESSAGE_ID_AUTO_SEQ = 4, /* PUBLISH: id.ms is the client's, id.seq is chosen (XADD k 123-*) */
+    MESSAGE_CREATED_TOPIC = 8, /* PUBLISH: its command has created the topic. It needs FEATURE_TENANTS, and is not stored. */
 };
 
 /* One message of a PUBLISH. `body` is everything that consumers see and the state machine does not look at: the door encodes key,

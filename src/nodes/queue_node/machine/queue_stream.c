@@ -73,7 +73,7 @@ static void group_subscribe(struct queue_sm *sm, const struct topic *t, const st
             queue_reply(sm, QUEUE_NO_GROUP);
             return;
         }
-        if (pos == NULL && part_refuses_position(sm, p) != NULL) {
+        if (pos == NULL && part_refuses_subscription(sm, p, o) != NULL) {
             if (o->as_of == 0) {
                 continue;
             }
@@ -124,6 +124,9 @@ static void consumer_create(struct queue_sm *sm, struct position *pos, slice_t n
 {
     bool there = consumer_find(sm, pos, name) != NULL;
     const char *limit = there ? NULL : position_refuses_consumer(sm, pos, name);
+    if (!there && !pos->part->topic->config.stream && sm->levels.queues[pos->part->topic->database] >= LEVEL_EXHAUSTED) {
+        limit = QUEUE_LIMIT_CONSUMERS; /* A consumer that reads is created without this command. */
+    }
     if (limit != NULL) {
         queue_reply_limit(sm, limit);
         return;
@@ -204,7 +207,7 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     struct position *pos = position_find(sm, p, o.group);
     bool make = pos == NULL && !p->topic->config.stream && part_refuses_position(sm, p) == NULL;
     pos = make ? position_new(sm, p, o.group) : pos;
-    if (pos == NULL && p->is_upgraded && sm->memory_level >= QUEUE_MEMORY_SCARCE) {
+    if (pos == NULL && p->is_upgraded && part_level(sm, p) >= LEVEL_SCARCE) {
         queue_reply_limit(sm, part_refuses_position(sm, p));
         return;
     }

@@ -46,8 +46,9 @@ struct topic *topic_find_root(const struct queue_sm *sm, uint64_t id)
     return n != NULL ? CONTAINER_OF(n, struct topic, by_id) : NULL;
 }
 
-void topic_set_own_name(struct topic *t, slice_t name)
+void topic_set_own_name(struct queue_sm *sm, struct topic *t, slice_t name)
 {
+    queue_sizes_move(sm, t, database_of(name));
     free(t->name);
     t->name = xmalloc(name.len + 1);
     t->name_len = (uint16_t)name.len;
@@ -60,7 +61,7 @@ struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t
     t->id = id;
     list_init(&t->of_streams);
     t->version = version;
-    topic_set_own_name(t, name);
+    topic_set_own_name(sm, t, name);
     map_insert(&sm->topics, &t->by_id, hash_u64(topic_root(id)));
     queue_names_add(sm, t);
     snap_add(&sm->snap_writer, &sm->topics_all, &t->all);

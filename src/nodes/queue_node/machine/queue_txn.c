@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_priority.h"
 
 #include "communication/resp.h"
 
@@ -83,9 +84,97 @@ void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *
     }
 }
 
+/* What a transaction does to the messages of each database. */
+struct balance {
+    bool must_shrink;
+    int64_t messages[DATABASES], ordered[DATABASES]; /* acknowledged minus published */
+    uint32_t acknowledging, growing;                 /* sets of databases */
+    struct offset_set seen;                          /* the addresses of the pends that it has settled */
+};
+
+/* Returns true if nothing but this pend keeps its message. */
+static bool is_last_hold(const struct pend *r)
+{
+    const struct partition *p = r->pos->part;
+    list_each (it, &p->positions_all) {
+        const struct position *other = CONTAINER_OF(it, struct position, all);
+        if (other != r->pos && (!position_has_taken(other, r->offset) || pend_find(other, r->offset) != NULL)) {
+            return false;
+        }
+    }
+    return !topic_is_log(p->topic) && !p->topic->config.stream;
+}
+
+static void balance_settle(struct queue_sm *sm, struct reader r, struct balance *b)
+{
+    struct queue_settle o = {0};
+    struct settle_item it;
+    const struct topic *t = queue_get_settle(&r, sm->cluster_version, &o) ? topic_live(sm, o.topic) : NULL;
+    r = reader_of(o.items);
+    for (uint32_t i = 0; t != NULL && i < o.n && queue_get_settle_item(&r, &it); i++) {
+        const struct pend *pend = it.kind != SETTLE_EXTEND ? queue_settles(sm, t, o.group, &it) : NULL;
+        size_t rank = b->seen.len > 0 ? offset_set_rank(&b->seen, (uintptr_t)pend) : 0;
+        if (pend == NULL || (rank < b->seen.len && offset_set_at(&b->seen, rank) == (uintptr_t)pend)) {
+            continue;
+        }
+        offset_set_add(&b->seen, (uintptr_t)pend);
+        if (it.kind == SETTLE_ACK && (!b->must_shrink || is_last_hold(pend))) {
+            b->acknowledging |= 1u << t->database;
+            b->messages[t->database]++;
+            b->ordered[t->database] += t->config.ordered;
+        }
+    }
+}
+
+static void balance_publish(const struct queue_sm *sm, struct reader r, struct balance *b)
+{
+    struct publish_item it;
+    for (uint32_t left = reader_u32(&r); left > 0 && queue_get_item(&r, &it); left--) {
+        const struct topic *t = topic_live(sm, it.topic);
+        if (t != NULL) {
+            b->messages[t->database]--;
+            b->ordered[t->database] -= t->config.ordered;
+            b->growing |= (uint32_t)(it.delay_ms > 0 || it.priority > 0) << t->database;
+        }
+    }
+}
+
+uint32_t queue_txn_drained_databases(struct queue_sm *sm, slice_t all, bool must_shrink)
+{
+    struct balance b = {.must_shrink = must_shrink};
+    struct reader r = steps_of(all);
+    for (struct step s; sm->cluster_version >= FEATURE_TENANTS && reader_left(&r) > 0 && next_step(&r, &s);) {
+        s.head.kind == QUEUE_OP_PUBLISH ? balance_publish(sm, s.body, &b) : balance_settle(sm, s.body, &b);
+    }
+    offset_set_fini(&b.seen);
+    uint32_t drained = 0;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        bool grows = b.ordered[db] < 0 || b.growing >> db & 1;
+        drained |= (uint32_t)(b.messages[db] >= 0 && !(must_shrink && grows)) << db;
+    }
+    return drained & b.acknowledging;
+}
+
+/* Remembers the results of queue_txn_drained_databases() while a transaction is validated. */
+struct draining {
+    slice_t all;
+    bool is_known[2];
+    uint32_t databases[2];
+};
+
+static bool drains(struct queue_sm *sm, struct draining *d, const struct topic *t, bool must_shrink)
+{
+    if (!d->is_known[must_shrink]) {
+        d->is_known[must_shrink] = true;
+        d->databases[must_shrink] = queue_txn_drained_databases(sm, d->all, must_shrink);
+    }
+    return d->databases[must_shrink] >> t->database & 1;
+}
+
 /* Returns true if all messages of a PUBLISH step can be accepted. *before counts the transaction's earlier messages,
  * and is increased by this step's. On failure `why` receives a RESP error, unless the step is malformed. */
-static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *before, struct buf *why)
+static bool validate_publish(struct queue_sm *sm, struct reader r, struct draining *d, uint32_t *before,
+                             struct buf *why)
 {
     uint32_t n = reader_u32(&r);
     struct publish_item it;
@@ -108,8 +197,11 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *bef
                        "a partition of the transaction has too many delayed messages: nothing was done, retry later");
             return false;
         }
-        if (budget_refuses_message(sm, topic_part(t, it.partition), &it)) {
+        const struct partition *p = topic_part(t, it.partition);
+        if (budget_refuses_message(sm, p, &it) && !budget_exempts_message(sm, p, &it) &&
+            !drains(sm, d, t, part_level(sm, p) == LEVEL_EXHAUSTED)) {
             buf_append_str(why, QUEUE_NO_MEMORY);
+            budget_name_database(why, sm->cluster_version, topic_name(t));
             return false;
         }
         if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, *before)) {
@@ -163,8 +255,9 @@ bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why)
     struct step s;
     bool valid = r.ok;
     uint32_t before = 0;
+    struct draining d = {.all = all};
     while (valid && reader_left(&r) > 0) {
-        valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &before, why)
+        valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &d, &before, why)
                                                                       : validate_settle(sm, s.body, why));
     }
     if (!valid && why->len == 0) {

@@ -147,6 +147,7 @@ struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const 
     topic_set_name(t, x, name);
     map_insert(&t->by_id, &x->by_id, hash_u64(id));
     snap_add(&t->snap_writer, &t->all, &x->all);
+    topic_charge(t, x, 1);
     t->n_topics++;
     t->n_streams += config->stream;
     return x;
@@ -163,6 +164,7 @@ void topic_delete(struct topics *t, struct topic *x)
     stream_ends_at(t, x, 0, 0);
     snap_add(&t->snap_writer, &t->deleted, &x->all);
     x->deleted = true;
+    topic_charge(t, x, -1);
     t->n_topics--;
     t->n_streams -= x->config.stream;
 }
@@ -205,7 +207,7 @@ static void put_row(struct buf *reply, const struct topic *x, bool changed)
     buf_put_u8(reply, changed);
 }
 
-static bool get_create(struct reader *r, struct topic_create *o)
+bool topic_get_create(struct reader *r, struct topic_create *o)
 {
     o->name = reader_bytes(r);
     o->maybe = reader_u8(r) != 0;
@@ -215,17 +217,18 @@ static bool get_create(struct reader *r, struct topic_create *o)
 static void op_create(struct topics *t, struct reader *r, struct buf *reply, size_t at)
 {
     struct topic_create o;
-    if (!get_create(r, &o)) {
+    if (!topic_get_create(r, &o)) {
         topic_refuse(reply, at, TOPIC_LIMIT);
         return;
     }
     struct topic *x = topic_named_in(t, o.name);
+    enum topic_code code = x == NULL ? topics_admit_topic(t, o.name) : TOPIC_DONE;
     if (x != NULL && !o.maybe && !same_config(&x->config, &o.config)) {
         topic_refuse(reply, at, TOPIC_EXISTS);
     } else if (x != NULL) {
         put_row(reply, x, false);
-    } else if (bound_reached(t->opt.bounds, BOUND_TOPICS, t->n_topics)) {
-        topic_refuse(reply, at, TOPIC_LIMIT);
+    } else if (code != TOPIC_DONE) {
+        topic_refuse(reply, at, code);
     } else {
         put_row(reply, topics_new_row(t, t->index, o.name, &o.config), true);
     }
@@ -234,7 +237,7 @@ static void op_create(struct topics *t, struct reader *r, struct buf *reply, siz
 static void op_alter(struct topics *t, struct reader *r, struct buf *reply, size_t at)
 {
     struct topic_create o;
-    bool sane = get_create(r, &o);
+    bool sane = topic_get_create(r, &o);
     struct topic *x = sane ? topic_named_in(t, o.name) : NULL;
     if (x == NULL) {
         topic_refuse(reply, at, sane ? TOPIC_UNKNOWN : TOPIC_LIMIT);

@@ -35,6 +35,8 @@ struct topic_join_terms {
     bool shared;
     uint64_t subscribed_as_of; /* Every Raft group of the topic has applied a GROUP_SUBSCRIBE with this `as_of`; 0: none */
 };
+/* This subscribed_as_of completes no subscription. It says that the positions exist, as they do after QUEUE.SEEK. */
+enum { SUBSCRIBED_BY_SEEK = 1 };
 /* Whether a consumer group has a position at every partition. These values are stored. */
 enum subscription_state {
     SUBSCRIPTION_UNRECORDED, /* It dates from before FEATURE_SHARED_GROUPS, and may be in use without all of its positions. */
@@ -67,7 +69,9 @@ void topic_put_member(struct buf *out, const struct topic_member *m);  /* LEAVE,
  *   FORGET             from FEATURE_SHARED_GROUPS on, u64 the entry's index, after any code
  *   END, EXPIRE, RENAME  see legacy/replay/topics_keys.h */
 enum topic_code { TOPIC_DONE = 0, TOPIC_UNKNOWN, TOPIC_EXISTS /* with another config */, TOPIC_BAD_CHANGE /* of what may not change */,
-                  TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER, TOPIC_IS_SHARED, TOPIC_NOT_SHARED };
+                  TOPIC_LIMIT, TOPIC_NO_GROUP, TOPIC_HAS_MEMBERS, TOPIC_NO_MEMBER, TOPIC_IS_SHARED, TOPIC_NOT_SHARED,
+                  /* These refuse a database, from FEATURE_TENANTS on. */
+                  TOPIC_TOO_MANY, TOPIC_NO_MEMORY, TOPIC_NO_DISK, TOPIC_NO_MEMORY_FOR_GROUP, TOPIC_NO_MEMORY_FOR_MEMBER };
 
 struct topic_row {
     uint64_t id;          /* index of the entry that made it: never used twice */

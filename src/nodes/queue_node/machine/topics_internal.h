@@ -3,7 +3,7 @@
 #define SYN_NODES_QUEUE_TOPICS_INTERNAL_H
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/machine/topics.h"
+#include "nodes/queue_node/machine/topics_budget.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -78,6 +78,8 @@ struct topics {
     struct list all, deleted;
     struct list changing;     /* in the order in which they changed; empty between operations */
     uint32_t n_topics, n_streams;
+    struct tenant_levels levels; /* a copy of the group's recorded levels */
+    struct { uint64_t topics, row_bytes, member_bytes, fixed_bytes; } databases[DATABASES]; /* topics_budget.c */
     bool streams_frozen;      /* topics_freeze_streams */
     uint64_t n_unconfirmed;   /* over all topics */
     struct timer_wheel wheel; /* members */
@@ -97,6 +99,7 @@ static inline slice_t consumer_group_name(const struct consumer_group *g) { retu
 static inline slice_t member_name(const struct member_row *m) { return slice_of(m->name, m->name_len); }
 
 /* topics.c */
+bool topic_get_create(struct reader *r, struct topic_create *o); /* Returns false if it is malformed. */
 struct topic *topic_get(const struct topics *t, uint64_t id); /* NULL: unknown, or deleted */
 struct topic *topic_find_any(const struct topics *t, uint64_t id); /* deleted or not */
 struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config);
@@ -119,6 +122,14 @@ void members_number(const struct consumer_group *g);          /* place: 0, 1, ..
 void topic_op_join(struct topics *t, struct reader *r, struct buf *reply, bool renew);
 void topic_op_leave(struct topics *t, struct reader *r, struct buf *reply);
 void topic_op_forget(struct topics *t, struct reader *r, struct buf *reply);
+/* topics_budget.c: `sign` is 1 for a new row and -1 for one that is removed. */
+void topic_charge(struct topics *t, const struct topic *x, int sign);
+void consumer_group_charge(struct topics *t, const struct consumer_group *g, int sign); /* while n_consumer_groups includes it */
+void member_row_charge(struct topics *t, const struct member_row *m, int sign);
+/* These return TOPIC_DONE if there is room for a new topic, consumer group or member. */
+enum topic_code topics_admit_topic(const struct topics *t, slice_t name);
+enum topic_code topics_admit_group(const struct topics *t, const struct topic *x, bool has_positions);
+enum topic_code topics_admit_member(const struct topics *t, const struct consumer_group *g);
 /* topics_save.c */
 void topic_put_saved(const struct topic *x, struct buf *out);
 bool topic_get_saved(struct topics *t, slice_t body);

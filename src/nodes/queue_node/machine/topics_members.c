@@ -56,6 +56,7 @@ struct consumer_group *consumer_group_new(struct topics *t, struct topic *x, sli
     g->generation = x->floor;
     snap_add(&t->snap_writer, &x->consumer_groups, &g->of_topic);
     x->n_consumer_groups++;
+    consumer_group_charge(t, g, 1);
     t->stats.groups++;
     map_insert(&t->groups_by_name, &g->by_name, group_hash(t, x, name));
     return g;
@@ -76,6 +77,7 @@ struct member_row *member_row_new(struct topics *t, struct consumer_group *g, sl
     memcpy(m->name, name.ptr, name.len);
     timer_init(&m->timer);
     snap_add(&t->snap_writer, &g->members, &m->of_group);
+    member_row_charge(t, m, 1);
     g->n_members++;
     t->stats.members++;
     map_insert(&t->members_by_name, &m->by_name, member_hash(t, g, name));
@@ -94,6 +96,7 @@ static void member_row_free(struct topics *t, struct member_row *m)
     wheel_cancel(&t->wheel, &m->timer);
     map_remove(&t->members_by_name, &m->by_name);
     member_row_leaves(t, m);
+    member_row_charge(t, m, -1);
     g->n_members--;
     t->stats.members--;
     free(m);
@@ -107,6 +110,7 @@ void consumer_group_free(struct topics *t, struct consumer_group *g)
     map_remove(&t->groups_by_name, &g->by_name);
     consumer_group_leaves(t, g);
     list_remove(&g->changing);
+    consumer_group_charge(t, g, -1);
     g->topic->n_consumer_groups--;
     t->stats.groups--;
     free(g->since);
@@ -262,8 +266,9 @@ static enum topic_code join_one(struct topics *t, const struct topic_join *j, co
         return TOPIC_NO_MEMBER;
     }
     if (g == NULL) {
-        if (bound_reached(t->opt.bounds, BOUND_CONSUMER_GROUPS, x->n_consumer_groups)) {
-            return TOPIC_LIMIT;
+        enum topic_code code = topics_admit_group(t, x, terms != NULL && terms->subscribed_as_of == SUBSCRIBED_BY_SEEK);
+        if (code != TOPIC_DONE) {
+            return code;
         }
         g = consumer_group_new(t, x, j->group);
         if (terms != NULL) {
@@ -283,8 +288,9 @@ static enum topic_code join_one(struct topics *t, const struct topic_join *j, co
     }
     struct member_row *m = member_row_find(t, g, j->consumer);
     if (m == NULL) {
-        if (bound_reached(t->opt.bounds, BOUND_CONSUMER_MEMBERS, g->n_members)) {
-            return TOPIC_LIMIT;
+        enum topic_code code = topics_admit_member(t, g);
+        if (code != TOPIC_DONE) {
+            return code;
         }
         m = member_row_new(t, g, j->consumer);
         m->serial = t->next_serial++;
@@ -318,6 +324,9 @@ static void join_all(struct topics *t, struct reader r, slice_t all_terms, bool 
         struct member_row *m = NULL;
         struct topic_join_terms terms = {.shared = reader_u8(&in) != 0};
         terms.subscribed_as_of = reader_u64(&in);
+        if (n > 1 && terms.subscribed_as_of == SUBSCRIBED_BY_SEEK && t->cluster_version >= FEATURE_TENANTS) {
+            terms.subscribed_as_of = 0; /* Otherwise the second pass could admit a member that the first has refused. */
+        }
         enum topic_code code = join_sane(&j) ? join_one(t, &j, in.ok ? &terms : NULL, renew, &g, &m) : TOPIC_LIMIT;
         buf_put_u8(&states, g != NULL ? g->subscription : SUBSCRIPTION_PENDING);
         if (reply != NULL) {

@@ -2,6 +2,8 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/streams/stream_state.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/keyspace/engine/execution.h"
 
 /* --- Trimming */
 
@@ -206,8 +208,9 @@ static bool check_published(struct command_context *c, enum publish_status statu
     case PUBLISH_LIMIT:
         return command_error(c, "BUSY", "the partition has too many delayed messages: nothing was done, retry later");
     case PUBLISH_NO_MEMORY:
-        return command_error(c, "OOM",
-                             "the topics have filled QUEUE_MEMORY: nothing was done, consume messages or raise it");
+        command_error(c, "OOM", "the topics have filled QUEUE_MEMORY: nothing was done, consume messages or raise it");
+        budget_name_database(c->reply, c->run->g->cluster_version, c->argv[1]);
+        return false;
     case PUBLISH_FULL:
         return command_error(c, "BUSY", TOO_MANY_CHUNKS);
     default:
