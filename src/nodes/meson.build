@@ -185,6 +185,7 @@ service_files += files(
   'doors/server/cmd_config.c',
   'doors/server/cmd_switch.c',
   'doors/server/cmd_waitaof.c',
+  'doors/server/quota_settings.c',
   'doors/stats/cmd_info.c',
   'doors/stats/slot_span.c',
   'doors/stats/command_stats.c',

@@ -64,6 +64,10 @@ struct memory_limits {
 };
 struct memory_limits services_memory_limits(struct node *n);
 
+/* Points *quotas at the newest quotas that this node has seen. Returns false if they may be outdated, because none of
+ * its replicas has caught up since it started. */
+bool services_quotas(struct node *n, const struct quotas **quotas);
+
 /* Returns the eviction policy of a database, as far as this node knows. */
 enum eviction_policy eviction_policy_of(struct node *n, uint32_t database);
 

@@ -160,8 +160,8 @@ static void test_streams_count_as_use(void **state)
                                                                      .other_arg = &streams});
     cache_sm_set_version(store, FEATURE_ENGINE);
     assert_int_equal(cache_sm_usage(store).bytes, 600);
-    assert_true(cache_sm_has_room(store, 400, 0));
-    assert_false(cache_sm_has_room(store, 401, 0));
+    assert_true(cache_sm_has_room(store, 0, 400, 0));
+    assert_false(cache_sm_has_room(store, 0, 401, 0));
     cache_sm_free(store);
 }
 

@@ -23,6 +23,7 @@
 #include "lua/scripts.h"
 #include "nodes/service_calls.h"
 #include "nodes/services.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
 /* The memory limit of all groups together, until a log entry sets another. This constant must never change, because
@@ -44,6 +45,11 @@ static const char *other_type(void *group, slice_t key)
     return streams_await_adoption(group) ? cache_other_type(group, key, false) : NULL;
 }
 
+static const struct policy_table *group_policies(void *group)
+{
+    return &engine_machine(group)->policies;
+}
+
 static void *create(struct node *n, uint32_t group)
 {
     uint32_t members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0;
@@ -62,6 +68,9 @@ static void *create(struct node *n, uint32_t group)
                                  .release = key_types_release,
                                  .release_all = key_types_release_all,
                                  .external_bytes = key_types_bytes,
+                                 .stream_bytes = stream_database_bytes,
+                                 .policies = group_policies,
+                                 .refused = memory_sharing_refused,
                                  .expired = key_events_expired,
                                  .has_unlisted = stream_may_lack_key,
                                  .other_arg = &n->groups[group]};

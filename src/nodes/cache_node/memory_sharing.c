@@ -25,6 +25,8 @@ enum {
     DIRECTORY_BYTES_MIN = 256 * 1024,
     /* The bound of a group that has streams but not the cache is at least this, however small CACHE_MEMORY is. */
     STREAM_GROUP_BYTES_MIN = 1024 * 1024 * 1024,
+    /* A database counts as refused if it has no room for this much, or for the write that it was last refused. */
+    SMALL_WRITE_BYTES = 256,
 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -53,9 +55,16 @@ uint64_t memory_sharing_limit(const struct node *n)
     return chosen_limit(n) != 0 ? smaller(chosen_limit(n), memory_sharing_capacity(n)) : n->opt.cache_memory_bytes;
 }
 
+/* Returns the quota that several groups share, or 0. Only database 0 can lie in more than one. */
+static uint64_t shared_quota(const struct node *n)
+{
+    return n->keyspace_layout.single ? 0 : cache_here(n)->eviction.policies.quotas.bytes[RESOURCE_KEYS][0];
+}
+
 static uint64_t step_bytes(const struct node *n)
 {
-    return smaller(memory_sharing_limit(n) / STEP_DIVISOR, STEP_BYTES_MAX);
+    uint64_t limit = shared_quota(n) != 0 ? smaller(shared_quota(n), memory_sharing_limit(n)) : memory_sharing_limit(n);
+    return smaller(limit / STEP_DIVISOR, STEP_BYTES_MAX);
 }
 
 static bool shares_by_use(const struct node *n, const struct node_group *g)
@@ -164,6 +173,81 @@ static void deduct_exempt(const struct node_group *g, uint64_t exempt, struct me
     view->others = g->applied > 0 ? view->others - of_others : 0;
 }
 
+/* --- Databases (docs/internals/cache.md, "Memory by database") */
+
+/* Adds the group's use to `used`, or subtracts it if `sign` is -1. */
+static void count_databases(const struct node *n, const struct node_group *g, int sign, uint64_t used[DATABASES])
+{
+    if (cache_machine(g) != NULL && !has_only_streams(n, g->id) && !is_restored_for_others(n, g) &&
+        cache_sm_usage(cache_machine(g)).bytes > 0) {
+        for (uint32_t i = 0; i < DATABASES; i++) {
+            used[i] += (uint64_t)sign * cache_sm_database_bytes(cache_machine(g), i);
+        }
+    }
+}
+
+void memory_sharing_refused(void *group, uint32_t database, uint64_t bytes)
+{
+    const struct node_group *g = group;
+    struct node *n = group_cache(g)->n;
+    n->tenants.of[RESOURCE_KEYS][database].refusals += g->counts_metrics;
+    cache_here(n)->eviction.refused_bytes[database] = bytes;
+}
+
+static bool is_refused(const struct node *n, uint32_t database)
+{
+    const struct tenant_usage *usage = &n->tenants.of[RESOURCE_KEYS][database];
+    /* One oversized write does not make a database full. */
+    uint64_t bytes = SMALL_WRITE_BYTES + smaller(cache_here(n)->eviction.refused_bytes[database], usage->used / 4);
+    for (uint32_t i = 0; i < n->opt.groups && usage->used + usage->quota > 0; i++) {
+        const struct cache_sm *store = cache_machine(&n->groups[i]);
+        if (store != NULL && (usage->used == 0 || cache_sm_database_bytes(store, database) > 0) &&
+            !cache_sm_fits(store, database, bytes) && !cache_sm_room_is_coming(store, database, bytes)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void publish_usage(struct node *n, const uint64_t used[DATABASES], uint64_t total)
+{
+    struct tenant_budget budget = tenant_memory_budget(memory_sharing_limit(n), used);
+    budget.total = total;
+    tenants_update(&n->tenants, RESOURCE_KEYS, budget, used);
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        n->tenants.of[RESOURCE_KEYS][i].is_refused = is_refused(n, i);
+    }
+}
+
+static struct node_memory node_memory_of(const struct node *n, const struct node_group *g,
+                                         const struct memory_view *view)
+{
+    struct node_memory node = {0};
+    if (cluster_version_of(n, g) >= FEATURE_TENANTS) {
+        node.limit = view->limit;
+        node.deficit = view->others > view->limit ? view->others - view->limit : 0;
+        memcpy(node.elsewhere, view->elsewhere, sizeof node.elsewhere);
+    }
+    return node;
+}
+
+/* The recorded figures matter only near the limit or near a shared quota, and are not worth an entry before that. */
+static bool node_memory_is_outdated(const struct node *n, const struct cache_sm *store, const struct memory_view *view,
+                                    const struct node_memory *now)
+{
+    const struct node_memory *recorded = cache_sm_node_memory(store);
+    uint64_t quota = shared_quota(n), used = now->elsewhere[0] + cache_sm_database_bytes(store, 0);
+    uint64_t drift = distance(now->limit, recorded->limit) + distance(now->deficit, recorded->deficit);
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        drift += distance(now->elsewhere[i], recorded->elsewhere[i]);
+    }
+    bool is_short = !cache_sm_bound_is_provisional(store) &&
+                    view->own + view->others > view->limit - view->limit / MEMORY_DRIFT_DIVISOR;
+    return (is_short && drift > step_bytes(n)) ||
+           (quota != 0 && distance(now->elsewhere[0], recorded->elsewhere[0]) >
+                              step_bytes(n) + (quota - smaller(used, quota)) / MEMORY_DRIFT_DIVISOR);
+}
+
 /* --- Reports */
 
 static void send_report(struct node *n, struct node_group *g, const struct memory_view *view)
@@ -180,23 +264,35 @@ static void send_report(struct node *n, struct node_group *g, const struct memor
     s->sent_bytes = view->others;
     s->sent_evictable = view->others_evictable;
     if (g->leader != 0 && g->leader != n->opt.self) {
+        struct node_memory node = node_memory_of(n, g, view);
+        struct buf figures = {0};
+        node_memory_put(&figures, &node);
         cache_send(n, g->leader,
                    &(struct cache_msg){.kind = CACHE_MSG_USAGE,
                                        .group = g->id,
                                        .version = view->others,
                                        .txn = view->others_evictable,
-                                       .seq = memory_sharing_capacity(n)});
+                                       .seq = memory_sharing_capacity(n),
+                                       .dirty = figures.len > 0,
+                                       .key = buf_slice(&figures)});
+        buf_fini(&figures);
     }
 }
 
-void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, struct memory_report report)
+bool memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, const struct cache_msg *m)
 {
+    struct memory_report report = {.others_bytes = m->version, .others_evictable = m->txn, .capacity = m->seq};
+    struct reader r = reader_of(m->dirty ? m->key : SLICE_LIT(""));
+    if (!node_memory_read(&r, &report.node)) {
+        return false;
+    }
     const struct node_peer *p = node_peer_of(n, from);
     if (p != NULL) {
         report.valid_until_ms = n->now_ms + REPORT_VALID_MS;
         group_cache(g)->sharing.reports[p - n->peers] = report;
         cache_here(n)->memory_reported = true;
     }
+    return true;
 }
 
 /* Makes `view` that of the fullest node with a replica of `g`. Returns false unless the figures of a
@@ -205,6 +301,7 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
 {
     const struct consensus_config *config = consensus_config_now(g->consensus);
     uint32_t voters = 0, known = 0;
+    uint64_t spread = view->elsewhere[0]; /* The quota of database 0 must hold on every node. */
     for (uint32_t i = 0; i < config->count; i++) {
         const struct consensus_member *member = &config->members[i];
         const struct node_peer *p = node_peer_of(n, member->id);
@@ -213,7 +310,9 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
         if (valid && report->others_bytes > view->others) {
             view->others = report->others_bytes;
             view->others_evictable = report->others_evictable;
+            memcpy(view->elsewhere, report->node.elsewhere, sizeof view->elsewhere);
         }
+        spread = valid && report->node.elsewhere[0] > spread ? report->node.elsewhere[0] : spread;
         /* CONFIG SET maxmemory must not overfill a smaller node, even one that is down at the moment. */
         if (report != NULL && report->capacity != 0 && chosen_limit(n) != 0 && !has_only_streams(n, g->id)) {
             view->limit = smaller(view->limit, report->capacity);
@@ -221,6 +320,7 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
         voters += member->voter;
         known += member->voter && (valid || member->id == n->opt.self);
     }
+    view->elsewhere[0] = spread;
     return known > voters / 2;
 }
 
@@ -244,6 +344,16 @@ static struct wanted_bound wanted_bound(const struct node *n, const struct node_
                                             (bytes != current && memory_bound_is_outdated(view, current, ignored))};
 }
 
+/* Small databases go on writing when memory is full. A few evictable keys among those writes must not bring back an
+ * overdraft that was withdrawn, because the largest database would take it. */
+static void withhold_overdraft(const struct node_group *g, struct memory_view *view, uint64_t current)
+{
+    view->evicts &=
+        g->cluster_version < FEATURE_TENANTS || memory_bound_is_provisional(current) ||
+        view->evictable + view->others_evictable > memory_excess(view) + view->limit / MEMORY_EVICTION_DIVISOR ||
+        memory_excess(view) == 0;
+}
+
 /* Under Raft, a follower reports to the leader, and the leader proposes the bound. */
 static void report_or_propose(struct node *n, struct node_group *g, struct memory_view view, uint64_t ignored)
 {
@@ -257,11 +367,20 @@ static void report_or_propose(struct node *n, struct node_group *g, struct memor
     }
     bool may_raise = !by_use || add_reports(n, g, &view);
     uint64_t current = cache_sm_bound(cache_machine(g));
+    withhold_overdraft(g, &view, current);
     struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
     /* An idle group keeps its old cluster version, and so its old accounting, until its next entry. */
     wanted.is_due |= by_use && g->cluster_version < FEATURE_ENGINE;
+    struct node_memory node = node_memory_of(n, g, &view);
+    wanted.is_due |= node_memory_is_outdated(n, cache_machine(g), &view, &node);
     if (wanted.is_due && wanted.bytes != 0 && (may_raise || wanted.bytes <= current)) {
-        cache_propose_number(q, &q->bound, CACHE_ENTRY_BOUND, wanted.bytes);
+        struct buf entry = {0};
+        buf_put_u8(&entry, SERVICE_CACHE);
+        buf_put_u8(&entry, CACHE_ENTRY_BOUND);
+        buf_put_u64(&entry, wanted.bytes);
+        node_memory_put(&entry, &node);
+        leader_entry_propose(n, g, &q->bound, buf_slice(&entry));
+        buf_fini(&entry);
     }
 }
 
@@ -273,6 +392,7 @@ static void vote(struct node *n, struct node_group *g, struct memory_view view, 
         return;
     }
     uint64_t current = cache_sm_vote(cache_machine(g), origin_slot(n->origin));
+    withhold_overdraft(g, &view, current);
     struct wanted_bound wanted = wanted_bound(n, g, &view, current, ignored);
     if (wanted.bytes != 0 && (wanted.is_due || (view.evicts && wanted.bytes != current))) {
         cache_propose_number(q, &q->bound, CACHE_ENTRY_VOTE, wanted.bytes);
@@ -314,6 +434,11 @@ static void update_bounds(struct node *n, uint64_t ignored)
     bool exempts = was_just_restored(n) && memory_sharing_limit(n) != 0;
     uint64_t exempt = exempts ? measure_exempt(n) : 0;
     cache_here(n)->memory_reported = false;
+    uint64_t used[DATABASES] = {0};
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        count_databases(n, &n->groups[i], 1, used);
+    }
+    publish_usage(n, used, live);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
         if (cache_machine(g) == NULL) {
@@ -329,6 +454,8 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .evicts = cache_here(n)->eviction.evicts,
                                    .evictable = evictable,
                                    .others_evictable = all_evictable - evictable};
+        memcpy(view.elsewhere, used, sizeof used);
+        count_databases(n, g, -1, view.elsewhere);
         if (exempts) {
             deduct_exempt(g, exempt, &view);
         }
@@ -337,6 +464,9 @@ static void update_bounds(struct node *n, uint64_t ignored)
         q->sharing.seen_bound = cache_sm_bound(cache_machine(g));
         (cache_here(n)->is_bft ? vote : report_or_propose)(n, g, view, ignored);
         q->eviction.holds_writes = false;
+        if (view.evicts && g->ready && !is_restored_for_others(n, g)) {
+            eviction_relieve_quotas(n, g, view.expired);
+        }
         if (view.evicts && view.limit != 0 && g->ready && !is_restored_for_others(n, g)) {
             add_reports(n, g, &view);
             eviction_relieve(n, g, view);

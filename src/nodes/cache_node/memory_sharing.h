@@ -4,12 +4,16 @@
 #define SYN_NODES_CACHE_NODE_MEMORY_SHARING_H
 
 #include "nodes/node_state.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
+
+struct cache_msg;
 
 /* A follower's latest statement of how much memory its node uses for everything except one group. */
 struct memory_report {
     uint64_t others_bytes, others_evictable; /* as in struct memory_view */
     uint64_t capacity;                       /* its memory_sharing_capacity(); 0 from an older release */
     uint64_t valid_until_ms;
+    struct node_memory node;
 };
 
 /* A node's state for one group. None of it is replicated. */
@@ -34,8 +38,11 @@ void memory_sharing_update(struct node *n);
 /* Updates bounds and reports at once if this turn has changed a group's use of memory considerably. */
 void memory_sharing_turn(struct node *n);
 
-/* Takes the report of the follower `from` of group `g`. */
-void memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, struct memory_report report);
+/* Takes the report of the follower `from` of group `g`. Returns false if it is malformed. */
+bool memory_sharing_receive(struct node *n, struct node_group *g, node_id_t from, const struct cache_msg *m);
+
+/* Records that the entry which a struct node_group is applying has refused a database `bytes` of memory. */
+void memory_sharing_refused(void *group, uint32_t database, uint64_t bytes);
 
 /* Returns the most memory that this node gives to keys: CACHE_MEMORY, or half of its memory if that is more. */
 uint64_t memory_sharing_capacity(const struct node *n);

@@ -91,7 +91,7 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
     if (m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_SEEN) {
         doors_cache_seen(n, from, m);
     } else if (m->kind == CACHE_MSG_USAGE) {
-        memory_sharing_receive(n, g, from, (struct memory_report){.others_bytes = m->version, .others_evictable = m->txn, .capacity = m->seq});
+        return memory_sharing_receive(n, g, from, m);
     } else if (m->kind == CACHE_MSG_USED || m->kind == CACHE_MSG_POLICIES) {
         return eviction_receive(n, m);
     } else if (m->kind == CACHE_MSG_GRANT && switch_refuses_clients(n)) {

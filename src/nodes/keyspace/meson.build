@@ -93,7 +93,6 @@ service_files += files(
   'machine/engine_split.c',
   'machine/expired_moves.c',
   'machine/handover_table.c',
-  'machine/policy_table.c',
   'machine/script_table.c',
   'machine/upload_table.c',
   'pubsub/census.c',

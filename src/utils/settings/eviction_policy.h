@@ -3,6 +3,7 @@
 #define SYN_UTILS_SETTINGS_EVICTION_POLICY_H
 
 #include "utils/database.h"
+#include "utils/settings/quotas.h"
 
 /* The numbers are stored in the log and in snapshots. */
 enum eviction_policy {
@@ -72,6 +73,8 @@ struct policy_changes {
     struct policy_choices policies; /* Entries that are POLICY_UNCHANGED are kept. */
     uint32_t key_events;            /* notify-keyspace-events is kept unless this has EVENTS_CHOSEN. */
     uint64_t max_memory;            /* in bytes; maxmemory is kept if this is 0 */
+    uint64_t changed_quotas;        /* a bit for each of `quotas`, at resource * DATABASES + database */
+    struct quotas quotas;
 };
 
 #endif

@@ -13,9 +13,9 @@ static uint8_t parts_of(uint8_t kind, bool dirty)
     case CACHE_MSG_ACK: return dirty ? HAS_KEY | HAS_ITEM | HAS_LOW : HAS_KEY;
     case CACHE_MSG_DATA: return HAS_KEY | HAS_ITEM;
     case CACHE_MSG_GRANT: return dirty ? HAS_LOW : 0;
+    case CACHE_MSG_USAGE: return dirty ? HAS_KEY : 0;
     case CACHE_MSG_LEASE:
     case CACHE_MSG_NOTED:
-    case CACHE_MSG_USAGE:
     case CACHE_MSG_EPOCH:
     case CACHE_MSG_REPORT: return 0;
     default: return HAS_KEY;
@@ -79,7 +79,7 @@ bool cache_msg_get(struct reader *r, struct cache_msg *m)
     m->seq = reader_u64(r);
     m->version = reader_u64(r);
     bool is_data = m->kind == CACHE_MSG_DATA;
-    bool may_be_dirty = m->kind == CACHE_MSG_ACK || m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_GRANT;
+    bool may_be_dirty = m->kind == CACHE_MSG_ACK || m->kind == CACHE_MSG_LOOK || m->kind == CACHE_MSG_GRANT || m->kind == CACHE_MSG_USAGE;
     if (m->kind == 0 || m->kind == CACHE_MSG_UNUSED || m->kind >= CACHE_MSG_MAX || (m->dirty && !may_be_dirty)) {
         return false;
     }

@@ -26,7 +26,8 @@ enum cache_msg_kind {
     CACHE_MSG_SEEN,     /* the answer: txn, key, version; grant: enum mesi_state before; epoch: the term it knows of */
     CACHE_MSG_NOTE,     /* home, to who listens: seq, version (enum cache_note), key: it was written; txn: the cause */
     CACHE_MSG_NOTED,    /* cacher: seq: its clients were told */
-    CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0. Not before FEATURE_ENGINE */
+    CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0. Not before FEATURE_ENGINE.
+                         * From FEATURE_TENANTS on it is dirty, and key = a struct node_memory */
     CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h). Not before FEATURE_ENGINE */
     CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (keyspace/machine/policy_table.h). Not before FEATURE_ENGINE */
     CACHE_MSG_MAX

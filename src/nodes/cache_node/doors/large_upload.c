@@ -175,6 +175,8 @@ static void begin(struct call *c, uint64_t bytes)
     l->conn = c->conn->id;
     l->group = c->conn->db != 0 ? database_groups(n, SERVICE_CACHE, c->conn->db).first : cache_group(n, c->argv[1]);
     l->value = (struct cache_large_ref){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->uploads_begun, bytes};
+    l->value.number |= (uint64_t)(c->conn->db != 0 ? c->conn->db : database_of(c->argv[1]))
+                       << CACHE_LARGE_DATABASE_SHIFT;
     list_push_back(&cache_doors(n)->uploads, &l->link);
     cache_conn(c->conn)->upload = l;
     if (!cache_key_ok(c, c->argv[1])) {

@@ -66,6 +66,8 @@ bool cache_large_was_read(const struct cache_large *l);
 /* These bits of cache_large_ref.number mark a value that was not uploaded, and one that is changed in place. */
 #define CACHE_LARGE_CREATED (UINT64_C(1) << 47)
 #define CACHE_LARGE_EDITABLE (UINT64_C(1) << 46)
+/* The number of an upload has the database of its key in four bits from this one on. */
+enum { CACHE_LARGE_DATABASE_SHIFT = 42 };
 
 /* Returns true if a read replies with a placeholder for the value. The next edit would invalidate the placeholder of an
  * editable value, so such a value is copied into the reply, unless it is very long. */

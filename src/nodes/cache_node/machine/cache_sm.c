@@ -186,6 +186,13 @@ void sm_exchange_references(struct cache_sm *m, const struct cell *c, const stru
     }
 }
 
+/* Returns the length of the item's value if that is stored in parts, and otherwise 0. */
+static uint64_t large_bytes(struct cache_item item)
+{
+    struct cache_large_ref ref;
+    return item.exists && item.large && cache_get_large_ref(item.value, &ref) ? ref.bytes : 0;
+}
+
 static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version, bool detached)
 {
     bool filled = c != NULL && c->key_bits & CELL_FILLED;
@@ -197,6 +204,7 @@ static struct cell *put(struct cache_sm *m, struct cell *c, slice_t key, const s
     bool is_indexed = c != NULL && is_linked(c);
     m->puts++;
     if (item->large || (c != NULL && (c->type != 0 || c->key_bits & CELL_LARGE))) {
+        db->large_bytes += (item->large ? large_bytes(*item) : 0) - (c != NULL && c->key_bits & CELL_LARGE ? large_bytes(cell_item(c)) : 0);
         sm_exchange_references(m, c, item);
     }
     if (m->fills.n > 0 && version == m->index) {
@@ -494,6 +502,7 @@ static void check_cell(void *arg, struct cell *c)
     }
     struct stored_database *db = &seen->databases[database_of(cell_key(c))];
     count(seen, db, c, 1);
+    db->large_bytes += large_bytes(item);
     db->linked.count += is_linked(c);
     db->sum += cell_hash(c, cell_key_digest(cell_key(c)));
     db->due.n += c->key_bits & CELL_DUE ? 1 : 0;
@@ -511,7 +520,7 @@ void cache_sm_check(const struct cache_sm *m)
         table_each(m->tables.of[i], check_cell, &seen);
         due_check(&db->due);
         syn_assert(found->sum == db->sum && found->bytes == db->bytes && found->keys == db->keys && found->due.n == db->due.n); /* M1 */
-        syn_assert(found->key_bytes == db->key_bytes && found->linked.count == db->linked.count);
+        syn_assert(found->key_bytes == db->key_bytes && found->linked.count == db->linked.count && found->large_bytes == db->large_bytes);
     }
     syn_assert(seen.stats.bytes == m->stats.bytes && seen.stats.keys == m->stats.keys);
     syn_assert(seen.key_bytes == m->key_bytes && seen.guards.bytes == m->guards.bytes);

@@ -9,6 +9,7 @@
 #include "nodes/state_machine/dedup.h"
 
 struct script_host_call;
+struct policy_table;
 
 enum cache_entry_kind {
     CACHE_ENTRY_BATCH = 1, /* request head, u64 wall_ms, u32 n, n times (key, op): executed in order, all of it or, when it is damaged, nothing */
@@ -21,7 +22,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
     CACHE_ENTRY_LEASE,     /* request head, key, u64 fill_ms, u64 stale_ms: wants the right to fill the key */
     CACHE_ENTRY_UNFILL,    /* request head, key: the right to fill it ends: somebody is to own its line, or wants it to (CACHE.INVALIDATE) */
-    CACHE_ENTRY_BOUND,     /* u64 bytes: the bound of memory from now on, 0: none */
+    CACHE_ENTRY_BOUND,     /* u64 bytes: the bound of memory from now on, 0: none. From FEATURE_TENANTS on, a struct node_memory may follow */
     CACHE_ENTRY_ORDER,     /* u64 secret: the order that SCAN goes by from now on; only while there are no keys. Not by CLUSTER_VERSION_FIRST */
     CACHE_ENTRY_VOTE,      /* request head, u64 bytes: the bound of memory as that member wants it. Only where replicas may lie, instead of BOUND */
     CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before FEATURE_LARGE_VALUES */
@@ -48,6 +49,11 @@ struct cache_sm_options { uint64_t directory_keys; /* the most entries that the 
     void (*release)(void *arg, uint8_t type, slice_t handle);
     void (*release_all)(void *arg);
     uint64_t (*external_bytes)(void *arg);
+    /* These may be NULL. They return a database's part of external_bytes, and the group's policies and quotas. */
+    uint64_t (*stream_bytes)(void *arg, uint32_t database);
+    const struct policy_table *(*policies)(void *arg);
+    /* May be NULL. Called when a database is refused `bytes` of memory. */
+    void (*refused)(void *arg, uint32_t database, uint64_t bytes);
     /* May be NULL. Called just before an expired key is removed or overwritten, and when expired fields of a hash are removed. */
     void (*expired)(void *arg, slice_t key, bool only_fields, bool key_remains);
     /* May be NULL. Returns true if release_all could free an object of a database other than 0 that has no key here. */

@@ -189,8 +189,10 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_LEASE: return get_lease(r, &a) && KEY_FITS(version_limits(m->cluster_version), a.key);
     case CACHE_ENTRY_HOLD: return reader_left(&r) == 4 || (reader_left(&r) == 8 && m->cluster_version >= FEATURE_ENGINE);
     case CACHE_ENTRY_UNHOLD: reader_u32(&r); return reader_done(&r);
-    case CACHE_ENTRY_DUE:
     case CACHE_ENTRY_BOUND:
+        reader_u64(&r);
+        return m->cluster_version >= FEATURE_TENANTS ? node_memory_read(&r, &(struct node_memory){0}) : reader_done(&r);
+    case CACHE_ENTRY_DUE:
     case CACHE_ENTRY_ORDER: reader_u64(&r); return reader_done(&r);
     case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (sm_entry_has_version(m, e->kind, r) && reader_u8(&r) == 0 && reader_done(&r));
     case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->cluster_version >= FEATURE_SCRIPT_BUDGET;
@@ -241,6 +243,7 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         break;
     case CACHE_ENTRY_BOUND:
         sm_set_bound(m, reader_u64(&r));
+        node_memory_read(&r, &m->node);
         answer(m, "+OK\r\n", 0, 0, false);
         break;
     case CACHE_ENTRY_ORDER: {
@@ -248,9 +251,14 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         answer(m, set ? "+OK\r\n" : "-ERR there are keys\r\n", 0, 0, false);
         break;
     }
-    case CACHE_ENTRY_PART:
-        answer(m, sm_part_run(m, e->req.origin, r) ? "+OK\r\n" : "-OOM command not allowed when used memory > 'maxmemory'.\r\n", 0, 0, false);
+    case CACHE_ENTRY_PART: {
+        struct buf error = {0};
+        sm_part_run(m, e->req.origin, r, &error);
+        buf_put_u8(&error, 0);
+        answer(m, error.len > 1 ? (const char *)error.ptr : "+OK\r\n", 0, 0, false);
+        buf_fini(&error);
         break;
+    }
     case CACHE_ENTRY_VOTE:
         sm_vote(m, origin_slot(e->req.origin), reader_u64(&r));
         answer(m, "+OK\r\n", 0, 0, false);

@@ -37,6 +37,7 @@ struct stored_collection {
     struct collection_image *frozen; /* the state at the start of the running snapshot, or NULL */
     struct buf key;
     bool has_key;
+    uint8_t database;           /* that of its key */
     uint64_t digest, bytes;     /* its part of the table's sums */
     uint64_t fields_expired_at; /* the index of the last entry that removed expired fields, for WATCH */
     uint64_t expiring_fields;   /* how many fields had an expiry time when it was last counted */
@@ -54,7 +55,7 @@ struct collection_table {
     struct due_collection *due;
     uint32_t n_due, cap_due;
     uint32_t due_by_database[DATABASES];
-    uint64_t digest, bytes, without_key;
+    uint64_t digest, bytes, without_key, bytes_by_database[DATABASES];
 };
 
 struct released_collections {
@@ -156,6 +157,11 @@ uint64_t sm_collections_bytes(const struct cache_sm *m)
     return m->collections.table->bytes;
 }
 
+uint64_t sm_database_collections_bytes(const struct cache_sm *m, uint32_t database)
+{
+    return m->collections.table->bytes_by_database[database];
+}
+
 uint64_t sm_collections_digest(const struct cache_sm *m)
 {
     return m->collections.table->digest;
@@ -201,12 +207,13 @@ static void recount(struct collection_table *t, struct stored_collection *s)
     uint64_t bytes = x != NULL ? COLLECTION_COST + x->bytes : 0;
     t->digest += digest - s->digest;
     t->bytes += bytes - s->bytes;
+    t->bytes_by_database[s->database] += bytes - s->bytes;
     s->digest = digest;
     s->bytes = bytes;
     s->expiring_fields = x != NULL ? x->by_score.count : 0;
     if (s->due_place != (uint32_t)NOT_DUE) {
         heap_remove(&DUE_HEAP, t->due, &t->n_due, s->due_place);
-        t->due_by_database[database_of(buf_slice(&s->key))]--;
+        t->due_by_database[s->database]--;
         s->due_place = (uint32_t)NOT_DUE;
     }
     if (x != NULL && x->kind == KIND_HASH && x->by_score.count > 0) {
@@ -215,7 +222,7 @@ static void recount(struct collection_table *t, struct stored_collection *s)
         uint64_t at_ms = btree_cursor_read(&cursor, 0, &(struct element){0});
         *array_push(t->due, t->n_due, t->cap_due) = (struct due_collection){at_ms, s};
         heap_fix(&DUE_HEAP, t->due, t->n_due, t->n_due - 1);
-        t->due_by_database[database_of(buf_slice(&s->key))]++;
+        t->due_by_database[s->database]++;
     }
 }
 
@@ -277,10 +284,16 @@ void sm_collection_stored(struct cache_sm *m, const struct cell *c)
     if (s == NULL) {
         return;
     }
+    struct collection_table *t = m->collections.table;
+    uint8_t database = (uint8_t)database_of(cell_key(c));
+    if (database != s->database) {
+        t->due_by_database[s->database] -= s->due_place != (uint32_t)NOT_DUE;
+        t->due_by_database[database] += s->due_place != (uint32_t)NOT_DUE;
+        t->bytes_by_database[s->database] -= s->bytes;
+        t->bytes_by_database[database] += s->bytes;
+        s->database = database;
+    }
     if (s->data->kind == KIND_HASH) {
-        bool is_due = s->due_place != (uint32_t)NOT_DUE;
-        m->collections.table->due_by_database[database_of(buf_slice(&s->key))] -= is_due;
-        m->collections.table->due_by_database[database_of(cell_key(c))] += is_due;
         buf_clear(&s->key);
         buf_append_slice(&s->key, cell_key(c));
     }

@@ -16,10 +16,12 @@ static void sample_cell(void *arg, struct cell *c)
     }
 }
 
-uint64_t cache_sm_sample(const struct cache_sm *m, uint64_t cursor, void (*visit)(void *, const struct sampled_key *),
-                         void *arg)
+uint64_t cache_sm_sample(const struct cache_sm *m, uint32_t database, uint64_t cursor,
+                         void (*visit)(void *, const struct sampled_key *), void *arg)
 {
-    return tables_walk(&m->tables, cursor, sample_cell, &(struct sampler){visit, arg});
+    struct sampler s = {visit, arg};
+    return database < DATABASES ? table_walk(m->tables.of[database], cursor, sample_cell, &s)
+                                : tables_walk(&m->tables, cursor, sample_cell, &s);
 }
 
 bool cache_sm_shrink_to(struct cache_sm *m, uint64_t bytes)

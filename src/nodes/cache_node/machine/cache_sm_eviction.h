@@ -11,10 +11,10 @@ struct sampled_key {
     uint64_t bytes;     /* without the object of a handle, and without the parts of a large value */
 };
 
-/* Calls `visit` for the few keys at a cursor, and returns the next cursor. The cursors go round all keys, starting at
- * any number. The result differs between replicas. */
-uint64_t cache_sm_sample(const struct cache_sm *m, uint64_t cursor, void (*visit)(void *, const struct sampled_key *),
-                         void *arg);
+/* Calls `visit` for the few keys at a cursor, and returns the next cursor. The cursors go round the keys of a database,
+ * or all keys for DATABASES, starting at any number. The result differs between replicas. */
+uint64_t cache_sm_sample(const struct cache_sm *m, uint32_t database, uint64_t cursor,
+                         void (*visit)(void *, const struct sampled_key *), void *arg);
 
 /* Frees data that belongs to no key, such as the parts of deleted large values, until the group uses at most `bytes`.
  * Returns false if that is not enough. Call it only while an entry is applied. */

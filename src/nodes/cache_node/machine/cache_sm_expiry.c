@@ -66,14 +66,16 @@ uint64_t cache_sm_expired_bytes(const struct cache_sm *m, uint64_t now_ms)
     return bytes < used ? bytes : used;
 }
 
+bool sm_expiry_frees(const struct cache_sm *m, uint64_t bytes)
+{
+    struct expired_count count = count_expired(m, m->now_ms);
+    return count.items > EXPIRED_ITEMS_MAX || count.has_streams || (count.items > 0 && bytes <= count.bytes);
+}
+
 bool cache_sm_expiry_makes_room(const struct cache_sm *m, uint64_t bytes)
 {
-    if (m->cluster_version < FEATURE_LIVE_MEMORY) {
-        return false;
-    }
-    struct expired_count count = count_expired(m, m->now_ms);
-    return count.items > EXPIRED_ITEMS_MAX || count.has_streams ||
-           (count.items > 0 && cache_sm_usage(m).bytes + bytes <= m->bound + count.bytes);
+    uint64_t need = cache_sm_usage(m).bytes + bytes;
+    return m->cluster_version >= FEATURE_LIVE_MEMORY && sm_expiry_frees(m, need > m->bound ? need - m->bound : 0);
 }
 
 uint64_t cache_sm_expiries_added(const struct cache_sm *m)

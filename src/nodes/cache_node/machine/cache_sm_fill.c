@@ -102,6 +102,7 @@ static void fill_add(struct cache_sm *m, slice_t key, uint64_t first_token, uint
     snap_add(&m->snap_writer, &m->fills.all, &f->in_age);
     m->fills.n++;
     m->fills.bytes += fill_cost(key.len);
+    m->fills.by_database[database_of(key)] += fill_cost(key.len);
     m->fills.sum += fill_digest(f);
 }
 
@@ -111,6 +112,7 @@ static void fill_free(struct cache_sm *m, struct fill *f)
     snap_remove(&m->snap_writer, &table_fills, &f->in_age);
     m->fills.n--;
     m->fills.bytes -= fill_cost(f->key_len);
+    m->fills.by_database[database_of(fill_key(f))] -= fill_cost(f->key_len);
     m->fills.sum -= fill_digest(f);
     free(f);
 }
@@ -356,8 +358,10 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
         }
         fills_sweep(m);
         uint64_t cost = fill_cost(a->key.len);
-        if (m->fills.n >= LIMIT_FILL_LEASES || !(sm_has_room(m, 0, cost) || cache_sm_room_is_coming(m, cost))) {
+        uint32_t database = database_of(a->key);
+        if (m->fills.n >= LIMIT_FILL_LEASES || !(cache_sm_has_room(m, database, cost, 0) || cache_sm_room_is_coming(m, database, cost))) {
             sm_say_full(out);
+            cache_sm_refuse(m, database, cost, out);
             return;
         }
         fill_add(m, a->key, MUTANT("MC14") ? 1 : m->index, m->index, m->now_ms + a->fill_ms);

@@ -8,6 +8,7 @@
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/string_block.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -195,7 +196,7 @@ struct fill {
     uint32_t key_len;
     uint8_t key[];
 };
-struct cache_fills { struct map by_key; struct list all; uint32_t n; uint64_t bytes, sum; };
+struct cache_fills { struct map by_key; struct list all; uint32_t n; uint64_t bytes, sum, by_database[DATABASES]; };
 struct stale {
     struct map_node by_key;
     struct snap_item in_age;
@@ -220,6 +221,7 @@ struct cache_guards {
 struct stored_database {
     struct cache_due due;
     uint64_t keys, bytes, key_bytes; /* These are its parts of the store's counts. */
+    uint64_t large_bytes;            /* the lengths of its keys' large values */
     uint64_t sum;                    /* of its cells' hashes */
     uint64_t created_index;          /* the entry at which this replica created its table */
     struct cache_table linked;       /* This is a second index of some cells (cache_sm_linked_keys). */
@@ -232,6 +234,7 @@ struct cache_larges {
     struct list lists[3];      /* by who has them */
     const struct bounds *bounds;
     uint64_t n, bytes;
+    uint64_t uploading[DATABASES]; /* each database's part of `bytes` that has no key yet */
     uint64_t created_index, created, published; /* how many values that entry's commands, and its finished units, have created */
     struct cache_large *gone;  /* to be freed */
     struct cache_large *replaced; /* for cache_sm_take_replaced(), each with the store's hold */
@@ -285,6 +288,7 @@ struct cache_sm {
     uint64_t index, now_ms;    /* of the newest entry; now_ms and all expiries are key time */
     uint64_t downtime_ms;      /* key time minus log time; the group stores it, not this snapshot */
     uint64_t bound;            /* of memory, in bytes; 0: none */
+    struct node_memory node;   /* recorded with the bound */
     uint64_t order;            /* hash key of the table, the same on all replicas */
     uint64_t votes[CACHE_VOTERS_MAX]; /* the bound as each member wants it */
     struct cache_tables tables;
@@ -358,6 +362,9 @@ void sm_clear(struct cache_sm *m);
 bool sm_hold(struct cache_sm *m, uint32_t node, uint32_t lease_ms); /* false: there are too many */
 void sm_unhold(struct cache_sm *m, uint32_t node);
 
+/* cache_sm_tenants.c. Returns true if the database is small enough to store `bytes` that exceed the bound. */
+bool sm_reserve_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes);
+
 /* cache_sm_memory_limit.c */
 void sm_votes_init(struct cache_sm *m);
 void sm_vote(struct cache_sm *m, uint32_t member, uint64_t bytes);
@@ -409,7 +416,7 @@ void sm_fills_check(const struct cache_sm *m);
 
 /* cache_sm_large.c. value: a stand-in. */
 bool sm_part_valid(struct reader r);
-bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r); /* false: there is no room */
+void sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r, struct buf *error); /* Appends an error if there is no room. */
 void sm_large_ref(struct cache_sm *m, slice_t value);             /* by one more key */
 void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s); /* by one that had it */
 void sm_larges_clear(struct cache_sm *m);                           /* no key has any */
@@ -430,6 +437,7 @@ void sm_larges_check(const struct cache_sm *m, uint64_t keys);      /* keys: tha
  * once `items` exceeds EXPIRED_ITEMS_MAX. */
 struct expired_count { uint64_t until_ms, items, bytes; bool has_streams; };
 enum { EXPIRED_ITEMS_MAX = 1024 };
+bool sm_expiry_frees(const struct cache_sm *m, uint64_t bytes); /* Returns true if so much may have expired. */
 
 /* cache_sm_collections.c. All times are key time. */
 uint64_t sm_collection_bytes(const struct cache_sm *m, const struct cell *c); /* Returns 0 unless it holds a large collection. */
@@ -442,6 +450,7 @@ void sm_collections_init(struct cache_sm *m);
 void sm_collections_clear(struct cache_sm *m);
 void sm_collections_fini(struct cache_sm *m);
 uint64_t sm_collections_bytes(const struct cache_sm *m);
+uint64_t sm_database_collections_bytes(const struct cache_sm *m, uint32_t database);
 uint64_t sm_collections_digest(const struct cache_sm *m);
 void sm_collection_stored(struct cache_sm *m, const struct cell *c); /* Call it after writing a collection's cell. */
 void sm_collection_release(struct cache_sm *m, slice_t value);       /* Call it when a value leaves its key. */

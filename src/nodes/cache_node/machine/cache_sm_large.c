@@ -42,8 +42,24 @@ struct cache_large *cache_sm_find_large(struct cache_sm *m, slice_t value)
     return cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;
 }
 
+static uint64_t cost(const struct cache_large *l)
+{
+    return l->id.bytes + (uint64_t)l->n * PART_COST;
+}
+
+static uint32_t upload_database(uint64_t number)
+{
+    return (number >> CACHE_LARGE_DATABASE_SHIFT) % DATABASES;
+}
+
+static void count_upload(struct cache_sm *m, const struct cache_large *l, uint64_t change)
+{
+    m->larges.uploading[upload_database(l->id.number)] += l->where == UPLOADING ? change : 0;
+}
+
 static void move(struct cache_sm *m, struct cache_large *l, enum where to)
 {
+    count_upload(m, l, to != UPLOADING ? -cost(l) : 0);
     list_remove(&l->link);
     list_push_back(&m->larges.lists[to], &l->link);
     l->where = to;
@@ -106,14 +122,10 @@ static void release(struct cache_sm *m, struct cache_large *l)
     }
 }
 
-static uint64_t cost(const struct cache_large *l)
-{
-    return l->id.bytes + (uint64_t)l->n * PART_COST;
-}
-
 static void drop(struct cache_sm *m, struct cache_large *l)
 {
     m->larges.bytes -= cost(l);
+    count_upload(m, l, -cost(l));
     m->larges.n--;
     map_remove(&m->larges.by_id, &l->by_id);
     list_remove(&l->link);
@@ -187,6 +199,7 @@ uint8_t *sm_large_add(struct cache_sm *m, struct cache_large *l, uint64_t at, ui
     l->n++;
     l->id.bytes += len;
     m->larges.bytes += len + PART_COST;
+    count_upload(m, l, len + PART_COST);
     return p->bytes;
 }
 
@@ -201,13 +214,14 @@ static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t 
 
 /* A node has few parts in flight, so they need not wait for the room that is about to be made. Under PBFT a
  * faulty node could send any number. */
-static bool part_fits(struct cache_sm *m, size_t bytes)
+static bool part_fits(struct cache_sm *m, uint32_t database, size_t bytes)
 {
-    return sm_has_room(m, 0, bytes + PART_COST) ||
-           (cache_sm_room_is_coming(m, bytes + PART_COST) && cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
+    return cache_sm_has_room(m, database, bytes + PART_COST, 0) ||
+           (cache_sm_room_is_coming(m, database, bytes + PART_COST) &&
+            cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
 }
 
-bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
+void sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r, struct buf *error)
 {
     struct part_request a;
     bool ok = get_part(r, &a);
@@ -218,15 +232,17 @@ bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
         if (l != NULL && l->where == UPLOADING) {
             drop(m, l);
         }
-        return true;
+        return;
     }
-    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !part_fits(m, a.bytes.len)) {
-        return false;
+    uint32_t database = upload_database(a.number);
+    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !part_fits(m, database, a.bytes.len)) {
+        sm_say_full(error);
+        cache_sm_refuse(m, database, a.bytes.len, error);
+        return;
     }
     l = l != NULL ? l : sm_large_new(m, &id, UPLOADING);
     move(m, l, UPLOADING);
     add(m, l, a.at, a.bytes);
-    return true;
 }
 
 /* Returns true if the parts cover the value without gaps or overlaps. */

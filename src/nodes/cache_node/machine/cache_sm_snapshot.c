@@ -38,9 +38,10 @@ static void write_head(struct cache_sm *m, bool whole)
         buf_put_u32(out, m->holder_lease_ms[i]);
     }
     record_end(out, at);
-    if (m->bound != m->opt.memory_bytes) { /* what a new memory begins with is left out */
+    if (m->bound != m->opt.memory_bytes || m->node.limit != 0) { /* what a new memory begins with is left out */
         at = record_begin(out, REC_BOUND);
         buf_put_u64(out, m->bound);
+        node_memory_put(out, &m->node);
         record_end(out, at);
     }
     if (m->order != m->opt.hash_key) {
@@ -232,7 +233,7 @@ static bool load_head(struct cache_sm *m, struct reader *r)
 static bool load_bound(struct cache_sm *m, struct reader *r)
 {
     m->bound = reader_u64(r);
-    return reader_done(r);
+    return node_memory_read(r, &m->node);
 }
 
 static bool load_order(struct cache_sm *m, struct reader *r)

@@ -2,7 +2,6 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
@@ -96,10 +95,12 @@ static bool repeats_write(const struct cache_sm *m, const struct cell *c, const 
            old.guard.len == 0 && slice_eq(item->value, old.value);
 }
 
-static bool has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost, unsigned flags)
+static bool has_room(struct cache_sm *m, uint32_t database, uint64_t old_cost, uint64_t new_cost, unsigned flags)
 {
     m->beyond = flags & STORE_SLACK ? STORE_SLACK_BYTES : 0;
-    bool fits = new_cost <= old_cost || sm_has_room(m, old_cost, new_cost);
+    bool fits = new_cost <= old_cost ||
+                (cache_sm_quota_admits(m, database, new_cost - old_cost) &&
+                 (sm_has_room(m, old_cost, new_cost) || sm_reserve_admits(m, database, new_cost - old_cost)));
     m->beyond = 0;
     return fits;
 }
@@ -117,8 +118,11 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     if (item->large && !cache_sm_has_large(m, item->value)) {
         return STORE_PARTS_MISSING;
     }
-    if (!(flags & STORE_UNBOUNDED) && !has_room(m, c != NULL ? cell_cost(c) : 0, item_cost(key, item), flags)) {
-        return STORE_NO_MEMORY;
+    if (!(flags & STORE_UNBOUNDED)) {
+        uint64_t old_cost = c != NULL ? cell_cost(c) : 0, new_cost = item_cost(key, item);
+        if (new_cost > old_cost && !has_room(m, database_of(key), old_cost, new_cost, flags)) {
+            return STORE_NO_MEMORY;
+        }
     }
     bool created = !is_present(m, c, m->now_ms) || c->type != item->type;
     if (c != NULL && c->key_bits & CELL_EXISTS && !cell_lives(c, m->now_ms) && m->opt.expired != NULL) {
@@ -178,9 +182,9 @@ void cache_sm_clear(struct cache_sm *m)
     sm_clear(m);
 }
 
-bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes, unsigned flags)
+bool cache_sm_has_room(struct cache_sm *m, uint32_t database, uint64_t bytes, unsigned flags)
 {
-    return has_room(m, 0, bytes, flags);
+    return has_room(m, database, 0, bytes, flags);
 }
 
 uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
@@ -194,11 +198,6 @@ uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_ite
 bool cache_sm_bound_is_provisional(const struct cache_sm *m)
 {
     return m->cluster_version >= FEATURE_LONG_COMMANDS && memory_bound_is_provisional(m->bound);
-}
-
-bool cache_sm_room_is_coming(const struct cache_sm *m, uint64_t bytes)
-{
-    return cache_sm_bound_is_provisional(m) || cache_sm_expiry_makes_room(m, bytes);
 }
 
 /* An absent key has two upper bounds for its last change: its version, which is exact for recent deletions but rises

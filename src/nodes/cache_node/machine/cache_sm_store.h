@@ -99,8 +99,11 @@ struct store_scan {
  * may be empty. All results depend only on the replicated state, and not on the size of this replica's hash table. */
 void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan);
 
-/* Returns true if this many more bytes fit within the memory limit. `flags` is STORE_SLACK or 0. */
-bool cache_sm_has_room(struct cache_sm *m, uint64_t bytes, unsigned flags);
+/* Returns true if this many more bytes of a database fit within its limits. `flags` is STORE_SLACK or 0. */
+bool cache_sm_has_room(struct cache_sm *m, uint32_t database, uint64_t bytes, unsigned flags);
+
+/* Returns a database's part of cache_sm_usage().bytes, in O(1). A large value counts once for each of its keys. */
+uint64_t cache_sm_database_bytes(const struct cache_sm *m, uint32_t database);
 
 /* Returns the bytes by which writing this item would grow its key. `position` may be NULL. */
 uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
@@ -112,7 +115,7 @@ bool cache_sm_bound_is_provisional(const struct cache_sm *m);
 
 /* Returns true if `bytes` more, which do not fit now, are expected to fit soon: the memory limit is provisional, or
  * expired data takes their place. */
-bool cache_sm_room_is_coming(const struct cache_sm *m, uint64_t bytes);
+bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64_t bytes);
 
 /* Returns true if a watched key has changed since log index `index`. `was` holds the CACHE_WAS_* bits of that time. */
 bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);

@@ -3,6 +3,8 @@
 #ifndef SYN_NODES_CACHE_NODE_MACHINE_MEMORY_POLICY_H
 #define SYN_NODES_CACHE_NODE_MACHINE_MEMORY_POLICY_H
 
+#include "utils/database.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -31,6 +33,7 @@ struct memory_view {
     bool evicts;      /* some database has an eviction policy */
     /* Estimates of the parts of `own` and of `others` that the policies allow to be evicted. */
     uint64_t evictable, others_evictable;
+    uint64_t elsewhere[DATABASES]; /* what each database uses in other groups */
 };
 
 /* Returns the bytes that are used beyond the limit. */

@@ -6,6 +6,8 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/service_calls.h"
+#include "nodes/doors/server/quota_settings.h"
+#include "nodes/doors/auth/access_check.h"
 
 #include "utils/text/decimal.h"
 #include "utils/glob.h"
@@ -200,6 +202,14 @@ static void config_get(struct call *c)
         enum eviction_policy policy = eviction_policy_of(c->n, i == POLICY_OF_CLUSTER ? c->conn->db : i);
         append_if_matched(&l, policy_name_of(i).text, eviction_policy_name(policy), NULL);
     }
+    const struct quotas *quotas;
+    services_quotas(c->n, &quotas);
+    uint32_t visible = access_is_confined(c->conn) ? access_databases(c->n, c->conn, "INFO") : UINT32_MAX;
+    for (uint32_t i = 0; i < QUOTA_COUNT; i++) {
+        if (visible >> i % DATABASES & 1) {
+            visit_number(&l, append_if_matched, quota_name(i).text, quotas->bytes[i / DATABASES][i % DATABASES], NULL);
+        }
+    }
     char classes[KEY_EVENT_CLASSES_TEXT_BYTES];
     key_event_classes_print(eviction_key_events(c->n), classes);
     append_if_matched(&l, KEY_EVENTS_NAME, classes, NULL);
@@ -310,6 +320,20 @@ static bool may_set_max_memory(struct call *c, uint32_t i, uint64_t *max_memory)
     return true;
 }
 
+/* Checks the value of a quota. */
+static bool may_set_quota(struct call *c, uint32_t i, uint32_t quota, struct policy_changes *changes)
+{
+    uint64_t *bytes = &changes->quotas.bytes[quota / DATABASES][quota % DATABASES];
+    const char *unavailable = quota_why_unavailable(c->n, quota);
+    bool valid = parse_memory(c->argv[i + 1], bytes) && *bytes <= QUOTA_BYTES_MAX;
+    if (!valid || unavailable != NULL) {
+        refuse(c, c->argv[i], valid ? unavailable : "argument must be a memory value");
+        return false;
+    }
+    changes->changed_quotas |= UINT64_C(1) << quota;
+    return true;
+}
+
 static bool may_set_bool(struct call *c, uint32_t i, bool *value)
 {
     *value = slice_ieq(c->argv[i + 1], "yes");
@@ -384,6 +408,11 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
     for (uint32_t database = 0; database <= POLICY_OF_CLUSTER; database++) {
         if (slice_ieq(l.name, policy_name_of(database).text)) {
             return may_set_policy(c, i, database, &changes->cluster.policies);
+        }
+    }
+    for (uint32_t quota = 0; quota < QUOTA_COUNT; quota++) {
+        if (slice_ieq(l.name, quota_name(quota).text)) {
+            return may_set_quota(c, i, quota, &changes->cluster);
         }
     }
     if (slice_ieq(l.name, KEY_EVENTS_NAME)) {
@@ -463,6 +492,7 @@ static void config_set(struct call *c)
         }
     }
     bool replicated = changes.cluster.key_events != 0 || changes.cluster.max_memory != 0 ||
+                      changes.cluster.changed_quotas != 0 ||
                       memcmp(&changes.cluster.policies, &unchanged, sizeof unchanged) != 0;
     if (replicated && !call_alone(c)) {
         return;
@@ -501,6 +531,7 @@ static void config_help(struct call *c)
                                         "SET latency-tracking-info-percentiles <percentiles>",
                                         "SET maxmemory <bytes | 0 | default>",
                                         "SET maxmemory-policy[-db<number>] <policy>",
+                                        "SET <maxmemory | queue-memory | lock-memory | disk>-db<number> <bytes | 0>",
                                         "SET notify-keyspace-events <classes>",
                                         "SET work-ceiling <milliseconds | default>",
                                         "RESETSTAT"};
@@ -539,7 +570,8 @@ static void handle_config(struct call *c)
 static const struct command ROWS[] = {
     {"CONFIG", -2, CMD_ADMIN | CMD_REPLY_AUDITED, handle_config, "server",
      "Shows settings, and changes this node's request-timeout and its slowlog-* and latency-* settings, or the "
-     "cluster's maxmemory, work-ceiling, "
+     "cluster's maxmemory, work-ceiling, quotas (maxmemory-db3, queue-memory-db3, lock-memory-db3 and disk-db3 for "
+     "database 3), "
      "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
      "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},

@@ -223,6 +223,9 @@ static void reply_queued(struct call *c, struct parked_call *parked)
                 predict_out_of_memory(c, &is_behind);
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+        if (c->n->cluster_version >= FEATURE_TENANTS) {
+            tenants_refuse(&c->n->tenants, c->reply, conn->db != 0 ? conn->db : database_of(c->argv[1]), RESOURCE_KEYS);
+        }
         conn->multi_refused = true;
     } else if (full && (parked != NULL ? c->n->now_ms < parked->began_ms + CATCH_UP_MS
                                        : !conn->multi_state->has_waited && call_alone(c))) {

@@ -146,7 +146,7 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
         }
         bytes += c->argv[i].len + ELEMENT_OVERHEAD_BYTES;
     }
-    return c->has_changed || (collection_can_change(col, c->argc) && (bytes == 0 || command_has_room(c, bytes)));
+    return c->has_changed || (collection_can_change(col, c->argc) && (bytes == 0 || command_has_room(c, name, bytes)));
 }
 
 void collection_from_key(struct command_context *c, const struct key *key, struct collection *col)
@@ -221,7 +221,8 @@ static uint64_t stored_bytes(const struct collection *col)
 static bool replace_key(struct collection *col)
 {
     if (command_lacks_entry(col->c) ||
-        (collection_count(col) > 0 && !command_has_room(col->c, col->key.name.len + stored_bytes(col)))) {
+        (collection_count(col) > 0 &&
+         !command_has_room(col->c, col->key.name, col->key.name.len + stored_bytes(col)))) {
         collection_discard(col);
         return false;
     }

@@ -143,8 +143,11 @@ uint64_t command_value_limit(const struct command_context *c);
 /* Checks that the budget has this much work left, without charging it. */
 bool command_can_afford(struct command_context *c, uint64_t work);
 
-/* Returns true if the command may store this many more bytes. Otherwise the reply has an error. */
-bool command_has_room(struct command_context *c, uint64_t bytes);
+/* Returns true if the command may store this many more bytes in the key `name`. Otherwise the reply has an error. */
+bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes);
+
+/* Works like command_has_room() for bytes that are already in memory, and that the key's database takes over. */
+bool command_may_take_over(struct command_context *c, slice_t name, uint64_t bytes);
 
 /* Returns true if the command may write `name`, which is in another database. Otherwise the reply has an error. */
 bool key_may_cross_databases(struct command_context *c, slice_t name);

@@ -281,8 +281,11 @@ static enum unit_status refuse_malformed(struct buf *out)
 static enum unit_status refuse_exhausted(const struct execution *x, enum exhausted what, struct buf *out)
 {
     if (what == EXHAUSTED_MEMORY) {
-        return refuse(out, "OOM",
-                      "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+        refuse(out, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+        if (x->version >= FEATURE_TENANTS) {
+            tenant_put_refusal(out, x->current.full_database, RESOURCE_KEYS);
+        }
+        return UNIT_REFUSED;
     }
     if (what == EXHAUSTED_WORK) {
         return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
@@ -361,6 +364,17 @@ static const struct checked_step *decode_step(struct execution *x, struct reader
     return next;
 }
 
+static void add_growth(struct transaction_growth *growth, const struct command *cmd, const struct step *s)
+{
+    if (cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY) {
+        growth->bytes += s->bytes.len;
+        growth->databases |= 1u << memory_charged_database(cmd, s->few, s->argc, s->db);
+    } else if (cmd->traits & TRAIT_RUNS_SCRIPT ||
+               (cmd->names[0].kind == NAME_STREAM && cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_FREES))) {
+        growth->others |= 1u << memory_charged_database(cmd, s->few, s->argc, s->db);
+    }
+}
+
 /* Decides, before anything changes, whether the transaction may run. */
 static enum unit_status check_transaction(struct execution *x, const struct batch *b, struct checked_steps *steps,
                                           struct buf *out)
@@ -368,8 +382,8 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
     struct reader r = reader_of(x->current.unit->steps);
     struct cache_sm *store = cache_machine(x->g);
     uint32_t services = 0, commands = 0;
-    uint64_t growth = 0;
-    bool changed = false, fenced = false, grows_streams = false;
+    struct transaction_growth growth = {0};
+    bool changed = false, fenced = false;
     steps->count = 0;
     for (const struct checked_step *next; (next = decode_step(x, &r, steps, steps->count)) != NULL;) {
         const struct step *s = &next->step;
@@ -385,9 +399,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         } else if (cmd != NULL) {
             fenced = fenced ||
                      (cmd->names[1].no_db_prefix && s->argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, s));
-            grows_streams |=
-                cmd->names[0].kind == NAME_STREAM && cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_FREES);
-            growth += cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY ? s->bytes.len : 0;
+            add_growth(&growth, cmd, s);
         } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(s)) {
             services |= 1u << s->service;
         } else {
@@ -407,7 +419,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
     }
-    return memory_admits_transaction(x, growth, grows_streams) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
+    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
 }
 
 /* --- Units */

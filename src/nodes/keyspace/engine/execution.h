@@ -64,6 +64,8 @@ struct unit_state {
     bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
     bool redirected;         /* its script must run in `other_group` instead */
     uint16_t other_group;
+    uint16_t admitted_databases; /* a bit for each database whose memory limit it may exceed */
+    uint8_t full_database;       /* the one that was last refused memory */
     /* The slots that its scripts and patterns have used. */
     struct slot_span slots;
     uint64_t range_bytes; /* the estimated size of the ranges for which its reply has placeholders */

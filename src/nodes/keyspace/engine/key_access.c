@@ -467,7 +467,8 @@ static bool modify_store(struct command_context *c, struct key *key)
     bool is_new = exists && key_would_be_new(c, key->name);
     enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
     if (result == STORE_NO_MEMORY) {
-        if (!memory_may_exceed(c, cache_sm_growth(cache_machine(x->g), key->name, &item, &key->position))) {
+        if (!memory_may_exceed(c, database_of(key->name),
+                               cache_sm_growth(cache_machine(x->g), key->name, &item, &key->position))) {
             return false;
         }
         result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags | STORE_UNBOUNDED);
@@ -509,6 +510,9 @@ bool key_modified(struct command_context *c, struct key *key)
     }
     if (c->run->line == NULL) {
         return modify_store(c, key);
+    }
+    if (c->run->n->opt.cache_back && memory_needs_leader(c, key->name)) {
+        return command_needs_store(c);
     }
     modify_line(c->run, key);
     return true;

@@ -4,6 +4,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/keyspace/engine/stream_key.h"
 
 #include <string.h>
 
@@ -12,62 +14,102 @@ enum {
     PROVISIONAL_ROOM_BYTES = MEMORY_HEADROOM_BYTES / 2,
     /* A script needs room for its arguments and for this much, which covers the overhead of a few keys. */
     SCRIPT_ROOM_BYTES = 256,
-    RESERVE_DIVISOR = 4,
 };
 
 /* The store makes room by dropping what it can do without, which it may do only in an entry. */
-static bool store_has_room(struct execution *x, uint64_t bytes, unsigned flags)
+static bool store_has_room(struct execution *x, uint32_t database, uint64_t bytes, unsigned flags)
 {
     struct cache_sm *store = cache_machine(x->g);
     if (x->entry != NULL) {
-        return cache_sm_has_room(store, bytes, flags);
+        return cache_sm_has_room(store, database, bytes, flags);
     }
-    bool fits = cache_sm_bound(store) == 0 || cache_sm_usage(store).bytes + bytes <= cache_sm_bound(store);
+    bool fits = cache_sm_fits(store, database, bytes);
     x->current.needs_log |= !fits;
     return fits;
 }
 
 /* Returns true if a unit that has not written may store these bytes. */
-static bool has_room(struct execution *x, uint64_t bytes)
+static bool has_room(struct execution *x, uint32_t database, uint64_t bytes)
 {
     struct cache_sm *store = cache_machine(x->g);
-    if (store_has_room(x, bytes, 0)) {
+    if (store_has_room(x, database, bytes, 0)) {
         return true;
     }
-    bool fits = cache_sm_bound_is_provisional(store) && store_has_room(x, PROVISIONAL_ROOM_BYTES, 0);
-    x->current.expects_memory |= !fits && cache_sm_room_is_coming(store, bytes);
+    bool fits = cache_sm_bound_is_provisional(store) && cache_sm_quota_admits(store, database, bytes) &&
+                store_has_room(x, database, PROVISIONAL_ROOM_BYTES, 0);
+    x->current.expects_memory |= !fits && cache_sm_room_is_coming(store, database, bytes);
     return fits;
 }
 
 /* A script that begins with a deletion, or has the flag allow-oom, may grow a full store. The reserve bounds the sum of
  * all such scripts. */
-static bool has_reserve(struct execution *x)
+static bool has_reserve(struct execution *x, uint32_t database)
 {
-    struct cache_sm *store = cache_machine(x->g);
-    uint64_t bound = cache_sm_bound(store);
-    return cache_sm_usage(store).bytes <= bound + bound / RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES ||
-           has_room(x, 1);
+    return cache_sm_has_script_reserve(cache_machine(x->g), database) || has_room(x, database, 1);
 }
 
-static bool refuse(struct command_context *c)
+/* A unit that will run again has not been refused yet. */
+static void note_refusal(struct execution *x, uint32_t database, uint64_t bytes)
+{
+    x->current.full_database = (uint8_t)database;
+    if (x->entry != NULL && !unit_awaits_memory(&x->current)) {
+        memory_sharing_refused(x->g, database, bytes);
+    }
+}
+
+static bool refuse(struct command_context *c, uint32_t database, uint64_t bytes)
 {
     c->run->current.exhausted = EXHAUSTED_MEMORY;
-    return command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+    note_refusal(c->run, database, bytes);
+    command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
+    if (c->run->version >= FEATURE_TENANTS) {
+        tenant_put_refusal(c->reply, database, RESOURCE_KEYS);
+    }
+    return false;
 }
 
-bool memory_admits_transaction(struct execution *x, uint64_t growth, bool grows_streams)
+/* Admits a transaction that acknowledges messages, so that workers can store their results in a full database. */
+static bool admits_draining(struct execution *x, uint32_t database, uint64_t bytes)
 {
-    if (growth > 0) {
-        return has_room(x, growth);
+    bool admitted = x->entry != NULL && !x->current.expects_memory && x->current.unit->flags & UNIT_TRANSACTION &&
+                    cache_sm_may_drain(cache_machine(x->g), database, bytes) &&
+                    unit_drained_databases(x) >> database & 1;
+    x->current.memory_granted |= admitted;
+    return admitted;
+}
+
+bool memory_admits_transaction(struct execution *x, struct transaction_growth growth)
+{
+    uint32_t databases = growth.databases | growth.others;
+    if (x->version < FEATURE_TENANTS) { /* All databases have the same limit, so database 0 stands for them. */
+        databases = databases != 0 || x->current.unit->flags & UNIT_SCRIPTS;
+        growth.databases = growth.databases != 0;
     }
-    return !(grows_streams || x->current.unit->flags & UNIT_SCRIPTS) || !x->limits->runs_to_end || has_reserve(x);
+    x->current.admitted_databases = (uint16_t)databases;
+    for (; databases != 0; databases &= databases - 1) {
+        uint32_t database = (uint32_t)__builtin_ctz(databases);
+        bool admitted = growth.databases >> database & 1
+                            ? has_room(x, database, growth.bytes) || admits_draining(x, database, growth.bytes)
+                            : !x->limits->runs_to_end || has_reserve(x, database);
+        if (!admitted) {
+            note_refusal(x, database, growth.bytes);
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool admits_script(struct command_context *c, bool needs_room)
 {
     struct execution *x = c->run;
-    return x->current.changed || x->current.memory_granted || !x->limits->runs_to_end ||
-           (needs_room ? has_room(x, x->current.unit->steps.len + SCRIPT_ROOM_BYTES) : has_reserve(x)) || refuse(c);
+    if (x->current.changed || x->current.memory_granted || !x->limits->runs_to_end) {
+        return true;
+    }
+    uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->db);
+    uint64_t bytes = x->current.unit->steps.len + SCRIPT_ROOM_BYTES;
+    bool admitted = needs_room ? has_room(x, database, bytes) : has_reserve(x, database);
+    x->current.admitted_databases |= (uint16_t)(admitted << database);
+    return admitted || refuse(c, database, bytes);
 }
 
 bool memory_admits_script(struct command_context *c, bool allows_oom)
@@ -102,14 +144,43 @@ unsigned memory_slack(const struct execution *x)
                                                                                                          : 0;
 }
 
-bool memory_may_exceed(struct command_context *c, uint64_t bytes)
+/* Returns true if a unit that has been admitted may go on in this database. Its admission to a small database must not
+ * let it grow a full one without bound. */
+static bool may_finish(struct command_context *c, uint32_t database)
 {
-    const struct unit_state *u = &c->run->current;
-    bool allowed = command_limits(c)->runs_to_end && (u->changed || u->memory_granted || has_room(c->run, bytes));
-    return allowed ? command_charge(c, bytes * HELD_BYTE_WORK) : refuse(c);
+    struct execution *x = c->run;
+    bool allowed = x->version < FEATURE_TENANTS || !c->nested || x->current.admitted_databases >> database & 1 ||
+                   cache_sm_has_script_reserve(cache_machine(x->g), database);
+    x->current.admitted_databases |= (uint16_t)(allowed << database);
+    return allowed;
 }
 
-bool command_has_room(struct command_context *c, uint64_t bytes)
+bool memory_may_exceed(struct command_context *c, uint32_t database, uint64_t bytes)
 {
-    return store_has_room(c->run, bytes, memory_slack(c->run)) || memory_may_exceed(c, bytes);
+    const struct unit_state *u = &c->run->current;
+    bool allowed = command_limits(c)->runs_to_end &&
+                   (u->changed || u->memory_granted
+                        ? may_finish(c, database)
+                        : has_room(c->run, database, bytes) || admits_draining(c->run, database, bytes));
+    return allowed ? command_charge(c, bytes * HELD_BYTE_WORK) : refuse(c, database, bytes);
+}
+
+bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes)
+{
+    uint32_t database = database_of(name);
+    return store_has_room(c->run, database, bytes, memory_slack(c->run)) || memory_may_exceed(c, database, bytes);
+}
+
+bool command_may_take_over(struct command_context *c, slice_t name, uint64_t bytes)
+{
+    return c->run->version < FEATURE_TENANTS ||
+           command_has_room(c, name,
+                            cache_sm_quota_admits(cache_machine(c->run->g), database_of(name), bytes) ? 1 : bytes);
+}
+
+bool memory_needs_leader(const struct command_context *c, slice_t name)
+{
+    const struct tenant_usage *usage = &c->run->n->tenants.of[RESOURCE_KEYS][database_of(name)];
+    return c->run->version >= FEATURE_TENANTS && c->cmd->traits & TRAIT_GROWS &&
+           (usage->is_refused || (usage->quota != 0 && !c->run->g->hosted));
 }

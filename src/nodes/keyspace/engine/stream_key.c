@@ -10,6 +10,7 @@
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "utils/database.h"
 
 enum {
@@ -277,11 +278,12 @@ static void renamed(struct command_context *c, const struct key *key)
 }
 
 /* Checks the memory, the work and the room in the message store that a copy of the stream needs. */
-static bool may_copy(struct command_context *c, const struct stream *s)
+static bool may_copy(struct command_context *c, const struct stream *s, slice_t name)
 {
     const struct partition *p = stream_partition(s);
     uint64_t stored = part_bytes(p) + part_live(p) * RECORD_BYTES;
-    return (p->is_small || has_chunks_for(c, stored)) && command_has_room(c, p->small.len + part_group_bytes(p)) &&
+    return (p->is_small || has_chunks_for(c, stored)) &&
+           command_has_room(c, name, p->small.len + part_group_bytes(p)) &&
            command_charge(c, (part_live(p) + p->erased.len) * ENTRY_WORK) &&
            stream_charge_stored(c, stored, group_ceiling(c->run->g).memory_bytes);
 }
@@ -317,8 +319,9 @@ static bool copy(struct command_context *c, const struct key *from, struct key *
     }
     uint64_t work = SMALL_STREAM_BYTES + COPY_OBJECT_WORK * queue_sm_stream_objects(original.sm, original.topic);
     to->expire_ms = from->expire_ms;
-    uint64_t id =
-        command_charge(c, work) && (stream_has_old_limits(c) || may_copy(c, &original)) ? create_stream(c, to) : 0;
+    uint64_t id = command_charge(c, work) && (stream_has_old_limits(c) || may_copy(c, &original, to->name))
+                      ? create_stream(c, to)
+                      : 0;
     if (id != 0) {
         queue_sm_copy_stream(begin_change(c, false), original.topic, id);
         end_change(c);
@@ -347,17 +350,23 @@ bool stream_may_lack_key(void *group)
     return queue_sm_has_streams_without_keys(sm_of(group));
 }
 
-bool stream_has_room(void *group, uint64_t bytes)
+uint64_t stream_database_bytes(void *group, uint32_t database)
 {
-    const struct node_group *g = group;
-    return cache_sm_has_room(cache_machine(g), bytes, 0) || cache_sm_room_is_coming(cache_machine(g), bytes);
+    return queue_machine(group) != NULL ? queue_sm_database_stream_bytes(sm_of(group), database) : 0;
 }
 
-bool stream_has_free_room(void *group, uint64_t bytes)
+bool stream_has_room(void *group, slice_t name, uint64_t bytes)
+{
+    struct cache_sm *store = cache_machine(group);
+    return cache_sm_has_room(store, database_of(name), bytes, 0) ||
+           cache_sm_room_is_coming(store, database_of(name), bytes);
+}
+
+bool stream_has_free_room(void *group, slice_t name, uint64_t bytes)
 {
     const struct cache_sm *store = cache_machine(group);
-    return cache_sm_bound(store) == 0 || cache_sm_bound_is_provisional(store) ||
-           cache_sm_usage(store).bytes + bytes <= cache_sm_bound(store);
+    return (cache_sm_bound_is_provisional(store) ? cache_sm_quota_admits : cache_sm_fits)(store, database_of(name),
+                                                                                          bytes);
 }
 
 uint64_t stream_key_root(void *group, slice_t name)

@@ -63,10 +63,13 @@ bool stream_may_take_name(struct command_context *c, slice_t name);
  * so RENAMENX, MOVE and COPY must not give the name to another stream unless they may replace it. */
 bool stream_exists_without_key(struct command_context *c, slice_t name);
 
+/* The callback stream_bytes of struct cache_sm_options. */
+uint64_t stream_database_bytes(void *group, uint32_t database);
+
 /* The callbacks key_stream, has_room and has_free_room of struct queue_sm_options. `group` is a struct node_group. */
 uint64_t stream_key_root(void *group, slice_t name);
-bool stream_has_room(void *group, uint64_t bytes);
-bool stream_has_free_room(void *group, uint64_t bytes);
+bool stream_has_room(void *group, slice_t name, uint64_t bytes);
+bool stream_has_free_room(void *group, slice_t name, uint64_t bytes);
 
 /* The callback has_unlisted of struct cache_sm_options. */
 bool stream_may_lack_key(void *group);

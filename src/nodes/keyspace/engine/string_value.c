@@ -146,7 +146,7 @@ static bool pay_for_parts(struct command_context *c, const struct key *key, uint
         return false;
     }
     uint64_t growth = string_growth(c, key->name, len);
-    return c->prepaid || (command_has_room(c, growth) && command_charge(c, work));
+    return c->prepaid || (command_has_room(c, key->name, growth) && command_charge(c, work));
 }
 
 uint64_t string_growth(const struct command_context *c, slice_t name, uint64_t len)
@@ -178,7 +178,7 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     syn_assert(stored);
     c->prepaid = was_prepaid;
     buf_fini(&value);
-    cache_sm_has_room(store_of(c), 1, 0); /* The replaced value gives way if memory is short. */
+    cache_sm_has_room(store_of(c), database_of(key->name), 1, 0); /* The replaced value gives way if memory is short. */
     cache_sm_read(store_of(c), key->name, c->now_ms, &item, &key->position);
     key->value = item.value;
 }
@@ -211,7 +211,7 @@ static bool begin_detached_edit(struct command_context *c, struct key *key, uint
 {
     struct cache_item item;
     uint64_t growth = len - key->value.len;
-    if ((growth > 0 && !command_has_room(c, growth)) ||
+    if ((growth > 0 && !command_has_room(c, key->name, growth)) ||
         !command_charge(c, EDIT_WORK + (written + growth) / COPY_BYTES_PER_WORK) || !key_modified(c, key)) {
         return false;
     }

@@ -3,6 +3,7 @@
 
 #include "nodes/cache_node/machine/cache_sm_eviction.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 
 enum {
     RETRY_MS = 20,
@@ -21,21 +22,32 @@ static uint64_t voted_limit(const struct node_group *g)
 
 /* --- On every replica */
 
-void evict_keys_command(struct command_context *c)
+static uint64_t quota_of(const struct node_group *g, uint32_t database)
+{
+    return engine_machine(g)->policies.quotas.bytes[RESOURCE_KEYS][database];
+}
+
+/* The quota is checked too, because it may have been raised since the request, which under PBFT any node may send. */
+static bool has_shrunk(const struct node_group *g, uint32_t database, uint64_t target)
+{
+    struct cache_sm *store = cache_machine(g);
+    if (database == DATABASES) {
+        return cache_sm_shrink_to(store, target);
+    }
+    return cache_sm_database_bytes(store, database) <= target ||
+           cache_sm_quota_excess(store, database, quota_of(g, database) / MEMORY_EVICTION_DIVISOR) == 0;
+}
+
+/* Evicts the keys in `r` until a database, or for DATABASES the group, has shrunk to `target`. */
+static void evict(struct command_context *c, struct reader r, uint32_t database, uint64_t target)
 {
     struct node_group *g = c->run->g;
-    struct reader r = reader_of(c->argv[1]);
-    uint64_t target = reader_u64(&r), evicted = 0;
-    /* Any node may send this command under PBFT, so the replicas check that memory is really short. */
-    if (consensus_is_bft(c->run->n->opt.protocol)) {
-        uint64_t lowest = voted_limit(g) - voted_limit(g) / MEMORY_EVICTION_DIVISOR;
-        target = target > lowest ? target : lowest;
-    }
-    while (!cache_sm_shrink_to(cache_machine(g), target) && reader_left(&r) > 0) {
+    uint64_t evicted = 0;
+    while (!has_shrunk(g, database, target) && reader_left(&r) > 0) {
         uint64_t version = reader_u64(&r);
         slice_t name = reader_bytes(&r);
         struct key key;
-        if (!r.ok) {
+        if (!r.ok || (database != DATABASES && database_of(name) != database)) {
             command_syntax_error(c);
             return;
         }
@@ -57,19 +69,47 @@ void evict_keys_command(struct command_context *c)
     resp_u64(c->reply, evicted);
 }
 
+void evict_keys_command(struct command_context *c)
+{
+    struct reader r = reader_of(c->argv[1]);
+    uint64_t target = reader_u64(&r);
+    /* Any node may send this command under PBFT, so the replicas check that memory is really short. */
+    if (consensus_is_bft(c->run->n->opt.protocol)) {
+        uint64_t lowest = voted_limit(c->run->g) - voted_limit(c->run->g) / MEMORY_EVICTION_DIVISOR;
+        target = target > lowest ? target : lowest;
+    }
+    evict(c, r, DATABASES, target);
+}
+
+void evict_for_quota_command(struct command_context *c)
+{
+    struct reader r = reader_of(c->argv[1]);
+    uint32_t database = reader_u8(&r);
+    uint64_t target = reader_u64(&r);
+    if (r.ok && database < DATABASES) {
+        evict(c, r, database, target);
+    } else {
+        command_syntax_error(c);
+    }
+}
+
 /* --- On the leader */
+
+static uint64_t evictable_bytes(const struct node_group *g, uint32_t database)
+{
+    enum eviction_policy policy = policy_table_lookup(&engine_machine(g)->policies, database);
+    struct cache_database counts = cache_sm_database(cache_machine(g), database);
+    uint64_t keys = policy_evicts(policy, false) ? counts.keys : policy_evicts(policy, true) ? counts.with_expiry : 0;
+    return keys > 0 ? cache_sm_database_bytes(cache_machine(g), database) / counts.keys * keys : 0;
+}
 
 uint64_t eviction_evictable_bytes(const struct node_group *g)
 {
-    const struct policy_table *table = &engine_machine(g)->policies;
-    uint64_t keys = 0, evictable = 0;
-    for (uint32_t database = 0; table->version != 0 && database < DATABASES; database++) {
-        enum eviction_policy policy = policy_table_lookup(table, database);
-        struct cache_database counts = cache_sm_database(cache_machine(g), database);
-        keys += counts.keys;
-        evictable += policy_evicts(policy, false) ? counts.keys : policy_evicts(policy, true) ? counts.with_expiry : 0;
+    uint64_t bytes = 0;
+    for (uint32_t database = 0; engine_machine(g)->policies.version != 0 && database < DATABASES; database++) {
+        bytes += evictable_bytes(g, database);
     }
-    return evictable > 0 ? cache_sm_usage(cache_machine(g)).bytes / keys * evictable : 0;
+    return bytes;
 }
 
 static void wake_at(struct node *n, uint64_t at_ms)
@@ -95,17 +135,22 @@ static void eviction_done(struct node *n, struct request *r, struct reply a)
     wake_at(n, state->retry_ms);
 }
 
-static void request_eviction(struct node *n, struct node_group *g, const struct memory_view *view)
+static void request_eviction(struct node *n, struct node_group *g, uint32_t database, const struct memory_view *view)
 {
     struct eviction_group *state = &group_cache(g)->eviction;
     uint64_t bytes = memory_eviction_bytes(view);
     struct buf argument = {0}, names = {0};
+    if (database != DATABASES) {
+        buf_put_u8(&argument, (uint8_t)database);
+        state->quota_turn = database;
+    }
     buf_put_u64(&argument, view->own - bytes);
-    choose_victims(n, g, bytes, memory_excess(view) > URGENT_BYTES, &argument, &names);
+    choose_victims(n, g, database, bytes, memory_excess(view) > URGENT_BYTES, &argument, &names);
     if (names.len > 0) {
         struct request *r = request_new(n, g->id, REQUEST_WRITE, false, eviction_done);
         state->evicting = true;
-        eviction_request_fill(n, r, EVICTION_EVICT_KEYS, buf_slice(&argument), buf_slice(&names));
+        eviction_request_fill(n, r, database != DATABASES ? EVICTION_EVICT_FOR_QUOTA : EVICTION_EVICT_KEYS,
+                              buf_slice(&argument), buf_slice(&names));
         request_submit(n, r);
     } else {
         /* The next sample follows soon, after the node has served its clients. */
@@ -116,6 +161,22 @@ static void request_eviction(struct node *n, struct node_group *g, const struct 
     buf_fini(&names);
 }
 
+static void evict_if_due(struct node *n, struct node_group *g, uint32_t database, struct memory_view view)
+{
+    struct eviction_group *state = &group_cache(g)->eviction;
+    view.own -= view.expired;
+    uint64_t excess = memory_excess(&view);
+    /* Under PBFT the backups step in only if the primary does not keep up. */
+    if (excess <= (group_is_primary(g) ? 0 : URGENT_BYTES) || view.evictable == 0 || state->evicting) {
+        return;
+    }
+    if (n->now_ms < state->retry_ms) {
+        wake_at(n, state->retry_ms);
+    } else {
+        request_eviction(n, g, database, &view);
+    }
+}
+
 void eviction_relieve(struct node *n, struct node_group *g, struct memory_view view)
 {
     struct eviction_group *state = &group_cache(g)->eviction;
@@ -124,15 +185,22 @@ void eviction_relieve(struct node *n, struct node_group *g, struct memory_view v
     }
     uint64_t excess = memory_excess(&view);
     state->holds_writes = excess > HOLD_WRITES_BYTES && view.evictable + view.others_evictable > 0;
-    view.own -= view.expired;
-    excess = memory_excess(&view);
-    /* Under PBFT the backups step in only if the primary does not keep up. */
-    if (excess <= (group_is_primary(g) ? 0 : URGENT_BYTES) || view.evictable == 0 || state->evicting) {
-        return;
-    }
-    if (n->now_ms < state->retry_ms) {
-        wake_at(n, state->retry_ms);
-    } else {
-        request_eviction(n, g, &view);
+    evict_if_due(n, g, DATABASES, view);
+}
+
+/* The databases take turns, because a group has only one eviction in flight. */
+void eviction_relieve_quotas(struct node *n, struct node_group *g, uint64_t expired_bytes)
+{
+    for (uint32_t i = 1, last = group_cache(g)->eviction.quota_turn; i <= DATABASES; i++) {
+        uint32_t database = (last + i) % DATABASES;
+        if (cache_sm_quota_excess(cache_machine(g), database, 0) > 0) {
+            struct memory_view view = {.limit = quota_of(g, database),
+                                       .own = cache_sm_database_bytes(cache_machine(g), database),
+                                       .others = cache_sm_node_memory(cache_machine(g))->elsewhere[database],
+                                       .evictable = evictable_bytes(g, database)};
+            view.expired = expired_bytes < view.own ? expired_bytes : view.own;
+            view.others_evictable = view.others;
+            evict_if_due(n, g, database, view);
+        }
     }
 }

@@ -19,6 +19,7 @@ struct node_group;
 /* A node's state for eviction. None of it is replicated. */
 struct eviction_node {
     struct policy_table policies; /* the newest table that the node has seen */
+    bool has_caught_up;           /* Since the start, a replica with the table has been up to date. */
     bool evicts;                  /* some database has a policy other than noeviction */
     uint32_t tracked_databases;   /* a bit for each database with an LRU or LFU policy */
     struct key_usage *usage;      /* NULL if there is no such database */
@@ -28,14 +29,17 @@ struct eviction_node {
     uint64_t announced_version, announce_ms;   /* the table that was last sent to the other nodes, and when to repeat */
     uint64_t wake_ms;                          /* when memory_sharing_update() should run early; 0 means never */
     uint64_t evicted, evicted_as_leader;       /* numbers of keys */
+    uint64_t refused_bytes[DATABASES];         /* the size of the latest write that each database was refused */
 };
 
 /* A node's state for the eviction in one group. None of it is replicated. */
 struct eviction_group {
-    bool evicting, updating_policies; /* a request of this kind is in flight */
-    bool holds_writes;                /* eviction is so far behind that the leader postpones writes */
-    uint64_t retry_ms;                /* no eviction is requested before this time */
-    uint64_t cursor;                  /* where the next sample of keys begins */
+    bool evicting, updating_policies;  /* a request of this kind is in flight */
+    bool holds_writes;                 /* eviction is so far behind that the leader postpones writes */
+    uint64_t retry_ms;                 /* no eviction is requested before this time */
+    uint64_t cursor;                   /* where the next sample of keys begins */
+    uint64_t quota_cursors[DATABASES]; /* the same for a database that exceeds its quota */
+    uint32_t quota_turn;               /* the database that last evicted for its quota */
 };
 
 /* --- Policies (policies.c) */
@@ -80,6 +84,9 @@ uint64_t eviction_evictable_bytes(const struct node_group *g);
 
 /* On a leader, requests the eviction of the group's share of the memory that is used beyond the limit. */
 void eviction_relieve(struct node *n, struct node_group *g, struct memory_view view);
+
+/* On a leader, requests an eviction from a database that exceeds its quota by more than `expired_bytes`. */
+void eviction_relieve_quotas(struct node *n, struct node_group *g, uint64_t expired_bytes);
 
 /* Returns the time at which eviction needs a turn, or UINT64_MAX. */
 uint64_t eviction_deadline(const struct node *n);

@@ -11,6 +11,8 @@ static const struct command ROWS[EVICTION_REQUESTS] = {
     [EVICTION_CHANGE_POLICIES] = {"EVICTION.CHANGE", 2, CMD_WRITE, .exec = change_policies_command},
     [EVICTION_COPY_POLICIES] = {"EVICTION.COPY", 2, CMD_WRITE, .exec = copy_policies_command},
     [EVICTION_EVICT_KEYS] = {"EVICTION.EVICT", 2, CMD_WRITE, .exec = evict_keys_command, .traits = TRAIT_NO_TOUCH},
+    [EVICTION_EVICT_FOR_QUOTA] = {"EVICTION.QUOTA", 2, CMD_WRITE, .exec = evict_for_quota_command,
+                                  .traits = TRAIT_NO_TOUCH, .cluster_version = FEATURE_TENANTS},
     [EVICTION_VOTE_CEILING] = {CEILING_VOTE_NAME, 2, CMD_WRITE, .exec = ceiling_vote_command,
                                .cluster_version = FEATURE_LONG_COMMANDS},
     [EVICTION_SCRIPT_RULES] = {CEILING_RULES_NAME, 2, CMD_WRITE, .exec = ceiling_rules_command,

@@ -30,6 +30,8 @@ enum eviction_request {
     /* The argument is the u64 number of bytes to which the group should shrink, followed by the u64 version and the
      * length-prefixed name of each key. The reply is the number of keys that were evicted. */
     EVICTION_EVICT_KEYS,
+    /* The same for a database that exceeds its quota. The argument begins with its u8 number. */
+    EVICTION_EVICT_FOR_QUOTA,
     /* The ceiling is replicated in the same way as the policies (keyspace/engine/ceiling.h). */
     EVICTION_VOTE_CEILING,
     EVICTION_SCRIPT_RULES,
@@ -39,6 +41,7 @@ enum eviction_request {
 void change_policies_command(struct command_context *c);
 void copy_policies_command(struct command_context *c);
 void evict_keys_command(struct command_context *c);
+void evict_for_quota_command(struct command_context *c);
 
 /* Fills in the payload of a write request. `keys` are the length-prefixed names of the keys that it may delete. */
 void eviction_request_fill(struct node *n, struct request *r, enum eviction_request kind, slice_t argument,
@@ -60,10 +63,10 @@ void eviction_broadcast(struct node *n, enum cache_msg_kind kind, slice_t body);
 
 /* --- Choosing keys (victims.c) */
 
-/* Samples the group's keys, and appends the best ones to evict for freeing about `bytes`, the best first. `versions`
- * receives them in the format of EVICTION_EVICT_KEYS, and `names` receives only their length-prefixed names. If
- * `urgent` is true, a sample that is too small for a good choice is used all the same. */
-void choose_victims(struct node *n, struct node_group *g, uint64_t bytes, bool urgent, struct buf *versions,
-                    struct buf *names);
+/* Samples a database's keys, or all for DATABASES, and appends the best ones to evict for freeing about `bytes`, the
+ * best first. `versions` receives them in the format of EVICTION_EVICT_KEYS, and `names` receives only their
+ * length-prefixed names. If `urgent` is true, a sample that is too small for a good choice is used all the same. */
+void choose_victims(struct node *n, struct node_group *g, uint32_t database, uint64_t bytes, bool urgent,
+                    struct buf *versions, struct buf *names);
 
 #endif

@@ -1,4 +1,4 @@
-/* Replicates the eviction policies and maxmemory (docs/internals/eviction.md, "Policies").
+/* Replicates the eviction policies, maxmemory and the quotas (docs/internals/eviction.md, "Policies").
  *
  * The first group of the cache decides every change. Each other group stores a copy, so that its replicas can check an
  * eviction against their own state. CONFIG SET updates the copies before it replies, and leaders repair those that it
@@ -67,6 +67,32 @@ uint64_t eviction_max_memory(struct node *n)
     return eviction_here(n)->policies.max_memory;
 }
 
+static bool is_up_to_date(const struct node_group *g)
+{
+    struct consensus_status status;
+    if (g->consensus == NULL || g->leader == 0) {
+        return false;
+    }
+    consensus_status(g->consensus, &status);
+    return !status.catching_up && g->applied >= status.commit &&
+           (g->ready || (g->leader_msgs > 0 && g->applied_term == g->term));
+}
+
+/* Quotas apply only to groups that store the table, so a node without such a group has nothing to wait for. */
+bool services_quotas(struct node *n, const struct quotas **quotas)
+{
+    struct eviction_node *e = eviction_here(n);
+    struct group_span groups = node_groups_of(n, SERVICE_CACHE);
+    bool has_table = false;
+    for (uint32_t i = groups.first; i < groups.first + groups.count && !e->has_caught_up; i++) {
+        has_table |= n->groups[i].hosted;
+        e->has_caught_up = n->groups[i].hosted && is_up_to_date(&n->groups[i]);
+    }
+    learn_from_replicas(n);
+    *quotas = &e->policies.quotas;
+    return e->has_caught_up || !has_table;
+}
+
 void eviction_put_policies(const struct node *n, struct buf *out)
 {
     policy_table_encode(&eviction_here(n)->policies, out);
@@ -96,10 +122,11 @@ static bool decides_policies(const struct node *n, const struct node_group *g)
     return g->id == node_groups_of(n, SERVICE_CACHE).first;
 }
 
-/* Returns true if the argument has a maxmemory although the cluster version has none. */
+/* Returns true if the argument has a maxmemory or quotas although the cluster version has none. */
 static bool is_too_new(const struct command_context *c, size_t head_bytes)
 {
-    return c->run->version < FEATURE_REDIS_7_4 && c->argv[1].len > head_bytes + POLICY_CHANGES_BYTES;
+    size_t most = head_bytes + POLICY_CHANGES_BYTES + (c->run->version >= FEATURE_REDIS_7_4 ? sizeof(uint64_t) : 0);
+    return c->run->version < FEATURE_TENANTS && c->argv[1].len > most;
 }
 
 void change_policies_command(struct command_context *c)
@@ -113,7 +140,7 @@ void change_policies_command(struct command_context *c)
     }
     if (!same_choices(&changed.configured, &table->configured) ||
         !same_choices(&changed.overrides, &table->overrides) || changed.key_events != table->key_events ||
-        changed.max_memory != table->max_memory) {
+        changed.max_memory != table->max_memory || memcmp(&changed.quotas, &table->quotas, sizeof table->quotas) != 0) {
         /* After a restore, another group's copy can be ahead of this table. The clock makes a change overtake it. */
         changed.version = c->wall_ms > table->version ? c->wall_ms : table->version + 1;
         *table = changed;
@@ -149,8 +176,8 @@ static void submit_change(struct node *n, struct request *r, const struct policy
     buf_append(&argument, configured != NULL ? configured->of : unchanged.of, sizeof unchanged.of);
     buf_append(&argument, changes != NULL ? changes->policies.of : unchanged.of, sizeof unchanged.of);
     buf_put_u32(&argument, changes != NULL ? changes->key_events : 0);
-    if (changes != NULL && changes->max_memory != 0) {
-        buf_put_u64(&argument, changes->max_memory);
+    if (changes != NULL) {
+        policy_table_put_limits(&argument, changes->max_memory, &changes->quotas, changes->changed_quotas);
     }
     eviction_request_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
@@ -233,7 +260,7 @@ static const struct gather_kind SET_POLICIES = {.size = sizeof(struct setting_ch
 void eviction_set_policies(struct call *c, const struct policy_changes *changes)
 {
     struct setting_change *change = gather_new(c->n, &SET_POLICIES, c);
-    change->awaits_bounds = changes->max_memory != 0;
+    change->awaits_bounds = changes->max_memory != 0 || changes->changed_quotas != 0;
     submit_change(c->n, gather_write(c->n, &change->gather, node_groups_of(c->n, SERVICE_CACHE).first), NULL, changes);
     gather_go(c->n, &change->gather);
 }

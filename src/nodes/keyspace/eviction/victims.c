@@ -103,16 +103,18 @@ static bool is_large_enough(const struct sample *s, uint64_t bytes, bool urgent)
            (s->count >= SAMPLES_MIN && s->bytes / EVICTION_SAMPLES >= bytes);
 }
 
-void choose_victims(struct node *n, struct node_group *g, uint64_t bytes, bool urgent, struct buf *versions,
-                    struct buf *names)
+void choose_victims(struct node *n, struct node_group *g, uint32_t database, uint64_t bytes, bool urgent,
+                    struct buf *versions, struct buf *names)
 {
-    uint64_t *cursor = &group_cache(g)->eviction.cursor, chosen_bytes = 0;
+    struct eviction_group *state = &group_cache(g)->eviction;
+    uint64_t *cursor = database < DATABASES ? &state->quota_cursors[database] : &state->cursor, chosen_bytes = 0;
     struct sample s = {.n = n, .g = g};
     struct cache_sm_stats all;
     cache_sm_stats(cache_machine(g), &all);
+    all.keys = database < DATABASES ? cache_sm_database(cache_machine(g), database).keys : all.keys;
     for (uint32_t steps = 0;
          steps + s.visited < STEPS_MAX && s.visited < all.keys && !is_large_enough(&s, bytes, urgent); steps++) {
-        *cursor = cache_sm_sample(cache_machine(g), *cursor, visit, &s);
+        *cursor = cache_sm_sample(cache_machine(g), database, *cursor, visit, &s);
     }
     if (s.count == 0) {
         return;

@@ -15,6 +15,7 @@ struct policy_table {
     /* The bytes of CONFIG SET maxmemory, or MAX_MEMORY_ALL. If it is 0, which it always is before cluster version 9,
      * each node follows its CACHE_MEMORY, and the field is not encoded. */
     uint64_t max_memory;
+    struct quotas quotas; /* There are none before FEATURE_TENANTS. */
 };
 
 /* Returns the policy of a database, which is never POLICY_DEFAULT. A choice for the database comes before one for the
@@ -29,6 +30,9 @@ static inline uint32_t policy_table_key_events(const struct policy_table *t, uin
 
 /* The size of encoded changes without max_memory. An encoded table begins with 8 more bytes. */
 enum { POLICY_CHANGES_BYTES = 2 * sizeof(struct policy_choices) + sizeof(uint32_t) };
+
+/* Appends the optional end of a table or of changes: max_memory, and the quotas that have a bit in `chosen`. */
+void policy_table_put_limits(struct buf *out, uint64_t max_memory, const struct quotas *quotas, uint64_t chosen);
 
 void policy_table_encode(const struct policy_table *t, struct buf *out);
 

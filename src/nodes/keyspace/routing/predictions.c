@@ -11,21 +11,23 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/service_calls.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/keyspace/engine/memory_admission.h"
 
 /* A unit is assumed to make a change if it needs more work than this, or if more bytes would have to be searched. */
 enum { PREDICTION_WORK = 50 * 1000, SEARCHED_BYTES = 64 * 1024 };
 
 /* This must not call cache_sm_has_room(), which makes room and so changes the replicated state. */
-static bool is_full(const struct node_group *g, uint64_t bytes, bool *is_behind)
+static bool is_full(const struct node_group *g, uint32_t database, uint64_t bytes, bool *is_behind)
 {
     const struct cache_sm *store = g->hosted && g->leader != 0 ? cache_machine(g) : NULL;
-    if (store == NULL || cache_sm_bound(store) == 0 || cache_sm_usage(store).bytes + bytes <= cache_sm_bound(store)) {
+    if (store == NULL || cache_sm_fits(store, database, bytes)) {
         return false;
     }
     struct consensus_status status;
     consensus_status(g->consensus, &status);
     *is_behind |= status.applied < status.last;
-    return !cache_sm_room_is_coming(store, bytes);
+    return !cache_sm_room_is_coming(store, database, bytes);
 }
 
 bool predict_out_of_memory(struct call *c, bool *is_behind)
@@ -40,7 +42,8 @@ bool predict_out_of_memory(struct call *c, bool *is_behind)
     struct group_span groups = engine_groups_of(c);
     bool full = groups.count > 0;
     for (uint32_t i = 0; i < groups.count && full; i++) {
-        full = is_full(&c->n->groups[groups.first + i], bytes, is_behind);
+        full = is_full(&c->n->groups[groups.first + i], memory_charged_database(c->cmd, c->argv, c->argc, c->conn->db),
+                       bytes, is_behind);
     }
     /* Databases share the memory, so one that evicts can make room for the others. */
     for (uint32_t database = 0; database < POLICY_OF_CLUSTER && full; database++) {

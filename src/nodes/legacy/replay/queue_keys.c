@@ -132,7 +132,7 @@ bool queue_sm_adopt_stream(struct queue_sm *sm, uint64_t id, uint64_t new_id, sl
     }
     queue_keys_unname(sm, t);
     sm->n_directory_streams--;
-    sm->stream_bytes += stream_counted_bytes(t);
+    stream_count_bytes(sm, t, &sm->stream_bytes, stream_counted_bytes(t));
     stream_set_identity(sm, t, new_id, name, STREAM_UNATTACHED);
     queue_snap_touch(sm, t->parts[0]);
     part_dirty(sm, t->parts[0]);

@@ -302,6 +302,7 @@ struct queue_sm {
     uint64_t n_unattached_elsewhere; /* unattached streams outside database 0 */
     uint64_t stream_bytes;     /* what the streams of keys count against the memory limit */
     uint64_t group_bytes;      /* the same for their consumer groups; not stored, but recomputed from a snapshot */
+    uint64_t key_memory[DATABASES]; /* each database's part of those two; also recomputed */
     uint8_t memory_level;      /* enum queue_memory_level, for all databases */
     struct tenant_levels levels; /* a copy of the group's recorded levels */
     bool is_validated;         /* during a step of a transaction that queue_sm_validate has accepted */
@@ -413,6 +414,14 @@ uint64_t part_group_bytes(const struct partition *p); /* what its positions coun
  * excess for the contents of one position, and for the number of a stream's positions. */
 uint64_t position_excess_bytes(const struct queue_sm *sm, const struct position *pos);
 uint64_t part_excess_bytes(const struct queue_sm *sm, uint32_t n_positions);
+/* Adds a change of the stream's size to `sum`, which is sm->stream_bytes or sm->group_bytes, and to its database. */
+static inline void stream_count_bytes(struct queue_sm *sm, const struct topic *t, uint64_t *sum, uint64_t change)
+{
+    *sum += change;
+    sm->key_memory[t->database] += change;
+}
+/* Computes queue_sm.key_memory from all streams. */
+void streams_measure(const struct queue_sm *sm, uint64_t key_memory[DATABASES]);
 /* Changes one of the position's two counts of bytes. FLUSHALL has already taken a flushed stream out of the sum. */
 static inline void position_count_bytes(struct queue_sm *sm, const struct position *pos, uint64_t *count, int64_t change)
 {
@@ -420,7 +429,7 @@ static inline void position_count_bytes(struct queue_sm *sm, const struct positi
         uint64_t before = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
         *count += (uint64_t)change;
         uint64_t after = sm->opt.without_cache ? position_excess_bytes(sm, pos) : *count;
-        sm->group_bytes += pos->part->serial >= sm->flushed_serial ? after - before : 0;
+        stream_count_bytes(sm, pos->part->topic, &sm->group_bytes, pos->part->serial >= sm->flushed_serial ? after - before : 0);
     }
 }
 /* Returns the partition's share of queue_sm.group_bytes. */

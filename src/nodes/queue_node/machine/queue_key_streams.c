@@ -80,6 +80,21 @@ void queue_keys_count(struct queue_sm *sm, struct topic *t)
     }
 }
 
+static uint64_t groups_counted_bytes(const struct queue_sm *sm, const struct topic *t)
+{
+    return t->n_parts > 0 && t->parts[0]->serial >= sm->flushed_serial ? part_counted_group_bytes(sm, t->parts[0]) : 0;
+}
+
+/* Renames a stream. If that changes its database, its consumer groups count there from now on. */
+static void set_name(struct queue_sm *sm, struct topic *t, slice_t name)
+{
+    uint32_t from = database_of(topic_name(t)), to = database_of(name);
+    uint64_t moved = from != to ? groups_counted_bytes(sm, t) : 0;
+    sm->key_memory[from] -= moved;
+    sm->key_memory[to] += moved;
+    topic_set_own_name(sm, t, name);
+}
+
 void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
 {
     snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
@@ -97,7 +112,7 @@ void queue_keys_rename(struct queue_sm *sm, struct topic *t, const struct queue_
     t->id = o->topic;
     queue_due_renamed(sm, t);
     t->version = o->version;
-    topic_set_own_name(sm, t, o->name);
+    set_name(sm, t, o->name);
     queue_keys_name(sm, t);
     queue_names_add(sm, t);
 }
@@ -119,6 +134,21 @@ uint64_t queue_sm_stream_bytes(const struct queue_sm *sm)
     return sm->stream_bytes + (sm->key_streams && sm->cluster_version >= FEATURE_LONG_COMMANDS ? sm->group_bytes : 0);
 }
 
+uint64_t queue_sm_database_stream_bytes(const struct queue_sm *sm, uint32_t database)
+{
+    return sm->key_memory[database];
+}
+
+void streams_measure(const struct queue_sm *sm, uint64_t key_memory[DATABASES])
+{
+    memset(key_memory, 0, sizeof sm->key_memory);
+    list_each (it, (struct list *)&sm->streams) {
+        const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
+        key_memory[database_of(topic_name(t))] +=
+            groups_counted_bytes(sm, t) + (topic_is_keyed(t) && !topic_is_flushed(sm, t) ? stream_counted_bytes(t) : 0);
+    }
+}
+
 uint64_t queue_sm_stream_count(const struct queue_sm *sm)
 {
     return sm->n_streams - sm->n_directory_streams;
@@ -136,7 +166,8 @@ void stream_add(struct queue_sm *sm, struct topic *t)
 
 void stream_remove(struct queue_sm *sm, struct topic *t)
 {
-    sm->stream_bytes -= topic_is_keyed(t) && !topic_is_flushed(sm, t) ? stream_counted_bytes(t) : 0;
+    stream_count_bytes(sm, t, &sm->stream_bytes,
+                       topic_is_keyed(t) && !topic_is_flushed(sm, t) ? -stream_counted_bytes(t) : 0);
     sm->n_streams--;
     sm->n_directory_streams -= !topic_is_keyed(t);
     if (sm->keys_at == t) {
@@ -173,7 +204,9 @@ void queue_key_streams_check(const struct queue_sm *sm)
         const struct partition *p = CONTAINER_OF(it, struct partition, all);
         group_bytes += p->serial >= sm->flushed_serial ? part_counted_group_bytes(sm, p) : 0;
     }
-    syn_assert(group_bytes == sm->group_bytes);
+    uint64_t key_memory[DATABASES];
+    streams_measure(sm, key_memory);
+    syn_assert(group_bytes == sm->group_bytes && memcmp(key_memory, sm->key_memory, sizeof key_memory) == 0);
     syn_assert(stream_bytes_are_correct(sm) && all == sm->n_streams && keyed == queue_sm_stream_count(sm));
     if (sm->n_directory_streams > 0) {
         queue_keys_check(sm);
@@ -203,7 +236,7 @@ void stream_new(struct queue_sm *sm, uint64_t id, slice_t name, uint64_t version
     p->start = p->floor = p->end = sm->index >= LATER_TOPICS ? sm->index : 0;
     p->is_small = true;
     stream_add(sm, t);
-    sm->stream_bytes += stream_counted_bytes(t);
+    stream_count_bytes(sm, t, &sm->stream_bytes, stream_counted_bytes(t));
     sm->digest = hash_u64(sm->digest ^ id);
     queue_emit_woken(sm, p); /* A blocking XREAD may be waiting for the name. */
 }
@@ -302,7 +335,7 @@ void queue_sm_copy_stream(struct queue_sm *sm, uint64_t from_id, uint64_t to_id)
     copy_vec(&p->gaps, &from->gaps, sizeof(struct gap));
     small_load(p, slice_of(from->small.ptr, from->small.len));
     p->is_small = from->is_small;
-    sm->stream_bytes += p->small.len;
+    stream_count_bytes(sm, p->topic, &sm->stream_bytes, p->small.len);
     for (size_t i = 0; i < from->delayed.len; i++) {
         const struct delayed *d = *(struct delayed **)vec_at(&from->delayed, i, sizeof d);
         if (!d->gone) {
@@ -324,8 +357,9 @@ void stream_set_identity(struct queue_sm *sm, struct topic *t, uint64_t id, slic
     if (id != t->id) {
         queue_emit_woken(sm, t->parts[0]);
         queue_fences_drop(sm, t->id);
-        sm->stream_bytes += name.len - t->name_len;
-        topic_set_own_name(sm, t, name);
+        stream_count_bytes(sm, t, &sm->stream_bytes, -stream_counted_bytes(t));
+        set_name(sm, t, name);
+        stream_count_bytes(sm, t, &sm->stream_bytes, stream_counted_bytes(t));
     }
     t->id = id;
     queue_due_renamed(sm, t);
@@ -392,6 +426,7 @@ void queue_sm_flush_streams(struct queue_sm *sm)
 {
     sm->flushed_serial = sm->next_serial;
     sm->stream_bytes = sm->group_bytes = 0;
+    memset(sm->key_memory, 0, sizeof sm->key_memory);
     streams_free_flushed(sm);
 }
 

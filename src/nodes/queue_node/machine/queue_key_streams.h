@@ -62,6 +62,7 @@ void queue_sm_flush_streams(struct queue_sm *sm);
 
 /* Returns what the streams count against the memory limit, in O(1). */
 uint64_t queue_sm_stream_bytes(const struct queue_sm *sm);
+uint64_t queue_sm_database_stream_bytes(const struct queue_sm *sm, uint32_t database);
 uint64_t queue_sm_stream_count(const struct queue_sm *sm);
 
 /* Returns true if a database other than 0 may have a stream that no key refers to. */

@@ -32,7 +32,7 @@ static bool pend_eq(const struct map_node *n, const void *key)
 static void set_position_count(struct queue_sm *sm, struct partition *p, uint32_t count)
 {
     if (sm->opt.without_cache && p->topic->config.stream && p->serial >= sm->flushed_serial) {
-        sm->group_bytes += part_excess_bytes(sm, count) - part_excess_bytes(sm, p->n_positions);
+        stream_count_bytes(sm, p->topic, &sm->group_bytes, part_excess_bytes(sm, count) - part_excess_bytes(sm, p->n_positions));
     }
     p->n_positions = count;
 }

@@ -121,6 +121,7 @@ static bool load_end(struct queue_sm *sm, struct reader *r)
     struct queue_restore *re = sm->restore;
     uint64_t count = reader_u64(r);
     re->done = reader_done(r) && count == re->count && re->positions_left == 0 && queue_load_end_partition(sm) && stream_bytes_are_correct(sm);
+    streams_measure(sm, sm->key_memory);
     if (re->unsorted) {
         list_sort(&sm->partitions, by_serial);
     }

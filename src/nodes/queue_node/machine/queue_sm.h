@@ -298,10 +298,10 @@ struct queue_sm_options {
     bool (*has_string)(void *arg, slice_t name);
     /* May be NULL. Returns the root of the stream whose key has this name, or 0. */
     uint64_t (*key_stream)(void *arg, slice_t name);
-    /* May be NULL. Returns true if this many more bytes fit within the group's memory limit for keys. */
-    bool (*has_room)(void *arg, uint64_t bytes);
+    /* May be NULL. Returns true if this many more bytes fit within the memory for keys of the name's database. */
+    bool (*has_room)(void *arg, slice_t name, uint64_t bytes);
     /* Like has_room, but it frees nothing to make room, so the leader may also call it outside an entry. */
-    bool (*has_free_room)(void *arg, uint64_t bytes);
+    bool (*has_free_room)(void *arg, slice_t name, uint64_t bytes);
     void *lock_arg; /* of these five */
     /* NODE_TYPE keeps the streams apart from any cache. What a topic may hold then fits without regard to memory. */
     bool without_cache;

@@ -48,7 +48,7 @@ static void spill(struct queue_sm *sm, struct partition *p)
         queue_emit_appended(sm, &m);
     }
     *(uint8_t **)vec_push(&sm->spilled, sizeof p->small.ptr) = p->small.ptr;
-    sm->stream_bytes -= p->small.len;
+    stream_count_bytes(sm, p->topic, &sm->stream_bytes, -(uint64_t)p->small.len);
     p->small.ptr = NULL;
     p->small.len = 0;
     p->is_small = false;
@@ -68,7 +68,7 @@ bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_a
     if (bound_reached(sm->opt.bounds, BOUND_SMALL_STREAM_BYTES, at + bytes - 1) ||
         (sm->opt.without_cache &&
          sm->stream_bytes >= FULL_STREAMS_WITHOUT_CACHE * bound_of(sm->opt.bounds, BOUND_SMALL_STREAM_BYTES)) ||
-        (sm->opt.has_room != NULL && !sm->opt.has_room(sm->opt.lock_arg, bytes))) {
+        (sm->opt.has_room != NULL && !sm->opt.has_room(sm->opt.lock_arg, topic_name(p->topic), bytes))) {
         spill(sm, p);
         return false;
     }
@@ -79,7 +79,7 @@ bool small_append(struct queue_sm *sm, struct partition *p, const struct queue_a
     if (m->body.len > 0) {
         memcpy(p->small.ptr + at + RECORD_HEAD_BYTES, m->body.ptr, m->body.len);
     }
-    sm->stream_bytes += bytes;
+    stream_count_bytes(sm, p->topic, &sm->stream_bytes, bytes);
     return true;
 }
 
@@ -92,7 +92,7 @@ void small_trim(struct queue_sm *sm, struct partition *p)
     }
     if (kept < p->small.len) {
         memmove(p->small.ptr, p->small.ptr + p->small.len - kept, kept);
-        sm->stream_bytes -= p->small.len - kept;
+        stream_count_bytes(sm, p->topic, &sm->stream_bytes, kept - p->small.len);
         resize(p, kept);
     }
 }

@@ -13,7 +13,8 @@ static bool has_memory(const struct queue_sm *sm, const struct position *pos, ui
                        uint64_t consumer_bytes)
 {
     return sm->in_command || position_has_allowance(sm, pos, pend_bytes, consumer_bytes) ||
-           sm->opt.has_free_room == NULL || sm->opt.has_free_room(sm->opt.lock_arg, pend_bytes + consumer_bytes);
+           sm->opt.has_free_room == NULL ||
+           sm->opt.has_free_room(sm->opt.lock_arg, topic_name(pos->part->topic), pend_bytes + consumer_bytes);
 }
 
 bool position_pends_full(const struct queue_sm *sm, const struct position *pos, bool no_ack)

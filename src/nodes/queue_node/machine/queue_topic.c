@@ -226,7 +226,7 @@ void queue_op_open(struct queue_sm *sm, struct reader *r)
     if (is_new && o.config.stream && sm->key_streams) {
         /* A request in the older format made it in the directory. It becomes a key with its first message. */
         if (queue_topic_named(sm, o.name) == NULL &&
-            (sm->opt.has_room == NULL || sm->opt.has_room(sm->opt.lock_arg, STREAM_OVERHEAD_BYTES))) {
+            (sm->opt.has_room == NULL || sm->opt.has_room(sm->opt.lock_arg, o.name, STREAM_OVERHEAD_BYTES))) {
             stream_new(sm, o.topic, o.name, STREAM_UNATTACHED);
         }
     } else if (is_new) {

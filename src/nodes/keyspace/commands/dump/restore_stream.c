@@ -311,7 +311,7 @@ static bool store(struct stream_plan *p)
     p->stream.key = p->restore->key;
     p->stream.key.expire_ms = p->restore->expire_ms;
     if (!stream_may_take_name(c, p->stream.key.name) || !stream_may_store(c, p->n_entries, p->body_bytes) ||
-        !command_has_room(c, small_bytes + p->group_bytes) || !stream_create(c, &p->stream)) {
+        !command_has_room(c, c->argv[1], small_bytes + p->group_bytes) || !stream_create(c, &p->stream)) {
         return false;
     }
     bool filled = fill(p);

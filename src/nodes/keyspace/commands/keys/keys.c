@@ -3,6 +3,7 @@
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "utils/database.h"
 #include "utils/number.h"
 
@@ -60,6 +61,13 @@ static bool name_is_free(struct command_context *c, const struct key *from, cons
     return to->type == KEY_ABSENT && !(from->type == KEY_STREAM && stream_exists_without_key(c, to->name));
 }
 
+static uint64_t counted_bytes(struct command_context *c, const struct key *key)
+{
+    const struct key_type_info *type = key_type_info(key->type);
+    return key->name.len +
+           (type->counted_bytes != NULL ? type->counted_bytes(c->run->g, key->value) : key_value_bytes(c, key));
+}
+
 /* Moves an existing key to a new name. Returns false with an error in the reply. Otherwise *moved says whether the key
  * has the new name now, which with `only_new` it does not if that name was taken. */
 static bool move_key(struct command_context *c, struct key *from, slice_t name, bool only_new, bool *moved)
@@ -71,6 +79,9 @@ static bool move_key(struct command_context *c, struct key *from, slice_t name, 
     *moved = !only_new || name_is_free(c, from, &to);
     if (!*moved || slice_eq(from->name, name)) {
         return true;
+    }
+    if (database_of(name) != database_of(from->name) && !command_may_take_over(c, name, counted_bytes(c, from))) {
+        return false;
     }
     take_value(&to, from);
     to.detached = from->detached;
@@ -175,7 +186,7 @@ static bool copy_value(struct command_context *c, const struct key *from, struct
         return key_type_info(from->type)->copy(c, from, to);
     }
     take_value(to, from);
-    return key_modified(c, to);
+    return (!from->large || command_may_take_over(c, to->name, counted_bytes(c, from))) && key_modified(c, to);
 }
 
 static void copy_command(struct command_context *c)

@@ -86,7 +86,8 @@ static void smove_command(struct command_context *c)
         resp_int(c->reply, collection_find(&source, member, NULL));
         return;
     }
-    if (!collection_open_write(c, c->argv[2], KEY_SET, &destination)) {
+    if (!collection_open_write(c, c->argv[2], KEY_SET, &destination) ||
+        (database_of(c->argv[1]) != database_of(c->argv[2]) && !command_may_take_over(c, c->argv[2], member.len))) {
         return;
     }
     bool moved = collection_remove(&source, member);

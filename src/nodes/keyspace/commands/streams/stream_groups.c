@@ -78,7 +78,7 @@ static bool new_group_has_room(struct command_context *c, const struct stream *s
 {
     uint64_t bytes = STREAM_GROUP_BYTES + c->argv[3].len;
     return !part_bounded_by_memory(s->sm, stream_partition(s)) || stream_find_group(s, c->argv[3]) != NULL ||
-           s->sm->group_bytes + bytes <= LIMIT_STREAM_RESERVE_BYTES || command_has_room(c, bytes);
+           s->sm->group_bytes + bytes <= LIMIT_STREAM_RESERVE_BYTES || command_has_room(c, s->key.name, bytes);
 }
 
 /* The group is created at the beginning and then moved, because a queue drops what all of its groups have passed. */

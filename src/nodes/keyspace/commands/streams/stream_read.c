@@ -126,7 +126,7 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
     needs->pend_bytes += n * each;
     bool has_allowance = position_has_allowance(from->s.sm, from->group, needs->pend_bytes, 0);
     if (!has_allowance && each > 0 && n > 0 && !u->changed && !u->memory_granted &&
-        !stream_has_room(c->run->g, needs->pend_bytes)) {
+        !stream_has_room(c->run->g, from->s.key.name, needs->pend_bytes)) {
         uint64_t allowed =
             held + each < LIMIT_STREAM_ALLOWANCE_BYTES ? (LIMIT_STREAM_ALLOWANCE_BYTES - held) / each : 1;
         o->count = allowed < o->count ? (uint32_t)allowed : o->count;

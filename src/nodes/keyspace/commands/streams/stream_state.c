@@ -98,7 +98,7 @@ bool stream_group_has_room(struct command_context *c, const struct stream *s, co
     uint64_t consumer_bytes = consumer_find(s->sm, group, consumer) == NULL ? STREAM_CONSUMER_BYTES + consumer.len : 0;
     return !part_bounded_by_memory(s->sm, group->part) ||
            position_has_allowance(s->sm, group, pend_bytes, consumer_bytes) ||
-           command_has_room(c, pend_bytes + consumer_bytes);
+           command_has_room(c, s->key.name, pend_bytes + consumer_bytes);
 }
 
 bool stream_set_group_id(struct command_context *c, const struct stream *s, slice_t group, struct stream_id id,

@@ -257,7 +257,15 @@ static bool prepay_pairs(struct command_context *c, const struct pairs *p)
         growth += string_growth(c, c->argv[i], c->argv[i + 1].len);
         bytes += c->argv[i + 1].len;
     }
-    c->prepaid = command_has_room(c, growth) && command_charge(c, bytes / COPY_BYTES_PER_WORK);
+    /* Only in database 0 can the keys name several databases. Each of those then needs room for the whole command. */
+    for (uint32_t i = p->first, checked = 0; i < p->end; i += 2) {
+        uint32_t bit = 1u << database_of(c->argv[i]);
+        if (!(checked & bit) && !command_has_room(c, c->argv[i], growth)) {
+            return false;
+        }
+        checked |= bit;
+    }
+    c->prepaid = command_charge(c, bytes / COPY_BYTES_PER_WORK);
     return c->prepaid;
 }
 
