@@ -103,6 +103,8 @@ service_files += files(
   'base_node/replica/entries_in_memory.c',
   'base_node/replica/group_schedule.c',
   'base_node/replica/leader_entry.c',
+  'base_node/replica/level_machine.c',
+  'base_node/replica/recorded_levels.c',
   'base_node/replica/settled_index.c',
   'base_node/replica/successor.c',
   'base_node/requests.c',

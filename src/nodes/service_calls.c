@@ -25,6 +25,7 @@
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/doors/subscriptions/peer_subscriptions.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 
 static bool belongs_to(slice_t payload, uint8_t service_id)
 {
@@ -40,6 +41,7 @@ void services_attach(struct node *n)
 
 void services_turn(struct node *n)
 {
+    levels_turn(n);
     batcher_flush(n);
     do {
         cache_turn(n);
@@ -68,6 +70,7 @@ void services_node_cron(struct node *n)
     claims_renew(n);
     access_cron(n);
     memory_sharing_update(n);
+    levels_update(n);
     script_control_repair(n);
     pubsub_cron(n);
 }

@@ -12,6 +12,7 @@
     X(QUEUE_SERVICE)                                                                                                   \
     X(CACHE_SERVICE)                                                                                                   \
     X(ACCESS_SERVICE)                                                                                                  \
+    X(LEVEL_SERVICE)                                                                                                   \
     X(ENGINE_SERVICE)
 
 #define SERVICE_DECLARATION(name) extern const struct service name;

@@ -53,6 +53,8 @@ test('lock_batches', executable('test_lock_batches', 'test_lock_batches.c', link
 test('unwell_disks', executable('test_unwell_disks', 'test_unwell_disks.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('log_batching', executable('test_log_batching', 'test_log_batching.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('eviction_bft', executable('test_eviction_bft', 'test_eviction_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('recorded_levels', executable('test_recorded_levels', 'test_recorded_levels.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('tenant_rule', executable('test_tenant_rule', 'test_tenant_rule.c', dependencies : [dedup_dep, cmocka_dep]), suite : 'nodes')
 test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('queues_bft', executable('test_queues_bft', 'test_queues_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_bft', executable('test_transactions_bft', 'test_transactions_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

@@ -16,6 +16,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -550,6 +551,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     metrics_add(&n->metrics, METRIC_SNAPSHOT_INSTALLS_TOTAL, 1);
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id), "group %u: caught up by a snapshot at index %llu", g->id, (unsigned long long)in->index);
     cluster_version_advance(n, g, in->cluster_version, in->time_ms);
+    levels_distribute(n, g);
     snapshot_install_reset(n, g);
     if (n->observer.installed != NULL) {
         n->observer.installed(n->observer.arg, g->id);
@@ -570,6 +572,7 @@ bool snapshot_restore_end(struct node *n, struct node_group *g)
         group_clock_set(g, &g->install.clock);
         g->switch_state = g->install.switch_state;
         cluster_version_advance(n, g, g->install.cluster_version, g->install.time_ms);
+        levels_distribute(n, g);
         space_restored(n, g, g->install.bytes);
     }
     if (ok && g->checkpoints != NULL) {

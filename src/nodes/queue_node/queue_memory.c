@@ -31,7 +31,8 @@ void queue_memory_duty(struct node *n, struct node_group *g)
     if (!group_leads(g) || g->cluster_version < FEATURE_QUEUE_CONTROL || !leader_entry_can_propose(n, g, entry)) {
         return;
     }
-    uint64_t used = queue_memory_used(n), limit = n->opt.queue_memory_bytes;
+    uint64_t limit = cluster_version_of(n, g) < FEATURE_TENANTS ? n->opt.queue_memory_bytes : 0;
+    uint64_t used = limit != 0 ? queue_memory_used(n) : 0;
     enum queue_memory_level recorded = queue_sm_memory_level(queue_machine(g)->sm), level = level_of(used, limit);
     /* The level falls only with a margin, so that it does not change with every message. */
     if (level > recorded || level_of(used + limit / 32, limit) < recorded) {

@@ -7,7 +7,8 @@
 /* Returns what the topics of all replicas on this node count against QUEUE_MEMORY. */
 uint64_t queue_memory_used(struct node *n);
 
-/* At a leader, records in the log how full the node is, if that has changed. */
+/* At a leader, records one level for all databases, if it has changed. From FEATURE_TENANTS on, it only clears that
+ * level, which those of recorded_levels.h replace. */
 void queue_memory_duty(struct node *n, struct node_group *g);
 
 #endif

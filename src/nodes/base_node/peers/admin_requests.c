@@ -11,6 +11,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/gateways/relay.h"
 #include "nodes/base_node/peers/link_flow.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 
 #include "communication/resp.h"
@@ -33,6 +34,7 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_ARCHIVE_HOLD] = FEATURE_ARCHIVE,
         [ADMIN_ARCHIVES] = FEATURE_ARCHIVE_REGISTRY,
         [ADMIN_SWITCH] = FEATURE_SWITCH,
+        [ADMIN_LEVELS] = FEATURE_TENANTS,
     };
     uint8_t code = op.ptr[1];
     bool may_send = !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST ||
@@ -50,7 +52,7 @@ bool admin_for_any_node(slice_t op)
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
                        op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
                        op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_ARCHIVES || op.ptr[1] == ADMIN_FLOW ||
-                       op.ptr[1] == ADMIN_RELAY)) {
+                       op.ptr[1] == ADMIN_RELAY || op.ptr[1] == ADMIN_LEVELS)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -78,6 +80,8 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         archive_registry_merge(n, r);
     } else if (code == ADMIN_CONDITION && from != NULL) {
         peer_condition_receive(n, from, r);
+    } else if (code == ADMIN_LEVELS && from != NULL) {
+        levels_receive(n, from, r);
     } else if (code == ADMIN_MASTER && from != NULL) {
         master_choice_receive(n, from, r);
     } else if (code == ADMIN_LINKS && from != NULL) {

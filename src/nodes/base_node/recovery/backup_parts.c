@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 
 bool backup_parts_begin(struct node *n, slice_t manifest)
@@ -50,6 +51,7 @@ static void install(struct node *n, struct node_group *g)
     g->applied_term = in->term;
     g->applied_time = g->last_time = in->time_ms;
     group_clock_set(g, &in->clock);
+    levels_distribute(n, g);
     snapshot_install_reset(n, g);
 }
 

@@ -12,6 +12,7 @@
 #include "nodes/base_node/recovery/backup_parts.h"
 #include "nodes/base_node/recovery/seed_plan.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -302,6 +303,7 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);
         anchor_clock(&n->groups[i], reseed->backup_time_ms);
+        levels_reset(n, &n->groups[i]);
     }
     /* Group 0 comes first, because the other groups are reconciled with it. */
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {

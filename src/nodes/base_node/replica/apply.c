@@ -9,6 +9,7 @@
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -102,6 +103,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
         members_apply(n, g, e->index, op->op);
     } else if (s != NULL && (op->requester == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
         s->apply(n, g, op);
+        n->tenants.unmeasured_bytes += op->op.len + LEVELS_ENTRY_BYTES;
         cache_entry_applied(g, op->index);
     } else {
         metrics_refused(&n->metrics, REFUSED_ENTRY);

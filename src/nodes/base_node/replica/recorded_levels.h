@@ -5,6 +5,10 @@
 
 #include "nodes/node_state.h"
 
+/* A node is measured at the latest when tenant_table.unmeasured_bytes reaches the first of these. An entry counts with
+ * its size plus the second. */
+enum { LEVELS_STEP_BYTES_MAX = 1024 * 1024, LEVELS_ENTRY_BYTES = 128 };
+
 /* The replicated state. An entry consists of SERVICE_LEVELS and a struct tenant_levels, which is its proposer's vote.
  */
 struct level_machine {
@@ -23,6 +27,15 @@ static inline const struct tenant_levels *recorded_levels(const struct node_grou
     return &((const struct level_machine *)g->machine[SERVICE_LEVELS])->levels;
 }
 
+/* Returns true if every level is LEVEL_AMPLE. */
+static inline bool levels_are_ample(const struct tenant_levels *levels)
+{
+    return memcmp(levels, &(struct tenant_levels){0}, sizeof *levels) == 0;
+}
+
+/* Returns, for each database and resource, the highest level that `needed` of the reports reach. */
+struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint32_t count, uint32_t needed);
+
 /* Reads the encoding of a struct tenant_levels. Returns false, and leaves `out` unchanged, if it is malformed. */
 bool levels_decode(slice_t bytes, struct tenant_levels *out);
 
@@ -37,6 +50,9 @@ void levels_reset(struct node *n, struct node_group *g);
 
 /* Measures this node, and sends the reports and entries that are due. Call it about ten times a second. */
 void levels_update(struct node *n);
+
+/* Calls levels_update() if much has been applied since the last call. */
+void levels_turn(struct node *n);
 
 /* Handles ADMIN_LEVELS, with which a peer reports its own levels under Raft. */
 void levels_receive(struct node *n, const struct node_peer *from, struct reader *r);

@@ -109,6 +109,12 @@ static bool is_bare(struct reader r, uint32_t cluster_version)
     return reader_done(&r);
 }
 
+/* From FEATURE_TENANTS on the members vote on levels, and a single one may only clear the older, common level. */
+static bool may_set_level(const struct queue_sm *sm, struct reader r)
+{
+    return reader_left(&r) == 1 && (sm->cluster_version < FEATURE_TENANTS || reader_u8(&r) == 0);
+}
+
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
@@ -120,7 +126,7 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     bool own = origin_is(h.req.origin, origin);
     return rule == QUEUE_ALLOW_EMPTY
                ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 &&
-                     (h.kind == QUEUE_OP_MEMORY ? reader_left(&r) == 1 : is_bare(r, sm->cluster_version))
+                     (h.kind == QUEUE_OP_MEMORY ? may_set_level(sm, r) : is_bare(r, sm->cluster_version))
            : rule == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
            : rule == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
                                         : false;

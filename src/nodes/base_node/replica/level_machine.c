@@ -1,0 +1,156 @@
+/* The state machine that stores a group's levels (recorded_levels.h). */
+#include "nodes/base_node/replica/recorded_levels.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+
+bool levels_decode(slice_t bytes, struct tenant_levels *out)
+{
+    bool ok = bytes.len == sizeof *out;
+    for (size_t i = 0; ok && i < bytes.len; i++) {
+        ok = bytes.ptr[i] <= LEVEL_EXHAUSTED;
+    }
+    if (ok) {
+        memcpy(out, bytes.ptr, sizeof *out);
+    }
+    return ok;
+}
+
+struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint32_t count, uint32_t needed)
+{
+    struct tenant_levels out = {0};
+    for (size_t at = 0; at < sizeof out && count >= needed; at++) {
+        uint32_t reached[LEVEL_EXHAUSTED + 1] = {0};
+        for (uint32_t i = 0; i < count; i++) {
+            for (uint8_t level = ((const uint8_t *)&reports[i])[at]; level > LEVEL_AMPLE; level--) {
+                ((uint8_t *)&out)[at] += ++reached[level] == needed;
+            }
+        }
+    }
+    return out;
+}
+
+/* Of 3f+1 votes, number f+1 in descending order lies between two honest ones. */
+static void count_votes(struct level_machine *m)
+{
+    m->levels = levels_reached_by(m->votes, m->n_votes, (m->n_votes - 1) / 3 + 1);
+}
+
+void levels_apply(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    struct level_machine *m = g->machine[SERVICE_LEVELS];
+    uint32_t slot = e->requester != 0 ? origin_slot(e->origin) : 0;
+    if (g->cluster_version < FEATURE_TENANTS || slot >= m->n_votes || !levels_decode(e->op, &m->votes[slot])) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    struct tenant_levels before = m->levels;
+    count_votes(m);
+    if (memcmp(&before, &m->levels, sizeof before) != 0) {
+        services_call(set_levels, n, g, &m->levels);
+        n->tenants.unmeasured_bytes += LEVELS_STEP_BYTES_MAX;
+    }
+}
+
+void levels_reset(struct node *n, struct node_group *g)
+{
+    struct level_machine *m = g->machine[SERVICE_LEVELS];
+    memset(m->votes, 0, sizeof m->votes);
+    count_votes(m);
+    levels_distribute(n, g);
+    services_call(discard_results, n);
+}
+
+static void *create(struct node *n, uint32_t group)
+{
+    (void)group;
+    struct level_machine *m = xcalloc(1, sizeof *m);
+    m->n_votes = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 1;
+    syn_assert(m->n_votes <= CONSENSUS_MEMBERS_MAX);
+    return m;
+}
+
+static void drop_snapshot(void *machine)
+{
+    buf_fini(&((struct level_machine *)machine)->snapshot);
+}
+
+static void destroy(void *machine)
+{
+    drop_snapshot(machine);
+    free(machine);
+}
+
+/* Trailing votes of LEVEL_AMPLE are left out, so an unused machine changes neither snapshots nor digests. */
+static slice_t stored_votes(const struct level_machine *m)
+{
+    uint32_t count = m->n_votes;
+    while (count > 0 && levels_are_ample(&m->votes[count - 1])) {
+        count--;
+    }
+    return slice_of(m->votes, count * sizeof m->votes[0]);
+}
+
+static uint64_t digest(const void *machine)
+{
+    slice_t votes = stored_votes(machine);
+    return votes.len > 0 ? hash_bytes(0, votes) : 0;
+}
+
+static uint64_t snapshot_bytes(const void *machine)
+{
+    return stored_votes(machine).len;
+}
+
+static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *head, struct buf *files)
+{
+    (void)cluster_version, (void)head, (void)files;
+    buf_append_slice(&((struct level_machine *)machine)->snapshot, stored_votes(machine));
+}
+
+static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
+{
+    (void)bytes;
+    *id = SERVICE_LEVELS;
+    buf_append_slice(out, buf_slice(&((struct level_machine *)machine)->snapshot));
+    drop_snapshot(machine);
+    return true;
+}
+
+static bool restore_piece(void *machine, uint8_t id, slice_t bytes)
+{
+    (void)id;
+    struct level_machine *m = machine;
+    buf_append_slice(&m->snapshot, bytes);
+    return m->snapshot.len <= sizeof m->votes;
+}
+
+static bool restore_end(void *machine)
+{
+    struct level_machine *m = machine;
+    struct reader r = reader_of(buf_slice(&m->snapshot));
+    bool ok = true;
+    for (uint32_t i = 0; ok && i < CONSENSUS_MEMBERS_MAX && reader_left(&r) > 0; i++) {
+        ok = levels_decode(reader_take(&r, sizeof m->votes[i]), &m->votes[i]);
+    }
+    drop_snapshot(m);
+    count_votes(m);
+    return ok;
+}
+
+const struct machine_ops LEVEL_MACHINE = {
+    .create = create,
+    .free = destroy,
+    .digest = digest,
+    .state_hash = digest,
+    .snapshot_bytes = snapshot_bytes,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = drop_snapshot,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
+};

@@ -1,0 +1,242 @@
+/* Measures this node, and keeps the levels of its groups up to date (recorded_levels.h). Under Raft every node reports
+ * to its peers, and each leader combines the reports of its replicas. Under PBFT every node votes in the log. */
+#include "nodes/base_node/replica/recorded_levels.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/service_calls.h"
+#include "nodes/services.h"
+#include "utils/settings/quotas.h"
+
+enum { REPEAT_MS = 400, VALID_MS = 3000, STARTUP_MS = 1000, STEP_DIVISOR = 256, STEP_BYTES_MIN = 1024 };
+enum { DRAIN_DIVISOR = 32, DRAIN_BYTES_MIN = 64 * 1024 };
+
+struct level_report {
+    struct tenant_levels levels;
+    uint64_t at_ms;
+};
+
+struct node_levels {
+    struct tenant_levels own;
+    struct level_report sent, received[NODE_PEERS_MAX]; /* `received` is indexed like node.peers. */
+    uint64_t step_bytes; /* The node is measured again when tenant_table.unmeasured_bytes reaches this. */
+    uint64_t full_queue_bytes[DATABASES]; /* what a database's queues used when they became full, or 0 */
+};
+
+struct level_proposal {
+    struct leader_entry entry;
+    struct tenant_levels levels;
+};
+
+static struct node_levels *node_levels(const struct node *n)
+{
+    return n->priv[SERVICE_LEVELS];
+}
+
+static struct tenant_levels higher(struct tenant_levels a, struct tenant_levels b)
+{
+    return levels_are_ample(&b) ? a : levels_reached_by((struct tenant_levels[]){a, b}, 2, 1);
+}
+
+static uint64_t step_within(uint64_t step, uint64_t limit)
+{
+    return limit != 0 && limit / STEP_DIVISOR < step ? limit / STEP_DIVISOR : step;
+}
+
+/* The allowance for draining starts once all groups refuse the database, so earlier writes do not use it up. */
+static enum tenant_level queue_level(struct node *n, uint32_t db)
+{
+    const struct tenant_usage *u = &n->tenants.of[RESOURCE_QUEUES][db];
+    uint64_t *start = &node_levels(n)->full_queue_bytes[db];
+    bool is_full = u->level >= LEVEL_FULL && n->now_ms >= n->started_ms + STARTUP_MS;
+    for (uint32_t i = 0; i < n->opt.groups && is_full && *start == 0; i++) {
+        const struct node_group *g = &n->groups[i];
+        is_full = !g->hosted || g->leader == 0 || recorded_levels(g)->queues[db] >= LEVEL_FULL;
+    }
+    *start = !is_full ? 0 : *start != 0 ? *start : u->used;
+    bool is_exhausted = is_full && u->used >= *start + *start / DRAIN_DIVISOR && u->used >= *start + DRAIN_BYTES_MIN;
+    return is_exhausted ? LEVEL_EXHAUSTED : u->level;
+}
+
+static void measure(struct node *n, const struct quotas *quotas)
+{
+    struct node_levels *here = node_levels(n);
+    uint64_t step =
+        step_within(step_within(LEVELS_STEP_BYTES_MAX, n->opt.queue_memory_bytes), n->opt.lock_memory_bytes);
+    for (uint32_t resource = 0; resource < RESOURCE_COUNT; resource++) {
+        for (uint32_t db = 0; db < DATABASES; db++) {
+            n->tenants.of[resource][db].quota = quotas->bytes[resource][db];
+            step = resource != RESOURCE_KEYS ? step_within(step, quotas->bytes[resource][db]) : step;
+        }
+    }
+    here->step_bytes = step > STEP_BYTES_MIN ? step : STEP_BYTES_MIN;
+    services_call(measure_tenants, n);
+    n->tenants.unmeasured_bytes = 0;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        here->own.queues[db] = here->own.topics[db] = (uint8_t)queue_level(n, db);
+        here->own.locks[db] = (uint8_t)n->tenants.of[RESOURCE_LOCKS][db].level;
+        here->own.disk[db] = (uint8_t)n->tenants.of[RESOURCE_DISK][db].level;
+    }
+}
+
+/* --- Reports under Raft */
+
+static void send_report(struct node *n)
+{
+    struct node_levels *here = node_levels(n);
+    if (memcmp(&here->own, &here->sent.levels, sizeof here->own) == 0 &&
+        (levels_are_ample(&here->own) || n->now_ms < here->sent.at_ms + REPEAT_MS)) {
+        return;
+    }
+    here->sent = (struct level_report){here->own, n->now_ms};
+    uint8_t notice[2 + sizeof here->own] = {SERVICE_ADMIN, ADMIN_LEVELS};
+    memcpy(notice + 2, &here->own, sizeof here->own);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        admin_notify(n, &n->peers[i], 0, slice_of(notice, sizeof notice));
+    }
+}
+
+void levels_receive(struct node *n, const struct node_peer *from, struct reader *r)
+{
+    struct level_report *report = &node_levels(n)->received[from - n->peers];
+    if (!levels_decode(reader_take(r, sizeof report->levels), &report->levels)) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    report->at_ms = n->now_ms;
+    n->tenants.unmeasured_bytes += LEVELS_STEP_BYTES_MAX;
+}
+
+/* Returns a node's own levels, or LEVEL_AMPLE if it has not reported any recently. */
+static struct tenant_levels report_of(struct node *n, node_id_t id)
+{
+    struct tenant_levels out = {0};
+    if (id == n->opt.self) {
+        return node_levels(n)->own;
+    }
+    const struct node_peer *p = node_peer_of(n, id);
+    const struct level_report *report = p != NULL ? &node_levels(n)->received[p - n->peers] : NULL;
+    if (report == NULL || n->read_ms >= report->at_ms + VALID_MS || !peer_linked(p)) {
+        return out;
+    }
+    /* A node that cannot apply entries would go on reporting memory that consumers have long freed. */
+    memcpy(out.disk, report->levels.disk, sizeof out.disk);
+    return peer_has_condition(n, p, CONDITION_DISK_STALLED | CONDITION_LOG_ENDS | CONDITION_LEAVING) ? out
+                                                                                                     : report->levels;
+}
+
+/* The fullest replica decides on memory. Disks decide only if the group has no quorum without them. */
+static struct tenant_levels combine_reports(struct node *n, const struct node_group *g)
+{
+    const struct consensus_config *c = consensus_config_now(g->consensus);
+    struct tenant_levels out = {0}, anywhere = {0}, of_voters[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = 0, voters = 0, absent = 0;
+    for (const struct consensus_member *m = c->members; m < c->members + c->count; m++) {
+        const struct node_peer *p = node_peer_of(n, m->id);
+        of_voters[count] = report_of(n, m->id);
+        out = higher(out, of_voters[count]);
+        count += m->voter && !levels_are_ample(&of_voters[count]);
+        voters += m->voter;
+        absent += m->voter && m->id != n->opt.self && (p == NULL || !peer_linked(p));
+    }
+    uint32_t faults = faults_tolerated(n->faults, voters);
+    struct tenant_levels blocking = levels_reached_by(of_voters, count, absent < faults ? faults - absent + 1 : 1);
+    for (uint32_t i = 0; g->id == node_groups_of(n, SERVICE_QUEUE).first && i < n->opt.n_members; i++) {
+        anywhere = higher(anywhere, report_of(n, n->opt.members[i].id));
+    }
+    memcpy(out.disk, blocking.disk, sizeof out.disk);
+    memcpy(out.topics, anywhere.topics, sizeof out.topics);
+    return out;
+}
+
+/* --- Entries */
+
+static void propose(struct node *n, struct node_group *g, bool may_lower)
+{
+    const struct level_machine *m = g->machine[SERVICE_LEVELS];
+    struct level_proposal *last = g->priv[SERVICE_LEVELS];
+    bool is_bft = consensus_is_bft(n->opt.protocol);
+    leader_entry_applied(g, &last->entry);
+    bool is_in_flight = last->entry.index != 0;
+    struct tenant_levels current = is_in_flight ? last->levels : m->votes[is_bft ? origin_slot(n->origin) : 0];
+    struct tenant_levels wanted = is_bft ? node_levels(n)->own : combine_reports(n, g);
+    /* A rise does not wait for the entry in flight, because clients go on writing meanwhile. */
+    wanted = may_lower && !is_in_flight ? wanted : higher(wanted, current);
+    if (memcmp(&wanted, &current, sizeof wanted) != 0 && leader_entry_has_room(n, &last->entry)) {
+        uint8_t op[1 + sizeof wanted] = {SERVICE_LEVELS};
+        memcpy(op + 1, &wanted, sizeof wanted);
+        last->levels = leader_entry_propose(n, g, &last->entry, slice_of(op, sizeof op)) ? wanted : last->levels;
+    }
+}
+
+void levels_update(struct node *n)
+{
+    const struct quotas *quotas;
+    /* A node that has just started lacks the reports of its peers. */
+    bool may_lower = services_quotas(n, &quotas) && n->now_ms >= n->started_ms + STARTUP_MS;
+    bool is_enforced = n->cluster_version >= FEATURE_TENANTS;
+    measure(n, quotas);
+    if (is_enforced && !consensus_is_bft(n->opt.protocol) && !n->divergence.found) {
+        send_report(n);
+    }
+    struct tenant_levels recorded = {0};
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        if (g->hosted && g->ready && cluster_version_of(n, g) >= FEATURE_TENANTS) {
+            propose(n, g, may_lower);
+        }
+        recorded = g->hosted ? higher(recorded, *recorded_levels(g)) : recorded;
+    }
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        bool *queues = &n->tenants.of[RESOURCE_QUEUES][db].is_refused; /* QUEUE_MEMORY is older than levels. */
+        *queues = is_enforced ? recorded.queues[db] >= LEVEL_FULL : *queues;
+        n->tenants.of[RESOURCE_LOCKS][db].is_refused = recorded.locks[db] >= LEVEL_FULL;
+        n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] >= LEVEL_FULL;
+    }
+}
+
+void levels_turn(struct node *n)
+{
+    if (n->tenants.unmeasured_bytes > 0 && n->tenants.unmeasured_bytes >= node_levels(n)->step_bytes) {
+        levels_update(n);
+    }
+}
+
+static void forget_proposal(struct node *n, struct node_group *g)
+{
+    (void)n;
+    *(struct level_proposal *)g->priv[SERVICE_LEVELS] = (struct level_proposal){0};
+}
+
+void levels_distribute(struct node *n, struct node_group *g)
+{
+    forget_proposal(n, g); /* The snapshot may cover it. */
+    services_call(set_levels, n, g, recorded_levels(g));
+}
+
+/* A new or restored group gets its levels before its first write. */
+static void leader_ready(struct node *n, struct node_group *g)
+{
+    (void)g;
+    levels_update(n);
+}
+
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    (void)e;
+    return g->cluster_version >= FEATURE_TENANTS;
+}
+
+const struct service LEVEL_SERVICE = {
+    .name = "levels",
+    .id = SERVICE_LEVELS,
+    .machine = &LEVEL_MACHINE,
+    .holds_settings = true,
+    .node_bytes = sizeof(struct node_levels),
+    .group_bytes = sizeof(struct level_proposal),
+    .leader_changed = forget_proposal,
+    .leader_ready = leader_ready,
+    .authorize = authorize,
+    .apply = levels_apply,
+};

@@ -1,0 +1,296 @@
+/* Tests that groups record each database's levels through failures, and that under PBFT one node's false reports
+ * neither cause nor prevent a refusal. */
+#include "../utils/test.h"
+#include "four_nodes.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_condition.h"
+#include "nodes/base_node/replica/recorded_levels.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_budget.h"
+
+#include <stdio.h>
+
+enum { ROOMY_BYTES = 16 * 1024 * 1024, TINY_BYTES = 64, HONEST = 1 };
+
+static void set_memory(struct node_options *options, uint64_t bytes)
+{
+    options->cache_memory_bytes = options->queue_memory_bytes = options->lock_memory_bytes = bytes;
+}
+
+static void configure(int n, struct node_options *options)
+{
+    (void)n;
+    set_memory(options, ROOMY_BYTES);
+}
+
+static struct node_group *group_at(struct four *f, int n)
+{
+    return &four_node(f, n)->groups[0];
+}
+
+static int leader_of(struct four *f)
+{
+    int n = 0;
+    while (four_node(f, n) == NULL || !group_is_primary(group_at(f, n))) {
+        n++;
+        assert_true(n < FOUR);
+    }
+    return n;
+}
+
+/* Sends a write that needs more of the resource. */
+static void send_write(struct four *f, int n, enum tenant_resource resource)
+{
+    static const char *const COMMANDS[][2] = {{"SET k", " v"},
+                                              {"QUEUE.PUBLISH jobs m", ""},
+                                              {"LOCK.ACQUIRE l", " EXCLUSIVE OWNER ann TTL 600000"},
+                                              {"QUEUE.PUBLISH jobs m", ""}};
+    static unsigned number;
+    char command[96];
+    snprintf(command, sizeof command, "%s%u%s", COMMANDS[resource][0], number++, COMMANDS[resource][1]);
+    four_send(f, n, 0, command);
+}
+
+static void assert_reply(const char *reply, const char *error)
+{
+    if (error != NULL ? strncmp(reply, error, strlen(error)) != 0 : reply[0] == '-' || reply[0] == '\0') {
+        fail_msg("expected %s, but received %s", error != NULL ? error : "success", reply);
+    }
+}
+
+static void assert_write(struct four *f, int n, enum tenant_resource resource, const char *error)
+{
+    send_write(f, n, resource);
+    four_run(f, 100);
+    assert_reply(four_take(f, n, 0), error);
+}
+
+static struct four *with_data(struct four *f)
+{
+    four_run(f, 2000);
+    for (int i = 0; i < 2 * RESOURCE_COUNT; i++) {
+        assert_write(f, HONEST, i % RESOURCE_COUNT, NULL);
+    }
+    return f;
+}
+
+/* Sends every kind of report with which a node could claim that everything is full, or that nothing is. */
+static void lie(struct four *f, int liar, bool claims_full)
+{
+    struct node *n = four_node(f, liar);
+    uint8_t report[2 + sizeof(struct tenant_levels)] = {SERVICE_ADMIN, SERVICE_LEVELS};
+    memset(report + 2, claims_full ? LEVEL_EXHAUSTED : LEVEL_AMPLE, sizeof report - 2);
+    four_forge(f, liar, slice_of(report + 1, sizeof report - 1));
+    report[1] = ADMIN_LEVELS;
+
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_QUEUE);
+    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_MEMORY, .wall_ms = n->wall_ms});
+    buf_put_u8(&op, claims_full ? LEVEL_FULL : LEVEL_AMPLE);
+    four_forge(f, liar, buf_slice(&op));
+    buf_fini(&op);
+
+    uint64_t bound = claims_full ? TINY_BYTES : ROOMY_BYTES;
+    cache_propose_number(group_cache(n->groups), &(struct leader_entry){0}, CACHE_ENTRY_VOTE, bound);
+    cache_propose_number(group_cache(n->groups), &(struct leader_entry){0}, CACHE_ENTRY_BOUND, bound);
+    struct cache_msg usage = {.kind = CACHE_MSG_USAGE, .version = claims_full ? ROOMY_BYTES : 0, .seq = bound};
+    uint8_t condition[] = {SERVICE_ADMIN, ADMIN_CONDITION, claims_full ? CONDITION_DISK_FULL | CONDITION_LOG_ENDS : 0};
+    for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        admin_notify(n, p, 0, slice_of(report, sizeof report));
+        admin_notify(n, p, 0, slice_of(condition, sizeof condition));
+        cache_send(n, p->member.id, &usage);
+    }
+}
+
+/* The liar's own code corrects its votes, so it repeats the lies in every millisecond. */
+static void assert_write_despite_lies(struct four *f, int liar, enum tenant_resource resource, const char *error)
+{
+    const struct level_machine *m = group_at(f, HONEST)->machine[SERVICE_LEVELS];
+    struct tenant_levels truth = m->levels;
+    bool has_voted = false;
+    for (int ms = 0; ms < 40; ms++) {
+        lie(f, liar, error == NULL);
+        if (ms == 15) {
+            send_write(f, HONEST, resource);
+        }
+        four_run(f, 1);
+        assert_memory_equal(&m->levels, &truth, sizeof truth);
+        has_voted |= levels_are_ample(&m->votes[liar]) == (error != NULL);
+    }
+    assert_true(has_voted);
+    four_run(f, 100);
+    assert_reply(four_take(f, HONEST, 0), error);
+}
+
+static void check_liar(int liar)
+{
+    struct four *f = with_data(four_start_with(configure));
+    assert_int_equal(leader_of(f), 0);
+    set_memory(&four_node(f, liar)->opt, TINY_BYTES);
+    four_run(f, 300);
+    for (int resource = 0; resource < RESOURCE_COUNT; resource++) {
+        assert_write_despite_lies(f, liar, resource, NULL);
+    }
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1"), NULL);
+    four_run(f, 500);
+    assert_write_despite_lies(f, liar, RESOURCE_DISK, "-FULL");
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 0"), NULL);
+    for (int n = 0; n < FOUR; n++) {
+        set_memory(&four_node(f, n)->opt, n == liar ? ROOMY_BYTES : TINY_BYTES);
+    }
+    four_run(f, 500);
+    for (int resource = 0; resource < RESOURCE_DISK; resource++) {
+        assert_write_despite_lies(f, liar, resource, "-OOM");
+    }
+    four_stop(f);
+}
+
+static void test_a_lying_primary_changes_no_refusal(void **state)
+{
+    (void)state;
+    check_liar(0);
+}
+
+static void test_a_lying_backup_changes_no_refusal(void **state)
+{
+    (void)state;
+    check_liar(3);
+}
+
+static void test_two_votes_decide_and_malformed_ones_do_not_count(void **state)
+{
+    (void)state;
+    struct four *f = with_data(four_start_with(configure));
+    four_node(f, 2)->opt.lock_memory_bytes = TINY_BYTES;
+    uint8_t vote[2 + sizeof(struct tenant_levels)] = {SERVICE_LEVELS};
+    for (size_t len = 1; len <= sizeof vote; len++) {
+        memset(vote + 1, len == sizeof vote - 1 ? LEVEL_EXHAUSTED + 1 : LEVEL_FULL, sizeof vote - 1);
+        four_forge(f, 3, slice_of(vote, len));
+        for (int ms = 0; ms < 10; ms++) {
+            four_run(f, 1);
+            assert_true(levels_are_ample(recorded_levels(group_at(f, HONEST))));
+        }
+    }
+    four_node(f, 3)->opt.lock_memory_bytes = TINY_BYTES;
+    four_run(f, 300);
+    assert_write(f, HONEST, RESOURCE_LOCKS, "-OOM");
+    four_stop(f);
+}
+
+static void test_a_full_follower_counts_until_it_is_gone(void **state)
+{
+    (void)state;
+    struct four *f = with_data(four_start_raft_with(configure));
+    int leader = leader_of(f), full = (leader + 1) % FOUR, other = (leader + 2) % FOUR;
+    four_node(f, full)->opt.queue_memory_bytes = TINY_BYTES;
+    four_run(f, 300);
+    assert_write(f, other, RESOURCE_QUEUES, "-OOM");
+    four_kill(f, leader);
+    for (int ms = 0; ms < 4000; ms++) {
+        four_run(f, 1);
+        assert_int_equal(recorded_levels(group_at(f, other))->queues[0], LEVEL_FULL);
+    }
+    four_restart(f, leader);
+    four_kill(f, full);
+    four_run(f, 4000);
+    assert_write(f, other, RESOURCE_QUEUES, NULL);
+    four_stop(f);
+}
+
+static void test_a_snapshot_keeps_the_levels(void **state)
+{
+    (void)state;
+    struct four *f = with_data(four_start_raft_with(configure));
+    int leader = leader_of(f), follower = (leader + 1) % FOUR;
+    four_set_disk(f, follower, FOUR_DISK_WORKS);
+    set_memory(&four_node(f, leader)->opt, TINY_BYTES);
+    four_run(f, 500);
+    uint64_t index = group_at(f, follower)->applied;
+    assert_reply(four_ask(f, follower, 0, "BGSAVE"), NULL);
+    four_run(f, 1000);
+    assert_true(group_at(f, follower)->snapshot_index >= index);
+    four_kill(f, follower);
+    four_restart(f, follower);
+    four_run(f, 1000);
+    assert_write(f, follower, RESOURCE_QUEUES, "-OOM");
+    assert_write(f, follower, RESOURCE_LOCKS, "-OOM");
+    four_run(f, 500);
+    assert_int_equal(node_state_hash(four_node(f, follower), 0), node_state_hash(four_node(f, leader), 0));
+    four_stop(f);
+}
+
+/* The client would fill the budget several times between two periodic measurements. */
+static void check_overshoot(struct four *f)
+{
+    enum { BUDGET_BYTES = 256 * 1024, META_BYTES = 900 };
+    for (int n = 0; n < FOUR; n++) {
+        four_node(f, n)->opt.lock_memory_bytes = BUDGET_BYTES;
+    }
+    four_run(f, 200);
+    enum { PER_MS = 8, ROUND_TRIP_MS = 10 };
+    for (int i = 0; i < 100 * PER_MS; i++) {
+        char command[META_BYTES + 100];
+        snprintf(command, sizeof command, "LOCK.ACQUIRE p%d EXCLUSIVE OWNER ann TTL 600000 META %0*d", i, META_BYTES,
+                 0);
+        four_send(f, HONEST, 0, command);
+        four_run(f, i % PER_MS == 0);
+    }
+    four_run(f, 500);
+    assert_in_range(four_node(f, HONEST)->tenants.of[RESOURCE_LOCKS][0].used, BUDGET_BYTES / 32 * 31,
+                    BUDGET_BYTES + ROUND_TRIP_MS * PER_MS * (META_BYTES + 400));
+    four_stop(f);
+}
+
+static void test_a_fast_client_overshoots_by_one_round_trip(void **state)
+{
+    (void)state;
+    check_overshoot(with_data(four_start_raft_with(configure)));
+    check_overshoot(with_data(four_start_with(configure)));
+}
+
+static void configure_released(int n, struct node_options *options)
+{
+    configure(n, options);
+    options->version_max = FEATURE_TENANTS - 1;
+}
+
+static void test_an_upgrade_replaces_the_common_level(void **state)
+{
+    (void)state;
+    struct four *f = with_data(four_start_with(configure_released));
+    for (int n = 0; n < FOUR; n++) {
+        set_memory(&four_node(f, n)->opt, TINY_BYTES);
+        set_memory(four_options(f, n), TINY_BYTES);
+        four_options(f, n)->version_max = FEATURE_TENANTS;
+    }
+    four_run(f, 500);
+    assert_write(f, HONEST, RESOURCE_QUEUES, "-OOM");
+    assert_write(f, HONEST, RESOURCE_LOCKS, NULL);
+    assert_true(levels_are_ample(recorded_levels(group_at(f, HONEST))));
+    for (int n = 0; n < FOUR; n++) {
+        four_kill(f, n);
+        four_restart(f, n);
+        four_run(f, 2000);
+    }
+    assert_write(f, HONEST, RESOURCE_QUEUES, "-OOM");
+    assert_write(f, HONEST, RESOURCE_LOCKS, "-OOM");
+    assert_int_equal(queue_sm_memory_level(queue_machine(group_at(f, HONEST))->sm), LEVEL_AMPLE);
+    four_stop(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_lying_primary_changes_no_refusal),
+        cmocka_unit_test(test_a_lying_backup_changes_no_refusal),
+        cmocka_unit_test(test_two_votes_decide_and_malformed_ones_do_not_count),
+        cmocka_unit_test(test_a_full_follower_counts_until_it_is_gone),
+        cmocka_unit_test(test_a_snapshot_keeps_the_levels),
+        cmocka_unit_test(test_a_fast_client_overshoots_by_one_round_trip),
+        cmocka_unit_test(test_an_upgrade_replaces_the_common_level),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
