@@ -149,6 +149,8 @@ static void tell_room(struct sim_node *n, struct event *ev)
     ev->offset = state->log_bytes;
     ev->index = state->room_bytes;
     ev->blocks = state->blocks;
+    ev->usable_bytes = state->usable_bytes;
+    ev->segment_bytes = state->segment_bytes;
 }
 
 static uint64_t flush_us(struct sim *s, struct sim_node *n)

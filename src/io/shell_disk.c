@@ -34,7 +34,8 @@ void disk_effect(struct shell *s, struct effect *e)
 static void on_log_done(void *arg, uint64_t upto, uint64_t sync_us, const struct store_state *state)
 {
     struct shell *s = arg;
-    struct event ev = {.type = EV_LOG_DONE, .seq = upto, .value = sync_us, .offset = state->log_bytes, .index = state->room_bytes, .blocks = state->blocks};
+    struct event ev = {.type = EV_LOG_DONE, .seq = upto, .value = sync_us, .offset = state->log_bytes, .index = state->room_bytes, .blocks = state->blocks,
+                       .usable_bytes = state->usable_bytes, .segment_bytes = state->segment_bytes};
     shell_event(s, &ev);
 }
 
@@ -52,7 +53,7 @@ static void on_log_space(void *arg, int level, const struct store_state *state)
 {
     struct shell *s = arg;
     struct event ev = {.type = EV_LOG_SPACE, .value = (uint64_t)level, .offset = state->log_bytes, .index = state->room_bytes,
-                       .last = state->log_ends};
+                       .last = state->log_ends, .usable_bytes = state->usable_bytes, .segment_bytes = state->segment_bytes};
     shell_event(s, &ev);
 }
 

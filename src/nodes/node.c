@@ -329,6 +329,13 @@ static bool is_for_replica(const struct event *ev)
     return ev->type >= EV_SNAP_WRITTEN && ev->type <= EV_SNAP_READ;
 }
 
+static void node_disk_status(struct node *n, const struct event *ev)
+{
+    space_on_disk_status(n, ev->offset, ev->index);
+    n->disk.usable = ev->usable_bytes;
+    n->disk.segment = ev->segment_bytes;
+}
+
 static void node_space(struct node *n, uint64_t level)
 {
     bool low = level > 0;
@@ -401,12 +408,12 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_LINK_BAD: links_no_frame(n, ev->link, ev->text); break;
     case EV_DIAL_FAILED: links_dial_failed(n, ev->peer); break;
     case EV_LOG_DONE:
-        space_on_disk_status(n, ev->offset, ev->index);
+        node_disk_status(n, ev);
         n->log_blocks = ev->blocks > n->log_blocks ? ev->blocks : n->log_blocks;
         node_log_done(n, ev->seq, ev->value);
         break;
     case EV_LOG_SPACE:
-        space_on_disk_status(n, ev->offset, ev->index);
+        node_disk_status(n, ev);
         n->log_ends = ev->last && ev->value > 0;
         node_space(n, ev->value);
         break;

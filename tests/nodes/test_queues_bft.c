@@ -89,6 +89,30 @@ static void the_chunk_limit_refuses_publishes(void **state)
     assert_agreement_and_stop(f);
 }
 
+static void small_databases_keep_a_reserve_of_chunks(void **state)
+{
+    struct bounds few = BOUNDS_DEFAULT;
+    few.max[BOUND_CHUNKS] = 32;
+    struct four *f = *state = four_start_bounded(&few);
+    for (int i = 0; i < 30; i++) {
+        char line[40];
+        snprintf(line, sizeof line, "QUEUE.PUBLISH q%d one", i);
+        has_not(four_ask(f, 0, 0, line), "BUSY");
+    }
+    four_run(f, 1500);
+    has(four_ask(f, 0, 0, "QUEUE.PUBLISH q0 two"), "(database 0, disk)");
+    has(four_ask(f, 0, 0, "XADD s * f v"), "-BUSY");
+    has(four_ask(f, 0, 0, "SET k v"), "+OK");
+    has(four_ask(f, 1, 0, "SELECT 1"), "+OK");
+    has(four_ask(f, 1, 0, "QUEUE.PUBLISH small one"), "small:");
+    has(four_ask(f, 0, 0, "QUEUE.DELETE q1"), "+OK");
+    has(four_ask(f, 0, 0, "QUEUE.DELETE q2"), "+OK");
+    has(four_ask(f, 0, 0, "QUEUE.DELETE q3"), "+OK");
+    four_run(f, 1500);
+    has(four_ask(f, 0, 0, "QUEUE.PUBLISH q0 two"), "q0:");
+    assert_agreement_and_stop(f);
+}
+
 static void blocked_consumers_are_woken(void **state)
 {
     struct four *f = *state = four_start();
@@ -340,6 +364,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(clients_at_every_node),
         cmocka_unit_test(the_chunk_limit_refuses_publishes),
+        cmocka_unit_test(small_databases_keep_a_reserve_of_chunks),
         cmocka_unit_test(blocked_consumers_are_woken),
         cmocka_unit_test(streams),
         cmocka_unit_test(a_lagging_node_does_not_report_an_empty_stream),

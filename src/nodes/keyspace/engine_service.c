@@ -13,6 +13,7 @@
 #include "nodes/keyspace/batch_admission.h"
 #include "nodes/keyspace/blocking/attached_pops.h"
 #include "nodes/keyspace/blocking/blocking.h"
+#include "nodes/keyspace/disk_sharing.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/message_backlog.h"
@@ -396,6 +397,7 @@ const struct service ENGINE_SERVICE = {
     .next_timer_ms = next_timer_ms,
     .leader_changed = waiters_leader_changed,
     .cron = cron,
+    .measure_tenants = disk_sharing_measure,
     .idle_limit_ms = idle_limit_ms,
     .authorize = authorize,
     .apply = apply,

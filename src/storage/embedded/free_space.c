@@ -5,20 +5,30 @@
  * reserved: the disk counts as full before that reserve is reached, and log segments never use it. */
 #include "storage/embedded/embedded_private.h"
 
-static uint64_t largest_snapshot(const struct upkeep_side *s)
+/* Measures the free space, the reserve, and what the log and the snapshots could use. */
+static void measure(struct upkeep_side *s)
 {
-    uint64_t largest = 0;
-    for (uint32_t g = 0; g < s->options.groups; g++) {
-        largest = s->snapshots[g].bytes > largest ? s->snapshots[g].bytes : largest;
+    uint64_t largest = 0, written = 0, held = s->have_spare ? s->options.segment_bytes : 0, newest = 0;
+    for (const struct snapshot *n = s->snapshots; n < s->snapshots + s->options.groups; n++) {
+        largest = n->bytes > largest ? n->bytes : largest;
+        written += n->writer.fd >= 0 && !n->writer.raw ? n->writer.file_bytes : 0;
+        held += n->bytes;
     }
-    return largest;
+    for (size_t i = 0; i < s->segments.n; i++) {
+        held += s->segments.v[i].bytes;
+        newest = s->segments.v[i].number;
+    }
+    held += s->made > newest ? segment_next_bytes(s) : 0;
+    /* A snapshot in progress uses the reserve, and must not make the disk count as full. */
+    s->reserve = largest > written ? largest - written : 0;
+    s->room = s->files.room(s->files.ctx);
+    s->usable = s->room <= INT64_MAX ? s->room + held + written : 0;
 }
 
 bool room_is_low(struct upkeep_side *s)
 {
     uint64_t segment = segment_next_bytes(s);
-    s->reserve = largest_snapshot(s);
-    s->room = s->files.room(s->files.ctx);
+    measure(s);
     /* The threshold for leaving the low state is higher, so that the state does not flip with every segment. */
     s->low = s->room < s->reserve + (s->low ? 3 : 2) * segment;
     return s->low;

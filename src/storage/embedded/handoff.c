@@ -58,6 +58,8 @@ static void handoff_upkeep(struct store_handoff *b, struct upkeep_side *s)
     b->made = s->made;
     b->gone = s->gone;
     b->state.room_bytes = s->room;
+    b->state.usable_bytes = s->usable;
+    b->state.segment_bytes = s->options.segment_bytes;
     if (s->ready.fd >= 0) {
         syn_assert(b->ready.fd < 0);
         b->ready = s->ready;

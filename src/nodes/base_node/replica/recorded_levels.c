@@ -192,7 +192,7 @@ void levels_update(struct node *n)
         bool *queues = &n->tenants.of[RESOURCE_QUEUES][db].is_refused; /* QUEUE_MEMORY is older than levels. */
         *queues = is_enforced ? recorded.queues[db] >= LEVEL_FULL : *queues;
         n->tenants.of[RESOURCE_LOCKS][db].is_refused = recorded.locks[db] >= LEVEL_FULL;
-        n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] >= LEVEL_FULL;
+        n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] != LEVEL_AMPLE;
     }
 }
 

@@ -83,6 +83,23 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
     return FORWARD_OK;
 }
 
+bool full_disk_delays(struct node *n, slice_t payload)
+{
+    enum { SHORT_BYTES = 1024, BURST_MS = 50, WAIT_MS_MAX = 500 };
+    struct disk_sharing *s = &n->disk_sharing;
+    if (payload.len <= SHORT_BYTES || payload.ptr[0] == SERVICE_LOCKS || s->pace_bytes_per_ms == 0) {
+        return false;
+    }
+    uint64_t elapsed_ms = n->now_ms - s->paced_ms, paid = elapsed_ms * s->pace_bytes_per_ms;
+    uint64_t ahead = elapsed_ms < WAIT_MS_MAX && paid < s->admitted_bytes ? s->admitted_bytes - paid : 0;
+    if (ahead > BURST_MS * s->pace_bytes_per_ms) {
+        return true;
+    }
+    s->admitted_bytes = ahead + payload.len;
+    s->paced_ms = n->now_ms;
+    return false;
+}
+
 void full_disk_on_padding(struct node *n, uint64_t bytes)
 {
     /* The padding of other entries, such as ticks, must not use up the share of deletions. */

@@ -22,6 +22,10 @@ uint64_t full_disk_lock_growth(struct node *n);
  * the node's ration, or FORWARD_FULL, or FORWARD_NOT_READY if a leader with room is about to take over. */
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes);
 
+/* Counts a write against the pace at which the disk may fill. Returns true if it must wait instead, so that it cannot
+ * cross the databases' reserve before a refusal takes effect. Short writes and locks never wait. */
+bool full_disk_delays(struct node *n, slice_t payload);
+
 /* Appends the start of a FULL error. It names the group's replicas that are known to be full, or else its leader. */
 void full_disk_describe(struct node *n, const struct node_group *g, struct buf *out);
 

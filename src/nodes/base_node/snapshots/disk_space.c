@@ -27,6 +27,7 @@ enum {
      */
     LOW_MARGIN_BYTES = 32 * 1024 * 1024,
     RATION_SNAPSHOT_BYTES = 1024 * 1024,
+    DEAD_DIVISOR = 64, /* A snapshot that makes room for the databases must free this fraction of its size. */
 };
 
 uint64_t space_estimate_state(const struct node_group *g)
@@ -194,6 +195,12 @@ bool space_can_hold_log(const struct node *n)
     return snapshot_log_may_grow(&n->disk);
 }
 
+/* Returns true if so many obsolete bytes in every group would take half of the room that the databases have left. */
+static bool crowds_databases(const struct node *n, uint64_t bytes)
+{
+    return n->disk.slack > 0 && bytes * n->opt.groups > n->disk.slack / 2;
+}
+
 bool space_wants_snapshot(const struct node *n, const struct node_group *g)
 {
     struct snapshot_group use = {.log = pinned_log_bytes(n, g),
@@ -201,8 +208,9 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
                                  .dead = g->space.dead_bytes,
                                  .work = g->space.replay_work};
     bool refills_ration = n->ration.log_bytes >= 2 * RATION_SNAPSHOT_BYTES && use.log >= RATION_SNAPSHOT_BYTES;
+    bool makes_room = crowds_databases(n, use.dead) && use.dead >= use.state / DEAD_DIVISOR;
     return n->now_ms >= g->space.retry_ms &&
-           (refills_ration || snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
+           (refills_ration || makes_room || snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
 }
 
 static bool is_writing_own_snapshot(const struct node_group *g)
@@ -245,7 +253,7 @@ void space_duty(struct node *n, struct node_group *g)
             pinned = RECLAIM_BYTES_MIN;
         }
         s->dead_bytes = pinned + shrunk_bytes(s, space_estimate_state(g));
-        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN / n->opt.groups)) {
+        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN / n->opt.groups) || crowds_databases(n, reclaimable)) {
             queue_keep_files(n, g);
         }
     }

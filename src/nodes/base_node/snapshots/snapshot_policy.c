@@ -44,6 +44,7 @@ uint64_t snapshot_log_bound(const struct snapshot_disk *d)
 {
     uint64_t limit = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / SPACE_SHARE;
     limit = d->log_max > 0 ? min_u64(limit, d->log_max) : limit;
+    limit = d->slack > 0 ? min_u64(limit, (d->slack + d->segment) / SPACE_SHARE) : limit;
     return min_u64(max_u64(LOG_PER_STATE_BYTE * next_state(d), d->log_min), limit);
 }
 
@@ -51,7 +52,7 @@ uint64_t snapshot_log_bound(const struct snapshot_disk *d)
  * One that needs much more would never catch up. */
 bool snapshot_log_may_grow(const struct snapshot_disk *d)
 {
-    return !d->low && d->log < d->free_bytes / 2 &&
+    return !d->low && d->log < d->free_bytes / 2 && (d->slack == 0 || d->log < d->segment + d->slack / 2) &&
            d->log < HELD_LOG_MINIMUMS * d->log_min + HELD_DATA_COPIES * (next_state(d) + d->files);
 }
 

@@ -7,6 +7,7 @@
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/blocking/handover.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/reply_limits.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/script_placement.h"
@@ -255,7 +256,9 @@ static enum command_stop run_command(struct execution *x, const struct command *
     if (c.nested && x->n->switching.is_standby && (cmd->group == NULL || strcmp(cmd->group, "pubsub") != 0)) {
         slot_span_add_command(&x->current.slots, cmd, c.argv, c.argc, c.db);
     }
-    execute_command(&c);
+    if (!disk_is_short(x) || c.nested || disk_admits_command(&c)) {
+        execute_command(&c);
+    }
     if (s->large_arg != 0 && !x->current.large_stored && x->entry != NULL) {
         cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
     }
@@ -280,6 +283,10 @@ static enum unit_status refuse_malformed(struct buf *out)
 
 static enum unit_status refuse_exhausted(const struct execution *x, enum exhausted what, struct buf *out)
 {
+    if (what == EXHAUSTED_MEMORY && x->current.disk_refused != 0) {
+        disk_refuse(x, x->current.disk_refused - 1u, out);
+        return UNIT_REFUSED;
+    }
     if (what == EXHAUSTED_MEMORY) {
         refuse(out, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
         if (x->version >= FEATURE_TENANTS) {
@@ -418,6 +425,9 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         return refuse(out, "FENCED",
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
+    }
+    if (disk_is_short(x) && !disk_admits_transaction(x, out)) {
+        return UNIT_REFUSED;
     }
     return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
 }

@@ -2,6 +2,7 @@
  * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/execution.h"
 
 #include "nodes/keyspace/engine/ceiling.h"
@@ -68,6 +69,9 @@ bool key_may_cross_databases(struct command_context *c, slice_t name)
 {
     if (c->in_script) {
         return command_error(c, "ERR", "a script can copy and move keys only within its own database");
+    }
+    if (recorded_levels(c->run->g)->disk[database_of(name)] >= LEVEL_FULL) {
+        return disk_refuse(c->run, database_of(name), c->reply);
     }
     return cache_group(c->run->n, name) == c->run->g->id || node_stream_group(c->run->n, name) == c->run->g->id ||
            command_error(c, "CROSSGROUP", "the databases live in different groups: nothing was done");

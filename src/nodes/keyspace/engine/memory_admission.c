@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/keyspace/engine/stream_key.h"
 
@@ -173,6 +174,9 @@ bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes)
 
 bool command_may_take_over(struct command_context *c, slice_t name, uint64_t bytes)
 {
+    if (!c->nested && recorded_levels(c->run->g)->disk[database_of(name)] >= LEVEL_FULL) {
+        return disk_refuse(c->run, database_of(name), c->reply);
+    }
     return c->run->version < FEATURE_TENANTS ||
            command_has_room(c, name,
                             cache_sm_quota_admits(cache_machine(c->run->g), database_of(name), bytes) ? 1 : bytes);

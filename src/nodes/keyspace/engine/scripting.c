@@ -10,6 +10,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/receiver_counts.h"
 #include "nodes/keyspace/engine/script_calls.h"
@@ -165,6 +166,7 @@ void scripts_end_unit(struct execution *x)
 struct invocation {
     struct command_context *eval;
     struct scripts *lua;
+    slice_t text;
     uint32_t n_keys;
     bool read_only;
     uint64_t message_bytes;           /* what it has added to streams and topics, if script_is_rationed() */
@@ -324,6 +326,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
+        (!disk_is_short(c->run) || disk_admits_call(c, v->text)) &&
         (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
         (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
         v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
@@ -495,6 +498,7 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
     unsigned flags = shebang_flags(s->text);
     uint32_t n_keys = call.n_keys;
     struct invocation v = {.eval = c,
+                           .text = s->text,
                            .lua = cache_scripts(c->run->n),
                            .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};

@@ -33,7 +33,7 @@ static const char *const UNBOUNDED_WRITES[] = {"COPY", "SETRANGE", "SETBIT",    
                                                "SORT", "PFMERGE",  "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
 static const char *const DELETIONS[] = {"DEL", "UNLINK", NULL};
 
-static bool is_among(const struct command *cmd, const char *const *names)
+bool command_is_among(const struct command *cmd, const char *const *names)
 {
     while (*names != NULL && strcmp(*names, cmd->name) != 0) {
         names++;
@@ -41,41 +41,41 @@ static bool is_among(const struct command *cmd, const char *const *names)
     return *names != NULL;
 }
 
-static struct cache_item item_of(const struct node_group *g, slice_t key)
+static struct cache_item item_of(const struct execution *x, slice_t key)
 {
     struct cache_item item;
     struct store_position position;
-    cache_sm_read(cache_machine(g), key, g->applied_time, &item, &position);
+    cache_sm_read(cache_machine(x->g), key, x->now_ms, &item, &position);
     return item;
 }
 
 /* Returns true if the command stores the short value that its key has already, which is how many libraries renew a
- * lock. If `g` is NULL, the key is assumed to have it. */
-static bool repeats_value(const struct node_group *g, const struct command *cmd, const slice_t *argv, uint32_t argc)
+ * lock. Without a group, the key is assumed to have it. */
+static bool repeats_value(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     static const char *const with_ttl[] = {"SETEX", "PSETEX", NULL};
-    uint32_t at = is_among(cmd, with_ttl) ? 3 : strcmp(cmd->name, "SET") == 0 && argc > 4 ? 2 : 0;
+    uint32_t at = command_is_among(cmd, with_ttl) ? 3 : strcmp(cmd->name, "SET") == 0 && argc > 4 ? 2 : 0;
     if (at == 0 || argv[at].len > SHORT_BYTES) {
         return false;
     }
-    if (g == NULL) {
+    if (x == NULL || x->g == NULL) {
         return true;
     }
-    struct cache_item item = item_of(g, argv[1]);
+    struct cache_item item = item_of(x, argv[1]);
     return item.exists && item.type == 0 && !item.large && slice_eq(item.value, argv[at]);
 }
 
-/* Classifies a command with a valid arity. It reads at most the first four arguments. */
-static enum space_need command_need(const struct node_group *g, const struct command *cmd, const slice_t *argv,
-                                    uint32_t argc)
+enum space_need command_space_need(const struct execution *x, const struct command *cmd, const slice_t *argv,
+                                   uint32_t argc)
 {
     if (!(cmd->flags & CMD_WRITE) || cmd->traits & TRAIT_RUNS_SCRIPT) {
         return SPACE_LITTLE;
     }
-    if (cmd->traits & TRAIT_EXPIRY_ONLY || is_among(cmd, RENEWALS) || repeats_value(g, cmd, argv, argc)) {
+    if (cmd->traits & TRAIT_EXPIRY_ONLY || command_is_among(cmd, RENEWALS) || repeats_value(x, cmd, argv, argc)) {
         return SPACE_RENEWS;
     }
-    return cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS) || is_among(cmd, RELEASES) ? SPACE_FREES : SPACE_CONSUMES;
+    return cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS) || command_is_among(cmd, RELEASES) ? SPACE_FREES
+                                                                                                : SPACE_CONSUMES;
 }
 
 /* --- Scripts */
@@ -101,7 +101,7 @@ static uint64_t deleted_bytes(struct command_context *c)
 {
     uint64_t bytes = 0;
     struct key key;
-    uint32_t end = is_among(c->cmd, DELETIONS) ? c->argc : 0;
+    uint32_t end = command_is_among(c->cmd, DELETIONS) ? c->argc : 0;
     for (uint32_t i = 1; i < end && key_open_read(c, c->argv[i], KEY_ANY, &key); i++) {
         uint64_t hash = hash_bytes(0, key.name), *counted = &c->run->dry_run->deleted[hash % DRY_RUN_DELETED_KEYS];
         bytes += key.type != KEY_ABSENT && *counted != hash ? key.name.len + key_value_bytes(c, &key) : 0;
@@ -110,24 +110,27 @@ static uint64_t deleted_bytes(struct command_context *c)
     return bytes;
 }
 
+bool command_is_bookkeeping(const struct command_context *c)
+{
+    return command_is_among(c->cmd, BOOKKEEPING) && value_bytes(c) <= SHORT_BYTES && item_of(c->run, c->argv[1]).exists;
+}
+
 bool dry_run_skip_call(struct command_context *c)
 {
     struct dry_run *dry = c->run->dry_run;
     if (!(c->cmd->flags & CMD_WRITE)) {
         return true;
     }
-    enum space_need need = command_need(c->run->g, c->cmd, c->argv, c->argc);
+    enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
     bool adds = need == SPACE_CONSUMES;
     if (!dry->has_written) {
-        bool is_bookkeeping =
-            is_among(c->cmd, BOOKKEEPING) && value_bytes(c) <= SHORT_BYTES && item_of(c->run->g, c->argv[1]).exists;
-        dry->need = is_bookkeeping ? SPACE_LITTLE : need;
+        dry->need = command_is_bookkeeping(c) ? SPACE_LITTLE : need;
         dry->has_written = true;
     }
     dry->growth_bytes -= (int64_t)deleted_bytes(c);
     if (adds) {
         dry->growth_bytes += (int64_t)(c->argv[1].len + value_bytes(c) + (uint64_t)c->argc * ELEMENT_OVERHEAD_BYTES);
-        if (is_among(c->cmd, UNBOUNDED_WRITES) || strstr(c->cmd->name, "STORE") != NULL ||
+        if (command_is_among(c->cmd, UNBOUNDED_WRITES) || strstr(c->cmd->name, "STORE") != NULL ||
             dry->growth_bytes > (int64_t)limit_for(dry->need, SCRIPT_GROWTH_BYTES)) {
             dry->need = SPACE_CONSUMES;
         }
@@ -138,7 +141,7 @@ bool dry_run_skip_call(struct command_context *c)
 uint64_t script_call_message_bytes(const struct command_context *c)
 {
     bool appends = c->cmd->names[0].kind == NAME_STREAM && c->cmd->flags & CMD_WRITE &&
-                   command_need(c->run->g, c->cmd, c->argv, c->argc) == SPACE_CONSUMES;
+                   command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_CONSUMES;
     return appends ? value_bytes(c) : 0;
 }
 
@@ -251,7 +254,7 @@ static enum space_need service_op_need(const struct execution *x, const struct s
 /* Returns true if the step flushes a database, or deletes keys that are much larger than its entry. */
 static bool is_bulk_deletion(struct execution *x, const struct command *cmd, const struct step *s)
 {
-    if (!is_among(cmd, DELETIONS)) {
+    if (!command_is_among(cmd, DELETIONS)) {
         return cmd->traits & TRAIT_FREES && cmd->traits & (TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
     }
     struct step_arguments args;
@@ -285,11 +288,10 @@ static enum space_need step_need(struct execution *x, const struct step *s)
         x->dry_run->text_bytes += is_new ? s->few[2].len : 0;
     }
     return x->dry_run != NULL && is_bulk_deletion(x, cmd, s) ? SPACE_BULK_DELETION
-                                                             : command_need(x->g, cmd, s->few, s->argc);
+                                                             : command_space_need(x, cmd, s->few, s->argc);
 }
 
-/* Returns true if the unit is ZADD and HSET. That is how Celery records a job that it has popped, and would lose. */
-static bool records_popped_job(const struct unit *unit)
+bool unit_records_popped_job(const struct unit *unit)
 {
     struct reader steps = reader_of(unit->steps);
     struct step index, job;
@@ -300,7 +302,7 @@ static bool records_popped_job(const struct unit *unit)
 /* Returns the greatest need among the steps of the current unit. Without x->g it assumes the best state. */
 static enum space_need unit_need(struct execution *x)
 {
-    if (records_popped_job(x->current.unit)) {
+    if (unit_records_popped_job(x->current.unit)) {
         bool has_grown = x->g != NULL && x->g->space.rationed_from != 0 &&
                          space_estimate_state(x->g) > x->g->space.rationed_estimate + x->n->ration.grown_bytes +
                                                           full_disk_lock_growth(x->n) + TOTAL_GROWTH_BYTES;

@@ -1,5 +1,6 @@
 /* Judges whether a full disk can accept a command, a transaction or a script (docs/internals/disk.md, "Full disk").
- * A script is judged by a dry run. Nothing here influences the result of an entry. */
+ * A script is judged by a dry run. The first four functions also decide the results of entries (disk_admission.h), so
+ * changing them needs a cluster version. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
 #define SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
 
@@ -19,6 +20,19 @@ struct dry_run {
     /* The hashes of recently deleted keys. */
     uint64_t deleted[DRY_RUN_DELETED_KEYS];
 };
+
+/* Returns true if the command's name is in a list that ends with NULL. */
+bool command_is_among(const struct command *cmd, const char *const *names);
+
+/* Classifies a command with a valid arity by its first four arguments. If `x` is NULL, it assumes the best state. */
+enum space_need command_space_need(const struct execution *x, const struct command *cmd, const slice_t *argv,
+                                   uint32_t argc);
+
+/* Returns true if the command adds a short note to an existing key, as job queues do to take or mark a job. */
+bool command_is_bookkeeping(const struct command_context *c);
+
+/* Returns true if the unit is ZADD and HSET. That is how Celery records a job that it has popped, and would lose. */
+bool unit_records_popped_job(const struct unit *unit);
 
 /* Returns false if batch_admit_to_full_disk() would refuse the unit whatever the group's state. */
 bool unit_may_fit_full_disk(struct node *n, const struct unit *unit);

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/key_types.h"
 #include "nodes/keyspace/routing/line_command.h"
@@ -556,6 +557,10 @@ void engine_submit(struct call *c, const struct engine_call *e)
     struct command_keys keys = route_find_keys(c->n, e, NULL);
     struct cache_place at = {0};
     if (!is_routable(c, e, &keys) || (c->n->layout.streams_apart && split_keys_intercept(c, e))) {
+        return;
+    }
+    if (c->n->disk_sharing.refused != 0 && e->argv == c->argv && e->join == NULL && c->long_at == 0 &&
+        disk_refuses_early(c)) {
         return;
     }
     switch (choose_path(c, e, &keys, &at)) {

@@ -1,6 +1,7 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/doors/auth/access_check.h"
@@ -360,7 +361,7 @@ static void handle_queue_publish(struct call *c)
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
-    if (t != NULL) {
+    if (t != NULL && (c->n->disk_sharing.refused == 0 || !disk_refuses_early(c))) {
         publish_one(c, t, c->argv[2], &o, NULL, 0);
     }
 }

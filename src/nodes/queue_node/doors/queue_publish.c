@@ -119,6 +119,8 @@ static void put_refusal(struct buf *b, uint32_t cluster_version, enum publish_st
         buf_append_str(b, QUEUE_NO_MEMORY);
         budget_name_database(b, cluster_version, topic);
         break;
+    case PUBLISH_NO_DISK: budget_put_disk_refusal(b, database_of(topic), LEVEL_FULL); break;
+    case PUBLISH_NO_CHUNKS: budget_put_disk_refusal(b, database_of(topic), LEVEL_SCARCE); break;
     case PUBLISH_TOO_LARGE: resp_error(b, "LIMIT", "the message is too large: nothing was published"); break;
     case PUBLISH_NO_PRIORITIES:
         buf_append_str(b, QUEUE_NO_PRIORITIES);

@@ -57,7 +57,7 @@ slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t erro
         (db != c->db && access_is_confined(c) && !(access_databases(n, c, "QUEUE.INFO") >> db & 1))) {
         return error;
     }
-    n->tenants.of[RESOURCE_QUEUES][db].refusals += !by_disk;
+    n->tenants.of[by_disk ? RESOURCE_DISK : RESOURCE_QUEUES][db].refusals++;
     uint64_t bytes;
     slice_t stored = queue_largest_topic(n, db, by_disk, &bytes),
             name = stored.len > 0 ? database_name(stored) : stored;

@@ -23,7 +23,7 @@ void queue_sm_add_usage(struct queue_sm *sm, struct queue_usage out[DATABASES])
     queue_sm_measure(sm);
     for (uint32_t db = 0; db < DATABASES && sm->sizes.n > 0; db++) {
         out[db].memory += budgeted_bytes(sm, &sm->sizes.databases[db]);
-        out[db].disk += sm->sizes.databases[db].bytes;
+        out[db].disk += sm->sizes.databases[db].stored;
         out[db].fixed += sm->sizes.databases[db].fixed;
     }
 }
@@ -57,6 +57,16 @@ void queue_sm_set_validated(struct queue_sm *sm, bool is_validated)
 bool budget_exempts_message(const struct queue_sm *sm, const struct partition *p, const struct publish_item *it)
 {
     return sm->is_validated || (it->flags & MESSAGE_CREATED_TOPIC && p->published == 0);
+}
+
+void budget_put_disk_refusal(struct buf *out, uint32_t database, enum tenant_level level)
+{
+    buf_append_str(out, level == LEVEL_SCARCE
+                            ? "-BUSY the nodes keep as many messages as they can prove to each other: "
+                              "nothing was done, consume or delete some and retry\r\n"
+                            : "-FULL the disk is full for this database: nothing was done, consume or "
+                              "delete data, or give it more space\r\n");
+    tenant_put_refusal(out, database, RESOURCE_DISK);
 }
 
 void budget_name_database(struct buf *error, uint32_t cluster_version, slice_t topic)

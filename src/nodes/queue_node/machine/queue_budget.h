@@ -72,4 +72,7 @@ bool budget_caps_pends(const struct queue_sm *sm, const struct position *pos, ui
 /* Returns true if memory is full, and the position takes no new messages because too many have failed. */
 bool budget_stops_failures(const struct queue_sm *sm, const struct position *pos);
 
+/* Appends the error for a database whose disk level is `level`. LEVEL_SCARCE means that it lacks chunks under PBFT. */
+void budget_put_disk_refusal(struct buf *out, uint32_t database, enum tenant_level level);
+
 #endif

@@ -189,6 +189,7 @@ struct topic_size {
     uint64_t budgeted;         /* what counts against QUEUE_MEMORY */
     uint64_t overhead;         /* what counts in addition from FEATURE_TENANTS on */
     uint64_t fixed;            /* the part of both that the topic directory can predict */
+    uint64_t stored;           /* an estimate of what its messages take on disk */
     uint64_t backlog;          /* the messages that wait for a consumer */
     uint64_t ready;            /* the same, but 0 without a consumer group */
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */

@@ -93,6 +93,17 @@ static uint64_t backlog_of(const struct partition *p)
 
 enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48, MESSAGE_STORE_BYTES = 256, TOPIC_INDEX_BYTES = 96 };
 
+/* Dead, delayed and pending messages below the floor are assumed to have the average size. */
+static uint64_t stored_bytes(const struct partition *p, const struct topic_size *s)
+{
+    enum { RECORD_BYTES = 25 };
+    uint64_t span = p->end - p->floor - part_gaps(p, p->floor, p->end), held = s->unsettled + p->n_delayed;
+    uint64_t passed = p->topic->config.stream ? 0 : p->floor - p->start + span - s->messages;
+    uint64_t listed = span > s->messages ? s->bytes / span * s->messages : s->bytes;
+    held = held < passed ? held : passed;
+    return listed + (p->published > 0 ? p->bytes_total / p->published * held : 0) + (s->messages + held) * RECORD_BYTES;
+}
+
 static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {
@@ -111,6 +122,7 @@ static struct topic_size size_of(const struct partition *p)
                       pos->keys.count * (sizeof(struct key_chain) + MAP_SLOT_BYTES) +
                       pos->n_consumers * (sizeof(struct consumer) + MAP_SLOT_BYTES);
     }
+    s.stored = stored_bytes(p, &s);
     if (p->topic->config.stream) {
         s.budgeted = delays_bytes(p);
         s.fixed = 0;
@@ -132,6 +144,7 @@ static void update_sum(struct topic_size *sum, const struct topic_size *was, con
     sum->ready += now->ready - was->ready;
     sum->unsettled += now->unsettled - was->unsettled;
     sum->bytes += now->bytes - was->bytes;
+    sum->stored += now->stored - was->stored;
     sum->memory += now->memory - was->memory;
     sum->budgeted += now->budgeted - was->budgeted;
     sum->overhead += now->overhead - was->overhead;
@@ -140,7 +153,7 @@ static void update_sum(struct topic_size *sum, const struct topic_size *was, con
 
 static uint64_t topic_bytes(const struct topic *t, bool by_disk)
 {
-    return t == NULL ? 0 : by_disk ? t->size.bytes : t->size.budgeted + t->size.overhead;
+    return t == NULL ? 0 : by_disk ? t->size.stored : t->size.budgeted + t->size.overhead;
 }
 
 static void rank_topic(struct queue_sm *sm, const struct topic *t)

@@ -204,6 +204,12 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, struct draini
             budget_name_database(why, sm->cluster_version, topic_name(t));
             return false;
         }
+        enum tenant_level disk_level = sm->levels.disk[t->database];
+        if (disk_level == LEVEL_EXHAUSTED ||
+            (disk_level != LEVEL_AMPLE && !budget_exempts_message(sm, p, &it) && !drains(sm, d, t, false))) {
+            budget_put_disk_refusal(why, t->database, disk_level);
+            return false;
+        }
         if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, *before)) {
             resp_error(why, "BUSY",
                        "the nodes keep as many messages as they can prove to each other: nothing of the transaction "

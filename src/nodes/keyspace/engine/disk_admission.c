@@ -1,0 +1,148 @@
+/* Implements disk_admission.h. */
+#include "nodes/keyspace/engine/disk_admission.h"
+
+#include "nodes/base_node/routing/full_disk.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/door.h"
+#include "nodes/keyspace/engine/space_need.h"
+#include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/queue_node/machine/queue_budget.h"
+
+static const char *const PUBLISHES[] = {"QUEUE.PUBLISH", "XADD", NULL};
+static const char *const MOVES[] = {"LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", NULL};
+static const char *const OPTIONAL_STORES[] = {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
+
+static bool may_grow(const struct command *cmd)
+{
+    return (cmd->traits & TRAIT_GROWS || command_is_among(cmd, PUBLISHES)) && !command_is_among(cmd, MOVES);
+}
+
+/* If `x` is NULL, a command that may be a renewal counts as one. */
+static bool grows(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc)
+{
+    bool stores = !command_is_among(cmd, OPTIONAL_STORES);
+    for (uint32_t i = 2; i < argc && !stores; i++) {
+        stores = slice_ieq(argv[i], "STORE") || slice_ieq(argv[i], "STOREDIST");
+    }
+    return stores && may_grow(cmd) && command_space_need(x, cmd, argv, argc) == SPACE_CONSUMES;
+}
+
+/* Returns a database that the command would enlarge although it is refused, or DATABASES. `draining` has a bit for
+ * each database that may use its allowance. */
+static uint32_t find_refused(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc,
+                             uint32_t draining)
+{
+    for (struct name_range range = {0}; cmd->flags & CMD_WRITE && command_next_names(cmd, argv, argc, &range);) {
+        for (uint32_t i = 0; i < range.n && !range.no_db_prefix; i++) {
+            uint32_t db = database_of(argv[range.at + i * range.step]);
+            enum tenant_level level = recorded_levels(x->g)->disk[db];
+            bool is_refused = level == LEVEL_SCARCE ? command_is_among(cmd, PUBLISHES) : level != LEVEL_AMPLE;
+            if (is_refused && (level == LEVEL_EXHAUSTED || !(draining >> db & 1))) {
+                return grows(x, cmd, argv, argc) ? db : DATABASES;
+            }
+        }
+    }
+    return DATABASES;
+}
+
+bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
+{
+    budget_put_disk_refusal(out, db, recorded_levels(x->g)->disk[db]);
+    return false;
+}
+
+bool disk_admits_command(struct command_context *c)
+{
+    uint32_t db = find_refused(c->run, c->cmd, c->argv, c->argc, 0);
+    return db == DATABASES || disk_refuse(c->run, db, c->reply);
+}
+
+/* Returns true if the text has the name of a growing command in quotes. */
+static bool names_growing_command(const struct execution *x, slice_t text)
+{
+    for (size_t start = 0, i = 0; i < text.len; i++) {
+        if (text.ptr[i] == '\'' || text.ptr[i] == '"') {
+            const struct command *cmd = execution_find_command(x, slice_of(text.ptr + start, i - start));
+            if (cmd != NULL && may_grow(cmd)) {
+                return true;
+            }
+            start = i + 1;
+        }
+    }
+    return false;
+}
+
+bool disk_admits_call(struct command_context *c, slice_t script)
+{
+    struct execution *x = c->run;
+    struct unit_state *u = &x->current;
+    if (!(c->cmd->flags & CMD_WRITE) || strcmp(c->cmd->group, "pubsub") == 0) {
+        return true;
+    }
+    bool has_begun = u->disk_granted || u->changed;
+    uint32_t db = find_refused(x, c->cmd, c->argv, c->argc, has_begun || command_is_bookkeeping(c) ? UINT32_MAX : 0);
+    uint32_t named = c->argc > 1 && c->db == 0 ? database_of(c->argv[1]) : c->db;
+    /* Without an allowance, a script that would be refused halfway must not begin. */
+    if (!has_begun && recorded_levels(x->g)->disk[named] == LEVEL_EXHAUSTED &&
+        (u->disk_refused != 0 || names_growing_command(x, script))) {
+        db = named;
+    }
+    if (db == DATABASES) {
+        u->disk_granted = true;
+        return true;
+    }
+    u->exhausted = EXHAUSTED_MEMORY;
+    u->disk_refused = (uint8_t)(db + 1);
+    return disk_refuse(x, db, c->reply);
+}
+
+/* Returns a bit for each database in which the current transaction is that of a consumer. */
+static uint32_t find_draining(const struct execution *x)
+{
+    uint32_t draining = unit_records_popped_job(x->current.unit) ? UINT32_MAX : unit_drained_databases(x);
+    struct reader steps = reader_of(x->current.unit->steps);
+    for (struct step s; step_next(&steps, &s);) {
+        if (s.kind == STEP_COMMAND && (slice_ieq(s.few[0], "XACK") || slice_ieq(s.few[0], "XACKDEL"))) {
+            draining |= 1u << database_of(s.few[1]);
+        }
+    }
+    return draining;
+}
+
+bool disk_admits_transaction(struct execution *x, struct buf *out)
+{
+    uint32_t draining = find_draining(x), db = DATABASES;
+    struct reader steps = reader_of(x->current.unit->steps);
+    for (struct step s; db == DATABASES && step_next(&steps, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND ? execution_find_command(x, s.few[0]) : NULL;
+        if (cmd != NULL && cmd->traits & TRAIT_RUNS_SCRIPT && cmd->flags & CMD_WRITE) {
+            db = recorded_levels(x->g)->disk[s.db] == LEVEL_EXHAUSTED ? s.db : DATABASES;
+        } else if (cmd != NULL) {
+            struct step_arguments args;
+            step_arguments_init(&args, &s);
+            db = find_refused(x, cmd, args.argv, s.argc, draining);
+            step_arguments_fini(&args);
+        }
+    }
+    x->current.disk_granted = draining != 0;
+    return db == DATABASES || disk_refuse(x, db, out);
+}
+
+bool disk_refuses_early(struct call *c)
+{
+    struct node *n = c->n;
+    uint32_t db = c->argc > 1 && c->cmd->names[0].first == 1 ? database_of(c->argv[1]) : DATABASES;
+    if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL || !grows(NULL, c->cmd, c->argv, c->argc)) {
+        return false;
+    }
+    bool is_key = c->cmd->names[0].kind == NAME_KEY; /* The partitions of a topic may be in any group. */
+    const struct node_group *first = &n->groups[is_key ? cache_group(n, c->argv[1]) : 0];
+    for (const struct node_group *g = first; g < first + (is_key ? 1 : n->opt.groups); g++) {
+        if (!g->hosted || g->state_released || g->leader == 0 || recorded_levels(g)->disk[db] < LEVEL_FULL ||
+            full_disk_rations(n, g)) {
+            return false;
+        }
+    }
+    budget_put_disk_refusal(c->reply, db, LEVEL_FULL);
+    return true;
+}
