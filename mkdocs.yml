@@ -48,6 +48,7 @@ nav:
       - docs/kubernetes.md
       - docs/configuration.md
       - docs/sizing.md
+      - docs/tenants.md
       - docs/performance.md
       - docs/operating.md
       - docs/monitoring.md

@@ -247,7 +247,7 @@ static void print_view(const struct cli *c, const struct view *view)
 {
     static const char *const words[] = {[HEALTH_OK] = "OK", [HEALTH_DEGRADED] = "DEGRADED", [HEALTH_NOT_SERVING] = "NOT SERVING", [HEALTH_UNKNOWN] = "UNKNOWN"};
     struct buf summary = {0};
-    char verdict[2048];
+    char verdict[8192];
     enum health health = view_health(view, &summary);
     snprintf(verdict, sizeof verdict, "%s: %.*s", words[health], (int)summary.len, (const char *)summary.ptr);
     buf_fini(&summary);

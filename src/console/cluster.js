@@ -2,6 +2,7 @@
 import { act, on } from './actions.js';
 import { hitRatioOf } from './cache.js';
 import { chartsOf, readingOf, totalOf } from './charts.js';
+import { databaseUsage } from './database_usage.js';
 import { h, s } from './dom.js';
 import { count, duration, figure, inUnit, partialCount, partialValue, plural, unknown } from './format.js';
 import { boxClassOf, brokenLinks, isCurrent, isLive, stateOf, summaryOf } from './health.js';
@@ -220,9 +221,9 @@ function waiting(jobs) {
  * @param {import('./types').Views} views
  * @param {number} width
  */
-export function cluster({ cluster: view, locks, jobs, cache }, width) {
+export function cluster({ cluster: view, locks, jobs, cache, databases }, width) {
   if (!view) {
-    return [absent('cluster', 'the nodes')];
+    return [absent('cluster', 'the nodes'), ...(databases ? databaseUsage() : [])];
   }
   return [
     h(
@@ -247,6 +248,7 @@ export function cluster({ cluster: view, locks, jobs, cache }, width) {
     h('div', { class: 'split' }, ring(view, width < WIDE ? width : (width - GAP) / 2), groupsTable(view)),
     h('h2', null, 'Nodes'),
     nodeTable(view),
+    ...databaseUsage(),
     h('h2', null, 'Recent activity'),
     chartsOf('consensus', ['Proposals', 'Disk sync latency', 'Peer round-trip time']),
   ];

@@ -95,8 +95,9 @@ export function problemsOf(cluster) {
   // A node that is down or not ready already explains the loss.
   const lacking = cluster.groups.filter(({ survives }) => survives?.lacking).length;
   if (lacking && !problems.length) {
-    return [`${plural(lacking, 'group')} ${lacking === 1 ? 'has' : 'have'} lost redundancy.`];
+    problems.push(`${plural(lacking, 'group')} ${lacking === 1 ? 'has' : 'have'} lost redundancy.`);
   }
+  problems.push(...new Set(views.databases?.usage?.filter(({ full }) => full).map(({ db, resource }) => `Database ${db} is full (${resource}).`)));
   return problems.length || cluster.ok ? problems : ['A replica is far behind, or a group is changing its leader.'];
 }
 

@@ -10,4 +10,4 @@ console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 
   'queues.js', 'request.js', 'ring.js', 'search.js', 'shortcuts.js', 'status.js', 'tabs.js', 'theme.js', 'try_it.js',
   'try_it_recipes.js', 'wait_graph.js'),
   files('browse.css', 'connections.js', 'key_browser.js', 'key_pages.js', 'key_reads.js', 'message_peek.js', 'pager.js',
-  'values.js')]
+  'database_usage.js', 'values.js')]

@@ -230,6 +230,16 @@ export interface ProtocolView {
   lost: number;
 }
 
+/** One database's use of one resource on one node, in bytes. */
+export interface DatabaseUsage {
+  db: number;
+  resource: string;
+  used: number;
+  limit: number;
+  quota: number;
+  full: boolean;
+}
+
 export interface Views {
   nodes?: { nodes: NodeReport[] };
   cluster?: ClusterView;
@@ -237,7 +247,7 @@ export interface Views {
   queues?: QueuesView;
   jobs?: JobsView;
   cache?: CacheView;
-  databases?: { databases: Database[] };
+  databases?: { databases: Database[]; usage?: DatabaseUsage[] };
   metrics?: MetricsView;
   protocol?: ProtocolView;
 }

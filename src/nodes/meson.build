@@ -64,6 +64,7 @@ service_files += files(
   'base_node/membership/service_layout.c',
   'base_node/membership/zones.c',
   'base_node/observability/console_views.c',
+  'base_node/observability/usage_report.c',
   'base_node/observability/inspection.c',
   'base_node/observability/protocol_trace.c',
   'base_node/peers/admin_requests.c',

@@ -168,7 +168,7 @@ void node_free(struct node *n)
     relay_free(n->relay);
     gateways_fini(&n->gateways);
     gateway_end(n);
-    free(n->opt.is_gateway ? n->as_gateway->usage : NULL);
+    cluster_usage_free(n->opt.is_gateway ? n->as_gateway->usage : NULL);
     free(n->as_gateway);
     buf_fini(&n->master_choice.referred);
     views_fini(n);

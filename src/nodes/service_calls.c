@@ -22,6 +22,7 @@
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/queue_service.h"
+#include "nodes/queue_node/queue_usage.h"
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy/legacy.h"
 #include "nodes/doors/subscriptions/peer_subscriptions.h"
@@ -313,6 +314,12 @@ void services_check_invariants(const struct node *n, const struct node_group *g)
 uint64_t services_directory_streams(const struct node_group *g, uint32_t database)
 {
     return streams_await_adoption(g) ? queue_sm_key_count(queue_machine(g)->sm, database) : 0;
+}
+
+slice_t services_largest_topic(struct node *n, uint32_t database, bool by_disk)
+{
+    uint64_t bytes;
+    return queue_largest_topic(n, database, by_disk, &bytes);
 }
 
 const struct transaction_format *services_transaction_format(const struct node *n)

@@ -25,7 +25,7 @@ ON_PBFT = """
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
     test_import_append_only test_import_backup test_import_file test_import_follow test_full_disks test_cli_work test_schedules test_supervisor
     test_library_scenarios test_library_scenarios_faults test_library_scenarios_locks test_library_scenarios_replies test_library_scenarios_workers
-    test_library_scenarios_fills
+    test_library_scenarios_fills test_database_usage test_greedy_database
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 

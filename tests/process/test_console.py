@@ -1,5 +1,7 @@
 """The console in a real browser: Debian's Chromium on a live cluster, driven by the scripts of tests/console."""
-from harness import CALM, Cluster, released, wait_raised
+import contextlib
+
+from harness import CALM, Cluster, needs_one_program, released, wait_raised
 from proxy import ProxiedCluster
 from support.console import browse
 from support.gateway_links import ProxiedGatewayCluster
@@ -63,6 +65,17 @@ def test_during_an_upgrade():
 
 def test_gateways_are_counted():
     browse('gateways.mjs', cluster_class=ProxiedGatewayCluster, env={'GATEWAY_SECRET': 'n' * 32, 'GATEWAY_SECRET_OLD': 'o' * 32})
+
+
+def test_the_use_of_databases():
+    @contextlib.contextmanager
+    def raised_cluster(count, **options):
+        with Cluster(count, **options) as cluster:
+            wait_raised(cluster)
+            yield cluster
+
+    needs_one_program('it does not measure databases', since=11)
+    browse('database_usage.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 
 
 def test_a_password():

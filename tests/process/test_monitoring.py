@@ -27,7 +27,8 @@ SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
          'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
-         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups', 'Failed requests at gateways', 'Gateway problems')
+         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups', 'Failed requests at gateways', 'Gateway problems',
+         'Full databases', 'Refusals, last hour', 'Refusals by database')
 
 
 def queries():
@@ -195,7 +196,7 @@ def test_dashboards_are_what_their_script_makes():
         cluster = stack.enter_context(Cluster(1, start=False))  # Only its temporary directory is used.
         run(sys.executable, os.path.join(ROOT, 'tools', 'codegen', 'dashboards.py'), cluster.base)
         names = [f'{name}.json' for name in dashboards()]
-        assert sorted(names) == ['cache.json', 'consensus.json', 'locks.json', 'overview.json', 'queues.json']
+        assert sorted(names) == ['cache.json', 'consensus.json', 'databases.json', 'locks.json', 'overview.json', 'queues.json']
         same, *other = filecmp.cmpfiles(DASHBOARDS, cluster.base, names, shallow=False)
         assert sorted(same) == sorted(names), f'run tools/codegen/dashboards.py: {other}'
 

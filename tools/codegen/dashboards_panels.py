@@ -100,7 +100,7 @@ ALL_LEADERS = (f'min((sum by ({CLUSTER}) (synaxis_consensus_groups_led{{#}}) == 
 
 PROBLEMS = [f'{MISSING} > 0', f'{UNREACHABLE} > 0', 'synaxis_ready{@} == 0', 'synaxis_consensus_groups_without_leader{@} > 0',
             'synaxis_replica_diverged{@} > 0', 'synaxis_replica_disputed_groups{@} > 0', 'synaxis_wal_space_low{@} > 0',
-            'ALERTS{#,alertname=~"Synaxis.*",alertstate="firing"}']
+            'synaxis_database_full{@} > 0', 'ALERTS{#,alertname=~"Synaxis.*",alertstate="firing"}']
 TROUBLE = f'count({" or ".join(PROBLEMS)}) or {ALL_NODES}'
 LAG = 'synaxis_consensus_replica_lag_entries{#}'
 # A cluster without a known backup counts as backed up in 1970, so that another cluster's backup cannot hide it.
@@ -483,10 +483,39 @@ CONSENSUS: list[Panel | Row] = [
           ((rate('synaxis_consensus_refused_total', 'reason'), '{{reason}}'),), unit='ops'),
 ]
 
+
+def database_use(title: str, resource: str, text: str) -> Panel:
+    """Returns a panel with each database's highest use of a resource on any node."""
+    query = f'max by ({CLUSTER}, db) (synaxis_database_used_bytes{{@,resource="{resource}"}})'
+    return Panel(title, text, ((query, 'database {{db}} {{cluster}}'),), unit='bytes', width=12)
+
+
+DATABASES: list[Panel | Row] = [
+    COVERAGE,
+    number('Full databases',
+           'Databases that are refused some resource. synaxis status names them, and docs/tenants.md says how to drain them.',
+           f'sum(max by ({CLUSTER}, db) (synaxis_database_full{{@}}))', ALL_NODES, bounds=(1,), width=12),
+    number('Refusals, last hour',
+           'Requests that failed with OOM or FULL because their database was full.',
+           hour('synaxis_database_refused_total'), ALL_NODES, bounds=(1,), width=12),
+    Panel('Share of the limit',
+          'The ten highest shares on any node. At 100%, the database is refused: drain it, or raise its quota or the setting.',
+          ((f'topk(10, max by ({CLUSTER}, db, resource) (synaxis_database_used_bytes{{@}} / (synaxis_database_limit_bytes{{@}} > 0)))',
+            'database {{db}} {{resource}} {{cluster}}'),), unit='percentunit', width=12),
+    Panel('Refusals by database',
+          'Requests that failed because their database was full.',
+          ((rate('synaxis_database_refused_total', 'db, resource'), 'database {{db}} {{resource}}'),), unit='ops', width=12),
+    database_use('Memory of keys', 'keys', 'It counts against CACHE_MEMORY. Delete keys, or set an eviction policy.'),
+    database_use('Memory of queues', 'queues', 'It counts against QUEUE_MEMORY. Discard dead letters, or delete unused topics.'),
+    database_use('Memory of locks', 'locks', 'It counts against LOCK_MEMORY. Look for locks that are never released.'),
+    database_use('Data on disk', 'disk', 'Keys, locks and retained messages. Look for a topic that nobody consumes.'),
+]
+
 DASHBOARDS: dict[str, tuple[str, str, list[Panel | Row]]] = {
     'overview': ('Synaxis: Overview', 'Cluster health, client requests and resource usage.', OVERVIEW),
     'locks': ('Synaxis: Locks', 'Lock contention, latency and lost locks.', LOCKS),
     'queues': ('Synaxis: Queues', 'Message rates, consumer lag and failed deliveries.', QUEUES),
     'cache': ('Synaxis: Cache', 'Hit ratio, memory usage and cache coherence.', CACHE),
+    'databases': ('Synaxis: Databases', "Each database's use of memory and disk, and its refusals.", DATABASES),
     'consensus': ('Synaxis: Consensus', 'Leadership, replication and disk latency.', CONSENSUS),
 }

@@ -14,17 +14,6 @@ static uint64_t number_of(slice_t text)
     return text.len > 0 ? strtoull((const char *)text.ptr, NULL, 10) : 0;
 }
 
-static slice_t field_of(slice_t line, const char *prefix)
-{
-    const uint8_t *at = line.len > 0 ? memmem(line.ptr, line.len, prefix, strlen(prefix)) : NULL;
-    size_t len = 0;
-    at = at != NULL ? at + strlen(prefix) : NULL;
-    while (at != NULL && at[len] != ',' && at[len] != '\r') {
-        len++;
-    }
-    return slice_of(at, len);
-}
-
 static void put_time(struct buf *out, const char *name, slice_t wall_ms)
 {
     char text[32] = "";
@@ -59,11 +48,11 @@ uint32_t archive_status_put(const struct view *view, struct buf *out)
         snprintf(name, sizeof name, "archive%u", i);
         slice_t line = node_report_info(best, name);
         resp_map(out, 5);
-        resp_field_bulk(out, "archive", field_of(line, "id="));
-        resp_field_bulk(out, "state", field_of(line, "state="));
-        put_time(out, "restorable_until", field_of(line, "restorable_ms="));
-        put_time(out, "last_gap", field_of(line, "gap_ms="));
-        resp_field_bulk(out, "location", field_of(line, "location="));
+        resp_field_bulk(out, "archive", info_field(line, "id="));
+        resp_field_bulk(out, "state", info_field(line, "state="));
+        put_time(out, "restorable_until", info_field(line, "restorable_ms="));
+        put_time(out, "last_gap", info_field(line, "gap_ms="));
+        resp_field_bulk(out, "location", info_field(line, "location="));
     }
     return count;
 }

@@ -1,9 +1,13 @@
 /* Judges the health of a cluster (verdict.h). It is OK only if every node answered and nothing is wrong. */
 #include "cli/cluster/verdict.h"
 
-#include <inttypes.h>
+#include "utils/database.h"
 
-enum { PROBLEMS_SHOWN = 4 };
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { PROBLEMS_SHOWN = 4, TOPIC_BYTES_SHOWN = 100 };
 
 /* The problems found so far. Only the first PROBLEMS_SHOWN reach the summary, so that it stays one line. */
 struct problems {
@@ -137,6 +141,28 @@ static void find_problems(const struct view *view, struct problems *p)
     }
 }
 
+/* Names a database if some node refuses it the resource, and returns true in that case. */
+static bool add_full_database(const struct view *view, uint32_t database, const char *resource, struct buf *summary)
+{
+    char name[32];
+    snprintf(name, sizeof name, "database%u_%s", database, resource);
+    bool is_full = false;
+    slice_t topic = SLICE_NONE;
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        slice_t line = m->state == NODE_UP && m->report != NULL ? node_report_info(m->report, name) : SLICE_NONE;
+        is_full |= slice_eq(info_field(line, "full="), SLICE_LIT("1"));
+        topic = topic.len > 0 ? topic : info_field(line, "largest_topic=");
+    }
+    if (is_full) {
+        buf_printf(summary, "; database %u is full (%s%s", database, resource, topic.len > 0 ? ", largest topic " : "");
+        for (size_t i = 0; i < topic.len && i < TOPIC_BYTES_SHOWN; i++) {
+            buf_put_u8(summary, isgraph(topic.ptr[i]) ? topic.ptr[i] : '?');
+        }
+        buf_append_str(summary, topic.len > TOPIC_BYTES_SHOWN ? "...)" : ")");
+    }
+    return is_full;
+}
+
 /* An operator may keep the old version in order to be able to go back, so this is no problem of the cluster. */
 static void add_pending_upgrade(const struct view *view, struct buf *summary)
 {
@@ -186,6 +212,12 @@ enum health view_health(const struct view *view, struct buf *summary)
     buf_append_slice(summary, buf_slice(&p.shown));
     if (p.count > PROBLEMS_SHOWN) {
         buf_printf(summary, "; and %u more", p.count - PROBLEMS_SHOWN);
+    }
+    static const char *const RESOURCES[] = {"keys", "queues", "locks", "disk"};
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        for (size_t i = 0; i < sizeof RESOURCES / sizeof *RESOURCES; i++) {
+            p.degraded |= add_full_database(view, database, RESOURCES[i], summary);
+        }
     }
     bool is_sealed = add_switch(view, summary);
     add_pending_upgrade(view, summary);

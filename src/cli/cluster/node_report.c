@@ -56,7 +56,7 @@ static void *run_query(void *arg)
     struct query *q = arg;
     struct node_report *r = q->report;
     r->answered = fetch_array(q, "CLUSTER.NODES", &r->nodes) && fetch_array(q, "CLUSTER.GROUPS", &r->groups) &&
-                  fetch_info(q, "server") && fetch_info(q, "synaxis");
+                  fetch_info(q, "server") && fetch_info(q, "synaxis") && fetch_info(q, "databases");
     resp_client_fini(&q->client);
     return NULL;
 }
@@ -106,4 +106,15 @@ slice_t node_report_info(const struct node_report *r, const char *name)
     at += len;
     const uint8_t *end = memchr(at, '\r', (size_t)(r->info.ptr + r->info.len - at));
     return end != NULL ? slice_of(at, (size_t)(end - at)) : SLICE_NONE;
+}
+
+slice_t info_field(slice_t line, const char *prefix)
+{
+    const uint8_t *at = line.len > 0 ? memmem(line.ptr, line.len, prefix, strlen(prefix)) : NULL;
+    size_t len = 0;
+    at = at != NULL ? at + strlen(prefix) : NULL;
+    while (at != NULL && at[len] != ',' && at[len] != '\r') {
+        len++;
+    }
+    return slice_of(at, len);
 }

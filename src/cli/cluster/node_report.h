@@ -29,4 +29,8 @@ bool node_report_is_stopped(const struct node_report *r);
 /* Returns the value of an INFO field, or an empty slice if the node did not report it. */
 slice_t node_report_info(const struct node_report *r, const char *name);
 
+/* Returns what follows `prefix`, up to the next comma, in a result of node_report_info. It is empty if there is none.
+ */
+slice_t info_field(slice_t line, const char *prefix);
+
 #endif

@@ -3,6 +3,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/zones.h"
+#include "nodes/base_node/observability/usage_report.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
@@ -114,6 +115,7 @@ static void fill_node(struct node *n)
     struct metrics *m = &n->metrics;
     metrics_set(m, METRIC_PEER_LINKS, linked);
     gateways_fill_metrics(n);
+    usage_report_fill_metrics(n);
     archive_registry_fill_metrics(n);
     metrics_set(m, METRIC_CLUSTER_NODES, n->opt.n_members);
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, members_linked(n));

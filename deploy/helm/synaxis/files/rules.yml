@@ -541,6 +541,23 @@ groups:
           description: Publishes will fail with -OOM. Discard dead letters, cancel delayed messages, or raise QUEUE_MEMORY.
           runbook_url: *runbook
 
+      # A database at its limit alternates between full and not full, so recent refusals count too. The topic is no label,
+      # because the alert would start over whenever another topic becomes the largest.
+      - alert: SynaxisDatabaseFull
+        expr: |
+          max by (cluster, namespace, job, db, resource) (synaxis_database_full) == 1
+            or sum by (cluster, namespace, job, db, resource) (increase(synaxis_database_refused_total[2m])) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            database {{ $labels.db }} is full ({{ $labels.resource }}
+            {{- if match "queues|disk" $labels.resource }}
+            {{- with printf "synaxis_database_largest_topic{cluster=%q,namespace=%q,job=%q,db=%q}" $labels.cluster $labels.namespace $labels.job $labels.db | query -}}
+            , largest topic {{ . | first | label "topic" }}{{ end }}{{ end }})
+          description: Its writes fail with -OOM or -FULL. Drain it, or raise its quota or the limit of the nodes.
+          runbook_url: *runbook
+
       - alert: SynaxisQueueGrows
         expr: |
           sum by (cluster, namespace, job) (synaxis_queue_size) > 1e6

@@ -1,5 +1,6 @@
 /* Implements cluster_usage.h. ADMIN_USAGE repeats the u64 round and u64 failed requests of the gateway's latest report.
- * Then come the member's totals, and for each database a u8 that says whether its figures follow. */
+ * Then come the member's totals, and for each database a u8 that says whether its figures follow. The rest is
+ * the report of usage_report.h. */
 #include "nodes/base_node/gateways/cluster_usage.h"
 
 #include "nodes/base_node/gateways/gateway_report.h"
@@ -7,6 +8,8 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "nodes/state_machine/counts.h"
+
+#include <stdlib.h>
 
 enum { VALID_MS = 10000 }; /* A sum outlasts an election. */
 
@@ -50,6 +53,7 @@ void cluster_usage_send(struct node *n, struct gateway *only)
         buf_put_u8(&op, d->keys > 0);
         put_fields(&op, d, d->keys > 0 ? sizeof *d : 0);
     }
+    usage_report_encode(n, &op);
     gateways_each (w, n) {
         if (only == NULL || only == w) {
             le64_put(op.ptr + 2, w->report != NULL ? w->report->usage_round : 0);
@@ -130,8 +134,28 @@ void cluster_usage_receive(struct node *n, const struct node_peer *from, struct 
     bool is_same_process = last->usage.totals.origin == in.usage.totals.origin;
     struct key_counters seen = is_same_process ? last->usage.totals.counters : (struct key_counters){0};
     counts_add_delta(&own->usage->sum.counters, &seen, &in.usage.totals.counters, sizeof seen, true);
+    in.report = last->report;
+    buf_clear(&in.report);
+    buf_append_slice(&in.report, reader_take(r, reader_left(r)));
     *last = in;
     update_sum(n, &last->usage.totals);
+}
+
+uint32_t cluster_usage_merge_reports(const struct node *n, struct usage_row *rows)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        count += is_current(n, i) && usage_report_merge(rows, buf_slice(&n->as_gateway->usage->members[i].report));
+    }
+    return count;
+}
+
+void cluster_usage_free(struct usage_table *table)
+{
+    for (uint32_t i = 0; table != NULL && i < NODE_PEERS_MAX; i++) {
+        buf_fini(&table->members[i].report);
+    }
+    free(table);
 }
 
 bool cluster_usage_is_unknown(const struct node *n)

@@ -3,6 +3,7 @@
 #define SYN_NODES_BASE_NODE_GATEWAYS_CLUSTER_USAGE_H
 
 #include "nodes/base_node/gateways/gateway_table.h"
+#include "nodes/base_node/observability/usage_report.h"
 #include "utils/database.h"
 
 /* The figures of one line of INFO keyspace. */
@@ -44,6 +45,7 @@ struct usage_table {
     uint64_t round; /* counts its requests for fresh figures */
     struct received_usage {
         struct member_usage usage;
+        struct buf report; /* from usage_report_encode */
         link_id_t link;
         uint64_t round;
     } members[NODE_PEERS_MAX]; /* indexed like node.peers */
@@ -57,6 +59,12 @@ void cluster_usage_send(struct node *n, struct gateway *only);
 
 /* On a gateway, handles a member's ADMIN_USAGE. */
 void cluster_usage_receive(struct node *n, const struct node_peer *from, struct reader *r);
+
+/* On a gateway, merges the linked members' reports into the USAGE_ROWS `rows`, and returns how many there are. */
+uint32_t cluster_usage_merge_reports(const struct node *n, struct usage_row *rows);
+
+/* Frees a gateway's state. `table` may be NULL. */
+void cluster_usage_free(struct usage_table *table);
 
 /* Returns true if this node is a gateway that has no recent figures for the whole cluster. */
 bool cluster_usage_is_unknown(const struct node *n);

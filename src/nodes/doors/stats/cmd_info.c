@@ -15,13 +15,15 @@
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/service_calls.h"
 
+#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 
 static bool is_section_requested(const struct call *c, const char *section)
 {
     /* As in Redis, the long sections are not shown by default. */
-    bool is_default = strcmp(section, "commandstats") != 0 && strcmp(section, "latencystats") != 0;
+    bool is_default = strcmp(section, "commandstats") != 0 && strcmp(section, "latencystats") != 0 &&
+                      strcmp(section, "databases") != 0;
     bool wanted = c->argc == 1 && is_default;
     for (uint32_t i = 1; i < c->argc; i++) {
         wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
@@ -233,6 +235,40 @@ static void info_keyspace(const struct call *c, struct buf *b)
     }
 }
 
+/* Names the topic if the caller could learn of it otherwise. Separators of INFO and of Nagios' output are escaped. */
+static void put_largest_topic(const struct call *c, const struct usage_row *row, struct buf *b)
+{
+    slice_t name = database_name(row->largest_topic);
+    if (name.len > 0 && access_may_in(c->n, c->conn, row->database, "QUEUE.INFO", &name)) {
+        buf_append_str(b, ",largest_topic=");
+        for (const uint8_t *at = name.ptr; at < name.ptr + name.len; at++) {
+            buf_printf(b, isgraph(*at) && strchr(",=|\\", *at) == NULL ? "%c" : "\\x%02x", *at);
+        }
+    }
+}
+
+/* The fields do not begin with "db", because Redis tools take those for lines of the keyspace section. */
+static void info_databases(const struct call *c, struct buf *b)
+{
+    struct usage_row rows[USAGE_ROWS];
+    usage_report_take(c->n, rows);
+    uint32_t visible = access_databases(c->n, c->conn, "INFO"), members = c->n->opt.n_members;
+    uint32_t reporting = c->n->opt.is_gateway ? cluster_usage_merge_reports(c->n, rows) : members;
+    buf_printf(b, "%s# Databases\r\n", b->len > 0 ? "\r\n" : "");
+    if (reporting < members) {
+        buf_printf(b, "databases_partial:reporting_members=%u,total_members=%u\r\n", reporting, members);
+    }
+    for (const struct usage_row *r = rows; r < rows + USAGE_ROWS; r++) {
+        if (r->is_shown && (visible >> r->database & 1) != 0) {
+            buf_printf(b, "database%u_%s:used=%llu,limit=%llu,quota=%llu,full=%d,refused=%llu", r->database,
+                       r->resource, (unsigned long long)r->used, (unsigned long long)r->limit,
+                       (unsigned long long)r->quota, r->is_full, (unsigned long long)r->refusals);
+            put_largest_topic(c, r, b);
+            buf_append_str(b, "\r\n");
+        }
+    }
+}
+
 static void put_sections(const struct call *c, const struct info_section *s, size_t count, struct buf *b)
 {
     for (size_t i = 0; i < count; i++) {
@@ -262,6 +298,9 @@ static void put_info(struct call *c)
         put_sections(c, &k->info, 1, &b);
     }
     put_sections(c, after, sizeof after / sizeof after[0], &b);
+    if (is_section_requested(c, "databases")) {
+        info_databases(c, &b);
+    }
     if (is_section_requested(c, "keyspace")) {
         info_keyspace(c, &b);
     }

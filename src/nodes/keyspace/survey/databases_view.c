@@ -2,6 +2,7 @@
  */
 #include "nodes/keyspace/survey/survey_views.h"
 
+#include "nodes/base_node/observability/usage_report.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/command.h"
 #include "nodes/keyspace/survey/key_survey.h"
@@ -39,6 +40,21 @@ static void put_database(struct node *n, struct buf *b, uint32_t database)
                (unsigned long long)expiring, (unsigned long long)bytes, unmeasured);
 }
 
+/* These rows describe the whole node. They contain no array, so the merge lists them instead of adding them. */
+static void put_usage(struct node *n, struct buf *b)
+{
+    struct usage_row rows[USAGE_ROWS];
+    uint32_t count = 0;
+    usage_report_take(n, rows);
+    for (const struct usage_row *r = rows; r < rows + USAGE_ROWS; r++) {
+        if (r->is_shown) {
+            buf_printf(b, "%s{\"db\":%u,\"resource\":\"%s\",\"used\":%llu,\"limit\":%llu,\"quota\":%llu,\"full\":%s}",
+                       count++ > 0 ? "," : "", r->database, r->resource, (unsigned long long)r->used,
+                       (unsigned long long)r->limit, (unsigned long long)r->quota, r->is_full ? "true" : "false");
+        }
+    }
+}
+
 static void put_databases(struct node *n, struct buf *b)
 {
     key_survey_request(n);
@@ -47,6 +63,8 @@ static void put_databases(struct node *n, struct buf *b)
         buf_append_str(b, database > 0 ? "," : "");
         put_database(n, b, database);
     }
+    buf_append_str(b, "],\"usage\":[");
+    put_usage(n, b);
     buf_append_str(b, "]}");
 }
 
@@ -69,4 +87,4 @@ const struct view DATABASES_VIEW = {.name = "databases",
                                     .kind = VIEW_JOINED,
                                     .put = put_databases,
                                     .put_local = put_expected_groups,
-                                    .by_database = {{"databases", "db"}}};
+                                    .by_database = {{"databases", "db"}, {"usage", "db"}}};
