@@ -27,7 +27,9 @@ struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint
         uint32_t reached[LEVEL_EXHAUSTED + 1] = {0};
         for (uint32_t i = 0; i < count; i++) {
             for (uint8_t level = ((const uint8_t *)&reports[i])[at]; level > LEVEL_AMPLE; level--) {
-                ((uint8_t *)&out)[at] += ++reached[level] == needed;
+                if (++reached[level] == needed) {
+                    ((uint8_t *)&out)[at]++;
+                }
             }
         }
     }
