@@ -66,7 +66,8 @@ void queue_set_levels(struct node *n, struct node_group *g, const struct tenant_
 {
     queue_sm_set_levels(queue_machine(g)->sm, levels, &queue_here(n)->out);
     if (queue_machine(g)->topics != NULL) {
-        topics_set_levels(queue_machine(g)->topics, levels);
+        topics_set_levels(queue_machine(g)->topics, levels,
+                          consensus_is_bft(n->opt.protocol) ? queue_machine(g)->sm : NULL);
     }
 }
 

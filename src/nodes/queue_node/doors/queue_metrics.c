@@ -2,7 +2,7 @@
  * sums over the groups that this node leads, so that a sum over all nodes counts each message once. */
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/queue_node/doors/queue_door.h"
-#include "nodes/queue_node/queue_memory.h"
+#include "nodes/queue_node/queue_usage.h"
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/state_machine/counts.h"
@@ -99,7 +99,13 @@ void queue_metrics(struct node *n, struct buf *out)
     metrics_set(m, METRIC_QUEUE_BYTES, s.bytes);
     metrics_set(m, METRIC_QUEUE_YOUNG_BYTES, young);
     metrics_set(m, METRIC_QUEUE_STATE_BYTES, s.memory);
-    metrics_set(m, METRIC_QUEUE_MEMORY_BYTES, queue_memory_used(n));
+    struct queue_usage usage[DATABASES];
+    uint64_t memory_bytes = 0;
+    queue_node_usage(n, usage);
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        memory_bytes += usage[db].memory;
+    }
+    metrics_set(m, METRIC_QUEUE_MEMORY_BYTES, memory_bytes);
     metrics_set(m, METRIC_QUEUE_MEMORY_BOUND_BYTES, n->opt.queue_memory_bytes);
     metrics_set(m, METRIC_QUEUE_IN_FLIGHT, s.in_flight);
     metrics_set(m, METRIC_QUEUE_DEAD, s.dead);

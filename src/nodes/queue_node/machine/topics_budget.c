@@ -9,9 +9,10 @@ enum { ROW_BYTES = 704, GROUP_BYTES = 256, MEMBER_BYTES = 640, PLACEMENT_BYTES =
 /* Workers can always restart under new names, within either of these allowances. */
 enum { MEMBERS_PER_GROUP_ALLOWANCE = 2, MEMBERS_PER_DATABASE_ALLOWANCE_BYTES = 1024 * 1024 };
 
-void topics_set_levels(struct topics *t, const struct tenant_levels *levels)
+void topics_set_levels(struct topics *t, const struct tenant_levels *levels, const struct queue_sm *partitions)
 {
     t->levels = *levels;
+    t->partitions = partitions;
 }
 
 void topic_charge(struct topics *t, const struct topic *x, int sign)
@@ -71,14 +72,18 @@ enum topic_code topics_admit_topic(const struct topics *t, slice_t name)
                                                      : TOPIC_DONE;
 }
 
-enum topic_code topics_admit_group(const struct topics *t, const struct topic *x, bool has_positions)
+enum topic_code topics_admit_group(const struct topics *t, const struct topic *x, slice_t name, bool has_positions)
 {
     if (bound_reached(t->opt.bounds, BOUND_CONSUMER_GROUPS, x->n_consumer_groups)) {
         return TOPIC_LIMIT;
     }
-    bool is_counted = x->n_consumer_groups == 0 || has_positions;
-    bool is_ample = t->levels.topics[database_of(topic_row_name(x))] == LEVEL_AMPLE;
-    return is_counted || is_ample ? TOPIC_DONE : TOPIC_NO_MEMORY_FOR_GROUP;
+    if (x->n_consumer_groups == 0 || t->levels.topics[database_of(topic_row_name(x))] == LEVEL_AMPLE) {
+        return TOPIC_DONE;
+    }
+    for (uint32_t p = 0; has_positions && t->partitions != NULL && p < x->config.partitions; p++) {
+        has_positions = queue_sm_backlog(t->partitions, x->id, p, name) != UINT64_MAX;
+    }
+    return has_positions ? TOPIC_DONE : TOPIC_NO_MEMORY_FOR_GROUP;
 }
 
 enum topic_code topics_admit_member(const struct topics *t, const struct consumer_group *g)

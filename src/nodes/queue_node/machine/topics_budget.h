@@ -5,8 +5,9 @@
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/topics.h"
 
-/* Stores the levels that the directory's group has recorded. */
-void topics_set_levels(struct topics *t, const struct tenant_levels *levels);
+/* Stores the levels that the directory's group has recorded. Under PBFT, `partitions` is the machine that has all
+ * partitions, with which a node's SUBSCRIBED_BY_SEEK is verified. Otherwise it is NULL. */
+void topics_set_levels(struct topics *t, const struct tenant_levels *levels, const struct queue_sm *partitions);
 
 /* Completes the usage of a node's groups with the rows, and with the partitions and positions that it does not host. */
 void topics_add_usage(const struct topics *t, struct queue_usage out[DATABASES]);

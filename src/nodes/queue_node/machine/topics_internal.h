@@ -79,6 +79,7 @@ struct topics {
     struct list changing;     /* in the order in which they changed; empty between operations */
     uint32_t n_topics, n_streams;
     struct tenant_levels levels; /* a copy of the group's recorded levels */
+    const struct queue_sm *partitions; /* see topics_set_levels */
     struct { uint64_t topics, row_bytes, member_bytes, fixed_bytes; } databases[DATABASES]; /* topics_budget.c */
     bool streams_frozen;      /* topics_freeze_streams */
     uint64_t n_unconfirmed;   /* over all topics */
@@ -128,7 +129,7 @@ void consumer_group_charge(struct topics *t, const struct consumer_group *g, int
 void member_row_charge(struct topics *t, const struct member_row *m, int sign);
 /* These return TOPIC_DONE if there is room for a new topic, consumer group or member. */
 enum topic_code topics_admit_topic(const struct topics *t, slice_t name);
-enum topic_code topics_admit_group(const struct topics *t, const struct topic *x, bool has_positions);
+enum topic_code topics_admit_group(const struct topics *t, const struct topic *x, slice_t name, bool has_positions);
 enum topic_code topics_admit_member(const struct topics *t, const struct consumer_group *g);
 /* topics_save.c */
 void topic_put_saved(const struct topic *x, struct buf *out);

@@ -266,7 +266,7 @@ static enum topic_code join_one(struct topics *t, const struct topic_join *j, co
         return TOPIC_NO_MEMBER;
     }
     if (g == NULL) {
-        enum topic_code code = topics_admit_group(t, x, terms != NULL && terms->subscribed_as_of == SUBSCRIBED_BY_SEEK);
+        enum topic_code code = topics_admit_group(t, x, j->group, terms != NULL && terms->subscribed_as_of == SUBSCRIBED_BY_SEEK);
         if (code != TOPIC_DONE) {
             return code;
         }

@@ -1,0 +1,159 @@
+/* Tests what the partitions and the topic directory admit at each level of a database. */
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/machine/topics_budget.h"
+#include "queue_world.h"
+#include "topic_world.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static struct queue_world w;
+static struct topic_world directory;
+
+static int set_up(void **state)
+{
+    (void)state;
+    world_init(&w);
+    topic_world_init(&directory);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    world_fini(&w);
+    topic_world_fini(&directory);
+    return 0;
+}
+
+static void set_level(uint8_t level)
+{
+    const struct tenant_levels levels = {.queues = {level}, .topics = {level}};
+    queue_sm_set_levels(w.sm, &levels, &w.out);
+    topics_set_levels(directory.t, &levels, w.sm);
+}
+
+/* Validates a transaction that publishes a message and settles the same delivery, each `times` times. */
+static bool admits(enum settle_kind kind, struct receipt receipt, uint32_t times, uint64_t delay_ms)
+{
+    struct buf all = {0}, why = {0};
+    for (uint32_t i = 0; i < times; i++) {
+        world_begin(&w, QUEUE_OP_PUBLISH);
+        queue_put_publish(&w.op, 1);
+        queue_put_item(
+            &w.op, &(struct publish_item){
+                       .topic = WORLD_TOPIC, .delay_ms = delay_ms, .trim_maxlen = UINT64_MAX, .body = SLICE_LIT("x")});
+        queue_txn_add(&all, buf_slice(&w.op));
+        world_begin(&w, QUEUE_OP_SETTLE);
+        queue_put_settle(&w.op, WORLD_TOPIC, SLICE_LIT("g"), 1);
+        queue_put_settle_item(&w.op, &(struct settle_item){.kind = kind, .receipt = receipt});
+        queue_txn_add(&all, buf_slice(&w.op));
+    }
+    bool is_valid = queue_sm_validate(w.sm, buf_slice(&all), &why);
+    assert_true(is_valid || memcmp(why.ptr, "-OOM", 4) == 0);
+    buf_fini(&all);
+    buf_fini(&why);
+    return is_valid;
+}
+
+static void test_draining_is_bounded(void **state)
+{
+    (void)state;
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    world_claim(&w, "slow", "c", 0, 1, 1);
+    world_pub(&w, 0, "job");
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    struct receipt receipt = w.got[0].receipt;
+    set_level(LEVEL_FULL);
+    assert_true(admits(SETTLE_ACK, receipt, 1, 5));
+    assert_false(admits(SETTLE_ACK, receipt, 2, 0));
+    assert_false(admits(SETTLE_NACK, receipt, 1, 0));
+    set_level(LEVEL_EXHAUSTED);
+    assert_false(admits(SETTLE_ACK, receipt, 1, 0));
+    world_claim(&w, "slow", "c", 0, 1, 1);
+    world_ack(&w, "slow", w.got[0].receipt);
+    assert_true(admits(SETTLE_ACK, receipt, 1, 0));
+    assert_false(admits(SETTLE_ACK, receipt, 1, 5));
+}
+
+static uint64_t directory_bytes(void)
+{
+    struct queue_usage usage[DATABASES] = {0};
+    topics_add_usage(directory.t, usage);
+    return usage[0].memory;
+}
+
+static void test_an_exhausted_database_gets_a_bounded_number_of_consumers(void **state)
+{
+    (void)state;
+    uint64_t crowded = topic_world_create(&directory, "crowded", 1), idle = topic_world_create(&directory, "idle", 1);
+    set_level(LEVEL_EXHAUSTED);
+    assert_int_equal(topic_world_create(&directory, "new", 1), 0);
+    assert_int_not_equal(topic_world_create(&directory, "{db#1}new", 1), 0);
+    char name[16];
+    unsigned members = 0;
+    do {
+        snprintf(name, sizeof name, "%u", members++);
+    } while (topic_world_join(&directory, crowded, "g", name, 1000) == TOPIC_DONE);
+    assert_in_range(members, 1000, 2000);
+    assert_int_equal(topic_world_join(&directory, idle, "g", "first", 1000), TOPIC_DONE);
+    assert_int_equal(topic_world_join(&directory, idle, "g", "restarted", 1000), TOPIC_DONE);
+    uint64_t bytes = directory_bytes();
+    assert_int_equal(topic_world_join(&directory, idle, "second", "c", 1000), TOPIC_NO_MEMORY_FOR_GROUP);
+
+    /* The partitions refute a node that claims that the consumer group has positions. */
+    topic_world_begin(&directory, TOPIC_OP_JOIN);
+    topic_put_join(&directory.op, 1);
+    topic_put_join_item(&directory.op, &(struct topic_join){idle, SLICE_LIT("second"), SLICE_LIT("c"), 1000, 1});
+    topic_put_join_terms(&directory.op, &(struct topic_join_terms){.subscribed_as_of = SUBSCRIBED_BY_SEEK});
+    topic_world_apply(&directory);
+    assert_int_equal(directory.joined[0].code, TOPIC_NO_MEMORY_FOR_GROUP);
+
+    topic_world_restore(&directory);
+    assert_int_equal(directory_bytes(), bytes);
+    topic_world_delete(&directory, "crowded");
+    topic_world_delete(&directory, "idle");
+    assert_int_equal(directory_bytes(), 0);
+}
+
+static unsigned create_until_refused(const char *prefix)
+{
+    for (unsigned count = 0;; count++) {
+        char name[32];
+        snprintf(name, sizeof name, "%s%u", prefix, count);
+        if (topic_world_create(&directory, name, 1) == 0) {
+            return count;
+        }
+    }
+}
+
+static void test_small_databases_have_a_reserve_of_topics(void **state)
+{
+    (void)state;
+    static struct bounds bounds;
+    bounds = BOUNDS_DEFAULT;
+    bounds.max[BOUND_TOPICS] = 160;
+    topics_free(directory.t);
+    directory.t =
+        topics_new(&(struct topics_options){.groups = 1, .dedup_ms = 1000, .dedup_count = 10, .bounds = &bounds});
+    topics_set_version(directory.t, FEATURE_TENANTS - 1);
+    assert_int_equal(create_until_refused(""), 160);
+    assert_int_equal(create_until_refused("{db#1}"), 0);
+    topics_set_version(directory.t, FEATURE_TENANTS);
+    assert_int_equal(create_until_refused("more"), 0);
+    assert_int_equal(create_until_refused("{db#1}"), 10);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_draining_is_bounded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_small_databases_have_a_reserve_of_topics, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
