@@ -64,7 +64,7 @@ def test_a_refused_consumer_creates_no_group() -> None:
 
 def test_a_full_database_drains_and_leaves_room_for_others() -> None:
     with database_1() as (cluster, client):
-        for topic, partitions in (('in', 1), ('out', 1), ('hog', 1024), ('ballast', 1000)):
+        for topic, partitions in (('in', 1), ('out', 1), ('hog', 1024), ('ballast', 800)):
             retry(client.cmd, 'QUEUE.CREATE', topic, 'PARTITIONS', partitions)
             if topic == 'in':
                 consume(client, 'in')

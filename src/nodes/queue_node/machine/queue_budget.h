@@ -16,7 +16,7 @@ enum queue_memory_level {
 
 /* The resident memory of an empty partition, and of a consumer group's position there. The first position counts before
  * it exists, because a full database needs it to drain the topic. */
-enum { PARTITION_BYTES = 832, POSITION_BYTES = 896 };
+enum { PARTITION_BYTES = 896, POSITION_BYTES = 1152 };
 
 /* What a database uses. `disk` is the size of the retained messages of topics and streams. */
 struct queue_usage {

@@ -91,7 +91,7 @@ static uint64_t backlog_of(const struct partition *p)
     return backlog;
 }
 
-enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48, MESSAGE_STORE_BYTES = 256, TOPIC_INDEX_BYTES = 96 };
+enum { MAP_SLOT_BYTES = 16, INDEXED_KEY_BYTES = 48, MESSAGE_STORE_BYTES = 512, TOPIC_INDEX_BYTES = 96 };
 
 /* Dead, delayed and pending messages below the floor are assumed to have the average size. */
 static uint64_t stored_bytes(const struct partition *p, const struct topic_size *s)
