@@ -271,9 +271,43 @@ static void malformed_replies_are_refused(void **state)
     world_fini(&w);
 }
 
+static void a_wait_for_another_session_is_followed_across_groups(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *lock;
+        uint32_t steps;
+    } CASES[] = {{"a acquire q X session new", 2}, {"a acquire q X", 2}, {"a acquire q X session old", 0}};
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        struct world w[GROUPS];
+        worlds_init(w);
+        for (int group = 0; group < 2; group++) { /* The sessions get the same IDs in both groups. */
+            world_do(&w[group], "session old ttl 1000");
+            world_do(&w[group], "session new ttl 9000");
+        }
+        world_do(&w[0], "a acquire r S session old");
+        world_do(&w[0], "b acquire r S");
+        world_do(&w[0], "a acquire r X session new wait");
+        world_do(&w[1], CASES[i].lock);
+        assert_string_equal(world_do(&w[1], "b acquire q X wait"), "");
+        struct wait_step *steps;
+        assert_int_equal(cycle_of(w, &steps), CASES[i].steps);
+        for (uint32_t k = 0; k < CASES[i].steps; k++) {
+            struct lock_query q;
+            struct buf scratch = {0};
+            deadlock_query_for_step(&steps[k], KEY, &q, &scratch);
+            assert_true(bulk(world_query(&w[steps[k].group], &q)).len > 0);
+            buf_fini(&scratch);
+        }
+        free(steps);
+        worlds_fini(w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(exactly_the_deadlocks_are_found),
+                                       cmocka_unit_test(a_wait_for_another_session_is_followed_across_groups),
                                        cmocka_unit_test(malformed_replies_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

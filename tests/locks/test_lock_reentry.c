@@ -110,7 +110,20 @@ static void deadlocks_of_sessions_are_refused(void **state)
     STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire q X session new"), WAITS("a acquire q X session old"),
           "b acquire r X owner a session new wait", "b -DEADLOCK");
     STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire q X session new"), WAITS("b acquire r+q X"),
-          WAITS("a acquire r X session new"), "time 1000", "a -DEADLOCK");
+          "a acquire r X session new wait", "a -DEADLOCK a waits r behind b, b waits q held by a");
+    STEPS(GRANTS("a acquire r S session old"), GRANTS("b acquire r S"), GRANTS("a acquire q X"),
+          WAITS("b acquire r+q S"), "a acquire r X session new wait", "a -DEADLOCK");
+    STEPS(GRANTS("a acquire r X session old"), GRANTS("a acquire q X session new"), GRANTS("c acquire z X"),
+          WAITS("b acquire r+z X"), WAITS("a acquire r X session new"), "c acquire q X wait", "c -DEADLOCK");
+}
+
+static void waits_that_end_with_the_old_session_are_no_deadlock(void **state)
+{
+    (void)state;
+    STEPS(GRANTS("a acquire r+q X session old"), WAITS("b acquire r+q X"), WAITS("a acquire r X session new"),
+          "time 1000", "b granted", "b release r", "a granted");
+    STEPS(GRANTS("a acquire r X session old"), GRANTS("b acquire q X"), WAITS("b acquire r X"),
+          WAITS("a acquire r+q X session new"), "time 1000", "b granted");
 }
 
 static void a_deadlock_with_another_reader_is_refused(void **state)
@@ -134,6 +147,7 @@ int main(void)
         cmocka_unit_test(other_reentries_and_retries_are_granted),
         cmocka_unit_test(another_session_waits_for_its_turn),
         cmocka_unit_test(deadlocks_of_sessions_are_refused),
+        cmocka_unit_test(waits_that_end_with_the_old_session_are_no_deadlock),
         cmocka_unit_test(a_deadlock_with_another_reader_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -147,7 +147,9 @@ struct resource_report {
     uint32_t group;
     bool exclusive;
     const uint8_t *holders;
-    uint32_t n_holders;
+    uint32_t n_holders, keys_per_holder;
+    /* How many barred requests have edges to the holders, and the owner of the last one. */
+    uint32_t n_barred, barred_owner;
     uint32_t hub; /* the hub node that points to every holder; NO_NODE until it is needed */
 };
 
@@ -158,10 +160,9 @@ static uint64_t holder_key(const struct resource_report *t, uint32_t i)
 
 static void edges_to_holders(struct deadlock_graph *g, const struct resource_report *t, uint32_t from, uint32_t except)
 {
-    for (uint32_t i = 0; i < t->n_holders; i++) {
-        uint32_t o = owner_get(g, holder_key(t, i));
-        if (o != except) {
-            edge_add(g, from, o);
+    for (uint32_t i = 0; i < t->n_holders * t->keys_per_holder; i++) {
+        if (owner_get(g, holder_key(t, i - i % t->keys_per_holder)) != except) {
+            edge_add(g, from, owner_get(g, holder_key(t, i)));
         }
     }
 }
@@ -174,6 +175,14 @@ static void add_holder_edges(struct deadlock_graph *g, struct resource_report *t
 {
     if (t->n_holders == 0 || (!t->exclusive && !(flags & WAIT_EXCLUSIVE))) {
         return;
+    }
+    /* Barred requests can be many. Those of two owners reach every holder, and the later ones wait behind them. */
+    if (flags & WAIT_HOLDS && flags & WAIT_BARRED) {
+        if (t->n_barred == 2 || (t->n_barred == 1 && t->barred_owner == owner)) {
+            return;
+        }
+        t->n_barred++;
+        t->barred_owner = owner;
     }
     if (flags & WAIT_HOLDS) {
         edges_to_holders(g, t, request, owner);
@@ -199,7 +208,9 @@ static void add_waiter(struct deadlock_graph *g, struct resource_report *t, stru
         return;
     }
     uint32_t owner = owner_get(g, key), request = node_get(g, node);
-    edge_add(g, owner, request);
+    if (!(flags & WAIT_BARRED)) {
+        edge_add(g, owner, request);
+    }
     note_group(&g->nodes[owner].waits, t->group);
     if (!(flags & WAIT_REENTRANT)) {
         add_holder_edges(g, t, request, owner, flags);
@@ -212,10 +223,12 @@ static void add_waiter(struct deadlock_graph *g, struct resource_report *t, stru
 
 static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader *r)
 {
-    struct resource_report t = {.group = group, .exclusive = reader_u8(r) != 0, .hub = NO_NODE};
+    uint8_t flags = reader_u8(r);
+    struct resource_report t = {.group = group, .exclusive = flags & HELD_EXCLUSIVE, .hub = NO_NODE};
+    t.keys_per_holder = flags & HOLDERS_HAVE_SESSIONS ? 2 : 1;
     t.n_holders = reader_u32(r);
-    t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
-    for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
+    t.holders = reader_take(r, 8 * (size_t)t.n_holders * t.keys_per_holder).ptr;
+    for (uint32_t i = 0; r->ok && i < t.n_holders * t.keys_per_holder; i++) {
         uint32_t owner = owner_get(g, holder_key(&t, i)); /* may reallocate g->nodes */
         note_group(&g->nodes[owner].holds, group);
     }

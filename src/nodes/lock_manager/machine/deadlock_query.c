@@ -5,41 +5,51 @@
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 
-/* A page of the reply ends once it exceeds this size. A resource is never split, so the last one can make the page up
- * to three times as large. */
+/* A page of the reply ends once it exceeds this size. A resource is never split, so the last one can make the page
+ * nearly four times as large. */
 enum { WAITS_BYTES = 1024 * 1024 };
 
 static uint8_t flags_of(const struct lock_sm *sm, struct resource *r, const struct waiter *w)
 {
     const struct holder *own = holder_of(r, w->owner);
-    bool has_no_edges = own != NULL && (own->mode >= w->mode || holder_bars_reentry(sm, own, w->session));
+    bool has_no_edges = own != NULL && own->mode >= w->mode && !holder_bars_reentry(sm, own, w->session);
     return (uint8_t)((w->mode == LOCK_EXCLUSIVE ? WAIT_EXCLUSIVE : 0) | (own != NULL ? WAIT_HOLDS : 0) |
-                     (has_no_edges ? WAIT_REENTRANT : 0));
+                     (has_no_edges ? WAIT_REENTRANT : 0) | (waiter_is_barred(sm, w) ? WAIT_BARRED : 0));
 }
 
 static uint64_t owner_session_hash(uint64_t key, const struct owner *o, const struct session *s)
 {
-    return hash_u64(owner_hash(key, o) ^ s->id);
+    return hash_u64(owner_hash(key, o) ^ (s != NULL ? s->id : 0));
 }
 
-/* Writes the wait for another session of the same owner, as an exclusive resource with one holder and one waiter. */
+/* Writes the wait for another session of the same owner, as an exclusive resource with one holder. The waiter is
+ * listed twice, so that its session's locks and its owner's locks without a session both lead to it. */
 static void put_session_wait(const struct holder *h, const struct waiter *w, uint64_t key, struct buf *out)
 {
-    buf_put_u8(out, true);
+    buf_put_u8(out, HELD_EXCLUSIVE);
     buf_put_u32(out, 1);
     buf_put_u64(out, owner_session_hash(key, h->owner, h->session));
-    buf_put_u32(out, 1);
+    buf_put_u32(out, 2);
     request_id_put(out, w->req);
     buf_put_u64(out, owner_session_hash(key, w->owner, w->session));
     buf_put_u8(out, WAIT_EXCLUSIVE);
+    request_id_put(out, w->req);
+    buf_put_u64(out, owner_session_hash(key, w->owner, NULL));
+    buf_put_u8(out, WAIT_REENTRANT);
 }
 
 static void put_resource(const struct lock_sm *sm, struct resource *r, uint64_t key, struct buf *out)
 {
-    buf_put_u8(out, r->mode == LOCK_EXCLUSIVE);
+    bool with_sessions = sm->cluster_version >= FEATURE_BOUND_REENTRY;
+    buf_put_u8(
+        out, (uint8_t)((r->mode == LOCK_EXCLUSIVE ? HELD_EXCLUSIVE : 0) | (with_sessions ? HOLDERS_HAVE_SESSIONS : 0)));
     buf_put_u32(out, r->n_holders);
     list_each (it, &r->holders) {
-        buf_put_u64(out, owner_hash(key, CONTAINER_OF(it, struct holder, in_resource)->owner));
+        const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
+        buf_put_u64(out, owner_hash(key, h->owner));
+        if (with_sessions) {
+            buf_put_u64(out, owner_session_hash(key, h->owner, h->session));
+        }
     }
     buf_put_u32(out, r->n_places);
     list_each (it, &r->places) {
@@ -97,8 +107,8 @@ static const struct owner *blocker(const struct lock_sm *sm, const struct waiter
                                    const struct wait_step *s, uint64_t key)
 {
     const struct holder *own = holder_of(p->resource, w->owner);
-    if (holder_bars_reentry(sm, own, w->session)) {
-        return owner_session_hash(key, own->owner, own->session) == s->holder ? own->owner : NULL;
+    if (holder_bars_reentry(sm, own, w->session) && owner_session_hash(key, own->owner, own->session) == s->holder) {
+        return own->owner;
     }
     if (flags_of(sm, p->resource, w) & WAIT_REENTRANT) {
         return NULL;
@@ -112,7 +122,8 @@ static const struct owner *blocker(const struct lock_sm *sm, const struct waiter
     }
     list_each (it, &p->resource->holders) {
         const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
-        if (holder_blocks(h, w) && owner_hash(key, h->owner) == s->holder) {
+        if (holder_blocks(h, w) &&
+            (owner_hash(key, h->owner) == s->holder || owner_session_hash(key, h->owner, h->session) == s->holder)) {
             return h->owner;
         }
     }

@@ -3,8 +3,8 @@
  *
  * The reply to LOCK_Q_WAITS is a bulk string. It begins with the u64 cursor of the next page, or 0 on the last page.
  * Each resource that has waiters follows as:
- * - u8: 1 if it is held EXCLUSIVE;
- * - u32 n, then n holders: u64 owner;
+ * - u8 enum resource_flag bits;
+ * - u32 n, then n holders: u64 owner, and with HOLDERS_HAVE_SESSIONS a u64 hash of the owner and its session;
  * - u32 n, then n waiters in queue order: u64 origin and u64 seq (the request's ID), u64 owner, u8 enum wait_flag bits.
  *
  * An owner is given as the hash of its name, keyed with the query's `token`. A request that waits for another
@@ -14,15 +14,18 @@
 
 #include "nodes/lock_manager/machine/lock_sm.h"
 
+enum resource_flag { HELD_EXCLUSIVE = 1, HOLDERS_HAVE_SESSIONS = 2 };
+
 /* Describes a waiter at one resource. */
 enum wait_flag {
     /* The waiter requests EXCLUSIVE mode. */
     WAIT_EXCLUSIVE = 1,
     /* The waiter's owner already holds the resource. */
     WAIT_HOLDS = 2,
-    /* The owner holds the resource in the requested mode or a stronger one, or through another session, so the waiter
-       has no edges here. */
+    /* The owner holds the resource in the requested mode or a stronger one, so the waiter has no edges here. */
     WAIT_REENTRANT = 4,
+    /* The waiter waits for another session of its owner, so the owner as a whole has no edge to it. */
+    WAIT_BARRED = 8,
 };
 
 /* One step of a deadlock cycle: a waiting request, and the request or holder that blocks it. */

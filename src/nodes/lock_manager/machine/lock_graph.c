@@ -42,6 +42,34 @@ static bool edge(struct search *s, struct graph_node *from, struct graph_node *t
     return false;
 }
 
+/* Returns true if h is taken to be held until w, a barred request of its owner, has been granted. */
+static bool is_held_for(const struct holder *h, const struct waiter *w)
+{
+    return h->session == NULL || h->session == w->session;
+}
+
+/* Follows w's wait for h to its owner, and to the barred requests for which h is held. */
+static bool visit_holder(struct search *s, struct waiter *w, struct holder *h)
+{
+    struct owner_waits *blocker = h->owner->waits;
+    if (blocker == NULL || blocker->followed == s->number) {
+        return false;
+    }
+    blocker->followed = s->number;
+    list_each(it, &blocker->list) {
+        struct waiter *other = CONTAINER_OF(it, struct waiter, in_owner);
+        if (!waiter_is_barred(s->sm, other)) {
+            continue;
+        }
+        if (!is_held_for(h, other)) {
+            blocker->followed = 0;
+        } else if (edge(s, &w->node, &other->node, h->resource, false)) {
+            return true;
+        }
+    }
+    return edge(s, &w->node, &blocker->node, h->resource, false);
+}
+
 /* The holders that stand in w's way. All but its own owner's do, whoever asks: so the first waiter that a search visits follows them, and the next one only what
  * that one left out. With many waiters behind many holders a search is as long as both lists, not as their product. */
 static bool visit_holders(struct search *s, struct waiter *w, struct resource *r)
@@ -55,7 +83,7 @@ static bool visit_holders(struct search *s, struct waiter *w, struct resource *r
     if (again) {
         if (left_out != NULL && left_out->owner != w->owner) {
             first->scanned_for = NULL;
-            return left_out->owner->waits != NULL && edge(s, &w->node, &left_out->owner->waits->node, r, false);
+            return visit_holder(s, w, left_out);
         }
         return false;
     }
@@ -64,8 +92,7 @@ static bool visit_holders(struct search *s, struct waiter *w, struct resource *r
     *s->looks += r->n_holders;
     list_each(it, &r->holders) {
         struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
-        struct owner_waits *blocker = h->owner->waits; /* one that waits for nothing leads nowhere */
-        if (blocker != NULL && holder_blocks(h, w) && edge(s, &w->node, &blocker->node, r, false)) {
+        if (holder_blocks(h, w) && visit_holder(s, w, h)) {
             return true;
         }
     }
@@ -84,39 +111,6 @@ static bool visit_other_session(struct search *s, struct waiter *w, struct holde
     return false;
 }
 
-static bool waits_at(const struct waiter *w, const struct resource *r)
-{
-    for (uint32_t i = 0; i < w->n; i++) {
-        if (w->places[i].resource == r) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Follows w's wait for the owners that share r with that session. Their requests for r are left out, because those wait
- * for the session and not for w. */
-static bool visit_other_readers(struct search *s, struct waiter *w, struct resource *r)
-{
-    if (w->mode != LOCK_EXCLUSIVE) {
-        return false;
-    }
-    *s->looks += r->n_holders;
-    list_each(it, &r->holders) {
-        struct owner *reader = CONTAINER_OF(it, struct holder, in_resource)->owner;
-        if (reader == w->owner || reader->waits == NULL) {
-            continue;
-        }
-        list_each(at, &reader->waits->list) {
-            struct waiter *other = CONTAINER_OF(at, struct waiter, in_owner);
-            if (!waits_at(other, r) && edge(s, &w->node, &other->node, r, false)) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 /* Everything ahead of one waiting request. */
 static bool visit_waiter(struct search *s, struct waiter *w)
 {
@@ -125,12 +119,10 @@ static bool visit_waiter(struct search *s, struct waiter *w)
         struct resource *r = p->resource;
         struct holder *own = holder_of(r, w->owner);
         if (holder_bars_reentry(s->sm, own, w->session)) {
-            if (visit_other_session(s, w, own) || visit_other_readers(s, w, r)) {
+            if (visit_other_session(s, w, own)) {
                 return true;
             }
-            continue;
-        }
-        if (own != NULL && own->mode >= w->mode) {
+        } else if (own != NULL && own->mode >= w->mode) {
             continue; /* re-entrance waits for nobody */
         }
         if (visit_holders(s, w, r)) {
@@ -138,7 +130,7 @@ static bool visit_waiter(struct search *s, struct waiter *w)
         }
         if (p->in_resource.prev != &r->places && !list_empty(&p->in_resource)) {
             struct waiter *ahead = CONTAINER_OF(p->in_resource.prev, struct place, in_resource)->waiter;
-            bool told = ahead->owner->waits->node.mark == s->number; /* its owner leads to it, and says what is held */
+            bool told = ahead->owner->waits->node.mark == s->number && !waiter_is_barred(s->sm, ahead); /* its owner leads to it, and says what is held */
             if (!told && edge(s, &w->node, &ahead->node, r, true)) {
                 return true;
             }
@@ -150,7 +142,8 @@ static bool visit_waiter(struct search *s, struct waiter *w)
 static bool visit_owner(struct search *s, struct owner_waits *o)
 {
     list_each(it, &o->list) {
-        if (edge(s, &o->node, &CONTAINER_OF(it, struct waiter, in_owner)->node, NULL, false)) {
+        struct waiter *w = CONTAINER_OF(it, struct waiter, in_owner);
+        if (!waiter_is_barred(s->sm, w) && edge(s, &o->node, &w->node, NULL, false)) {
             return true;
         }
     }
@@ -203,14 +196,17 @@ static void put_cycle(const struct search *s, uint32_t cluster_version, struct b
     }
 }
 
-/* May anybody wait for what it holds? Of one that holds much we do not ask. */
-static bool is_awaited(const struct owner *o)
+/* Returns true if a wait for one of its owner's locks may lead to w. That is assumed if the owner holds many. */
+static bool is_awaited(const struct lock_sm *sm, const struct waiter *w)
 {
+    const struct owner *o = w->owner;
+    bool barred = waiter_is_barred(sm, w);
     if (o->n_holds > HOLDS_LOOKED_AT) {
         return true;
     }
     for (const struct list *it = o->holds.next; it != &o->holds; it = it->next) {
-        if (CONTAINER_OF(it, struct holder, in_owner)->resource->n_places > 0) {
+        const struct holder *h = CONTAINER_OF(it, struct holder, in_owner);
+        if (h->resource->n_places > 0 && (!barred || is_held_for(h, w))) {
             return true;
         }
     }
@@ -219,7 +215,7 @@ static bool is_awaited(const struct owner *o)
 
 bool graph_cycle(struct lock_sm *sm, struct waiter *w, bool newest, struct buf *out)
 {
-    if (newest && !is_awaited(w->owner)) {
+    if (newest && !is_awaited(sm, w)) {
         return false; /* nor does anybody stand behind it */
     }
     struct search s = {.sm = sm, .number = ++sm->search, .start = &w->node, .tail = &w->node, .looks = &sm->stats.looks};

@@ -50,6 +50,7 @@ struct owner_waits {
     struct owner *owner;
     struct list list;      /* waiter.in_owner, in the order of serials */
     struct owner *next_recheck;
+    uint64_t followed;     /* number of the last search that has reached all of these requests */
     struct graph_node node;
     uint32_t n;
     bool recheck;          /* in sm.rechecks */
@@ -315,6 +316,8 @@ void lock_op_force(struct lock_sm *sm, const struct lock_op *op);
 /* lock_reentry.c */
 /* Returns true if a request by h's owner with session `s` (or NULL) must wait until h is freed. h may be NULL. */
 bool holder_bars_reentry(const struct lock_sm *sm, const struct holder *h, const struct session *s);
+/* Returns true if w waits for a lock that its owner holds through another session. */
+bool waiter_is_barred(const struct lock_sm *sm, const struct waiter *w);
 /* Returns the holder that a request by `o` with session `s` (or NULL) re-enters or upgrades, or NULL if there is none. */
 struct holder *holder_to_reenter(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s);
 /* This TTL stands for the life of the holder's session. It is longer than any other. */

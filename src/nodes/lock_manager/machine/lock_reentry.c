@@ -8,6 +8,16 @@ bool holder_bars_reentry(const struct lock_sm *sm, const struct holder *h, const
            sm->cluster_version >= FEATURE_BOUND_REENTRY;
 }
 
+bool waiter_is_barred(const struct lock_sm *sm, const struct waiter *w)
+{
+    for (uint32_t i = 0; i < w->n && w->session != NULL; i++) {
+        if (holder_bars_reentry(sm, holder_of(w->places[i].resource, w->owner), w->session)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct holder *holder_to_reenter(const struct lock_sm *sm, struct resource *r, struct owner *o, const struct session *s)
 {
     struct holder *h = holder_of(r, o);

@@ -345,7 +345,8 @@ static bool recheck_one(struct lock_sm *sm, struct owner *o)
             waiter_grant(sm, w);
             return true;
         }
-        if (refuse_cycle(sm, w, false)) {
+        /* Such a request has gained no edge from behind. Searching from each of a long queue would be quadratic. */
+        if (refuse_cycle(sm, w, w->n == 1 && waiter_is_barred(sm, w))) {
             return true;
         }
     }
