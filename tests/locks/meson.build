@@ -24,3 +24,4 @@ test('lock_holder_index', executable('test_lock_holder_index', 'test_lock_holder
 test('lock_history', executable('test_lock_history', 'test_lock_history.c', dependencies : [sim_dep, cmocka_dep]), suite : 'locks')
 test('lock_switch', executable('test_lock_switch', 'test_lock_switch.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_return', executable('test_lock_return', 'test_lock_return.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_budget', executable('test_lock_budget', 'test_lock_budget.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')

@@ -13,7 +13,7 @@ ON_PBFT = """
     test_lock_coordination test_lock_owners test_long_commands.test_a_long_script_causes_no_election_expiry_or_timeout
     test_locks test_lists_and_sets test_log_events test_machine_moves test_many_keys
     test_maxmemory test_script_api test_waitaof test_node_types test_pbft test_pipeline_order
-    test_publish_order
+    test_lock_memory test_publish_order
     test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers test_sentinel_master
     test_reset_fence test_rotation test_script_calls test_script_limits test_script_table test_server_info test_settings test_shared_memory
     test_status test_stream_keys test_stream_references test_stream_sizes test_stream_storage test_stream_transactions test_streams

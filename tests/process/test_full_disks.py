@@ -48,6 +48,23 @@ def test_renewals_outlast_the_log_segments_of_full_disks():
         assert retry(client.cmd, 'LOCK.RELEASE', 'job', token, words=('FULL',)) == 1
 
 
+def test_full_disks_grant_a_bounded_number_of_locks_and_still_renew():
+    needs_one_program('a full disk refuses its locks', since=11)
+    with cluster_on_small_disks() as cluster, cluster.nodes[0].client(timeout=60) as client:
+        fill(cluster.all)
+        expect_error('FULL', client.cmd, 'SET', 'key', 'value')
+        token = acquire(client, 'job', 'TTL', 600000)['token']
+        acquire(client, '{tag}job', 'CONNECTION')
+        large = ('SHARED', 'TTL', 600000, 'META', 'm' * 4000)
+        expect_error('FULL', client.cmd, 'LOCK.ACQUIREALL', 'SHARED', 2, 'a', 'b', *large[1:])
+        for name in range(400):  # They may have to wait for a snapshot.
+            retry(client.cmd, 'LOCK.ACQUIRE', name, *large, words=('FULL',))
+            assert client.cmd('LOCK.RENEW', 'job', token) == 1
+        expect_error('FULL', lambda: [client.cmd('LOCK.ACQUIRE', name, *large) for name in range(400, 500)])
+        assert client.cmd('LOCK.RENEW', 'job', token) == 1
+        assert client.cmd('LOCK.RELEASE', 'job', token) == 1
+
+
 def test_a_script_that_leaves_no_room_for_a_snapshot_does_not_jam_the_cluster():
     add = "for i = 1, 20 do local t = {} for j = 1, 25000 do t[j] = redis.sha1hex(i .. j) end redis.call('RPUSH', 'big', table.concat(t)) end"
     key = 'k'

@@ -269,6 +269,42 @@ static void damaged_bytes_are_refused_or_restored_and_never_assert(void **state)
     buf_fini(&b);
 }
 
+static struct idem_key numbered(const uint32_t *number, uint8_t database)
+{
+    return (struct idem_key){slice_of(number, sizeof *number), {.user = *number % 2}, database};
+}
+
+static void the_database_with_the_most_ids_loses_its_oldest(void **state)
+{
+    (void)state;
+    static struct tenant_usage usage[DATABASES];
+    d.usage = usage;
+    for (uint32_t i = 0; i < 100; i++) {
+        d.separates_databases = i >= 3;
+        dedup_add_idem(&d, numbered(&i, i < 15 ? 7 : 2), 10, 0, SLICE_LIT("r"));
+    }
+    /* The first three count as database 0's. Databases 7 and 2 share 17 places, and the lower number loses ties. */
+    for (uint32_t i = 0; i < 100; i++) {
+        assert_int_equal(dedup_find_idem(&d, numbered(&i, 0)) != NULL, i < 3 || (i >= 6 && i < 15) || i >= 92);
+    }
+    dedup_advance(&d, req(0, 0), 0, 10 + WINDOW_MS);
+    assert_true(usage[0].forgotten_ids == 0 && usage[7].forgotten_ids == 3 && usage[2].forgotten_ids == 77);
+}
+
+static void large_replies_displace_only_their_own_database(void **state)
+{
+    (void)state;
+    static uint8_t large[33 * 1024 * 1024];
+    d.separates_databases = true;
+    for (uint32_t i = 0; i < 7; i++) {
+        dedup_add_idem(&d, numbered(&i, i < 5 ? 1 : 2), 10, 0, slice_of(large, i < 5 ? 1 : sizeof large));
+    }
+    dedup_advance(&d, req(0, 0), 0, 10);
+    assert_true(d.shares[1].count == 5 && d.shares[2].count == 1);
+    dedup_advance(&d, req(0, 0), 0, 10 + WINDOW_MS);
+    assert_int_equal(d.idem_reply_bytes, 0);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -277,6 +313,7 @@ int main(void)
         T(an_answer_is_found_by_its_request), T(what_its_origin_has_is_forgotten), T(windows_hold_by_time_and_by_count_a_few_at_a_time),
         T(an_answer_is_found_by_the_clients_own_id), T(an_origin_is_forgotten_unless_something_hangs_on_it),
         T(what_cannot_have_been_saved_is_refused), T(a_restored_table_lives_on_as_the_saved_one),
+        T(the_database_with_the_most_ids_loses_its_oldest), T(large_replies_displace_only_their_own_database),
         T(damaged_bytes_are_refused_or_restored_and_never_assert),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
