@@ -103,10 +103,32 @@ static void the_names_of_free_resources_are_bounded(void **state)
     world_fini(&w);
 }
 
+static void one_entry_stores_a_bounded_amount_of_meta(void **state)
+{
+    (void)state;
+    static const uint8_t meta[LIMIT_META_BYTES];
+    struct world w;
+    world_init(&w, 0, FEATURE_TENANTS);
+    for (uint32_t i = 0; i < 9000; i++) {
+        slice_t name = slice_of(&i, sizeof i);
+        w.index = 1;
+        apply(&w, (struct lock_op){.kind = LOCK_OP_ACQUIRE,
+                                   .n = 1,
+                                   .resources = &name,
+                                   .mode = LOCK_SHARED,
+                                   .owner = SLICE_LIT("a"),
+                                   .meta = slice_of(meta, sizeof meta)});
+    }
+    assert_int_equal(w.sm->resources.count, 8192);
+    expect(&w, "a acquire r X meta m", "granted");
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_database_gets_no_new_holder_or_waiter),
+        cmocka_unit_test(one_entry_stores_a_bounded_amount_of_meta),
         cmocka_unit_test(sessions_count_against_their_database),
         cmocka_unit_test(a_small_database_passes_the_limit_on_resources),
         cmocka_unit_test(the_names_of_free_resources_are_bounded),

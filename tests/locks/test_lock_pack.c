@@ -147,7 +147,8 @@ static void packed_locks_use_little_memory(void **state)
     }
     lock_sm_stats(w.sm, &s);
     assert_true(s.resources == MANY && s.held_exclusive == MANY && w.sm->n_loose == 100);
-    assert_true(s.bytes < MANY * 110);
+    /* The estimate adds the allocator's rounding, the hash table and the deadline heap to the records. */
+    assert_true(w.sm->packed_bytes < (MANY - 100) * 100 && s.bytes < MANY * 150);
     world_fini(&w);
 }
 

@@ -10,6 +10,9 @@ enum { BUCKET_BYTES = 12, DEADLINE_BYTES = 20 };
 /* A full database may still have this many sessions, because a session can serve the locks of another database. */
 enum { EXEMPT_SESSIONS = 4096 };
 
+/* Levels change only between entries, and a short script or transaction can store a META many times. */
+enum { ENTRY_META_BYTES_MAX = 32 * 1024 * 1024 };
+
 struct lock_budget *lock_sm_budget(struct lock_sm *sm)
 {
     return &sm->budget;
@@ -108,11 +111,31 @@ static bool refuse_if_full(struct lock_sm *sm, const struct lock_op *op, uint8_t
     return true;
 }
 
+static bool refuse_excess_meta(struct lock_sm *sm, const struct lock_op *op, uint8_t database)
+{
+    struct lock_budget *b = &sm->budget;
+    if (op->meta.len == 0 || sm->cluster_version < FEATURE_TENANTS) {
+        return false;
+    }
+    if (b->meta_index != sm->index) {
+        b->meta_index = sm->index;
+        memset(b->meta_bytes, 0, sizeof b->meta_bytes);
+    }
+    b->meta_bytes[database] += op->meta.len;
+    if (b->meta_bytes[database] <= ENTRY_META_BYTES_MAX) {
+        return false;
+    }
+    reply_error(sm, op->req, IDEM_NONE, "LIMIT",
+                "scripts and transactions may store 32 MiB of META at once: acquire the rest separately");
+    return true;
+}
+
 bool lock_budget_refuses(struct lock_sm *sm, const struct lock_op *op, struct resource **rs, struct owner *grantee)
 {
     /* A request that returns after its node was cut off is not a new waiter. */
     for (uint32_t i = 0; i < op->n && sm->waited_ms == 0; i++) {
-        if ((grantee == NULL || holder_of(rs[i], grantee) == NULL) && refuse_if_full(sm, op, rs[i]->database)) {
+        if ((grantee == NULL || holder_of(rs[i], grantee) == NULL) &&
+            (refuse_if_full(sm, op, rs[i]->database) || refuse_excess_meta(sm, op, rs[i]->database))) {
             return true;
         }
     }

@@ -11,6 +11,8 @@ struct lock_budget {
     uint64_t sessions[DATABASES];
     uint64_t refusals[DATABASES]; /* The node collects and resets these. */
     uint8_t levels[DATABASES];    /* The node copies the recorded enum tenant_level here. */
+    /* The META that the entry at `meta_index` has stored so far. It is the same on every replica. */
+    uint64_t meta_index, meta_bytes[DATABASES];
 };
 
 /* Returns the machine's figures, which it keeps current. */

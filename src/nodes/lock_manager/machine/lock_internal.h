@@ -267,7 +267,7 @@ void session_set_database(struct lock_sm *sm, struct session *s, uint8_t databas
 void charge_owner(struct lock_sm *sm, struct owner *o, uint8_t database, enum charge sign);
 /* Charges a packed lock in place of `h` and its resource, or reverses that. */
 void charge_packing(struct lock_sm *sm, const struct holder *h, size_t packed_bytes, enum charge sign);
-/* These reply with OOM and return true if `op` would add to a full database. `grantee` is NULL if the request would wait. */
+/* These reply with an error and return true if `op` adds more than its database may. `grantee` is NULL if the request would wait. */
 bool lock_budget_refuses(struct lock_sm *sm, const struct lock_op *op, struct resource **rs, struct owner *grantee);
 bool lock_budget_refuses_session(struct lock_sm *sm, const struct lock_op *op);
 /* Returns true if the operation's databases are small enough to go beyond BOUND_LOCKS. */
