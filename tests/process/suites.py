@@ -23,7 +23,8 @@ ON_PBFT = """
     test_large_units test_command_sizes test_huge_arguments test_pubsub_sizes test_memory_returns
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
-    test_import_append_only test_import_backup test_import_file test_import_follow test_full_disks test_cli_work test_schedules test_supervisor
+    test_import_append_only test_import_backup test_import_file test_import_follow test_full_disks test_disk_sharing
+    test_cli_work test_schedules test_supervisor
     test_library_scenarios test_library_scenarios_faults test_library_scenarios_locks test_library_scenarios_replies test_library_scenarios_workers
     test_library_scenarios_fills test_database_usage test_greedy_database
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
@@ -97,6 +98,9 @@ FULL_ONLY = [
     'test_archive_marks.test_healthy_groups_are_archived_while_another_has_no_leader',
     'test_archive_copy',
     'test_full_disks',
+    'test_disk_sharing.test_an_unconsumed_topic_stops_only_its_database',
+    'test_disk_sharing.test_growing_keys_stop_only_their_database',
+    'test_disk_sharing.test_bullmq_drains_a_database_that_is_over_its_quota',
     'test_recipes_commands',
     'test_recipes_programs',
     'test_gateway_input',
