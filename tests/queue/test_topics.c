@@ -419,7 +419,7 @@ static void topics_are_bounded(void **state)
         topics_apply(w.t, ++w.index, 1, w.time_ms, buf_slice(&w.op), &w.out);
     }
     assert_int_equal(topic_world_create(&w, "more", 1), 0);
-    assert_int_equal(w.code, TOPIC_LIMIT);
+    assert_int_equal(w.code, test_cluster_version() >= FEATURE_TENANTS ? TOPIC_TOO_MANY : TOPIC_LIMIT);
     assert_int_equal(topic_world_create(&w, "t99999", 1), LIMIT_TOPICS);
     assert_int_equal(topic_world_delete(&w, "t5"), TOPIC_DONE);
     uint64_t id = topic_world_create(&w, "more", 1);

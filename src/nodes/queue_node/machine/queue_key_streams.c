@@ -82,7 +82,11 @@ void queue_keys_count(struct queue_sm *sm, struct topic *t)
 
 static uint64_t groups_counted_bytes(const struct queue_sm *sm, const struct topic *t)
 {
-    return t->n_parts > 0 && t->parts[0]->serial >= sm->flushed_serial ? part_counted_group_bytes(sm, t->parts[0]) : 0;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < t->n_parts; i++) {
+        bytes += t->parts[i]->serial >= sm->flushed_serial ? part_counted_group_bytes(sm, t->parts[i]) : 0;
+    }
+    return bytes;
 }
 
 /* Renames a stream. If that changes its database, its consumer groups count there from now on. */
