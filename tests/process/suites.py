@@ -95,6 +95,7 @@ FULL_ONLY = [
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_unwell_node',
+    'test_greedy_database.test_the_others_work_while_one_database_exhausts_every_resource',
     'test_archive_marks.test_healthy_groups_are_archived_while_another_has_no_leader',
     'test_archive_copy',
     'test_full_disks',

@@ -1,12 +1,13 @@
 """INFO, the metrics and `synaxis status` show each database's use, and name a full one to those who may see it."""
+import contextlib
 import re
 import subprocess
-from functools import partial
 
-from harness import BINARY, Cluster, Node, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+from harness import BINARY, CALM, Cluster, Node, acquire, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from resp import Client
 from support.database_usage import is_full, usage_of
-from support.gateways import behind_gateways
+from support.disks import send_all
+from support.gateways import GatewayCluster
 
 RESOURCES = ('keys', 'queues', 'locks', 'disk')
 TOPIC, ESCAPED = 'a,b=c|d', r'a\x2cb\x3dc\x7cd'
@@ -30,10 +31,15 @@ def fill_queues_of_database_3(admin: Client) -> None:
     admin.cmd('ACL', 'SETUSER', 'monitor', 'on', '>pw', '+@cluster', '+@connection', '+info')
 
 
+def publish_until_refused(client: Client) -> None:
+    """Causes exactly one refusal. The topic's group may record the level later than the one that INFO has seen."""
+    wait_for('a refusal', lambda: 'OOM' in str(send_all(client, [('QUEUE.PUBLISH', 'small', 'message')])))
+
+
 def check_info(node: Node) -> None:
     with node.client() as client:
-        wait_for('the full database', partial(is_full, client, 3, 'queues'))
-        wait_for('all figures', lambda: all(int(usage_of(client)[db, name]['used']) > 0 for db in (3, 5) for name in RESOURCES))
+        wait_for('the full database', lambda: is_full(client, 3, 'queues') and usage_of(client)[3, 'queues']['quota'] != '0')
+        wait_for('all figures', lambda: all(usage_of(client).get((db, name), {}).get('used', '0') != '0' for db in (3, 5) for name in RESOURCES))
         usage = usage_of(client)
         assert {db for db, _ in usage} - {0} == {3, 5}, usage
         assert [key for key, row in usage.items() if row['full'] == '1'] == [(3, 'queues')], usage
@@ -47,13 +53,13 @@ def check_info(node: Node) -> None:
 
 def test_members_name_a_full_database() -> None:
     needs_one_program('it does not measure databases', since=11)
-    with Cluster(3) as cluster, cluster.nodes[0].client() as admin:
+    with Cluster(3, CALM) as cluster, cluster.nodes[0].client() as admin:
         wait_raised(cluster)
         fill_queues_of_database_3(admin)
         for node in cluster.nodes:
             check_info(node)
         node = cluster.nodes[0]
-        expect_error('OOM', admin.cmd, 'QUEUE.PUBLISH', 'small', 'message')
+        publish_until_refused(admin)
         wait_for('the refusal to be counted', lambda: sum(n.metric('synaxis_database_refused_total') for n in cluster.all) == 1)
         samples = set(re.findall(r'^synaxis_database_(\w+)\{node_id="\w+",db="3",(.*)\} (\d+)$', node.request('GET', '/metrics')[1], re.M))
         assert {('full', 'resource="queues"', '1'), ('full', 'resource="keys"', '0'), ('limit_bytes', 'resource="queues"', '65536'),
@@ -70,11 +76,15 @@ def test_members_name_a_full_database() -> None:
 def test_a_gateway_shows_the_figures_of_its_members() -> None:
     needs_one_program('it does not measure databases', since=11)
     needs_raft('it has no gateways')
-    with behind_gateways() as (cluster, gateway), cluster.nodes[0].client() as admin, gateway.client() as client:
+    secret = {'GATEWAY_SECRET': 's' * 32}
+    with GatewayCluster(3, {**CALM, **secret}) as cluster, cluster.nodes[0].client() as admin, contextlib.ExitStack() as stack:
+        wait_raised(cluster)
+        gateway = cluster.gateway(**secret)
+        client = stack.enter_context(gateway.client())
         fill_queues_of_database_3(admin)
         check_info(gateway)
         client.cmd('SELECT', 3)
-        expect_error('OOM', client.cmd, 'QUEUE.PUBLISH', 'small', 'message')
+        publish_until_refused(client)
         wait_for('the refusal to be counted', lambda: usage_of(client)[3, 'queues']['refused'] == '1')
         wait_for('all reports', lambda: 'databases_partial' not in client.cmd('INFO', 'databases'))
         cluster.nodes[2].kill()

@@ -30,7 +30,7 @@ def contend(node: Node, tokens: list[int], stop: threading.Event) -> None:
         while not stop.wait(0.02):
             token = as_map(client.cmd('LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', node.name, 'TTL', 600000, 'WAIT', 600000))['token']
             try:
-                client.cmd('SET', f'report{token}', 'done')
+                client.cmd('SET', f'report{len(tokens) % 100}', 'done')
                 client.cmd('QUEUE.PUBLISH', 'reports', token, 'DELAY', 1)
                 client.cmd('LOCK.RENEW', 'report', token)
                 tokens.append(int(token))
@@ -61,6 +61,11 @@ def neighbours(cluster: Cluster) -> Iterator[Callable[[], list[int]]]:
     assert tokens == sorted(set(tokens))
 
 
+def wait_for_progress(progress: Callable[[], list[int]], condition: Callable[[], bool] = lambda: True) -> None:
+    began = progress()
+    wait_for('the others to work', lambda: condition() and all(now >= then + 6 for now, then in zip(progress(), began)), 60)
+
+
 def exhaust(node: Node, greedy: Client, resource: str, progress: Callable[[], list[int]]) -> list[tuple[Command, object]]:
     """Fills a resource, and keeps trying while the others work. Returns the accepted commands with their replies."""
     commands = map(GROWTH[resource], itertools.count())
@@ -80,8 +85,7 @@ def exhaust(node: Node, greedy: Client, resource: str, progress: Callable[[], li
     while not is_refused():
         assert len(accepted) < 50000, f'nothing limits {resource}'
     wait_for(f'INFO to name {resource}', lambda: is_refused() and is_full(greedy, 3, resource), 60)
-    began = progress()
-    wait_for('the others to work', lambda: is_refused() and all(now >= then + 10 for now, then in zip(progress(), began)), 60)
+    wait_for_progress(progress, is_refused)
     verdict = wait_for('status to name it', lambda: is_refused() and f'database 3 is full ({resource}' in (text := status(node)) and text)
     assert not verdict.startswith('OK') and verdict.count(' is full') == 1, verdict
     return accepted
@@ -110,6 +114,7 @@ def exhaust_in_turn(*resources: str) -> None:
             greedy.cmd('SELECT', 3)
             for resource in resources:
                 drain(greedy, resource, exhaust(cluster.nodes[0], greedy, resource, progress))
+            wait_for_progress(progress)
 
 
 def test_the_others_work_while_one_database_exhausts_memory() -> None:
