@@ -45,6 +45,8 @@ sim_files = files(
   'queue_work.c',
   'replies/episode.c',
   'replies/gateway_scenarios.c',
+  'replies/greedy_forms.c',
+  'replies/greedy_scenario.c',
   'replies/lock_scenarios.c',
   'replies/outage_scenarios.c',
   'replies/pop_scenario.c',

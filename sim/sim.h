@@ -96,6 +96,7 @@ enum sim_canary {
     CANARY_NONE,
     CANARY_SYNC_LIE, /* EV_LOG_DONE without store_sync */
     CANARY_REPLY,    /* a client is told twice the token it got */
+    CANARY_SHARED_BUDGETS, /* The scenario `greedy` runs at a cluster version that does not tell databases apart. */
     CANARY_COUNT
 };
 

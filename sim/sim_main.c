@@ -103,7 +103,7 @@ static void print_usage(FILE *f)
           "                   [--operators act,...] [--keyspace single|sharded] [--scenario NAME]\n"
           "                   [--diverge leader|follower] [--partitions N] [--costs] [--recovery] [--gateways] [--upgrade-from VERSION]\n"
           "                   [--unwell any|slow-cpu|full-disk|slow-disk|lossy-link|one-way-link|crash-loop|wrong-clock|former-disk|lies]\n"
-          "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
+          "                   [--twice] [--canary NAME] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
 }
 
@@ -252,8 +252,8 @@ static const char *take_value(struct command *c, const char *a, const char *v)
         c->o.acts_given = true;
         return act_bits(v, &c->o.acts) ? NULL : "--operators names no such act: see --list-faults";
     } else if (strcmp(a, "--canary") == 0) {
-        c->o.canary = strcmp(v, "sync-lie") == 0 ? CANARY_SYNC_LIE : CANARY_NONE;
-        return c->o.canary != CANARY_NONE ? NULL : "--canary takes sync-lie";
+        c->o.canary = strcmp(v, "sync-lie") == 0 ? CANARY_SYNC_LIE : strcmp(v, "shared-budgets") == 0 ? CANARY_SHARED_BUDGETS : CANARY_NONE;
+        return c->o.canary != CANARY_NONE ? NULL : "--canary takes sync-lie or shared-budgets";
     } else if (strcmp(a, "--diverge") == 0) {
         c->o.diverge = strcmp(v, "leader") == 0 ? DIVERGE_LEADER : strcmp(v, "follower") == 0 ? DIVERGE_FOLLOWER : DIVERGE_NOBODY;
         return c->o.diverge != DIVERGE_NOBODY ? NULL : "--diverge takes leader or follower";

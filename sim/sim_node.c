@@ -7,6 +7,7 @@
  * busy. N3 effects are carried out in list order, and what follows a death in the list never happens. */
 #include "checks/check_succession.h"
 #include "faults/operators.h"
+#include "replies/greedy_forms.h"
 #include "scenarios/gateways_scenario.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
@@ -556,6 +557,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     choose_program(s, n);
     keyspace_options(s, &n->opt);
     zones_options(s, n);
+    greedy_options(s, n);
     n->opt.seed = prng_u64(&s->prng);
     n->opt.node_uuid = n->recovered.node_uuid;
     n->opt.incarnation = n->recovered.incarnation;

@@ -20,6 +20,7 @@ enum { FLIP_BYTES = 16384 };
 struct sim_storage {
     struct files_mem *mem;
     struct files files;
+    uint64_t size_bytes;
 };
 
 /* Reads like files_mem, but turns the injected error EILSEQ into a wrong bit. */
@@ -37,7 +38,7 @@ static ssize_t pread_or_misread(void *mem, int fd, void *out, size_t bytes, uint
 static struct sim_storage *sim_storage_of(struct files_mem *take_mem)
 {
     struct sim_storage *m = xcalloc(1, sizeof *m);
-    *m = (struct sim_storage){take_mem, files_mem_table(take_mem)};
+    *m = (struct sim_storage){.mem = take_mem, .files = files_mem_table(take_mem)};
     m->files.pread = pread_or_misread;
     return m;
 }
@@ -97,15 +98,21 @@ void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64
                                                   : EIO);
 }
 
+void sim_storage_set_size(struct sim_storage *m, uint64_t bytes)
+{
+    m->size_bytes = bytes;
+    sim_storage_limit(m, 0);
+}
+
 void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
 {
-    files_mem_quota(m->mem, bytes);
+    files_mem_quota(m->mem, bytes != 0 ? bytes : m->size_bytes);
 }
 
 void sim_storage_heal(struct sim_storage *m)
 {
     files_mem_fail(m->mem, FILES_MEM_OPS, 0, 0);
-    files_mem_quota(m->mem, 0);
+    sim_storage_limit(m, 0);
 }
 
 static size_t count_files(const struct sim_storage *m)

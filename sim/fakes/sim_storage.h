@@ -38,6 +38,8 @@ enum sim_storage_fault {
 };
 /* Makes the nth following operation of the given kind fail with EIO, once. 0 cancels that. */
 void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth);
+/* Gives the disk a size, which applies whenever sim_storage_limit() sets no other. A new disk is unlimited. */
+void sim_storage_set_size(struct sim_storage *m, uint64_t bytes);
 /* Limits the disk's capacity to `bytes`. 0 removes the limit. */
 void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
 /* Cancels a pending SIM_STORAGE_ANY and removes the capacity limit. The other kinds of failure stay armed. */

@@ -72,10 +72,10 @@ uint64_t reply_number(slice_t reply)
     return v.type == RT_INT ? (uint64_t)v.num : isdigit((uint8_t)text[0]) ? strtoull(text, NULL, 10) : UINT64_MAX;
 }
 
-static bool is_refusal(slice_t reply)
+static bool is_refusal(const struct episode *e, slice_t reply)
 {
     return reply_begins(reply, "-LOADING ") || reply_begins(reply, "-NOQUORUM ") || reply_begins(reply, "-BUSY ") ||
-           reply_begins(reply, "-NOREPLICAS ") || reply_begins(reply, "-FULL ");
+           reply_begins(reply, "-NOREPLICAS ") || (reply_begins(reply, "-FULL ") && !e->judges_full);
 }
 
 /* Copies the beginning of a command or reply as one line, without the lengths of its strings. */
@@ -269,15 +269,15 @@ static slice_t next_reply(struct episode *e, uint32_t connection)
     return buf_slice(&k->reply);
 }
 
-static slice_t require_outcome(struct episode *e, slice_t reply)
+slice_t episode_require_outcome(struct episode *e, slice_t reply)
 {
-    bool is_known = !is_refusal(reply) && !reply_begins(reply, "-UNCERTAIN ");
+    bool is_known = !is_refusal(e, reply) && !reply_begins(reply, "-UNCERTAIN ");
     return expect_if_healthy(e, is_known, "RP-served: a command failed") ? reply : SLICE_LIT("");
 }
 
 slice_t episode_receive(struct episode *e, uint32_t connection)
 {
-    return require_outcome(e, next_reply(e, connection));
+    return episode_require_outcome(e, next_reply(e, connection));
 }
 
 slice_t episode_call(struct episode *e, uint32_t connection, const char *format, ...)
@@ -300,13 +300,13 @@ slice_t episode_retry(struct episode *e, uint32_t connection, const char *format
     uint64_t deadline_us = e->sim->now_us + PATIENCE_US;
     send_text(e, connection, text);
     slice_t reply = next_reply(e, connection);
-    while (is_refusal(reply) && !episode_healthy(e) && e->sim->now_us < deadline_us) {
+    while (is_refusal(e, reply) && !episode_healthy(e) && e->sim->now_us < deadline_us) {
         episode_sleep(e, RETRY_US);
         send_text(e, connection, text);
         reply = next_reply(e, connection);
     }
     free(text);
-    return require_outcome(e, reply);
+    return episode_require_outcome(e, reply);
 }
 
 /* --- Connections */
@@ -352,8 +352,7 @@ void expect_unblocked(struct episode *e, uint32_t connection, const char *prefix
                       "RP-result: expected CLIENT UNBLOCK to end the command with %s", expected);
 }
 
-/* Returns a node that accepts clients, if one turns up. The clients of a Byzantine node have no guarantees. */
-static uint32_t choose_node(struct episode *e)
+uint32_t episode_choose_node(struct episode *e)
 {
     const struct sim *s = e->sim;
     for (uint32_t tries = 0;; tries++) {
@@ -377,7 +376,7 @@ void episode_open(struct episode *e)
         struct sim_client *c = &s->clients[s->n_clients + i];
         *c = (struct sim_client){.index = s->n_clients + i, .conn = -1, .state = CLIENT_IN_EPISODE};
         e->connections[i].client = c;
-        nodes[i] = i < spread ? choose_node(e) : nodes[i - spread];
+        nodes[i] = i < spread ? episode_choose_node(e) : nodes[i - spread];
         episode_connect(e, i, nodes[i]);
     }
 }

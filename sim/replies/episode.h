@@ -39,6 +39,7 @@ struct episode {
     struct episode_connection connections[EPISODE_CONNECTIONS];
     bool is_faultless; /* The run has no faults, no operator and no Byzantine node. */
     bool is_abandoned;
+    bool judges_full;             /* No fault fills a disk, so FULL is a result like any other. */
     uint64_t elections, slept_us; /* The simulator's counts when the episode began. */
     char last_command[100], last_reply[140];
 };
@@ -49,6 +50,8 @@ struct episode {
 void episode_open(struct episode *e);
 /* Closes the connections, and frees their buffers. */
 void episode_close(struct episode *e);
+/* Returns a node that accepts clients, if one turns up, and never a Byzantine one, whose clients have no guarantees. */
+uint32_t episode_choose_node(struct episode *e);
 /* Replaces a connection by one to the node that has this index. */
 void episode_connect(struct episode *e, uint32_t connection, uint32_t node);
 /* Replaces a connection by one to the same node as `like`, which may be the connection itself. */
@@ -81,6 +84,8 @@ void episode_await_any(struct episode *e, uint32_t connections);
 /* Waits for the next reply, which is valid until the connection's following one is read. A lost connection, a long
  * silence and an error such as UNCERTAIN or NOQUORUM count as a failed expect_if_healthy(). */
 slice_t episode_receive(struct episode *e, uint32_t connection);
+/* Judges and returns a part of a reply as episode_receive() does with a whole one. */
+slice_t episode_require_outcome(struct episode *e, slice_t reply);
 /* Sends a command, and returns its reply as episode_receive() does. */
 slice_t episode_call(struct episode *e, uint32_t connection, const char *format, ...) EPISODE_FORMAT(3);
 /* Like episode_call(), but repeats the command while it is refused as not executed. */

@@ -2,6 +2,7 @@
 #include "replies/replies.h"
 
 #include "faults/operators.h"
+#include "replies/greedy_forms.h"
 #include "replies/scenarios.h"
 #include "scenarios/gateways_scenario.h"
 
@@ -32,6 +33,8 @@ static const struct sim_scenario {
 };
 enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
 
+static const struct sim_scenario GREEDY = {"greedy", scenario_greedy};
+
 static const struct staged_scenario {
     struct sim_scenario scenario;
     uint32_t request_timeout_ms;
@@ -54,6 +57,11 @@ static const struct staged_scenario *staged_named(const char *name)
 bool replies_are_staged(const struct sim_options *o)
 {
     return o->scenario != NULL && staged_named(o->scenario->name) != NULL;
+}
+
+bool replies_are_greedy(const struct sim_options *o)
+{
+    return o->scenario == &GREEDY;
 }
 
 const char *replies_complete_options(struct sim_options *o)
@@ -79,7 +87,7 @@ const struct sim_scenario *sim_scenario_named(const char *name)
         }
     }
     const struct staged_scenario *staged = staged_named(name);
-    return staged != NULL ? &staged->scenario : NULL;
+    return staged != NULL ? &staged->scenario : strcmp(name, GREEDY.name) == 0 ? &GREEDY : NULL;
 }
 
 /* Snapshots do not count as a fault, because no client may notice them. */
@@ -101,11 +109,18 @@ void replies_shape(struct sim *s)
     s->n_clients = s->o.clients != 0 ? s->o.clients : 1;
     /* With the usual number of faults, hardly an episode would get beyond its first commands. */
     bool is_spared = s->o.seed % 2 == 1;
-    for (uint32_t f = 0; f < FAULT_COUNT; f++) {
+    bool keeps_faults = replies_are_greedy(&s->o) && s->o.seed % 4 == 0;
+    for (uint32_t f = 0; f < FAULT_COUNT && !keeps_faults; f++) {
         s->on[f] &= f == FAULT_OP_SNAPSHOT || (s->o.faults_on >> f & 1) || (!is_spared && prng_below(&s->prng, 3) == 0);
     }
     s->o.acts = is_spared && s->has_node_types ? 0 : s->o.acts;
     s->o.acts_given |= is_spared;
+    /* If a fault or an operator filled a disk too, a small database could rightly get FULL. */
+    if (replies_are_greedy(&s->o) && greedy_plan_of(s).form->resource == GREEDY_DISK) {
+        s->on[FAULT_DISK_FULL] = false;
+        s->o.acts_given = true;
+        s->o.acts = 0;
+    }
     if (!has_faults(s)) {
         s->latency_us_mean %= FAULTLESS_LATENCY_US;
         s->disk_us_mean %= FAULTLESS_LATENCY_US;
@@ -119,6 +134,11 @@ void replies_bounds(struct sim *s)
         BOUND_ORDERED, BOUND_TOPICS,  BOUND_CONSUMER_MEMBERS, BOUND_PARKED,  BOUND_CHUNKS};
     for (size_t i = 0; replies_on(s) && i < sizeof CAPACITIES / sizeof CAPACITIES[0]; i++) {
         s->bounds.max[CAPACITIES[i]] = BOUNDS_DEFAULT.max[CAPACITIES[i]];
+    }
+    if (replies_are_greedy(&s->o)) {
+        bool floods = greedy_plan_of(s).form->resource == GREEDY_IDS;
+        s->bounds.max[BOUND_IDEM_ENTRIES] = floods ? GREEDY_ID_LIMIT : s->bounds.max[BOUND_IDEM_ENTRIES];
+        s->bounds.max[BOUND_IDEM_MS] = LIMIT_IDEM_MS;
     }
     if (replies_are_staged(&s->o)) {
         s->operators->now.request_timeout_ms = staged_named(s->o.scenario->name)->request_timeout_ms;
@@ -135,7 +155,8 @@ static bool is_ready(const struct episode *e)
             return false;
         }
     }
-    return version_of_all_groups(s) == CLUSTER_VERSION_NEWEST && !s->operators->quiet;
+    uint32_t version = s->o.canary == CANARY_SHARED_BUDGETS ? FEATURE_TENANTS - 1 : CLUSTER_VERSION_NEWEST;
+    return version_of_all_groups(s) == version && !s->operators->quiet;
 }
 
 void replies_run(struct sim *s)
@@ -154,6 +175,9 @@ void replies_run(struct sim *s)
             episode_close(&e);
             s->r->episodes++;
             s->r->episodes_abandoned += e.is_abandoned;
+            if (scenario == &GREEDY) {
+                return;
+            }
         }
         sim_run_until(s, s->now_us + PAUSE_US);
     }

@@ -13,6 +13,9 @@ static inline bool replies_on(const struct sim *s)
 /* Returns true if the options name a staged scenario, which causes its own faults and runs only on request. */
 bool replies_are_staged(const struct sim_options *o);
 
+/* Returns true if the options name the scenario `greedy`, which runs only on request. */
+bool replies_are_greedy(const struct sim_options *o);
+
 /* Sets the options that a staged scenario needs. Returns why it cannot run with the others, or NULL. */
 const char *replies_complete_options(struct sim_options *o);
 

@@ -32,6 +32,9 @@ void scenario_stream_reads(struct episode *e);
 /* Lets several consumers compete with XREADGROUP. */
 void scenario_stream_groups(struct episode *e);
 
+/* Lets one database exhaust a resource while two others work. A run has only one such episode. */
+void scenario_greedy(struct episode *e);
+
 /* Lets clients of a gateway cache keys with CLIENT TRACKING, while a member or links fail. */
 void scenario_gateway_tracking(struct episode *e);
 /* Cuts the link between one gateway and one member, in one direction or both. */
