@@ -190,14 +190,16 @@ def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
 
         def all_are_full():
             replies = send_all(client, [('QUEUE.PUBLISH', 'mail', os.urandom(200_000))] * 4)
+            if isinstance(replies[0], RespError):
+                top_up()
             return isinstance(replies[0], RespError) and all(probe(node, '/readyz') == (503, 503) for node in cluster.all)
 
         def top_up():
-            """Writes stop when some disks are full, which can leave a little room on the others."""
+            """Takes what the backlog leaves, which is mainly the reserve for other databases."""
             for node, place in zip(cluster.all, places, strict=False):
-                if node.ready() and not all(each.ready() for each in cluster.all):
+                if node.ready():
                     with contextlib.suppress(OSError), open(os.path.join(place, 'ballast'), 'ab') as ballast:
-                        ballast.write(bytes(50_000))
+                        ballast.write(bytes(250_000))
 
         def stays_full(node):
             """A full node that sends drivers away does so after three election timeouts, so this outlasts them."""
@@ -205,7 +207,7 @@ def test_consumers_get_in_when_a_backlog_has_filled_all_disks():
                 waiter.cmd('XREAD', 'BLOCK', 4 * int(CALM['ELECTION_TIMEOUT_MAX']), 'STREAMS', 'nothing', '$')
             return all_are_full()
 
-        wait_for('the disks to fill', lambda: top_up() or (all_are_full() and stays_full(cluster.nodes[0])), 90)
+        wait_for('the disks to fill', lambda: all_are_full() and stays_full(cluster.nodes[0]), 90)
         for node in cluster.all:
             wait_for(f'{node.name} to take clients', lambda node=node: probe(node, '/servez') == (200, 200) and takes_drivers(node))
         with cluster.nodes[1].client(timeout=60) as consumer:

@@ -114,10 +114,14 @@ static void protect_reserve(struct node *n, struct tenant_budget b)
 {
     uint64_t room = excess(b.limit + b.reserve, b.total);
     n->disk.slack = MAX(room, b.reserve / 4);
-    room = MAX(excess(room, excess(n->disk.log, 2 * n->disk.segment)), b.reserve / 4);
+    uint64_t pace = excess(room, b.reserve) / FILL_ROOM_MS + n->disk.slack / FILL_RESERVE_MS;
+    /* If snapshots fall behind, writes wait for them before the log needs a segment for which there is no room. */
+    if (space_pinned_log_bytes(n) > n->disk.segment * 5 / 8 + excess(room, n->disk.segment) / 2) {
+        pace = MIN(pace, 1);
+    }
     /* A disk that the other replicas outvote is left to fill up, so that it does not slow them down. */
     bool is_paced = !n->space_low && n->now_ms < n->disk_sharing.agreed_ms + AGREE_MS;
-    n->disk_sharing.pace_bytes_per_ms = is_paced ? excess(room, b.reserve) / FILL_ROOM_MS + room / FILL_RESERVE_MS : 0;
+    n->disk_sharing.pace_bytes_per_ms = is_paced ? pace : 0;
 }
 
 void disk_sharing_measure(struct node *n)
