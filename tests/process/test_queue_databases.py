@@ -1,12 +1,14 @@
 """Tests how the topics of several databases share QUEUE_MEMORY."""
 
 import contextlib
+import uuid
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from harness import Cluster, needs_one_program, retry, wait_for, wait_raised
+from harness import Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import AGAIN, consume, publish, take
 from resp import Client, RespError, encode, text
+from support.gateways import behind_gateways
 
 LIMIT = 4 << 20
 SUFFIX = '(database 1, queues)'
@@ -62,6 +64,17 @@ def test_a_refused_consumer_creates_no_group() -> None:
     check_burst(joins, ['QUEUE.GROUPS', 'wide'])
 
 
+def test_a_refused_seek_creates_no_position() -> None:
+    with database_1() as (_, client):
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 2)
+        retry(client.cmd, 'QUEUE.SEEK', 'jobs', 'GROUP', 'first', 'BEGIN', 'PARTITION', 1)
+        assert any(refusal(client, 'QUEUE.CREATE', i, 'PARTITIONS', 256) for i in range(100))
+        wait_for('the level', lambda: refusal(client, 'QUEUE.PUBLISH', 'jobs', 'x'))
+        assert refusal(client, 'QUEUE.SEEK', 'jobs', 'GROUP', 'second', 'BEGIN')
+        assert retry(client.cmd, 'QUEUE.FORGET', 'jobs', 'GROUP', 'second') == 0
+        assert retry(client.cmd, 'QUEUE.FORGET', 'jobs', 'GROUP', 'first') == 1
+
+
 def test_a_full_database_drains_and_leaves_room_for_others() -> None:
     with database_1() as (cluster, client):
         for topic, partitions in (('in', 1), ('out', 1), ('hog', 1024), ('ballast', 800)):
@@ -100,3 +113,16 @@ def test_a_full_database_drains_and_leaves_room_for_others() -> None:
         client.cmd('SELECT', 1)
         retry(client.cmd, 'QUEUE.DELETE', 'hog')
         wait_for('free memory', lambda: not refusal(client, 'QUEUE.PUBLISH', 'new', 'x'))
+
+
+def test_a_gateway_names_the_largest_topic() -> None:
+    needs_one_program('budgets by database need cluster version 11')
+    needs_raft('it has no gateways')
+    with behind_gateways() as (cluster, gateway), cluster.nodes[0].client() as admin, gateway.client(timeout=60) as client:
+        client.cmd('SELECT', 1)
+        publish(client, 'jobs', 'first')
+        retry(client.cmd, 'QUEUE.CREATE', 'hog', 'PARTITIONS', 1024)
+        retry(admin.cmd, 'CONFIG', 'SET', 'queue-memory-db1', '1mb')
+        wait_for('the name', lambda: "its largest topic is 'hog'" in refusal(client, 'QUEUE.PUBLISH', 'jobs', 'x'))
+        assert take(client, 'jobs', 1)
+        wait_for('the directory', lambda: refusal(client, 'QUEUE.JOIN', 'jobs', 'GROUP', uuid.uuid4(), 'CONSUMER', 'c'))

@@ -76,6 +76,7 @@ static void take_reply(struct queue_world *w, const struct queue_result *res, st
     } else if ((res->kind >= QUEUE_OP_GROUP && res->kind <= QUEUE_OP_ERASE) || res->kind == QUEUE_OP_PURGE || res->kind == QUEUE_OP_CONTROL ||
                res->kind == QUEUE_OP_RAISE_FENCE) {
         w->value = reader_u64(&r);
+        reader_take(&r, res->kind == QUEUE_OP_SEEK && reader_left(&r) > 0); /* the mark of a new position */
     }
     syn_assert(reader_done(&r));
 }

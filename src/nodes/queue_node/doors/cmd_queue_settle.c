@@ -192,7 +192,9 @@ static void handle_queue_purge(struct call *c)
 
 static void end_seek(struct multi *m, struct buf *reply)
 {
-    if (m->stale > 0 && m->sum == 0 && m->stale >= m->topic->config.partitions) {
+    if (m->out.len > 0) {
+        buf_append_slice(reply, buf_slice(&m->out));
+    } else if (m->stale > 0 && m->sum == 0 && m->stale >= m->topic->config.partitions) {
         topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
     } else {
         resp_simple(reply, "OK");
@@ -206,17 +208,37 @@ static void seek_to_offset(struct multi *m, uint32_t partition, slice_t group, e
     request_submit(m->n, r);
 }
 
+enum { SEEK_UNDONE = UINT32_MAX };
+
+/* Removes the positions that a refused seek has created, which m->side lists. `as_of` spares those to which a consumer has subscribed since. */
+static void undo_seek(struct multi *m)
+{
+    while (m->side.len > 0 && m->topic->id == m->topic_id) {
+        m->side.len -= sizeof(uint32_t);
+        uint32_t partition = le32_get(m->side.ptr + m->side.len);
+        struct request *r = multi_op(m, m->topic->groups[partition], QUEUE_OP_GROUP, SEEK_UNDONE);
+        queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic_id, .partition = partition, .group = buf_slice(&m->name),
+                                                           .action = GROUP_DESTROY, .as_of = SUBSCRIBED_BY_SEEK});
+        request_submit(m->n, r);
+    }
+}
+
 /* By time: each partition's group first says which offset that is. */
 static void sought(struct multi *m, uint32_t partition, slice_t reply)
 {
     struct reader r = reader_of(reply);
     uint8_t code = reader_u8(&r);
     uint64_t offset = reader_u64(&r);
-    if (code == QUEUE_LIMIT && m->n->cluster_version >= FEATURE_TENANTS) {
-        struct buf error = {0};
-        topic_limit_error(m->n, &error, slice_of(reply.ptr + 1, reply.len - 1), m->topic);
-        multi_fail(m, buf_slice(&error));
-        buf_fini(&error);
+    if (partition == SEEK_UNDONE) {
+        return;
+    }
+    if (code == QUEUE_DONE && reader_left(&r) > 0) {
+        buf_put_u32(&m->side, partition);
+    } else if (code == QUEUE_LIMIT && m->out.len == 0 && m->n->cluster_version >= FEATURE_TENANTS) {
+        topic_limit_error(m->n, &m->out, slice_of(reply.ptr + 1, reply.len - 1), m->topic);
+    }
+    if (m->out.len > 0) {
+        undo_seek(m);
         return;
     }
     if (m->args[0] >> 63 && reply.len == 9 && code == QUEUE_DONE && !(m->parts_asked[partition / 64] >> (partition % 64) & 1)) {

@@ -1,5 +1,6 @@
 /* Builds the errors for a database whose topics may not grow. Replicas name only the database and the resource. The
  * client's node adds the largest topic, which depends on the user and on local measurements. */
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_usage.h"
@@ -45,6 +46,17 @@ void topic_limit_error(const struct node *n, struct buf *b, slice_t which, const
     }
 }
 
+/* A gateway has no topics, and takes the name from the members' last reports. */
+static slice_t largest_topic(struct node *n, uint32_t database, bool by_disk)
+{
+    if (n->as_gateway == NULL) {
+        return services_largest_topic(n, database, by_disk);
+    }
+    struct usage_row rows[USAGE_ROWS] = {0};
+    cluster_usage_merge_reports(n, rows);
+    return rows[database * RESOURCE_COUNT + (by_disk ? RESOURCE_DISK : RESOURCE_QUEUES)].largest_topic;
+}
+
 slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t error, struct buf *out)
 {
     slice_t suffix = text_after(error, " (database ");
@@ -58,9 +70,7 @@ slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t erro
         return error;
     }
     n->tenants.of[by_disk ? RESOURCE_DISK : RESOURCE_QUEUES][db].refusals++;
-    uint64_t bytes;
-    slice_t stored = queue_largest_topic(n, db, by_disk, &bytes),
-            name = stored.len > 0 ? database_name(stored) : stored;
+    slice_t stored = largest_topic(n, db, by_disk), name = stored.len > 0 ? database_name(stored) : stored;
     if (name.len == 0 || !access_may_in(n, c, db, "QUEUE.INFO", &name)) {
         return error;
     }

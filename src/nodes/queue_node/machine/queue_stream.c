@@ -235,6 +235,9 @@ void queue_op_seek(struct queue_sm *sm, struct reader *r)
     part_dirty(sm, p);
     queue_emit_woken(sm, p);
     queue_reply_u64(sm, QUEUE_DONE, next);
+    if (make && p->topic->config.partitions > 1 && sm->cluster_version >= FEATURE_TENANTS) {
+        buf_put_u8(&sm->out->replies, 1); /* This marks a new position, which is removed if another partition refuses. */
+    }
 }
 
 void queue_op_trim(struct queue_sm *sm, struct reader *r)
