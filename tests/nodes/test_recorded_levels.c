@@ -209,7 +209,7 @@ static void test_a_snapshot_keeps_the_levels(void **state)
     set_memory(&four_node(f, leader)->opt, TINY_BYTES);
     four_run(f, 500);
     uint64_t index = group_at(f, follower)->applied;
-    assert_reply(four_ask(f, follower, 0, "BGSAVE"), NULL);
+    snapshot_request(four_node(f, follower), group_at(f, follower));
     four_run(f, 1000);
     assert_true(group_at(f, follower)->snapshot_index >= index);
     four_kill(f, follower);
