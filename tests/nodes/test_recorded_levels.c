@@ -209,7 +209,8 @@ static void test_a_snapshot_keeps_the_levels(void **state)
     set_memory(&four_node(f, leader)->opt, TINY_BYTES);
     four_run(f, 500);
     uint64_t index = group_at(f, follower)->applied;
-    snapshot_request(four_node(f, follower), group_at(f, follower));
+    group_at(f, follower)->space.replay_work = UINT64_MAX / 2; /* This makes a snapshot due. */
+    assert_write(f, follower, RESOURCE_LOCKS, "-OOM");
     four_run(f, 1000);
     assert_true(group_at(f, follower)->snapshot_index >= index);
     four_kill(f, follower);
@@ -251,6 +252,34 @@ static void test_a_fast_client_overshoots_by_one_round_trip(void **state)
     check_overshoot(with_data(four_start_with(configure)));
 }
 
+static void test_a_pipeline_that_waited_for_its_topic_is_stopped_too(void **state)
+{
+    (void)state;
+    enum { BATCHES = 50, MESSAGES = 1000 };
+    struct four *f = with_data(four_start_raft_with(configure));
+    struct buf command = {0};
+    buf_printf(&command, "QUEUE.PUBLISHBATCH new %d", MESSAGES);
+    for (int i = 0; i < MESSAGES; i++) {
+        buf_append_str(&command, " x");
+    }
+    buf_printf(&command, " DELAY 3600000%c", '\0');
+    for (int n = 0; n < FOUR; n++) {
+        four_node(f, n)->opt.queue_memory_bytes = 256 * 1024;
+        four_node(f, n)->opt.sim_checks = false;
+        four_slow_log(f, n, 2 * BATCHES);
+    }
+    for (int i = 0; i < BATCHES; i++) {
+        four_send(f, HONEST, 0, (const char *)command.ptr);
+        four_run(f, 1);
+    }
+    four_run(f, 3000);
+    struct queue_sm_stats stats;
+    queue_sm_stats(queue_machine(group_at(f, HONEST))->sm, &stats);
+    assert_in_range(stats.messages, MESSAGES, BATCHES * MESSAGES / 2);
+    buf_fini(&command);
+    four_stop(f);
+}
+
 static void configure_released(int n, struct node_options *options)
 {
     configure(n, options);
@@ -290,6 +319,7 @@ int main(void)
         cmocka_unit_test(test_a_full_follower_counts_until_it_is_gone),
         cmocka_unit_test(test_a_snapshot_keeps_the_levels),
         cmocka_unit_test(test_a_fast_client_overshoots_by_one_round_trip),
+        cmocka_unit_test(test_a_pipeline_that_waited_for_its_topic_is_stopped_too),
         cmocka_unit_test(test_an_upgrade_replaces_the_common_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,8 @@
 #include "utils/prefetch.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_WRITES_MAX = 8192 };
+/* A pipeline that has waited for its topic arrives all at once, and would outrun its database's level. */
+enum { IN_FLIGHT_WRITES_MAX = 2 * BATCH_WRITES_MAX };
 /* The usual size of a write's fixed fields. Even with the largest, a full batch stays below LIMIT_COMMAND_BYTES. */
 enum { WRITE_HEAD_BYTES = 40 };
 
@@ -356,7 +358,7 @@ static void take_writes(struct node *n, struct write_queue *q)
     } else if (q->may_return || q->topics_replaced != d->topics_replaced || write_order_is_retrying(n)) {
         return;
     }
-    while (!list_empty(&q->waiting)) {
+    while (!list_empty(&q->waiting) && q->n_in_flight < IN_FLIGHT_WRITES_MAX) {
         struct queued_write *w = CONTAINER_OF(q->waiting.next, struct queued_write, link);
         if (give_up(n, w)) {
             continue;
