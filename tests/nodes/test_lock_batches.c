@@ -128,11 +128,36 @@ static void set_space(struct four *f, int level)
     four_run(f, 50);
 }
 
+static void a_batch_needs_the_space_of_its_neediest_operation(void **state)
+{
+    (void)state;
+    static const enum lock_op_kind KINDS[] = {LOCK_OP_RELEASE, LOCK_OP_RENEW, LOCK_OP_ACQUIRE, LOCK_OP_RELEASE};
+    static const enum space_need NEEDS[] = {SPACE_FREES, SPACE_RENEWS, SPACE_LITTLE, SPACE_LITTLE};
+    slice_t name = SLICE_LIT("r");
+    struct buf items = {0};
+    for (size_t i = 0; i < sizeof KINDS / sizeof *KINDS; i++) {
+        struct lock_op op = {.kind = KINDS[i], .n = 1, .resources = &name, .mode = LOCK_SHARED, .owner = name};
+        struct buf payload = {0};
+        lock_batch_add(&items, &op);
+        buf_put_u8(&payload, SERVICE_LOCKS);
+        lock_op_encode(&payload, &(struct lock_op){.kind = LOCK_OP_BATCH, .items = buf_slice(&items)});
+        assert_int_equal(service_by_id(SERVICE_LOCKS)->space_needed(buf_slice(&payload)), NEEDS[i]);
+        buf_fini(&payload);
+    }
+    buf_fini(&items);
+}
+
+static void refuse_locks_on_a_low_disk(int node, struct node_options *options)
+{
+    (void)node;
+    options->version_max = FEATURE_TENANTS - 1;
+}
+
 /* The acquires and the releases of one turn alternate, and only the acquires are refused. */
 static void a_low_disk_accepts_a_batch_of_releases(void **state)
 {
     (void)state;
-    struct four *f = four_start_raft();
+    struct four *f = four_start_raft_with(refuse_locks_on_a_low_disk);
     four_run(f, 1000);
     for (int node = 0; node < FOUR; node++) {
         set_space(f, 0);
@@ -267,6 +292,7 @@ int main(void)
         cmocka_unit_test(only_many_clients_on_a_quick_disk_form_waves),
         cmocka_unit_test(a_renewal_after_a_long_command_waits_for_no_wave),
         cmocka_unit_test(every_command_of_a_batch_gets_its_timeout),
+        cmocka_unit_test(a_batch_needs_the_space_of_its_neediest_operation),
         cmocka_unit_test(a_low_disk_accepts_a_batch_of_releases),
         cmocka_unit_test(a_batch_waits_until_the_leader_has_its_cluster_version),
     };

@@ -56,13 +56,16 @@ static uint64_t short_lease_ms(const struct config *c)
 /* Sets the memory budget for log entries and queue messages, which is 1 MiB per group and at least 80 MiB. Three uses
  * are each meant to take a quarter of it, over all groups: entries since the last snapshot, older entries that are
  * still kept, and messages that are not yet written to their files on disk. */
-static void set_memory_budget(struct node_options *o)
+static void set_memory_budget(const struct config *c, struct node_options *o)
 {
     uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;
     uint64_t share = all / 4 / o->groups;
     o->held_bytes_max = all;
     o->log_bytes_least = 64 * MIB;
     o->queue_young_bytes = share < 4 * MIB ? share : 4 * MIB;
+    o->lock_memory_bytes = config_number(c, SETTING_LOCK_MEMORY);
+    o->queue_memory_bytes = config_number(c, SETTING_QUEUE_MEMORY);
+    o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
 }
 
 /* Sets the options that decide how the node presents itself to Redis drivers. */
@@ -150,7 +153,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->ack_timeout_ms = config_number(c, SETTING_ACK_TIMEOUT);
     o->http_port = (uint16_t)config_number(c, SETTING_NODE_PORT);
     set_redis_options(c, o);
-    set_memory_budget(o);
+    set_memory_budget(c, o);
     o->cache_back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
     o->key_events = (uint32_t)config_number(c, SETTING_NOTIFY_KEYSPACE_EVENTS);
     o->pops_aside = strcasecmp(config_text(c, SETTING_UNDELIVERED_POPS), "aside") == 0;
@@ -167,9 +170,6 @@ void server_node_options(const struct config *c, struct node_options *o)
     describe_process(c, o);
     o->client_memory_bytes = config_number(c, SETTING_CLIENT_MEMORY);
     policy_choices_parse(slice_str(config_text(c, SETTING_MAXMEMORY_POLICY)), &o->eviction_policies);
-    o->lock_memory_bytes = config_number(c, SETTING_LOCK_MEMORY);
-    o->queue_memory_bytes = config_number(c, SETTING_QUEUE_MEMORY);
-    o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
     o->work_ceiling_ms = (uint32_t)config_number(c, SETTING_WORK_CEILING);
     o->script_memory_bytes = (uint32_t)config_number(c, SETTING_SCRIPT_MEMORY);
     o->cache_lease_ms = config_number(c, SETTING_CACHE_LEASE);
