@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/tenants/tenant_rule.h"
 #include "utils/array.h"
 #include "utils/database.h"
 #include "utils/prng.h"
@@ -287,12 +288,24 @@ static void assert_store(struct cache_sm *store)
 
 /* --- Applying entries to a store */
 
+/* Returns true if the database is small enough to grow beyond the limit. */
+static bool fits_reserve(const struct cache_sm *store, uint32_t database, uint64_t growth)
+{
+    uint64_t used[DATABASES];
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        used[i] = cache_sm_database_bytes(store, i) + (i == database ? growth : 0);
+    }
+    struct tenant_budget budget = tenant_memory_budget(MEMORY_BYTES, used);
+    assert_int_equal(budget.total, cache_sm_usage(store).bytes + growth);
+    return used[database] < tenant_limit(budget, used[database], 0);
+}
+
 /* Writes a key within the memory limit, and returns false if the store refuses that. */
 static bool write_bounded(struct cache_sm *store, slice_t name, const struct cache_item *item, bool existed,
                           const struct store_position *position)
 {
     uint64_t used = cache_sm_usage(store).bytes, growth = cache_sm_growth(store, name, item, position);
-    bool fits = growth == 0 || used + growth <= MEMORY_BYTES;
+    bool fits = growth == 0 || used + growth <= MEMORY_BYTES || fits_reserve(store, database_of(name), growth);
     assert_int_equal(cache_sm_write(store, name, item, position, 0), !fits     ? STORE_NO_MEMORY
                                                                      : existed ? STORE_CHANGED
                                                                                : STORE_CREATED);

@@ -3,7 +3,7 @@ import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
-    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does
+    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does test_key_quotas
     test_slowlog test_transaction_commands test_queue_reassignment test_queue_compaction test_acl_databases test_queue_databases
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
     test_cache_scripts test_can_stop test_catch_up test_client_unblock test_clients test_cluster_lifecycle test_combined
@@ -91,6 +91,7 @@ SECONDARY = """
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_key_quotas.test_quotas_survive_restarts_and_a_restore',
     'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',

@@ -11,7 +11,7 @@ VALUE = 'x' * 39000
 
 def refused(client, *command):
     text = expect_error('OOM', client.cmd, *command)
-    assert text == OOM, text
+    assert text.startswith(OOM), text
 
 
 def fill(client, tag):
@@ -20,7 +20,7 @@ def fill(client, tag):
         try:
             retry(client.cmd, 'SET', f'{{{tag}}}{i}', VALUE)
         except RespError as error:
-            assert error.text == OOM, error.text
+            assert error.text.startswith(OOM), error.text
             return i
     raise AssertionError('a small memory was never full')
 
@@ -56,7 +56,7 @@ def retry_full(client, key):
     try:
         return retry(client.cmd, 'SET', key, VALUE) == 'OK'
     except RespError as error:
-        assert error.text == OOM, error.text
+        assert error.text.startswith(OOM), error.text
         return False
 
 

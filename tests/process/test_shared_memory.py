@@ -54,9 +54,9 @@ def test_one_database_can_use_all_memory_and_give_it_back():
             assert apart or PBFT, 'only PBFT has a single group'
 
             assert 0.97 * LIMIT < fill(node, 1, depth=200) < LIMIT
-            wait_for('another database to be full too', lambda: not accepts(other, VALUE * 20))
+            wait_for('another database to have only the reserve', lambda: not accepts(other, VALUE * 50))
             assert first.cmd('FLUSHDB') == 'OK'
-            wait_for('the other database to get the memory', lambda: accepts(other, VALUE * 20))
+            wait_for('the other database to get the memory', lambda: accepts(other, VALUE * 50))
 
 
 def fill_all_databases(cluster):

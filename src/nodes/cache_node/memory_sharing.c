@@ -175,11 +175,15 @@ static void deduct_exempt(const struct node_group *g, uint64_t exempt, struct me
 
 /* --- Databases (docs/internals/cache.md, "Memory by database") */
 
-/* Adds the group's use to `used`, or subtracts it if `sign` is -1. */
-static void count_databases(const struct node *n, const struct node_group *g, int sign, uint64_t used[DATABASES])
+static bool competes_for_memory(const struct node *n, const struct node_group *g)
 {
-    if (cache_machine(g) != NULL && !has_only_streams(n, g->id) && !is_restored_for_others(n, g) &&
-        cache_sm_usage(cache_machine(g)).bytes > 0) {
+    return !has_only_streams(n, g->id) && !is_restored_for_others(n, g);
+}
+
+/* Adds the group's use, multiplied by `sign`, to `used`. */
+static void count_databases(const struct node_group *g, int sign, uint64_t used[DATABASES])
+{
+    if (sign != 0 && cache_machine(g) != NULL && cache_sm_usage(cache_machine(g)).bytes > 0) {
         for (uint32_t i = 0; i < DATABASES; i++) {
             used[i] += (uint64_t)sign * cache_sm_database_bytes(cache_machine(g), i);
         }
@@ -214,7 +218,12 @@ static void publish_usage(struct node *n, const uint64_t used[DATABASES], uint64
     struct tenant_budget budget = tenant_memory_budget(memory_sharing_limit(n), used);
     budget.total = total;
     tenants_update(&n->tenants, RESOURCE_KEYS, budget, used);
+    uint64_t apart[DATABASES] = {0};
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        count_databases(&n->groups[i], !competes_for_memory(n, &n->groups[i]), apart);
+    }
     for (uint32_t i = 0; i < DATABASES; i++) {
+        n->tenants.of[RESOURCE_KEYS][i].used += apart[i];
         n->tenants.of[RESOURCE_KEYS][i].is_refused = is_refused(n, i);
     }
 }
@@ -312,7 +321,9 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
             view->others_evictable = report->others_evictable;
             memcpy(view->elsewhere, report->node.elsewhere, sizeof view->elsewhere);
         }
-        spread = valid && report->node.elsewhere[0] > spread ? report->node.elsewhere[0] : spread;
+        if (valid && report->node.elsewhere[0] > spread) {
+            spread = report->node.elsewhere[0];
+        }
         /* CONFIG SET maxmemory must not overfill a smaller node, even one that is down at the moment. */
         if (report != NULL && report->capacity != 0 && chosen_limit(n) != 0 && !has_only_streams(n, g->id)) {
             view->limit = smaller(view->limit, report->capacity);
@@ -436,7 +447,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
     cache_here(n)->memory_reported = false;
     uint64_t used[DATABASES] = {0};
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        count_databases(n, &n->groups[i], 1, used);
+        count_databases(&n->groups[i], competes_for_memory(n, &n->groups[i]), used);
     }
     publish_usage(n, used, live);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -455,7 +466,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .evictable = evictable,
                                    .others_evictable = all_evictable - evictable};
         memcpy(view.elsewhere, used, sizeof used);
-        count_databases(n, g, -1, view.elsewhere);
+        count_databases(g, -competes_for_memory(n, g), view.elsewhere);
         if (exempts) {
             deduct_exempt(g, exempt, &view);
         }

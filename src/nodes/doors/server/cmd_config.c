@@ -1,13 +1,13 @@
 /* Implements the CONFIG command. It shows Synaxis' own settings, and those that Redis tools query with the values that
  * describe this server. A few can change at run time; any other change is refused with a reason. */
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/server/quota_settings.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/stats/info_stats.h"
-#include "nodes/doors/service_api.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/service_calls.h"
-#include "nodes/doors/server/quota_settings.h"
-#include "nodes/doors/auth/access_check.h"
 
 #include "utils/text/decimal.h"
 #include "utils/glob.h"

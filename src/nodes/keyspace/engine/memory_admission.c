@@ -3,9 +3,9 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/keyspace/engine/disk_admission.h"
-#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/keyspace/engine/stream_key.h"
 
 #include <string.h>

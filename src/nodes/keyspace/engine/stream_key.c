@@ -3,14 +3,14 @@
 
 #include "nodes/base_node/replica/settled_index.h"
 #include "nodes/cache_node/command_writes.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/keyspace/engine/ceiling.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/stream_records.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/service_calls.h"
-#include "nodes/queue_node/machine/queue_budget.h"
-#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "utils/database.h"
 
 enum {

@@ -2,8 +2,8 @@
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
 #include "nodes/cache_node/machine/cache_sm_eviction.h"
-#include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/cache_node/machine/memory_policy.h"
 
 enum {
     RETRY_MS = 20,

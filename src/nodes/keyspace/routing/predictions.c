@@ -5,14 +5,14 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/scripting.h"
 #include "nodes/keyspace/eviction/eviction.h"
 #include "nodes/keyspace/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/service_calls.h"
-#include "nodes/cache_node/machine/cache_sm_tenants.h"
-#include "nodes/keyspace/engine/memory_admission.h"
 
 /* A unit is assumed to make a change if it needs more work than this, or if more bytes would have to be searched. */
 enum { PREDICTION_WORK = 50 * 1000, SEARCHED_BYTES = 64 * 1024 };

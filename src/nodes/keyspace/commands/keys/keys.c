@@ -2,8 +2,8 @@
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/routing/route_command.h"
 
-#include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/engine/stream_key.h"
 #include "utils/database.h"
 #include "utils/number.h"
 
