@@ -240,7 +240,7 @@ static void every_kind_of_renewal_is_admitted(void **state)
     assert_begins(replies, "-FULL ");
     assert_string_equal(strchr(replies, '\n') + 1, "+OK\r\n$4\r\nmine\r\n*1\r\n:1\r\n");
     char line[128];
-    snprintf(line, sizeof line, "LOCK.ACQUIRE m EXCLUSIVE\r\nLOCK.RENEW l %llu", token);
+    snprintf(line, sizeof line, "SET m v\r\nLOCK.ACQUIRE m EXCLUSIVE\r\nLOCK.RENEW l %llu", token);
     replies = ask_all(f, line);
     assert_begins(replies, "-FULL ");
     assert_null(strstr(replies, "\n-"));

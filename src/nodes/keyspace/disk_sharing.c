@@ -21,6 +21,7 @@ enum {
     /* Large writes need this long to fill the room above the reserve, and the reserve, at their current pace. */
     FILL_ROOM_MS = 600,
     FILL_RESERVE_MS = 1500,
+    FILL_LAGGING_MS = 60 * 1000, /* This replaces both while snapshots fall behind. */
     AGREE_MS = 2000,
     COUNT_CHUNKS_MS = 1000,
 };
@@ -115,9 +116,9 @@ static void protect_reserve(struct node *n, struct tenant_budget b)
     uint64_t room = excess(b.limit + b.reserve, b.total);
     n->disk.slack = MAX(room, b.reserve / 4);
     uint64_t pace = excess(room, b.reserve) / FILL_ROOM_MS + n->disk.slack / FILL_RESERVE_MS;
-    /* If snapshots fall behind, writes wait for them before the log needs a segment for which there is no room. */
-    if (space_pinned_log_bytes(n) > n->disk.segment * 5 / 8 + excess(room, n->disk.segment) / 2) {
-        pace = MIN(pace, 1);
+    /* If snapshots fall behind, writes slow down before the log needs a segment for which there is no room. */
+    if (space_pinned_log_bytes(n) > n->disk.segment * 3 / 4 + excess(room, n->disk.segment) / 2) {
+        pace = n->disk.slack / FILL_LAGGING_MS + (pace != 0);
     }
     /* A disk that the other replicas outvote is left to fill up, so that it does not slow them down. */
     bool is_paced = !n->space_low && n->now_ms < n->disk_sharing.agreed_ms + AGREE_MS;
@@ -143,10 +144,14 @@ void disk_sharing_measure(struct node *n)
             share_chunks(n, queue_machine(g));
         }
     }
+    uint64_t deleted = n->disk.files + n->disk.state;
     for (uint32_t db = 0; db < DATABASES; db++) {
         used[db] += queues[db].disk + n->tenants.of[RESOURCE_LOCKS][db].used;
         b.largest = MAX(b.largest, used[db]);
+        deleted = excess(deleted, used[db]);
     }
+    /* A small database must not become the largest while the files of a deleted backlog still take the room. */
+    b.largest = MAX(b.largest, MAX(deleted / 2, b.reserve));
     /* Compression can make a database larger than the total. Raising both sides of the rule does not change it. */
     b.total += b.largest;
     b.limit += b.limit != 0 ? b.largest : 0;

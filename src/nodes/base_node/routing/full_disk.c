@@ -85,7 +85,7 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
 
 bool full_disk_delays(struct node *n, slice_t payload)
 {
-    enum { SHORT_BYTES = 1024, BURST_MS = 50, WAIT_MS_MAX = 1000 };
+    enum { SHORT_BYTES = 1024, BURST_MS = 50, WAIT_MS_MAX = 3000 };
     struct disk_sharing *s = &n->disk_sharing;
     if (payload.len <= SHORT_BYTES || payload.ptr[0] == SERVICE_LOCKS || s->pace_bytes_per_ms == 0) {
         return false;
