@@ -32,6 +32,9 @@ enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 }
 struct view_position {
     struct position *pos; /* NULL if it has been deleted, in which case all its records were copied */
     size_t record, len;   /* the offset and length of its record in part_view.heads */
+    /* The name belongs at this offset. It is left out, because a stream's names can fill the node's memory. */
+    size_t name_at;
+    struct buf deleted_name; /* a copy of the name, once `pos` is NULL */
 };
 
 /* The state of a partition when the snapshot began, and how much of it has been written. */
@@ -104,10 +107,12 @@ static void put_part(const struct partition *p, struct buf *out)
     }
 }
 
-static void put_position(const struct position *pos, struct buf *out)
+/* Returns the offset of the name in `out`. */
+static size_t put_position(const struct position *pos, struct buf *out)
 {
     size_t at = record_begin(out, QREC_GROUP);
     buf_put_bytes(out, position_name(pos));
+    size_t name_at = out->len - position_name(pos).len;
     const uint64_t fields[] = {pos->serial,      pos->generation, pos->next,          pos->delivered,
                                pos->redelivered, pos->acked,      pos->dead_lettered, pos->redriven};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
@@ -126,6 +131,14 @@ static void put_position(const struct position *pos, struct buf *out)
         buf_put_u8(out, pos->is_paused);
         record_end(out, at);
     }
+    return name_at;
+}
+
+static void put_viewed_position(const struct part_view *v, const struct view_position *at, struct buf *out)
+{
+    buf_append(out, v->heads.ptr + at->record, at->name_at - at->record);
+    buf_append_slice(out, at->pos != NULL ? position_name(at->pos) : buf_slice(&at->deleted_name));
+    buf_append(out, v->heads.ptr + at->name_at, at->record + at->len - at->name_at);
 }
 
 static void put_consumer(const struct consumer *c, struct buf *out)
@@ -200,9 +213,11 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         size_t at = v->heads.len;
-        put_position(pos, &v->heads);
+        size_t name_at = put_position(pos, &v->heads), name_len = position_name(pos).len;
+        v->heads.len -= name_len;
+        memmove(v->heads.ptr + name_at, v->heads.ptr + name_at + name_len, v->heads.len - name_at);
         pos->in_view = v->n_positions;
-        v->positions[v->n_positions++] = (struct view_position){pos, at, v->heads.len - at};
+        v->positions[v->n_positions++] = (struct view_position){pos, at, v->heads.len - at, name_at, {0}};
     }
     offset_set_list(&p->erased, &v->erased);
     for (unsigned i = 0; i < sections_of(p); i++) {
@@ -236,6 +251,9 @@ static void view_close(struct partition *p)
     buf_fini(&v->delayed);
     free(v->last_ids);
     vec_fini(&v->erased);
+    for (uint32_t i = 0; i < v->n_positions; i++) {
+        buf_fini(&v->positions[i].deleted_name);
+    }
     free(v->positions);
     free(v);
     p->view = NULL;
@@ -394,7 +412,7 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p)
     for (uint32_t i = v->position; i < v->n_positions; i++) {
         struct view_position *at = &v->positions[i];
         if (i > v->position || !v->position_begun) {
-            buf_append(snap_scratch(&sm->snap_writer), v->heads.ptr + at->record, at->len);
+            put_viewed_position(v, at, snap_scratch(&sm->snap_writer));
             snap_defer_scratch(&sm->snap_writer, sort_key(p, i + 1, 0));
         }
         struct position *pos = at->pos;
@@ -454,6 +472,7 @@ void queue_snap_leave_position(struct position *pos)
     struct part_view *v = pos->part->view;
     if (v != NULL && pos->in_view < v->n_positions && v->positions[pos->in_view].pos == pos) {
         v->positions[pos->in_view].pos = NULL;
+        buf_append_slice(&v->positions[pos->in_view].deleted_name, position_name(pos));
     }
 }
 
@@ -503,7 +522,7 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
                 !snap_advance_to(&sm->snap_writer, sort_key(p, v->position + 1u, 0), max)) {
                 return false;
             }
-            buf_append(&sm->snap_writer.out, v->heads.ptr + at->record, at->len);
+            put_viewed_position(v, at, &sm->snap_writer.out);
             v->position_begun = true;
             sm->snap.consumer = sm->snap.pend = NULL;
         }
