@@ -112,18 +112,23 @@ def test_client_memory_holds_when_all_send_at_once():
             assert peak < 2.5 * bound, f'the process grew by {peak // MIB} MiB'
 
 
-def default_cache_memory(limit, *flags):
+def setting_with_memory(name, limit, *flags):
     def set_limit():
         resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
     printed = subprocess.run([BINARY, 'server', '--print-config', *flags], env={}, preexec_fn=set_limit,
                              capture_output=True, text=True, check=True).stdout
-    return re.search(r'^CACHE_MEMORY=(\S+)', printed, re.M).group(1)
+    return re.search(rf'^{name}=(\S+)', printed, re.M).group(1)
 
 
 def test_default_cache_memory_follows_the_available_memory():
     needs_plain_build()
-    assert default_cache_memory(512 * MIB) == '256mb'
-    assert default_cache_memory(512 * MIB, '--cache-memory', '2gb') == '2gb'
+    assert setting_with_memory('CACHE_MEMORY', 512 * MIB) == '256mb'
+    assert setting_with_memory('CACHE_MEMORY', 512 * MIB, '--cache-memory', '2gb') == '2gb'
+
+
+def test_default_client_memory_shrinks_only_below_2_gib():
+    needs_plain_build()
+    assert [setting_with_memory('CLIENT_MEMORY', mib * MIB) for mib in (512, 2047, 2048)] == ['64mb', '255mb', '512mb']
 
 
 def test_accounting_is_close_to_resident_memory():
