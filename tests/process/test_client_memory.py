@@ -97,3 +97,18 @@ def test_a_deleted_value_counts_against_its_readers():
                     pass
             assert whole == 2, f'{whole} have all of it'
             assert node.refused('output') == 1
+
+
+def test_watches_and_blocked_commands_count_until_they_end() -> None:
+    with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
+        node, name = cluster.nodes[0], 'n' * 1000
+        for _ in range(2):
+            client.cmd('LOCK.WATCH', name)
+        wait_for('the watch to count once', lambda: 1000 < held(node) < 2000)
+        client.cmd('LOCK.UNWATCH', name)
+        identity = client.cmd('CLIENT', 'ID')
+        # The read has to wait for the command before it, so its handler runs twice.
+        client.send(encode('LOCK.INFO', 'r') + encode('XREAD', 'BLOCK', 0, 'STREAMS', name, '$'))
+        wait_for('the read to count', lambda: held(node) > 3000)
+        wait_for('the read to end', lambda: other.cmd('CLIENT', 'UNBLOCK', identity))
+        wait_for('the memory to be released', lambda: held(node) < 1000)

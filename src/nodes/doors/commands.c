@@ -394,6 +394,7 @@ bool command_execute(struct call *c)
     if (c->again) {
         audit_slot(n, conn, c->slot, SLICE_NONE);
         conn_big_reply_cancel(conn, c->slot);
+        conn_holds_long(n, conn, -(int64_t)conn_slot(conn, c->slot)->blocked.bytes);
         conn->next_slot--;
         return true;
     }

@@ -234,6 +234,15 @@ static struct tracker *tracker_of(struct node *n, struct conn *c, uint32_t group
     return r;
 }
 
+/* Invalidates the oldest keys until the table, which has a tracker for each reader of each key, fits into `bytes_max`. */
+static void trim_tracked(struct node *n, uint64_t bytes_max)
+{
+    struct cache_doors *d = cache_doors(n);
+    while (d->tracked_key_bytes + d->n_trackers * sizeof(struct tracker) > bytes_max) {
+        key_gone(n, CONTAINER_OF(d->tracked_all.next, struct tracked_key, all));
+    }
+}
+
 void track_read(struct node *n, struct conn *c, slice_t key)
 {
     uint32_t group = cache_group(n, key);
@@ -244,13 +253,13 @@ void track_read(struct node *n, struct conn *c, slice_t key)
     } else if (s != MESI_S && s != MESI_E && s != MESI_M && s != MESI_MS && s != MESI_MF) {
         track_push(n, c, &key); /* it was good once, and is not kept */
     } else {
+        trim_tracked(n, n->opt.client_memory_bytes != 0 ? n->opt.client_memory_bytes / 2 : UINT64_MAX);
         tracker_of(n, c, group, key);
     }
 }
 
 void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t index)
 {
-    struct cache_doors *d = cache_doors(n);
     if (index == 0) {
         track_delay(n, c, &key);
         return;
@@ -263,9 +272,7 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
         r->read_at = index;
         change_feed_rewind(n, r->key->group, index);
     }
-    while (d->tracked_key_bytes + d->n_trackers * sizeof *r > LIMIT_GATEWAY_TRACKING_BYTES) {
-        key_gone(n, CONTAINER_OF(d->tracked_all.next, struct tracked_key, all));
-    }
+    trim_tracked(n, LIMIT_GATEWAY_TRACKING_BYTES);
 }
 
 void track_key_changed(struct node *n, const struct key_change *change)

@@ -5,6 +5,17 @@
 
 #include <stdlib.h>
 
+/* Estimates the memory of a waiting command. Its service, its request and the leader each keep the arguments. */
+static uint32_t waiting_bytes(const struct call *c)
+{
+    enum { RECORD_BYTES = 768, COPIES = 3 };
+    uint64_t bytes = RECORD_BYTES;
+    for (uint32_t i = 0; i < c->argc; i++) {
+        bytes += COPIES * (sizeof(uint32_t) + c->argv[i].len);
+    }
+    return bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
+}
+
 void call_may_block(const struct call *c, enum blocked_state state)
 {
     struct door_slot *s = conn_slot(c->conn, c->slot);
@@ -12,6 +23,8 @@ void call_may_block(const struct call *c, enum blocked_state state)
         s->blocked.state = (uint8_t)state;
         s->blocked.reason = c->conn->hung_up && c->conn->kind == DOOR_RESP ? UNBLOCK_HALF_CLOSED : UNBLOCK_NONE;
         conn_big_reply_cancel(c->conn, c->slot);
+        s->blocked.bytes = waiting_bytes(c);
+        conn_holds_long(c->n, c->conn, s->blocked.bytes);
     }
 }
 

@@ -13,7 +13,7 @@
 enum {
     /* Eviction goes 1/HEADROOM_SHARE below the bound, so that the next read does not sort all connections again. */
     HEADROOM_SHARE = 16,
-    IDLE_SHARE = 8, /* Empty output buffers may take 1/IDLE_SHARE of the bound in addition. */
+    IDLE_SHARE = 8, /* Each kind of unused buffer may take 1/IDLE_SHARE of the bound in addition. */
     IDLE_BYTES_MIN = 1024,
     LONG_REPLY_WAIT_MS = 1000,
 };
@@ -117,10 +117,8 @@ void client_memory_enforce(struct node *n)
     free(all);
 }
 
-void client_memory_trim(const struct node *n, struct buf *empty)
+bool client_memory_may_keep(const struct node *n, size_t bytes)
 {
     uint64_t bound = n->opt.client_memory_bytes;
-    if (empty->cap > IDLE_BYTES_MIN && bound != 0 && empty->cap * n->doors->n_conns > bound / IDLE_SHARE) {
-        buf_fini(empty);
-    }
+    return bytes <= IDLE_BYTES_MIN || bound == 0 || bytes * n->doors->n_conns <= bound / IDLE_SHARE;
 }

@@ -409,9 +409,12 @@ static void conn_flush(struct node *n, struct conn *c)
         e->conn = c->id;
         buf_swap(&e->data, &c->out);
         door_buf_used(&c->out);
-        client_memory_trim(n, &c->out);
+        if (!client_memory_may_keep(n, c->out.cap)) {
+            buf_fini(&c->out);
+        }
     }
-    if (c->slots_cap > 2 * LIMIT_PIPELINE && c->first_slot == c->next_slot) {
+    if (c->first_slot == c->next_slot &&
+        (c->slots_cap > 2 * LIMIT_PIPELINE || !client_memory_may_keep(n, c->slots_cap * sizeof *c->slots))) {
         conn_free_slots(c); /* A transaction needs a slot for each of its commands. */
     }
     if (c->unflushed_push_bytes > 0) {

@@ -8,6 +8,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/connections/drain.h"
 #include "nodes/doors/gather.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"
@@ -26,9 +27,9 @@ enum {
     KEEP_BYTES = 1024
 };
 
-static void recycle_reply_buffer(struct door_slot *s)
+static void recycle_reply_buffer(const struct node *n, const struct conn *c, struct door_slot *s)
 {
-    if (s->reply.cap > KEEP_BYTES) {
+    if (s->reply.cap > KEEP_BYTES || !client_memory_may_keep(n, s->reply.cap * c->slots_cap)) {
         buf_fini(&s->reply);
     }
     buf_clear(&s->reply);
@@ -182,7 +183,7 @@ static inline void flush_done_slots(struct node *n, struct conn *c)
         }
         write_reply(n, c, s, buf_slice(&s->reply));
         conn_holds(n, c, -(int64_t)s->reply.len);
-        recycle_reply_buffer(s);
+        recycle_reply_buffer(n, c, s);
         c->first_slot++;
     }
     conn_touch(n, c);
@@ -201,6 +202,9 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     syn_assert(!s->done);
     s->done = true;
     s->req = 0;
+    if (s->blocked.bytes != 0) {
+        conn_holds_long(n, c, -(int64_t)s->blocked.bytes);
+    }
     if (s->audited) { /* Only a success bypasses conn_reply(). */
         audit_slot(n, c, slot, SLICE_LIT("+"));
     }
@@ -254,7 +258,7 @@ void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)
     }
     s->silent = true;
     conn_holds(n, c, -(int64_t)s->reply.len);
-    recycle_reply_buffer(s);
+    recycle_reply_buffer(n, c, s);
 }
 
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from)

@@ -98,8 +98,8 @@ uint64_t client_memory_per_request(const struct node *n);
  * allocated until the driver reports them closed. */
 void client_memory_enforce(struct node *n);
 
-/* Frees a connection's empty buffer, unless buffers of that size in all connections together would take only a small
- * fraction of CLIENT_MEMORY. */
-void client_memory_trim(const struct node *n, struct buf *empty);
+/* Returns true if a connection may keep unused buffers of this size, because as much in every connection would take
+ * only a small fraction of CLIENT_MEMORY. */
+bool client_memory_may_keep(const struct node *n, size_t bytes);
 
 #endif

@@ -20,15 +20,29 @@ static struct watch *watch_first(struct lock_doors *d, uint64_t key, slice_t nam
     return m != NULL ? CONTAINER_OF(m, struct watch, by_name) : NULL;
 }
 
+/* Returns what a watch counts towards CLIENT_MEMORY, including its share of the map. */
+static int64_t watch_bytes(const struct watch *w)
+{
+    return (int64_t)(sizeof *w + 2 * sizeof(void *) + w->name_len);
+}
+
+/* Returns the connection's watch among those of one name, or NULL. `first` may be NULL. */
+static struct watch *watch_of(struct watch *first, const struct conn *c)
+{
+    struct watch *w = first;
+    while (w != NULL && w->conn != c->id) {
+        w = w->same.next != &first->same ? CONTAINER_OF(w->same.next, struct watch, same) : NULL;
+    }
+    return w;
+}
+
 /* The first watch of a name is in the map; others of that name hang off its `same` list. */
 void watch_add(struct node *n, struct conn *c, slice_t name)
 {
     struct lock_doors *d = lock_doors(n);
-    list_each(it, &lock_conn(c)->watches) {
-        struct watch *w = CONTAINER_OF(it, struct watch, of_conn);
-        if (slice_eq(slice_of(w->name, w->name_len), name)) {
-            return;
-        }
+    struct watch *first = watch_first(d, n->hash_key, name);
+    if (watch_of(first, c) != NULL) {
+        return;
     }
     struct watch *w = xcalloc(1, sizeof *w + name.len);
     w->conn = c->id;
@@ -36,7 +50,7 @@ void watch_add(struct node *n, struct conn *c, slice_t name)
     memcpy(w->name, name.ptr, name.len);
     list_init(&w->same);
     list_push_back(&lock_conn(c)->watches, &w->of_conn);
-    struct watch *first = watch_first(d, n->hash_key, name);
+    conn_holds_long(n, c, watch_bytes(w));
     if (first != NULL) {
         list_push_back(&first->same, &w->same);
     } else {
@@ -47,8 +61,10 @@ void watch_add(struct node *n, struct conn *c, slice_t name)
     doors_wake(n, d->check_ms > n->now_ms ? d->check_ms : n->now_ms);
 }
 
-static void watch_free(struct lock_doors *d, struct watch *w)
+static void watch_free(struct node *n, struct conn *c, struct watch *w)
 {
+    struct lock_doors *d = lock_doors(n);
+    conn_holds_long(n, c, -watch_bytes(w));
     if (w->in_map) {
         uint64_t hash = w->by_name.hash;
         map_remove(&d->watches, &w->by_name);
@@ -66,20 +82,18 @@ static void watch_free(struct lock_doors *d, struct watch *w)
 
 bool watch_remove(struct node *n, struct conn *c, slice_t name)
 {
-    list_each_safe(it, &lock_conn(c)->watches) {
-        struct watch *w = CONTAINER_OF(it, struct watch, of_conn);
-        if (slice_eq(slice_of(w->name, w->name_len), name)) {
-            watch_free(lock_doors(n), w);
-            return true;
-        }
+    struct watch *w = watch_of(watch_first(lock_doors(n), n->hash_key, name), c);
+    if (w == NULL) {
+        return false;
     }
-    return false;
+    watch_free(n, c, w);
+    return true;
 }
 
 void watch_drop_all(struct node *n, struct conn *c)
 {
     list_each_safe(it, &lock_conn(c)->watches) {
-        watch_free(lock_doors(n), CONTAINER_OF(it, struct watch, of_conn));
+        watch_free(n, c, CONTAINER_OF(it, struct watch, of_conn));
     }
 }
 
@@ -189,7 +203,7 @@ void doors_group_ended(struct node *n, struct node_group *g)
             struct watch *w = CONTAINER_OF(of_conn, struct watch, of_conn);
             if (lock_home(n, slice_of(w->name, w->name_len)) == g->id) {
                 watch_report_gap(n, c, w);
-                watch_free(lock_doors(n), w);
+                watch_free(n, c, w);
             }
         }
     }

@@ -11,6 +11,9 @@
 #include "utils/hash.h"
 
 enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512, RENEW_RETRY_MS = 300, MAX_POLL_DEFAULT_MIN_MS = 20000 };
+/* With more members than CROWDED_MEMBERS, refused ones and the idle ones of streams are freed early, because no budget counts
+ * them. The timers visit every member for that, so they wait for a millisecond for every MEMBERS_PER_MS of them. */
+enum { CROWDED_MEMBERS = 1024, MEMBERS_PER_MS = 100 };
 
 struct local_member_key { uint64_t topic; slice_t group, consumer; bool shared; };
 
@@ -60,6 +63,9 @@ struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice
         topic_hold(t);
         map_insert(&queue_doors(n)->members, &m->by_key, key_hash(n, &k));
         list_push_back(&queue_doors(n)->members_all, &m->all);
+        struct queue_doors *d = queue_doors(n);
+        uint64_t sweep_ms = n->now_ms + d->members.count / MEMBERS_PER_MS;
+        d->members_ms = d->members.count > CROWDED_MEMBERS && sweep_ms < d->members_ms ? sweep_ms : d->members_ms;
     }
     m->used_ms = m->polled_ms = n->now_ms;
     return m;
@@ -359,6 +365,9 @@ static bool local_member_alive(struct node *n, const struct local_member *m)
 {
     if (!list_empty(&m->consumes)) {
         return true;
+    }
+    if (m->stream && queue_doors(n)->members.count > CROWDED_MEMBERS) {
+        return false;
     }
     /* A member that hangs expires by its TTL. A LEAVE could remove a successor of the same name on another node. */
     if (m->used_ms == 0 || grace_has_expired(n, m->polled_ms + max_poll_ms(m))) {
