@@ -3,6 +3,7 @@
 Senders wait for each other, and are refused if they wait too long. A deleted value that is still being read counts
 against its readers.
 """
+import contextlib
 import threading
 
 from harness import CALM, Cluster, wait_for, wait_raised
@@ -112,3 +113,13 @@ def test_watches_and_blocked_commands_count_until_they_end() -> None:
         wait_for('the read to count', lambda: held(node) > 3000)
         wait_for('the read to end', lambda: other.cmd('CLIENT', 'UNBLOCK', identity))
         wait_for('the memory to be released', lambda: held(node) < 1000)
+
+
+def test_many_readers_of_tracked_keys_cause_invalidations() -> None:
+    """Nobody writes the keys, but the 12,000 records of their readers exceed half of CLIENT_MEMORY."""
+    with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '1mb'}) as cluster, contextlib.ExitStack() as stack:
+        readers = [stack.enter_context(cluster.nodes[0].client(proto=3)) for _ in range(24)]
+        for reader in readers:
+            reader.cmd('CLIENT', 'TRACKING', 'ON')
+            reader.cmd('MGET', *range(500))
+        assert readers[0].read_push()[0] == 'invalidate'
