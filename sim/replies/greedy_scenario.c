@@ -260,6 +260,8 @@ static void check_refusal(struct greedy *g, slice_t reply)
     bool is_named = contains(reply, database) && contains(reply, RESOURCES[resource].name);
     is_named |= g->episode->sim->o.canary == CANARY_SHARED_BUDGETS; /* The canary must fail for more than a text. */
     const char *error = g->plan.form->error != NULL ? g->plan.form->error : RESOURCES[resource].error;
+    /* The database may become full between the publish and the claim, which then meets the limit on dead letters. */
+    error = g->plan.form->fails_messages && reply_begins(reply, "-LIMIT too many dead ") ? "-LIMIT " : error;
     expect(g->episode, reply_begins(reply, error) && is_named, "GD-error: expected %sfor %s of %s", error,
            RESOURCES[resource].name, database);
 }
