@@ -58,7 +58,8 @@ def test_sections_of_info():
             return re.findall(r'^# (\w+)', client.cmd('INFO', *words), re.M)
         usual, everything = sections(), sections('everything')
         assert sections('SERVER', 'cpu', 'nosuch') == ['Server', 'CPU'] and sections('nosuch') == []
-        assert sections('default') == usual and sections('all') == everything and set(everything) - set(usual) == {'Commandstats', 'Latencystats'}
+        assert sections('default') == usual and sections('all') == everything
+        assert set(everything) - set(usual) == {'Commandstats', 'Latencystats', 'Databases'}
         assert sections('commandstats', 'latencystats', 'default') == everything and 'cluster_enabled:0' in client.cmd('INFO', 'cluster')
 
 
