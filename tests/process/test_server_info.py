@@ -60,7 +60,7 @@ def test_sections_of_info():
         assert sections('SERVER', 'cpu', 'nosuch') == ['Server', 'CPU'] and sections('nosuch') == []
         assert sections('default') == usual and sections('all') == everything
         assert set(everything) - set(usual) == {'Commandstats', 'Latencystats', 'Databases'}
-        assert sections('commandstats', 'latencystats', 'default') == everything and 'cluster_enabled:0' in client.cmd('INFO', 'cluster')
+        assert sections('commandstats', 'latencystats', 'databases', 'default') == everything and 'cluster_enabled:0' in client.cmd('INFO', 'cluster')
 
 
 def fields(client, *sections):
