@@ -103,6 +103,8 @@ FULL_ONLY = [
     'test_disk_sharing.test_an_unconsumed_topic_stops_only_its_database',
     'test_disk_sharing.test_growing_keys_stop_only_their_database',
     'test_disk_sharing.test_bullmq_drains_a_database_that_is_over_its_quota',
+    'test_disk_sharing.test_bullmq_cleans_up_after_its_workers_are_refused',
+    'test_key_quotas.test_workers_drain_a_database_far_above_its_quota',
     'test_recipes_commands',
     'test_recipes_programs',
     'test_gateway_input',

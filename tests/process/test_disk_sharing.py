@@ -73,7 +73,9 @@ def test_an_unconsumed_topic_stops_only_its_database() -> None:
         body = os.urandom(250000)
         greedy.cmd('QUEUE.CREATE', '{s}out')
         stored = fill(greedy, lambda _: ('QUEUE.PUBLISH', '{s}in', body)) * len(body)
-        assert stored > 85 * MIB, stored
+        assert stored > 85 * MIB, stored  # Messages that are being written count twice for a moment.
+        wait_for('the refusal of keys too', lambda: all(map(is_refusal, send_all(greedy, [
+            ('QUEUE.PUBLISH', '{s}in', body), ('SET', 'key', 'value')]))), 60)
         acquire(greedy, 'lock')
         work(small, 40)
         assert not is_refusal(commit(greedy, b'done'))
@@ -126,6 +128,7 @@ def test_a_quota_refuses_only_what_grows() -> None:
 def test_draining_has_a_bound() -> None:
     with tenants() as (_, greedy, small):
         greedy.cmd('QUEUE.CREATE', '{s}out')
+        send_all(greedy, [('HSET', '{s}job', 'f', 'v'), ('SET', '{s}lease', 'me')])
         send_all(greedy, [('QUEUE.PUBLISH', '{s}in', 'x' * 1000)] * 200)
         small.cmd('CONFIG', 'SET', 'disk-db3', '64kb')
         wait_for_refusal(greedy, 'SET', '{s}key', 'value')
@@ -134,6 +137,11 @@ def test_draining_has_a_bound() -> None:
         grow = ('EVAL', script, 2, '{s}key', '{s}list', 'x' * 50000)
         assert fill(greedy, lambda _: grow) > 20
         assert is_refusal(commit(greedy, b'done'))
+        cleanup = ("redis.call('DEL', KEYS[1]) redis.call('HSET', KEYS[1], 'f', 'v') "
+                   "return redis.call('XADD', KEYS[2], '*', 'f', ARGV[1])")
+        replies = send_all(greedy, [('EVAL', cleanup, 2, '{s}job', '{s}events', 'x' * 100000)] * 4)
+        assert list(map(is_refusal, replies)) == [False, False, False, True]
+        assert greedy.cmd('EVAL', "return redis.call('SET', KEYS[1], 'me', 'PX', 600000)", 1, '{s}lease') == 'OK'
         assert greedy.cmd('EVAL', "return redis.call('DEL', KEYS[1])", 1, '{s}list') == 1
         retry(greedy.cmd, *grow, words=('FULL',))
 
@@ -156,5 +164,12 @@ def test_bullmq_drains_a_database_that_is_over_its_quota() -> None:
         client.cmd('CONFIG', 'SET', 'disk-db0', '64kb')
         wait_for('the refusal', lambda: isinstance(send_all(client, [('SET', 'bull:jobs:probe', 1)])[0], RespError))
         program.child.stdin.close()
+        wait_for('the program to end', lambda: program.child.poll() is not None, 60)
+        assert program.child.poll() == 0, program.text()
+
+
+def test_bullmq_cleans_up_after_its_workers_are_refused() -> None:
+    command = javascript('bullmq_disk_allowance.mjs')
+    with tenants() as (cluster, _, _), Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)}) as program:
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
         assert program.child.poll() == 0, program.text()

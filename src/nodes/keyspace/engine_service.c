@@ -15,6 +15,7 @@
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/disk_sharing.h"
 #include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/message_backlog.h"
 #include "nodes/keyspace/machine/engine_machine.h"
@@ -398,6 +399,7 @@ const struct service ENGINE_SERVICE = {
     .leader_changed = waiters_leader_changed,
     .cron = cron,
     .measure_tenants = disk_sharing_measure,
+    .set_levels = disk_set_levels,
     .idle_limit_ms = idle_limit_ms,
     .authorize = authorize,
     .apply = apply,

@@ -480,7 +480,7 @@ uint64_t cache_sm_digest(const struct cache_sm *m)
 {
     uint64_t h = hash_u64(m->history ^ hash_u64(sm_cells_sum(m)));
     for (uint32_t i = 0; i < DATABASES; i++) {
-        h += m->flushed_index[i] * (2 * i + 1);
+        h += (m->flushed_index[i] + m->drain_limits[ALLOWANCE_RESULTS][i] + m->drain_limits[ALLOWANCE_CLEANUP][i]) * (2 * i + 1);
     }
     h = hash_u64(h ^ m->graves.sum ^ hash_u64(m->graves.forgotten));
     for (uint32_t i = 0; i < m->n_holders; i++) {

@@ -120,8 +120,12 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
     }
     if (!(flags & STORE_UNBOUNDED)) {
         uint64_t old_cost = c != NULL ? cell_cost(c) : 0, new_cost = item_cost(key, item);
-        if (new_cost > old_cost && !has_room(m, database_of(key), old_cost, new_cost, flags)) {
-            return STORE_NO_MEMORY;
+        if (new_cost > old_cost) {
+            uint32_t database = database_of(key);
+            if (!has_room(m, database, old_cost, new_cost, flags)) {
+                return STORE_NO_MEMORY;
+            }
+            m->drain_limits[ALLOWANCE_RESULTS][database] = 0;
         }
     }
     bool created = !is_present(m, c, m->now_ms) || c->type != item->type;

@@ -144,9 +144,10 @@ bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64
 
 bool cache_sm_may_drain(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
+    bool is_near_limit = cache_sm_quota_excess(m, database, bytes) <= quota_of(m, database) / DRAIN_DIVISOR &&
+                         (shortage(m, bytes) <= node_limit(m) / DRAIN_DIVISOR || bound_admits(m, database, bytes));
     return m->cluster_version >= FEATURE_TENANTS &&
-           cache_sm_quota_excess(m, database, bytes) <= quota_of(m, database) / DRAIN_DIVISOR &&
-           (shortage(m, bytes) <= node_limit(m) / DRAIN_DIVISOR || bound_admits(m, database, bytes));
+           (is_near_limit || cache_sm_allowance_admits(m, ALLOWANCE_RESULTS, database, bytes));
 }
 
 bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database)

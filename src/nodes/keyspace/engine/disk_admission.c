@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_draining.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/engine/space_need.h"
 #include "nodes/keyspace/engine/stream_key.h"
@@ -28,16 +29,16 @@ static bool grows(const struct execution *x, const struct command *cmd, const sl
 }
 
 /* Returns a database that the command would enlarge although it is refused, or DATABASES. `draining` has a bit for
- * each database that may use its allowance. */
+ * each database that may use its allowance, and `cleaning` for each that may grow even without one. */
 static uint32_t find_refused(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc,
-                             uint32_t draining)
+                             uint32_t draining, uint32_t cleaning)
 {
     for (struct name_range range = {0}; cmd->flags & CMD_WRITE && command_next_names(cmd, argv, argc, &range);) {
         for (uint32_t i = 0; i < range.n && !range.no_db_prefix; i++) {
             uint32_t db = database_of(argv[range.at + i * range.step]);
             enum tenant_level level = recorded_levels(x->g)->disk[db];
             bool is_refused = level == LEVEL_SCARCE ? command_is_among(cmd, PUBLISHES) : level != LEVEL_AMPLE;
-            if (is_refused && (level == LEVEL_EXHAUSTED || !(draining >> db & 1))) {
+            if (is_refused && !(cleaning >> db & 1) && (level == LEVEL_EXHAUSTED || !(draining >> db & 1))) {
                 return grows(x, cmd, argv, argc) ? db : DATABASES;
             }
         }
@@ -53,17 +54,17 @@ bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
 
 bool disk_admits_command(struct command_context *c)
 {
-    uint32_t db = find_refused(c->run, c->cmd, c->argv, c->argc, 0);
+    uint32_t db = find_refused(c->run, c->cmd, c->argv, c->argc, 0, 0);
     return db == DATABASES || disk_refuse(c->run, db, c->reply);
 }
 
-/* Returns true if the text has the name of a growing command in quotes. */
-static bool names_growing_command(const struct execution *x, slice_t text)
+/* Returns true if the text has the name of a growing command other than `except` in quotes. */
+static bool names_growing_command(const struct execution *x, slice_t text, const struct command *except)
 {
     for (size_t start = 0, i = 0; i < text.len; i++) {
         if (text.ptr[i] == '\'' || text.ptr[i] == '"') {
             const struct command *cmd = execution_find_command(x, slice_of(text.ptr + start, i - start));
-            if (cmd != NULL && may_grow(cmd)) {
+            if (cmd != NULL && cmd != except && may_grow(cmd)) {
                 return true;
             }
             start = i + 1;
@@ -72,7 +73,45 @@ static bool names_growing_command(const struct execution *x, slice_t text)
     return false;
 }
 
-bool disk_admits_call(struct command_context *c, slice_t script)
+/* Returns true if a script's first write deletes or marks a job, or pauses a queue. A worker instead begins by moving a
+ * job or by deleting its lock, which is a string, and must not use up the allowance for clean-ups. */
+static bool begins_cleanup(const struct command_context *c)
+{
+    static const char *const FIRST_WRITES[] = {"DEL", "UNLINK", "LSET", "RENAME", NULL};
+    struct cache_item item = {0};
+    struct store_position position;
+    if (command_is_among(c->cmd, FIRST_WRITES)) {
+        cache_sm_read(cache_machine(c->run->g), c->argv[1], c->now_ms, &item, &position);
+    }
+    return item.exists && item.type != 0;
+}
+
+/* Decides on a script's first write to an exhausted database. One that would be refused halfway must not begin. */
+static bool may_begin_exhausted(const struct command_context *c, slice_t script, uint32_t db, uint32_t *cleaning)
+{
+    const struct execution *x = c->run;
+    bool renews = command_space_need(x, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
+    if (x->current.disk_refused != 0) {
+        return false;
+    }
+    if ((renews || begins_cleanup(c)) && cache_sm_allowance_admits(cache_machine(x->g), ALLOWANCE_CLEANUP, db, 0)) {
+        *cleaning = 1u << db;
+        return true;
+    }
+    return !names_growing_command(x, script, renews ? c->cmd : NULL);
+}
+
+void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
+{
+    (void)n;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        if (levels->disk[db] != LEVEL_EXHAUSTED) {
+            cache_sm_end_allowance(cache_machine(g), ALLOWANCE_CLEANUP, db);
+        }
+    }
+}
+
+bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *cleaning)
 {
     struct execution *x = c->run;
     struct unit_state *u = &x->current;
@@ -80,12 +119,17 @@ bool disk_admits_call(struct command_context *c, slice_t script)
         return true;
     }
     bool has_begun = u->disk_granted || u->changed;
-    uint32_t db = find_refused(x, c->cmd, c->argv, c->argc, has_begun || command_is_bookkeeping(c) ? UINT32_MAX : 0);
+    uint32_t draining = has_begun || command_is_bookkeeping(c) ? UINT32_MAX : 0;
     uint32_t named = c->argc > 1 && c->db == 0 ? database_of(c->argv[1]) : c->db;
-    /* Without an allowance, a script that would be refused halfway must not begin. */
-    if (!has_begun && recorded_levels(x->g)->disk[named] == LEVEL_EXHAUSTED &&
-        (u->disk_refused != 0 || names_growing_command(x, script))) {
-        db = named;
+    bool may_run = has_begun || recorded_levels(x->g)->disk[named] != LEVEL_EXHAUSTED ||
+                   may_begin_exhausted(c, script, named, cleaning);
+    uint32_t db = may_run ? find_refused(x, c->cmd, c->argv, c->argc, draining, *cleaning) : named;
+    if (*cleaning >> named & 1 && x->entry != NULL) {
+        uint64_t message_bytes = 0;
+        for (uint32_t i = 0; i < c->argc && command_is_among(c->cmd, PUBLISHES); i++) {
+            message_bytes += c->argv[i].len;
+        }
+        cache_sm_use_allowance(cache_machine(x->g), ALLOWANCE_CLEANUP, named, message_bytes);
     }
     if (db == DATABASES) {
         u->disk_granted = true;
@@ -120,7 +164,7 @@ bool disk_admits_transaction(struct execution *x, struct buf *out)
         } else if (cmd != NULL) {
             struct step_arguments args;
             step_arguments_init(&args, &s);
-            db = find_refused(x, cmd, args.argv, s.argc, draining);
+            db = find_refused(x, cmd, args.argv, s.argc, draining, 0);
             step_arguments_fini(&args);
         }
     }

@@ -17,8 +17,12 @@ static inline bool disk_is_short(const struct execution *x)
 /* Returns true if a command that was sent alone may run. Otherwise the reply has an error. */
 bool disk_admits_command(struct command_context *c);
 
-/* Returns true if the script with this text may call the command. Otherwise the reply has an error. */
-bool disk_admits_call(struct command_context *c, slice_t script);
+/* Returns true if the script with this text may call the command. Otherwise the reply has an error. *cleaning is 0 when
+ * the script begins, and gets a bit for the database whose allowance for clean-ups it uses. */
+bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *cleaning);
+
+/* Implements service.set_levels. It ends the allowances for clean-ups that are no longer needed. */
+void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels);
 
 /* Returns true if the current unit, a valid transaction, may begin. Otherwise it appends an error to `out`. */
 bool disk_admits_transaction(struct execution *x, struct buf *out);

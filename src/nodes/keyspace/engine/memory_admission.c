@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_sm_draining.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/keyspace/engine/disk_admission.h"
@@ -22,7 +23,11 @@ static bool store_has_room(struct execution *x, uint32_t database, uint64_t byte
 {
     struct cache_sm *store = cache_machine(x->g);
     if (x->entry != NULL) {
-        return cache_sm_has_room(store, database, bytes, flags);
+        bool has_room = cache_sm_has_room(store, database, bytes, flags);
+        if (has_room && bytes > 0) {
+            cache_sm_end_allowance(store, ALLOWANCE_RESULTS, database);
+        }
+        return has_room;
     }
     bool fits = cache_sm_fits(store, database, bytes);
     x->current.needs_log |= !fits;
@@ -75,7 +80,10 @@ static bool admits_draining(struct execution *x, uint32_t database, uint64_t byt
     bool admitted = x->entry != NULL && !x->current.expects_memory && x->current.unit->flags & UNIT_TRANSACTION &&
                     cache_sm_may_drain(cache_machine(x->g), database, bytes) &&
                     unit_drained_databases(x) >> database & 1;
-    x->current.memory_granted |= admitted;
+    if (admitted) {
+        cache_sm_use_allowance(cache_machine(x->g), ALLOWANCE_RESULTS, database, 0);
+        x->current.memory_granted = true;
+    }
     return admitted;
 }
 

@@ -167,6 +167,7 @@ struct invocation {
     struct command_context *eval;
     struct scripts *lua;
     slice_t text;
+    uint32_t cleaning; /* See disk_admits_call(). */
     uint32_t n_keys;
     bool read_only;
     uint64_t message_bytes;           /* what it has added to streams and topics, if script_is_rationed() */
@@ -326,7 +327,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
-        (!disk_is_short(c->run) || disk_admits_call(c, v->text)) &&
+        (!disk_is_short(c->run) || disk_admits_call(c, v->text, &v->cleaning)) &&
         (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
         (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
         v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
