@@ -141,6 +141,7 @@ enum {
     FEATURE_BOUND_REENTRY = 11,     /* An owner does not re-enter a lock that is bound to another session. */
     FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
     FEATURE_TENANTS = 11,           /* Memory and disk are refused by database (docs/internals/tenants.md). */
+    FEATURE_JOBS = 11,              /* QUEUE.LIMIT, QUEUE.STATE, QUEUE.SCAN and QUEUE.CANCEL with FORCE exist. */
     CLUSTER_VERSION_NEWEST = 11,
 };
 
