@@ -73,7 +73,7 @@ struct node_queue {
     struct outbox_state topics;        /* OPEN and DROP, to the groups of their partitions */
 };
 
-extern const struct view QUEUE_VIEW; /* doors/queue_console.c, as the next */
+extern const struct view QUEUE_VIEW, TOPIC_COUNTS_VIEW; /* doors/queue_console.c, as the next */
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out);
 
 static inline struct queue_machine *queue_machine(const struct node_group *g) { return g->machine[SERVICE_QUEUE]; }

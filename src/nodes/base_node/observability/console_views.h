@@ -49,7 +49,7 @@ struct view {
 };
 
 /* The maximum number of views, the maximum rows of a list in one part, and the byte budget of one part. */
-enum { VIEWS_MAX = 9, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
+enum { VIEWS_MAX = 10, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
 
 /* The live stream of protocol events (protocol_trace.h) is not a view, but peers request and send it with the same
  * messages. These are its name in those messages and its bit in a set of views. */
