@@ -30,6 +30,7 @@
     X(VERSION, "version", "The cluster version changed, or a node's release is too old for it.")                       \
     X(SWITCH, "switch", "A planned switch to a standby began, or was sealed, committed or abandoned.")                 \
     X(CEILING, "ceiling", "A script, command or transaction was stopped at WORK_CEILING or SCRIPT_MEMORY.")            \
+    X(DATABASE_FULL, "database_full", "A database is refused memory or disk space, or has room again.")                \
     X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
     X(DISK_STALL, "disk_stall", "The disk has stopped completing writes to the log, or completes them again.")         \
     X(PAUSE, "pause", "Work blocked this node for 200 ms or more, or the node lacks processor time.")                  \
