@@ -362,7 +362,7 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
     struct reader items = reader_of(q.items);
     for (uint32_t i = 0; i < n && !e->s->failed; i++) {
         struct settle_item it;
-        queue_get_settle_item(&items, &it);
+        queue_get_settle_item(&items, CLUSTER_VERSION_NEWEST, &it);
         uint8_t st = reader_u8(reply);
         struct model_partition *p = it.receipt.partition < t->config.partitions ? &t->parts[it.receipt.partition] : NULL;
         if (p == NULL || p->group != e->group || it.receipt.offset >= p->count) {

@@ -53,6 +53,8 @@ int cmd_queue_peek(struct cli *c);
 int cmd_queue_seek(struct cli *c);
 int cmd_queue_dlq(struct cli *c);
 int cmd_queue_redrive(struct cli *c);
+int cmd_queue_state(struct cli *c);
+int cmd_queue_scan(struct cli *c);
 int cmd_queue_cancel(struct cli *c);
 int cmd_queue_discard(struct cli *c);
 int cmd_queue_pause(struct cli *c);

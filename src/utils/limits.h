@@ -121,6 +121,9 @@ enum {
     LIMIT_ERASED_PER_PARTITION = 1000 * 1000,      /* deleted in the middle, 8 bytes each */
     LIMIT_CHECKPOINT_CHUNKS = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */
     LIMIT_ORDERED_BACKLOG = 16 * 1000 * 1000,      /* four bytes a message are kept in memory of an ORDERED partition */
+    LIMIT_NACK_REASON_BYTES = 4096,                /* fits a stack trace; LIMIT_REASON_BYTES before cluster version 11 */
+    LIMIT_STATE_IDS = 1000,                        /* in one QUEUE.STATE */
+    LIMIT_SCAN_RECORDS = 10000,                    /* examined by one QUEUE.SCAN */
     LIMIT_GROUPS_PER_PARTITION = 1024,             /* each holds messages back and is looked at when one is consumed */
     LIMIT_CONSUMERS_PER_POSITION = 10 * 1000,      /* XREADGROUP makes them by name, nothing but XGROUP DELCONSUMER ends them */
     LIMIT_PARTS_PER_CLAIM = 4096,                  /* partitions of one topic in one group */

@@ -107,6 +107,8 @@ static const char *const COMMANDS[] = {
     "queue schedule t s --every 1s",
     "queue schedules",
     "queue unschedule t s",
+    "queue state t t:0:0",
+    "queue scan t dead",
     "queue cancel t t:0:0",
     "queue discard t --group g --yes",
     "queue pause t --group g",

@@ -239,6 +239,8 @@ static const char *const COMMANDS[] = {
     "QUEUE.LAG t GROUP g",
     "QUEUE.DLQ t GROUP g",
     "QUEUE.PEEK t 0 0",
+    "QUEUE.STATE t GROUP g ID t:0:0 t:0:1",
+    "QUEUE.SCAN t GROUP g CURSOR 0 STATE dead",
     "QUEUE.SEEK t GROUP g TIME 5",
     "QUEUE.SEEK t GROUP g BEGIN",
     "QUEUE.REDRIVE t GROUP g",

@@ -1,9 +1,12 @@
-/* Implements `synaxis queue cancel`, `redrive`, `discard`, `pause` and `resume`. */
+/* Implements `synaxis queue state`, `scan`, `cancel`, `redrive`, `discard`, `pause` and `resume`. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "cli/terminal/prompt.h"
+#include "communication/resp_fields.h"
+#include "communication/resp_values.h"
 #include "utils/alloc.h"
+#include "utils/limits.h"
 
 #include <stdlib.h>
 
@@ -20,7 +23,10 @@ static int send_with_ids(struct cli *c, const char *const *head, uint32_t n_head
     for (uint32_t i = 0; i < argc; i++) {
         argv[i] = slice_str(i < n_head ? head[i] : c->argv[i - n_head + 1]);
     }
-    code = cli_ask_on(c, &client, argv, argc, 0, 0, &reply);
+    if (strcmp(head[0], "QUEUE.STATE") == 0) { /* It accepts a mistyped consumer group. */
+        code = queue_warn_if_new(c, &client, c->argv[0], QUEUE_CREATES_NOTHING);
+    }
+    code = code == CLI_OK ? cli_ask_on(c, &client, argv, argc, 0, 0, &reply) : code;
     if (code == CLI_OK) {
         cli_show(c, reply);
     }
@@ -29,10 +35,57 @@ static int send_with_ids(struct cli *c, const char *const *head, uint32_t n_head
     return code;
 }
 
+int cmd_queue_state(struct cli *c)
+{
+    const char *head[] = {"QUEUE.STATE", c->argv[0], c->opt.group != NULL ? "GROUP" : "ID", c->opt.group, "ID"};
+    return send_with_ids(c, head, c->opt.group != NULL ? sizeof head / sizeof *head : 3);
+}
+
+/* Collects the pages of QUEUE.SCAN, and shows them as one list. */
+static int scan_pages(struct cli *c, struct resp_client *client)
+{
+    enum { CURSOR_BYTES = 48 };
+    char cursor[CURSOR_BYTES] = "0";
+    uint64_t found = 0, wanted = c->opt.count != CLI_UNSET ? c->opt.count : UINT32_MAX;
+    struct buf rows = {0}, list = {0};
+    int code = queue_warn_if_new(c, client, c->argv[0], QUEUE_CREATES_NOTHING);
+    for (bool more = true; code == CLI_OK && more && found < wanted;) {
+        struct words w = WORDS("QUEUE.SCAN", c->argv[0], "CURSOR", cursor, "STATE", c->argv[1], "COUNT");
+        words_number(&w, wanted - found < LIMIT_SCAN_RECORDS ? wanted - found : LIMIT_SCAN_RECORDS);
+        words_text_option(&w, "GROUP", c->opt.group);
+        slice_t reply = SLICE_NONE;
+        code = cli_ask(c, client, &w, 0, &reply);
+        if (code != CLI_OK) {
+            break;
+        }
+        struct reader page = reader_of(resp_map_bytes(reply, "messages"));
+        found += resp_take_array(&page);
+        buf_append(&rows, page.p, reader_left(&page));
+        slice_t next = resp_field_text(reply, "cursor");
+        more = next.len > 1 && next.len < sizeof cursor && !slice_eq(next, slice_str(cursor));
+        if (more) {
+            snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, (const char *)next.ptr);
+        }
+    }
+    if (code == CLI_OK) {
+        resp_array(&list, (uint32_t)found);
+        buf_append_slice(&list, buf_slice(&rows));
+        cli_show(c, buf_slice(&list));
+    }
+    buf_fini(&rows);
+    buf_fini(&list);
+    return code;
+}
+
+int cmd_queue_scan(struct cli *c)
+{
+    return cli_with_client(c, scan_pages);
+}
+
 int cmd_queue_cancel(struct cli *c)
 {
-    const char *head[] = {"QUEUE.CANCEL", c->argv[0]};
-    return send_with_ids(c, head, sizeof head / sizeof *head);
+    const char *head[] = {"QUEUE.CANCEL", c->argv[0], "FORCE"};
+    return send_with_ids(c, head, c->opt.force ? 3 : 2);
 }
 
 /* Sends a command for the dead letters that the command line selects. Unless `question` is NULL, it asks first. */

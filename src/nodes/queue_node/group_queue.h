@@ -110,6 +110,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   PENDING    u32 n PENDING_ROWs    CONSUMERS  u32 n CONSUMER_ROWs    RESOLVE  u32 n, u64 offsets (UINT64_MAX: no such id)
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
  *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/handlers/stream_queries.h
+ *   STATES, SCAN  see machine/queue_states.h. SCAN has its offset and its state in `first`, and its `records` in last.ms
  *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
@@ -118,6 +119,7 @@ enum queue_query_kind {
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
     QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
+    QQ_STATES, QQ_SCAN,                       /* from FEATURE_JOBS on */
     QQ_MAX
 };
 /* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */

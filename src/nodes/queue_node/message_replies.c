@@ -153,7 +153,7 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             return false;
         }
         if (got != QUEUE_LOG_OK && !is_stream(g, f->topic)) {
-            f->left--; /* its topic was deleted meanwhile */
+            f->left--; /* The message was cancelled meanwhile, or its topic was deleted. */
             continue;
         }
         if (got != QUEUE_LOG_OK) {

@@ -6,12 +6,13 @@
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/queue_states.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
 #include "nodes/service_calls.h"
 #include "utils/limits.h"
 
-enum { HELD_BYTES = 20 };
+enum { HELD_BYTES = 20, MESSAGE_NAME_BYTES = 12 };
 
 void queue_query_encode(struct buf *out, const struct queue_query *q)
 {
@@ -43,7 +44,7 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     q->count = reader_u32(&r);
     q->wait_ms = reader_u32(&r);
     q->ids = reader_bytes(&r);
-    size_t each = q->kind == QQ_RESOLVE ? 16 : q->kind == QQ_FETCH ? 8 : q->kind == QQ_HELD ? HELD_BYTES : 0;
+    size_t each = q->kind == QQ_RESOLVE ? 16 : q->kind == QQ_FETCH ? 8 : q->kind == QQ_HELD ? HELD_BYTES : q->kind == QQ_STATES ? MESSAGE_NAME_BYTES : 0;
     bool ids_ok = each == 0 || q->ids.len == (size_t)q->count * each;
     return reader_done(&r) && q->kind >= QQ_TOPIC && q->kind < QQ_MAX && ids_ok;
 }
@@ -316,6 +317,17 @@ static void held_query(struct node_group *g, const struct queue_query *q, uint64
     buf_put_u8(reply, all);
 }
 
+static void states_query(struct node_group *g, const struct queue_query *q, uint64_t now, struct buf *reply)
+{
+    struct state_query of = {.sm = queue_machine(g)->sm, .topic = q->topic, .now_log_ms = now, .group = q->name};
+    if (q->kind == QQ_STATES) {
+        queue_put_states(&of, q->count < LIMIT_STATE_IDS ? q->count : LIMIT_STATE_IDS, q->ids, reply);
+    } else {
+        uint64_t records = q->last.ms < LIMIT_SCAN_RECORDS ? q->last.ms : LIMIT_SCAN_RECORDS;
+        queue_put_scan(&of, &(struct state_scan){q->partition, q->count, q->first.ms, records, (uint8_t)q->first.seq}, reply);
+    }
+}
+
 bool queue_query_execute(struct node *n, struct node_group *g, const struct queue_query *q, struct buf *reply)
 {
     uint64_t now = group_log_now(n, g);
@@ -340,6 +352,8 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_KEYS:
     case QQ_KEY_COUNT:
     case QQ_EXPIRY: n->legacy->keys_query(n, g, q, now, reply); return true;
+    case QQ_STATES:
+    case QQ_SCAN: states_query(g, q, now, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;

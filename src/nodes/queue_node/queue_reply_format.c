@@ -5,6 +5,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/machine/queue_states.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
 /* Expands a row's list of fields into its format. */
@@ -105,6 +106,8 @@ static struct reply_format query_format(slice_t request)
         [QQ_STREAM] = "b{" ROW "}*",
         [QQ_STREAMS] = "bq[" ROW "]",
         [QQ_ADOPTION] = "b*",
+        [QQ_STATES] = "b{[=" FORMAT(STATE_ROW) "]}",
+        [QQ_SCAN] = "b{[" FORMAT(STATE_ROW) "]qq}",
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);

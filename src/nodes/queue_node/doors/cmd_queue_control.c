@@ -32,8 +32,7 @@ bool call_has_partition(struct call *c, const struct topic_ref *t, uint32_t part
     return exists;
 }
 
-/* Returns the call's topic, or NULL if the call was refused or deferred. */
-static struct topic_ref *control_topic(struct call *c, const char *feature)
+struct topic_ref *control_topic(struct call *c, const char *feature)
 {
     struct topic_ref *t =
         arg_needs_version(c, feature, FEATURE_QUEUE_CONTROL) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
@@ -85,10 +84,13 @@ static void reply_count(struct multi *m, struct buf *reply)
 
 /* --- Single messages */
 
-/* Appends each message ID from argv[first] on to the list of its Raft group. Returns false if one does not
- * belong to the topic. The call has then been refused or deferred. */
-static bool parse_ids(struct call *c, const struct topic_ref *t, uint32_t first, struct buf *lists)
+struct named_message *arg_message_ids(struct call *c, const struct topic_ref *t, uint32_t first, uint32_t most)
 {
+    if (c->argc - first > most) {
+        call_error(c, "LIMIT", "a command takes at most %u message IDs: send several", most);
+        return NULL;
+    }
+    struct named_message *messages = xcalloc(c->argc - first, sizeof *messages), *next = messages;
     for (const slice_t *id = c->argv + first; id < c->argv + c->argc; id++) {
         slice_t name;
         uint32_t partition;
@@ -101,45 +103,56 @@ static bool parse_ids(struct call *c, const struct topic_ref *t, uint32_t first,
                            "topic:partition:offset that QUEUE.PUBLISH returned",
                            shown_length(*id), (const char *)id->ptr, shown_length(topic_name(t)), t->name);
             }
-            return false;
+            free(messages);
+            return NULL;
         }
-        buf_put_u32(&lists[t->groups[partition]], partition);
-        buf_put_u64(&lists[t->groups[partition]], offset);
+        *next++ = (struct named_message){t->groups[partition], partition, offset};
     }
-    return true;
+    return messages;
+}
+
+uint32_t put_messages_of_raft_group(struct buf *out, const struct named_message *messages, uint32_t count,
+                                    uint32_t raft_group)
+{
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (messages[i].raft_group == raft_group) {
+            buf_put_u32(out, messages[i].partition);
+            buf_put_u64(out, messages[i].offset);
+            found++;
+        }
+    }
+    return found;
 }
 
 static void control_messages(struct call *c, enum control_action action, slice_t group, uint32_t first)
 {
-    if (c->argc - first > CONTROL_MESSAGES_MAX) {
-        call_error(c, "LIMIT", "a command takes at most %d message IDs: send several", CONTROL_MESSAGES_MAX);
-        return;
-    }
     struct topic_ref *t = control_topic(c, action == CONTROL_REDRIVE ? "QUEUE.REDRIVE with ID" : c->cmd->name);
-    if (t == NULL) {
+    struct named_message *messages = t != NULL ? arg_message_ids(c, t, first, CONTROL_MESSAGES_MAX) : NULL;
+    if (messages == NULL) {
         return;
     }
-    struct buf *lists = xcalloc(c->n->opt.groups, sizeof *lists);
-    if (parse_ids(c, t, first, lists)) {
-        struct multi *m = multi_new(c, t, take_count, reply_count);
-        m->missing_ok = true;
-        buf_append_slice(&m->name, group);
-        for (uint32_t g = 0; g < c->n->opt.groups; g++) {
-            if (lists[g].len > 0) {
-                send_control(m, g, (struct queue_control){.action = action, .messages = buf_slice(&lists[g])});
-            }
-        }
-        multi_begin(m);
-    }
+    struct multi *m = multi_new(c, t, take_count, reply_count);
+    m->missing_ok = true;
+    buf_append_slice(&m->name, group);
     for (uint32_t g = 0; g < c->n->opt.groups; g++) {
-        buf_fini(&lists[g]);
+        struct buf list = {0};
+        if (put_messages_of_raft_group(&list, messages, c->argc - first, g) > 0) {
+            send_control(m, g, (struct queue_control){.action = action, .messages = buf_slice(&list)});
+        }
+        buf_fini(&list);
     }
-    free(lists);
+    free(messages);
+    multi_begin(m);
 }
 
 static void handle_queue_cancel(struct call *c)
 {
-    control_messages(c, CONTROL_CANCEL, SLICE_NONE, 2);
+    if (c->argc == 3 || !slice_ieq(c->argv[2], "FORCE")) {
+        control_messages(c, CONTROL_CANCEL, SLICE_NONE, 2);
+    } else if (arg_needs_version(c, "QUEUE.CANCEL with FORCE", FEATURE_JOBS)) {
+        control_messages(c, CONTROL_FORCE_CANCEL, SLICE_NONE, 3);
+    }
 }
 
 /* --- Dead letters */
@@ -278,9 +291,9 @@ static const struct command ROWS[] = {
     {"QUEUE.CANCEL", -3, CMD_WRITE | CMD_REPLY_AUDITED | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_cancel,
      "queue",
      "Deletes up to 10,000 delayed, waiting or dead messages for all consumer groups, and returns how many. It skips "
-     "those in flight. "
+     "those in flight, unless FORCE is given. "
      "After an error, some may have been deleted.",
-     "topic id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic [FORCE] id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue",
      "Lists up to COUNT dead letters of a consumer group (100 by default), in the order in which they died. "
      "For the next page, pass the last one's cursor to AFTER. Only an empty page marks the end.",

@@ -5,6 +5,23 @@
 #include "nodes/doors/service_api.h"
 
 extern const struct command_table cmd_queue_control_rows;
+extern const struct command_table cmd_queue_states_rows;
 extern const struct route_table http_queue_control_routes;
+
+/* Returns the topic argv[1], or NULL if the call was refused or deferred. `feature` names the command in errors. */
+struct topic_ref *control_topic(struct call *c, const char *feature);
+
+struct named_message {
+    uint32_t raft_group, partition;
+    uint64_t offset;
+};
+
+/* Parses the message IDs from argv[first] on, into an array that the caller frees. Returns NULL if there are more than
+ * `most`, or if one does not belong to the topic. The call has then been refused or deferred. */
+struct named_message *arg_message_ids(struct call *c, const struct topic_ref *t, uint32_t first, uint32_t most);
+
+/* Appends a u32 partition and a u64 offset for each message of one Raft group, and returns their number. */
+uint32_t put_messages_of_raft_group(struct buf *out, const struct named_message *messages, uint32_t count,
+                                    uint32_t raft_group);
 
 #endif

@@ -119,14 +119,9 @@ static void handle_queue_extend(struct call *c)
 /* Truncates a long reason, without splitting a UTF-8 character. */
 static bool arg_reason(struct call *c, slice_t v, slice_t *reason)
 {
-    *reason = v;
-    if (v.len > LIMIT_REASON_BYTES && !call_is_old_script(c)) {
-        reason->len = LIMIT_REASON_BYTES;
-        while (reason->len > LIMIT_REASON_BYTES - 3 && (v.ptr[reason->len] & 0xc0) == 0x80) {
-            reason->len--;
-        }
-    }
-    return arg_name(c, *reason, "REASON", LIMIT_REASON_BYTES);
+    uint32_t limit = queue_reason_limit(c->script != NULL ? c->script->run->version : c->n->cluster_version);
+    *reason = call_is_old_script(c) ? v : queue_truncate_reason(v, limit);
+    return arg_name(c, *reason, "REASON", limit);
 }
 
 static void handle_queue_nack(struct call *c)

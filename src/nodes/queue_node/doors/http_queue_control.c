@@ -1,6 +1,8 @@
-/* Serves the HTTP routes that cancel, redrive and discard messages, and pause a consumer group (share/openapi.json). */
+/* Serves the HTTP routes that look up, cancel, redrive and discard messages, and pause a consumer group
+ * (share/openapi.json). */
 #include "nodes/doors/http/http_fields.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
+#include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/machine/queue_control.h"
 
 #include <jansson.h>
@@ -44,6 +46,7 @@ static bool discarded_ids(struct json_in *in, const struct http_field *f, struct
 
 static const struct http_field CANCEL_FIELDS[] = {
     {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"force", "FORCE", .type = http_flag},
     {"message_ids", .type = message_ids, .required = true},
     {0}};
 
@@ -61,7 +64,30 @@ static const struct http_field DISCARD_FIELDS[] = {
     {"message_ids", "ID", .type = discarded_ids},
     {0}};
 
+static const struct http_field STATE_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES},
+    {"message_ids", "ID", .type = message_ids, .required = true},
+    {0}};
+
+static const struct http_field STATE_PARAMETERS[] = {{"group", .option = "GROUP"}, {"id", .option = "ID"}, {0}};
+
+static void http_scan(struct http_call *h)
+{
+    static const struct http_field parameters[] = {{"group", .option = "GROUP"}, {"count", .option = "COUNT"}, {0}};
+    static const struct http_view view = {.put = view_scan};
+    slice_t cursor = SLICE_LIT("0"), state = SLICE_LIT("");
+    http_query(h->req, "cursor", &cursor);
+    http_query(h->req, "state", &state);
+    const slice_t argv[] = {SLICE_LIT("QUEUE.SCAN"), h->rest, SLICE_LIT("CURSOR"), cursor, SLICE_LIT("STATE"), state};
+    http_get(h, argv, sizeof argv / sizeof *argv, parameters, &view);
+}
+
 static const struct route ROUTES[] = {
+    {"/state", METHOD_GET, .name = "topic", .command = "QUEUE.STATE", .fields = STATE_PARAMETERS,
+     .view = {.put = view_messages}},
+    {"/state", METHOD_POST, .command = "QUEUE.STATE", .fields = STATE_FIELDS, .view = {.put = view_messages}},
+    {"/scan", METHOD_GET, .name = "topic", .fn = http_scan},
     {"/cancel", METHOD_POST, .command = "QUEUE.CANCEL", .fields = CANCEL_FIELDS, .view = {.member = "cancelled"}},
     {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = REDRIVE_FIELDS, .view = {.member = "redriven"}},
     {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = DISCARD_FIELDS, .view = {.member = "discarded"}},

@@ -107,6 +107,13 @@ static void put_message_head(struct buf *b, slice_t message)
     buf_put_u8(b, '{');
     json_field_string(b, "message_id", id);
     put_place(b, id);
+    if (resp_map_bytes(message, "payload").len == 0) { /* This is a row of QUEUE.STATE. */
+        put_rest(b, message, "state");
+        put_rest(b, message, "deliveries");
+        put_rest(b, message, "consumer");
+        put_rest(b, message, "remaining_ms");
+        return;
+    }
     put_rest(b, message, "receipt");
     put_rest(b, message, "key");
     put_payload(b, message);
@@ -130,4 +137,12 @@ void view_messages(struct http_answer *a, slice_t reply)
         buf_put_u8(&a->body, '}');
     }
     buf_append_str(&a->body, "]}");
+}
+
+void view_scan(struct http_answer *a, slice_t reply)
+{
+    view_messages(a, resp_map_bytes(reply, "messages"));
+    a->body.len--; /* The cursor goes before the closing brace. */
+    put_rest(&a->body, reply, "cursor");
+    buf_put_u8(&a->body, '}');
 }

@@ -10,7 +10,9 @@ void view_published(struct http_answer *a, slice_t reply);
 /* Writes {"messages": [...]} with an ID or an error for each message of a batch. If no message was accepted, the HTTP
  * status is that of the first error. */
 void view_published_many(struct http_answer *a, slice_t reply);
-/* Writes {"messages": [...]} with delivered messages and their receipts, or dead letters and their reasons. */
+/* Writes {"messages": [...]} with delivered messages and their receipts, dead letters and their reasons, or states. */
 void view_messages(struct http_answer *a, slice_t reply);
+/* Writes {"messages": [...], "cursor": ...} for a page of QUEUE.SCAN. */
+void view_scan(struct http_answer *a, slice_t reply);
 
 #endif

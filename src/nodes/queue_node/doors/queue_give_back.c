@@ -1,4 +1,5 @@
 /* Gives back the deliveries that no client will receive (docs/internals/queue.md, "Giving messages back"). */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -69,7 +70,7 @@ static void submit(struct node *n, struct give_back *b, const struct buf *receip
 static void read_overflow(struct reader *in, struct buf *receipts)
 {
     struct settle_item item;
-    for (uint32_t left = reader_u32(in); left > 0 && queue_get_settle_item(in, &item); left--) {
+    for (uint32_t left = reader_u32(in); left > 0 && queue_get_settle_item(in, CLUSTER_VERSION_NEWEST, &item); left--) {
         buf_append(receipts, &item.receipt, sizeof item.receipt);
     }
 }

@@ -77,7 +77,7 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
     bool ok = queue_get_settle(&r, sm->cluster_version, &s), one = ok && one_partition(sm, s.topic);
     r = reader_of(s.items);
     for (uint32_t i = 0; ok && !one && i < s.n; i++) {
-        ok = queue_get_settle_item(&r, &it) && !it.by_id;
+        ok = queue_get_settle_item(&r, sm->cluster_version, &it) && !it.by_id;
     }
     return ok;
 }

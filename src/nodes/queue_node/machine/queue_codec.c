@@ -235,11 +235,27 @@ void queue_put_settle_item(struct buf *out, const struct settle_item *it)
         buf_put_u64(out, it->delay_ms);
     }
     if (it->reason.len > 0) {
-        put_short(out, slice_of(it->reason.ptr, it->reason.len < LIMIT_REASON_BYTES ? it->reason.len : LIMIT_REASON_BYTES));
+        put_short(out, queue_truncate_reason(it->reason, LIMIT_NACK_REASON_BYTES));
     }
 }
 
-bool queue_get_settle_item(struct reader *r, struct settle_item *it)
+uint32_t queue_reason_limit(uint32_t cluster_version)
+{
+    return cluster_version >= FEATURE_JOBS ? LIMIT_NACK_REASON_BYTES : LIMIT_REASON_BYTES;
+}
+
+slice_t queue_truncate_reason(slice_t reason, uint32_t limit)
+{
+    if (reason.len > limit) {
+        reason.len = limit;
+        while (reason.len > limit - 3 && (reason.ptr[reason.len] & 0xc0) == 0x80) {
+            reason.len--;
+        }
+    }
+    return reason;
+}
+
+bool queue_get_settle_item(struct reader *r, uint32_t cluster_version, struct settle_item *it)
 {
     uint8_t m = reader_u8(r);
     *it = (struct settle_item){.by_id = (m & S_BY_ID) != 0, .delay_ms = SETTLE_DELAY_DEFAULT};
@@ -254,7 +270,7 @@ bool queue_get_settle_item(struct reader *r, struct settle_item *it)
         it->receipt.delivery = reader_u64(r);
     }
     it->delay_ms = m & S_DELAY ? reader_u64(r) : SETTLE_DELAY_DEFAULT;
-    it->reason = m & S_REASON ? get_short(r, 1, LIMIT_REASON_BYTES) : SLICE_NONE;
+    it->reason = m & S_REASON ? get_short(r, 1, queue_reason_limit(cluster_version)) : SLICE_NONE;
     return r->ok && (m & ~S_ALL) == 0 && it->kind >= SETTLE_ACK && it->mode <= NACK_FATAL;
 }
 

@@ -21,7 +21,7 @@ static bool queue_get_control(struct reader *r, struct queue_control *o)
     o->group = reader_bytes(r);
     o->count = reader_u32(r);
     o->messages = reader_bytes(r);
-    return reader_done(r) && o->action >= CONTROL_CANCEL && o->action <= CONTROL_RESUME &&
+    return reader_done(r) && o->action >= CONTROL_CANCEL && o->action <= CONTROL_FORCE_CANCEL &&
            o->count <= CONTROL_MESSAGES_MAX && o->messages.len % MESSAGE_NAME_BYTES == 0 &&
            o->messages.len / MESSAGE_NAME_BYTES <= CONTROL_MESSAGES_MAX;
 }
@@ -57,6 +57,19 @@ static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
            part_erase(sm, p, offset, false);
 }
 
+static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
+{
+    bool was_in_flight = false;
+    list_each (it, &p->positions_all) {
+        struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
+        if (r != NULL && r->state == PEND_IN_FLIGHT) {
+            pend_done(sm, r);
+            was_in_flight = true;
+        }
+    }
+    return cancel(sm, p, offset) || was_in_flight;
+}
+
 static bool redrive_or_discard(struct queue_sm *sm, const struct partition *p, const struct queue_control *o,
                                uint64_t offset)
 {
@@ -78,7 +91,9 @@ static uint64_t control_messages(struct queue_sm *sm, const struct topic *t, con
         uint64_t offset = reader_u64(&r);
         if (p != NULL) {
             queue_snap_touch(sm, p);
-            done += o->action == CONTROL_CANCEL ? cancel(sm, p, offset) : redrive_or_discard(sm, p, o, offset);
+            done += o->action == CONTROL_CANCEL         ? cancel(sm, p, offset)
+                    : o->action == CONTROL_FORCE_CANCEL ? force_cancel(sm, p, offset)
+                                                        : redrive_or_discard(sm, p, o, offset);
         }
     }
     return done;
@@ -118,21 +133,23 @@ static bool has_group(const struct queue_sm *sm, const struct topic *t, slice_t 
 void queue_op_control(struct queue_sm *sm, struct reader *r)
 {
     struct queue_control o;
-    if (!queue_get_control(r, &o)) {
+    if (!queue_get_control(r, &o) || (o.action == CONTROL_FORCE_CANCEL && sm->cluster_version < FEATURE_JOBS)) {
         return;
     }
     const struct topic *t = topic_live(sm, o.topic);
+    bool cancels = o.action == CONTROL_CANCEL || o.action == CONTROL_FORCE_CANCEL;
     if (t == NULL) {
         queue_reply(sm, QUEUE_NO_TOPIC);
     } else if (t->config.stream) {
         queue_reply_u64(sm, QUEUE_DONE, 0);
-    } else if (o.action != CONTROL_CANCEL && !has_group(sm, t, o.group)) {
+    } else if (!cancels && !has_group(sm, t, o.group)) {
         queue_reply(sm, QUEUE_NO_GROUP);
-    } else if (o.action == CONTROL_CANCEL && has_too_many_holes(sm, t, o.messages)) {
+    } else if (cancels && has_too_many_holes(sm, t, o.messages)) {
         queue_reply_limit(sm, "cancelled messages in the backlog of a partition: let every consumer group pass them");
     } else {
-        bool has_list = o.action <= CONTROL_REDRIVE || (o.action == CONTROL_DISCARD && o.count == 0 &&
-                                                        sm->cluster_version >= FEATURE_DEAD_LETTER_ORDER);
+        bool has_list =
+            cancels || o.action == CONTROL_REDRIVE ||
+            (o.action == CONTROL_DISCARD && o.count == 0 && sm->cluster_version >= FEATURE_DEAD_LETTER_ORDER);
         queue_reply_u64(sm, QUEUE_DONE, (has_list ? control_messages : control_positions)(sm, t, &o));
     }
 }

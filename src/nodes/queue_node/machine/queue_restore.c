@@ -106,7 +106,7 @@ bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consu
     } else {
         uint64_t wall_ms = reader_u64(in);
         slice_t reason = reader_bytes(in);
-        pend_set_dead(sm, r, wall_ms, slice_of(reason.ptr, reason.len < LIMIT_REASON_BYTES ? reason.len : LIMIT_REASON_BYTES));
+        pend_set_dead(sm, r, wall_ms, queue_truncate_reason(reason, LIMIT_NACK_REASON_BYTES));
     }
     return in->ok;
 }

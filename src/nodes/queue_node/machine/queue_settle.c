@@ -6,6 +6,7 @@
  *
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
  * a restored replica does the same. */
+#include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -48,6 +49,9 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     sm->stats.nacked++;
     queue_event(sm, QUEUE_EV_NACKED, r->pos->part->topic, r->pos);
     slice_t reason = it->reason.len > 0 ? it->reason : SLICE_LIT("nack");
+    if (reason.len > LIMIT_REASON_BYTES && part_level(sm, r->pos->part) > LEVEL_AMPLE) {
+        reason = queue_truncate_reason(reason, LIMIT_REASON_BYTES); /* A NACK is never refused for lack of memory. */
+    }
     if (it->mode == NACK_FATAL) {
         pend_die(sm, r, reason);
     } else if (it->mode == NACK_FAIL) {
@@ -147,7 +151,7 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
     bool ok = queue_get_settle(r, sm->cluster_version, &s);
     struct reader items = reader_of(ok ? s.items : SLICE_NONE), again = items;
     for (uint32_t i = 0; ok && i < s.n; i++) {
-        ok = queue_get_settle_item(&items, &it);
+        ok = queue_get_settle_item(&items, sm->cluster_version, &it);
     }
     if (!ok || !reader_done(&items)) {
         return;
@@ -160,7 +164,7 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
     struct buf *out = queue_reply(sm, QUEUE_DONE);
     buf_put_u32(out, s.n);
     for (uint32_t i = 0; i < s.n; i++) {
-        queue_get_settle_item(&again, &it);
+        queue_get_settle_item(&again, sm->cluster_version, &it);
         bool skip = MUTANT("S52") && i + 1 < s.n;
         buf_put_u8(out, skip ? SETTLE_OK : (uint8_t)settle_one(sm, t, s.group, &it));
     }

@@ -130,7 +130,7 @@ struct settle_item {
     struct receipt receipt;
     struct stream_id id;
     uint64_t delay_ms;     /* NACK: SETTLE_DELAY_DEFAULT: back-off. EXTEND: from now */
-    slice_t reason;        /* NACK: kept with a dead message, at most LIMIT_REASON_BYTES */
+    slice_t reason;        /* NACK: kept with a dead message, at most queue_reason_limit() bytes */
 };
 enum settle_status { SETTLE_OK = 0, SETTLE_STALE, SETTLE_NO_GROUP };
 
@@ -196,7 +196,11 @@ bool queue_get_claim(struct reader *r, uint32_t cluster_version, struct queue_cl
 bool queue_get_settle(struct reader *r, uint32_t cluster_version, struct queue_settle *s);
 void queue_put_settle(struct buf *out, uint64_t topic, slice_t group, uint32_t n); /* then n items */
 void queue_put_settle_item(struct buf *out, const struct settle_item *it);
-bool queue_get_settle_item(struct reader *r, struct settle_item *it);
+bool queue_get_settle_item(struct reader *r, uint32_t cluster_version, struct settle_item *it);
+/* Returns the size of the longest reason that a cluster version accepts. */
+uint32_t queue_reason_limit(uint32_t cluster_version);
+/* Truncates a reason to `limit` bytes, without splitting a UTF-8 character. */
+slice_t queue_truncate_reason(slice_t reason, uint32_t limit);
 void queue_put_release(struct buf *out, const struct queue_release *o);
 bool queue_get_release(struct reader *r, struct queue_release *o);
 void queue_put_group(struct buf *out, const struct queue_group *o);

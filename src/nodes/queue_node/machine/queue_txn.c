@@ -111,7 +111,7 @@ static void balance_settle(struct queue_sm *sm, struct reader r, struct balance 
     struct settle_item it;
     const struct topic *t = queue_get_settle(&r, sm->cluster_version, &o) ? topic_live(sm, o.topic) : NULL;
     r = reader_of(o.items);
-    for (uint32_t i = 0; t != NULL && i < o.n && queue_get_settle_item(&r, &it); i++) {
+    for (uint32_t i = 0; t != NULL && i < o.n && queue_get_settle_item(&r, sm->cluster_version, &it); i++) {
         const struct pend *pend = it.kind != SETTLE_EXTEND ? queue_settles(sm, t, o.group, &it) : NULL;
         size_t rank = b->seen.len > 0 ? offset_set_rank(&b->seen, (uintptr_t)pend) : 0;
         if (pend == NULL || (rank < b->seen.len && offset_set_at(&b->seen, rank) == (uintptr_t)pend)) {
@@ -241,7 +241,7 @@ static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *wh
     }
     struct reader items = reader_of(o.items);
     for (uint32_t i = 0; i < o.n; i++) {
-        if (!queue_get_settle_item(&items, &it)) {
+        if (!queue_get_settle_item(&items, sm->cluster_version, &it)) {
             return false;
         }
         /* An unknown ID in XACK does not abort the transaction: as in Redis, XACK replies how many IDs it found. */

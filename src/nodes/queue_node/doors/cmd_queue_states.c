@@ -1,0 +1,237 @@
+/* Implements QUEUE.STATE and QUEUE.SCAN, which ask the leaders of a topic's Raft groups (machine/queue_states.h). */
+#include "communication/resp_fields.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/doors/cmd_queue_control.h"
+#include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/machine/queue_states.h"
+#include "utils/alloc.h"
+#include "utils/database.h"
+#include "utils/number.h"
+#include "utils/settings/units.h"
+
+#include <stdlib.h>
+
+/* A scan asks one partition after another, so their number bounds its latency. */
+enum { SCAN_COUNT_DEFAULT = 100, SCAN_PARTITIONS_MAX = 32 };
+
+static const char *const STATE_NAMES[] = {"ready",    "delayed", "blocked",  "in_flight",
+                                          "retrying", "dead",    "finished", "unknown"};
+
+/* Appends a field's name, and null unless it has a value. Returns `has_value`. */
+static bool begin_field(struct buf *b, const char *name, bool has_value)
+{
+    resp_bulk_str(b, name);
+    if (!has_value) {
+        resp_null(b);
+    }
+    return has_value;
+}
+
+static void put_state(struct buf *b, slice_t topic, uint32_t partition, const struct state_row *row)
+{
+    enum { FIELDS = 7 };
+    enum job_state state = row->state < JOB_UNKNOWN ? row->state : JOB_UNKNOWN;
+    resp_map(b, FIELDS);
+    resp_bulk_str(b, "id");
+    put_message_id(b, topic, partition, row->offset);
+    resp_field_str(b, "state", STATE_NAMES[state]);
+    resp_field_u64(b, "deliveries", row->deliveries);
+    if (begin_field(b, "consumer", state == JOB_IN_FLIGHT)) {
+        resp_bulk(b, row->text);
+    }
+    if (begin_field(b, "remaining_ms", state == JOB_DELAYED || state == JOB_IN_FLIGHT || state == JOB_RETRYING)) {
+        resp_u64(b, row->ms);
+    }
+    if (begin_field(b, "reason", state == JOB_DEAD)) {
+        resp_bulk(b, row->text);
+    }
+    if (begin_field(b, "died", state == JOB_DEAD)) {
+        resp_u64(b, row->ms);
+    }
+}
+
+/* --- QUEUE.STATE */
+
+/* m->state has the m->want messages that the command names. */
+static void take_states(struct multi *m, uint32_t raft_group, slice_t reply)
+{
+    const struct named_message *messages = m->state;
+    struct reader r = reader_of(reply);
+    struct state_row row;
+    reply_head_get(&r);
+    for (uint32_t i = 0; i < m->want; i++) {
+        if (messages[i].raft_group == raft_group && state_row_get(&r, &row)) {
+            multi_row_begin(m, i);
+            put_state(&m->out, topic_name(m->topic), messages[i].partition, &row);
+            multi_row_end(m);
+        }
+    }
+}
+
+static void handle_queue_state(struct call *c)
+{
+    struct queue_query q = {.kind = QQ_STATES};
+    bool has_group = slice_ieq(c->argv[2], "GROUP");
+    uint32_t first = 3 + 2 * has_group;
+    if (first >= c->argc || !slice_ieq(c->argv[first - 1], "ID")) {
+        call_error(c, "ERR", "syntax error: %s %s", c->cmd->name, c->cmd->syntax);
+        return;
+    }
+    struct topic_ref *t = !has_group || arg_group(c, 2, &q.name) ? control_topic(c, c->cmd->name) : NULL;
+    struct named_message *messages = t != NULL ? arg_message_ids(c, t, first, LIMIT_STATE_IDS) : NULL;
+    if (messages == NULL) {
+        return;
+    }
+    struct multi *m = multi_new(c, t, take_states, multi_put_rows);
+    m->state = messages;
+    m->free_state = free;
+    m->want = c->argc - first;
+    q.topic = t->id;
+    for (uint32_t g = 0; g < c->n->opt.groups; g++) {
+        struct buf list = {0};
+        q.count = put_messages_of_raft_group(&list, messages, m->want, g);
+        q.ids = buf_slice(&list);
+        if (q.count > 0) {
+            request_submit(c->n, multi_query(m, g, g, &q));
+        }
+        buf_fini(&list);
+    }
+    multi_begin(m);
+}
+
+/* --- QUEUE.SCAN */
+
+struct scan_page {
+    struct state_scan next; /* the cursor, and what is left of the page's limits */
+    bool hides_database;    /* name_spec.reply_names does not reach into a nested list. */
+    uint32_t partitions_asked;
+    /* The topic's placement is copied, because its row may be replaced meanwhile. */
+    uint32_t n_partitions, raft_groups[];
+};
+
+static void scan_partition(struct multi *m)
+{
+    struct scan_page *page = m->state;
+    struct queue_query q = {.kind = QQ_SCAN,
+                            .topic = m->topic_id,
+                            .name = buf_slice(&m->name),
+                            .partition = page->next.partition,
+                            .count = page->next.count,
+                            .first = {page->next.from, page->next.state},
+                            .last = {.ms = page->next.records}};
+    page->partitions_asked++;
+    request_submit(m->n, multi_query(m, page->raft_groups[q.partition], q.partition, &q));
+}
+
+static void take_scan(struct multi *m, uint32_t partition, slice_t reply)
+{
+    struct scan_page *page = m->state;
+    struct state_scan *next = &page->next;
+    slice_t topic = page->hides_database ? database_name(topic_name(m->topic)) : topic_name(m->topic);
+    struct reader r = reader_of(reply);
+    struct state_row row;
+    for (uint32_t left = reply_head_get(&r).count; left > 0 && next->count > 0 && state_row_get(&r, &row); left--) {
+        put_state(&m->out, topic, partition, &row);
+        m->rows++;
+        next->count--;
+    }
+    next->from = reader_u64(&r);
+    next->records -= reader_u64(&r);
+    if (next->from == UINT64_MAX) {
+        next->from = 0;
+        if (++next->partition < page->n_partitions && page->partitions_asked < SCAN_PARTITIONS_MAX &&
+            m->out.len < STATE_PAGE_BYTES) {
+            scan_partition(m); /* Even a full page does this, so that the last one usually ends the scan. */
+        }
+    }
+}
+
+static void reply_scan(struct multi *m, struct buf *reply)
+{
+    const struct scan_page *page = m->state;
+    uint8_t cursor[2 * NUMBER_DIGITS_MAX + 1];
+    size_t len = number_digits(cursor, page->next.partition);
+    cursor[len++] = '-';
+    len += number_digits(cursor + len, page->next.from);
+    resp_map(reply, 2);
+    resp_field_bulk(reply, "cursor",
+                    page->next.partition < page->n_partitions ? slice_of(cursor, len) : SLICE_LIT("0"));
+    resp_bulk_str(reply, "messages");
+    resp_array(reply, m->rows);
+    buf_append_slice(reply, buf_slice(&m->out));
+}
+
+static bool arg_cursor(struct call *c, slice_t cursor, struct state_scan *scan)
+{
+    uint64_t partition = 0;
+    slice_t rest = SLICE_NONE;
+    bool valid = slice_eq(cursor, SLICE_LIT("0")) ||
+                 (units_digits(cursor, &partition, &rest) && partition < LIMIT_PARTITIONS && rest.len > 1 &&
+                  rest.ptr[0] == '-' && units_number(slice_of(rest.ptr + 1, rest.len - 1), &scan->from));
+    if (!valid) {
+        call_error(c, "ERR", "CURSOR must be 0, or the cursor of the previous page");
+    }
+    scan->partition = (uint32_t)partition;
+    return valid;
+}
+
+static bool arg_state(struct call *c, slice_t name, bool has_group, enum job_state *state)
+{
+    for (*state = JOB_DELAYED; *state <= JOB_DEAD; (*state)++) {
+        if (slice_ieq(name, STATE_NAMES[*state]) && (has_group || *state == JOB_DELAYED || *state == JOB_DEAD)) {
+            return true;
+        }
+    }
+    call_error(c, "ERR", "STATE must be delayed or dead, or with a consumer group also blocked, in_flight or retrying");
+    return false;
+}
+
+static void handle_queue_scan(struct call *c)
+{
+    struct state_scan scan = {.count = SCAN_COUNT_DEFAULT, .records = LIMIT_SCAN_RECORDS};
+    slice_t group = SLICE_NONE, cursor = SLICE_NONE, state = SLICE_NONE, value;
+    bool valid = true;
+    for (uint32_t i = 2; valid && i < c->argc; i += 2) {
+        if (slice_ieq(c->argv[i], "GROUP")) {
+            valid = arg_group(c, i, &group);
+        } else if (slice_ieq(c->argv[i], "CURSOR")) {
+            valid = arg_option(c, i, &cursor);
+        } else if (slice_ieq(c->argv[i], "STATE")) {
+            valid = arg_option(c, i, &state);
+        } else if (slice_ieq(c->argv[i], "COUNT")) {
+            valid = arg_option(c, i, &value) && arg_u32(c, value, "COUNT", 1, LIMIT_SCAN_RECORDS, &scan.count);
+        } else {
+            valid = arg_unknown(c, c->argv[i]);
+        }
+    }
+    valid = valid && arg_cursor(c, cursor, &scan) && arg_state(c, state, group.len > 0, &scan.state);
+    struct topic_ref *t = valid ? control_topic(c, c->cmd->name) : NULL;
+    if (t == NULL || !call_has_partition(c, t, scan.partition)) {
+        return;
+    }
+    struct scan_page *page = xcalloc(1, sizeof *page + t->config.partitions * sizeof *t->groups);
+    page->next = scan;
+    page->hides_database = conn_slot(c->conn, c->slot)->db != 0;
+    page->n_partitions = t->config.partitions;
+    memcpy(page->raft_groups, t->groups, page->n_partitions * sizeof *t->groups);
+    struct multi *m = multi_new(c, t, take_scan, reply_scan);
+    m->state = page;
+    m->free_state = free;
+    buf_append_slice(&m->name, group);
+    scan_partition(m);
+    multi_begin(m);
+}
+
+static const struct command ROWS[] = {
+    {"QUEUE.STATE", -4, CMD_READ | CMD_BIG_REPLY | CMD_MANY_ARGS | CMD_METRIC(QUEUE_READ), handle_queue_state, "queue",
+     "Shows whether each message is ready, delayed, blocked, in_flight, retrying, dead, finished or unknown. "
+     "Without GROUP, it sees no deliveries.",
+     "topic [GROUP group] ID id [id ...]", "0.9.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"),
+     .cluster_version = FEATURE_JOBS},
+    {"QUEUE.SCAN", -6, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_scan, "queue",
+     "Lists up to COUNT messages (100 by default) that are delayed, blocked, in_flight, retrying or dead. "
+     "The cursor is 0 at both ends, and any page may be empty.",
+     "topic [GROUP group] CURSOR cursor STATE state [COUNT count]", "0.9.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .cluster_version = FEATURE_JOBS},
+};
+const struct command_table cmd_queue_states_rows = COMMAND_TABLE(ROWS);
