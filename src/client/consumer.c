@@ -205,7 +205,7 @@ static void leave(struct consumer *c, uint64_t limit_ms)
     struct words command = WORDS("QUEUE.LEAVE", c->worker->topic, "GROUP", c->worker->group, "CONSUMER", c->name);
     if (connection_request(c->connection, REQUEST_IDEMPOTENT, limit_ms, command.v, command.n, &reply) !=
         SYNAXIS_STOPPED) {
-        unique_name("c", c->name);
+        consumer_name(c->worker->client->login.name, c->name);
     }
 }
 
@@ -304,6 +304,12 @@ enum synaxis_outcome synaxis_message_hand_back(struct synaxis_message *message)
         ((struct consumer *)message)->gave_up = true;
     }
     return SYNAXIS_RETRY;
+}
+
+enum synaxis_outcome synaxis_message_postpone(struct synaxis_message *message, uint64_t delay_ms)
+{
+    synaxis_message_hand_back(message);
+    return synaxis_message_retry_after(message, delay_ms);
 }
 
 bool synaxis_message_lost(const struct synaxis_message *message)

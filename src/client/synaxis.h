@@ -227,6 +227,45 @@ struct synaxis_topic_options {
 enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *topic,
                                          const struct synaxis_topic_options *options);
 
+/* Removes a limit: `max_age_ms` or `retention_bytes` of a topic, or `concurrency` or `rate` of a consumer group. */
+#define SYNAXIS_NO_LIMIT SYNAXIS_NO_WAIT
+
+/* Changes the options that are not 0, for example after TOPICEXISTS. `partitions` and `ordered` must be 0. */
+enum synaxis_status synaxis_queue_alter(struct synaxis *client, const char *topic,
+                                        const struct synaxis_topic_options *options);
+
+/* The limits of a consumer group over all its workers (docs/jobs.md). One that is 0 stays as it is. */
+struct synaxis_limits {
+    uint64_t concurrency;  /* deliveries in flight */
+    uint64_t rate, per_ms; /* deliveries that start in a period, which is one second by default */
+    uint64_t burst;        /* default: 100 ms' worth of the rate */
+    bool split;            /* Divides the limits if the topic is in several Raft groups, instead of refusing it. */
+    uint64_t reserved[8];
+};
+
+/* Limits `group` (NULL: "workers", as in the calls below). A missing topic is created with one partition. */
+enum synaxis_status synaxis_queue_limit(struct synaxis *client, const char *topic, const char *group,
+                                        const struct synaxis_limits *limits);
+
+/* These stop and restart the group's deliveries. Running handlers continue. */
+enum synaxis_status synaxis_queue_pause(struct synaxis *client, const char *topic, const char *group);
+enum synaxis_status synaxis_queue_resume(struct synaxis *client, const char *topic, const char *group);
+
+/* *counts, which the caller frees, is the map of QUEUE.LAG, with ready, delayed, in_flight, dead and the limits. */
+enum synaxis_status synaxis_queue_counts(struct synaxis *client, const char *topic, const char *group,
+                                         struct synaxis_reply **counts);
+
+/* Tells what has become of a message. *state, which the caller frees, is a map with the fields id, state, deliveries,
+ * consumer, remaining_ms and reason. */
+enum synaxis_status synaxis_queue_state(struct synaxis *client, const char *topic, const char *group, const char *id,
+                                        struct synaxis_reply **state);
+
+/* Lists messages that are "delayed", "blocked", "in_flight", "retrying" or "dead", from `cursor` (NULL: the start).
+ * *page, which the caller frees, has `messages`, an array of such maps, and the next `cursor`, which is "0" at the end.
+ */
+enum synaxis_status synaxis_queue_scan(struct synaxis *client, const char *topic, const char *group, const char *state,
+                                       const char *cursor, struct synaxis_reply **page);
+
 struct synaxis_header {
     const char *name, *value;
 };
@@ -262,6 +301,10 @@ enum synaxis_status synaxis_queue_publish_batch(struct synaxis *client, const ch
 /* Deletes the messages with these IDs, except those in flight. `cancelled` receives their number, and may be NULL. */
 enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *topic, size_t count,
                                          const char *const *ids, uint64_t *cancelled);
+
+/* Also deletes messages in flight. Their commits fail, and synaxis_message_lost() is true from their next extension. */
+enum synaxis_status synaxis_queue_force_cancel(struct synaxis *client, const char *topic, size_t count,
+                                               const char *const *ids, uint64_t *cancelled);
 
 /* Lists up to `count` dead letters (0: the server's default) of `group` (NULL: "workers"). *letters, which the caller
  * frees, is an array of maps with the fields id, key, payload, reason, deliveries, headers and cursor. */
@@ -348,6 +391,9 @@ enum synaxis_outcome synaxis_message_retry_after(struct synaxis_message *message
 /* Returns SYNAXIS_RETRY for the handler to return, which then does not use up a delivery. It is meant for a handler
  * that a shutdown has interrupted. */
 enum synaxis_outcome synaxis_message_hand_back(struct synaxis_message *message);
+
+/* Does the same, and delays the next delivery by up to a year. */
+enum synaxis_outcome synaxis_message_postpone(struct synaxis_message *message, uint64_t delay_ms);
 
 /* One command of a transaction, with arguments as for synaxis_command(). */
 struct synaxis_statement {

@@ -1,31 +1,43 @@
-/* Creates topics, cancels messages and manages dead letters for libsynaxis (synaxis.h). */
+/* Manages topics, consumer groups, single messages and dead letters for libsynaxis (synaxis.h). */
 #include "client/client.h"
 
 #include <stdlib.h>
 
 enum { IDS_PER_COMMAND = 1000 };
 
-enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *topic,
-                                         const struct synaxis_topic_options *options)
+static enum synaxis_status configure(struct synaxis *client, const char *command, const char *topic,
+                                     const struct synaxis_topic_options *options)
 {
     const struct synaxis_topic_options *o = options != NULL ? options : &(struct synaxis_topic_options){0};
     enum synaxis_status status = client_check(client, topic, "topic");
     if (status != SYNAXIS_OK) {
         return status;
     }
-    struct words w = WORDS("QUEUE.CREATE", topic);
+    struct words w = WORDS(command, topic);
     words_option(&w, "PARTITIONS", o->partitions);
     words_option(&w, "VISIBILITY", o->visibility_ms);
     words_option(&w, "MAXDELIVER", o->max_deliveries);
     words_pause(&w, "BACKOFF", o->backoff_ms);
     words_pause(&w, "BACKOFFMAX", o->backoff_max_ms);
-    words_option(&w, "MAXAGE", o->max_age_ms);
-    words_option(&w, "RETENTION", o->retention_bytes);
+    words_pause(&w, "MAXAGE", o->max_age_ms);
+    words_pause(&w, "RETENTION", o->retention_bytes);
     if (o->ordered) {
         words_add(&w, "ORDERED");
         words_add(&w, "key");
     }
     return client_request(client, REQUEST_IDEMPOTENT, w.v, w.n);
+}
+
+enum synaxis_status synaxis_queue_create(struct synaxis *client, const char *topic,
+                                         const struct synaxis_topic_options *options)
+{
+    return configure(client, "QUEUE.CREATE", topic, options);
+}
+
+enum synaxis_status synaxis_queue_alter(struct synaxis *client, const char *topic,
+                                        const struct synaxis_topic_options *options)
+{
+    return configure(client, "QUEUE.ALTER", topic, options);
 }
 
 /* Checks the arguments, and sets `w` to a command for a consumer group. */
@@ -35,6 +47,83 @@ static enum synaxis_status begin(const struct synaxis *client, struct words *w, 
     enum synaxis_status status = client_check(client, topic, "topic");
     *w = WORDS(command, status == SYNAXIS_OK ? topic : "", "GROUP", group != NULL ? group : DEFAULT_GROUP);
     return status;
+}
+
+/* Sends a read, unless `status` from begin() is a failure. *reply is NULL after any failure. */
+static enum synaxis_status query(struct synaxis *client, enum synaxis_status status, const struct words *w,
+                                 struct synaxis_reply **reply)
+{
+    if (reply == NULL) {
+        return client_fail(SYNAXIS_INVALID, "the pointer for the reply is NULL");
+    }
+    *reply = NULL;
+    return status == SYNAXIS_OK ? client_query(client, REQUEST_READ, 0, w->v, w->n, reply) : status;
+}
+
+enum synaxis_status synaxis_queue_limit(struct synaxis *client, const char *topic, const char *group,
+                                        const struct synaxis_limits *limits)
+{
+    if (limits == NULL ||
+        (limits->rate == 0 && (limits->concurrency == 0 || limits->per_ms > 0 || limits->burst > 0))) {
+        return client_fail(SYNAXIS_INVALID,
+                           "the limits need a concurrency or a rate, and per_ms and burst need a rate");
+    }
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.LIMIT", topic, group);
+    words_pause(&w, "CONCURRENCY", limits->concurrency);
+    if (limits->rate > 0) {
+        words_pause(&w, "RATE", limits->rate);
+        words_number(&w, limits->per_ms > 0 ? limits->per_ms : 1000);
+        words_option(&w, "BURST", limits->burst);
+    }
+    if (limits->split) {
+        words_add(&w, "SPLIT");
+    }
+    return status == SYNAXIS_OK ? client_request(client, REQUEST_IDEMPOTENT, w.v, w.n) : status;
+}
+
+enum synaxis_status synaxis_queue_pause(struct synaxis *client, const char *topic, const char *group)
+{
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.PAUSE", topic, group);
+    return status == SYNAXIS_OK ? client_request(client, REQUEST_IDEMPOTENT, w.v, w.n) : status;
+}
+
+enum synaxis_status synaxis_queue_resume(struct synaxis *client, const char *topic, const char *group)
+{
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.RESUME", topic, group);
+    return status == SYNAXIS_OK ? client_request(client, REQUEST_IDEMPOTENT, w.v, w.n) : status;
+}
+
+enum synaxis_status synaxis_queue_counts(struct synaxis *client, const char *topic, const char *group,
+                                         struct synaxis_reply **counts)
+{
+    struct words w;
+    return query(client, begin(client, &w, "QUEUE.LAG", topic, group), &w, counts);
+}
+
+enum synaxis_status synaxis_queue_state(struct synaxis *client, const char *topic, const char *group, const char *id,
+                                        struct synaxis_reply **state)
+{
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.STATE", topic, group);
+    words_text_option(&w, "ID", id);
+    status = query(client, status == SYNAXIS_OK ? client_check(client, id, "ID") : status, &w, state);
+    if (status == SYNAXIS_OK && (*state)->count == 1) {
+        **state = (*state)->elements[0]; /* The whole reply is one allocation. */
+    }
+    return status;
+}
+
+enum synaxis_status synaxis_queue_scan(struct synaxis *client, const char *topic, const char *group, const char *state,
+                                       const char *cursor, struct synaxis_reply **page)
+{
+    struct words w;
+    enum synaxis_status status = begin(client, &w, "QUEUE.SCAN", topic, group);
+    words_text_option(&w, "CURSOR", cursor != NULL ? cursor : "0");
+    words_text_option(&w, "STATE", state);
+    return query(client, status == SYNAXIS_OK ? client_check(client, state, "state") : status, &w, page);
 }
 
 /* Sends `w` followed by the IDs, in as many commands as they need, and sets *total to the sum of the replies. Nothing
@@ -66,8 +155,8 @@ static enum synaxis_status count_affected(struct synaxis *client, const struct w
     return SYNAXIS_OK;
 }
 
-enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *topic, size_t count,
-                                         const char *const *ids, uint64_t *cancelled)
+static enum synaxis_status cancel(struct synaxis *client, const char *topic, bool force, size_t count,
+                                  const char *const *ids, uint64_t *cancelled)
 {
     uint64_t unused = 0, *total = cancelled != NULL ? cancelled : &unused;
     *total = 0;
@@ -75,8 +164,20 @@ enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *top
     if (status != SYNAXIS_OK || count == 0) {
         return status;
     }
-    struct words w = WORDS("QUEUE.CANCEL", topic);
+    struct words w = force ? WORDS("QUEUE.CANCEL", topic, "FORCE") : WORDS("QUEUE.CANCEL", topic);
     return count_affected(client, &w, count, ids, total);
+}
+
+enum synaxis_status synaxis_queue_cancel(struct synaxis *client, const char *topic, size_t count,
+                                         const char *const *ids, uint64_t *cancelled)
+{
+    return cancel(client, topic, false, count, ids, cancelled);
+}
+
+enum synaxis_status synaxis_queue_force_cancel(struct synaxis *client, const char *topic, size_t count,
+                                               const char *const *ids, uint64_t *cancelled)
+{
+    return cancel(client, topic, true, count, ids, cancelled);
 }
 
 enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const char *topic, const char *group,
@@ -88,18 +189,11 @@ enum synaxis_status synaxis_queue_dead_letters(struct synaxis *client, const cha
 enum synaxis_status synaxis_queue_dead_letters_after(struct synaxis *client, const char *topic, const char *group,
                                                      const char *cursor, uint32_t count, struct synaxis_reply **letters)
 {
-    if (letters == NULL) {
-        return client_fail(SYNAXIS_INVALID, "the pointer for the dead letters is NULL");
-    }
-    *letters = NULL;
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.DLQ", topic, group);
     words_option(&w, "COUNT", count);
-    if (cursor != NULL) {
-        words_add(&w, "AFTER");
-        words_add(&w, cursor);
-    }
-    return status == SYNAXIS_OK ? client_query(client, REQUEST_READ, 0, w.v, w.n, letters) : status;
+    words_text_option(&w, "AFTER", cursor);
+    return query(client, status, &w, letters);
 }
 
 enum synaxis_status synaxis_queue_redrive(struct synaxis *client, const char *topic, const char *group, size_t count,

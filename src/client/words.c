@@ -5,6 +5,7 @@
 #include "utils/assert.h"
 
 #include <errno.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/random.h>
@@ -112,4 +113,18 @@ void unique_name(const char *prefix, char out[UNIQUE_NAME_BYTES])
     gethostname(host, sizeof host - 1);
     random_id(id);
     snprintf(out, UNIQUE_NAME_BYTES, "%s:%s/%d/%s", prefix, host, (int)getpid(), id);
+}
+
+void consumer_name(const char *client_name, char out[UNIQUE_NAME_BYTES])
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-";
+    char prefix[27];
+    snprintf(prefix, sizeof prefix, "c:%.24s", client_name != NULL ? client_name : program_invocation_short_name);
+    for (char *p = prefix + 2; *p != '\0'; p++) {
+        if (strchr(allowed, *p) == NULL) {
+            *p = '_';
+        }
+    }
+    unique_name(prefix, out);
+    out[strlen(prefix)] = '@';
 }

@@ -25,7 +25,7 @@ void words_number(struct words *w, uint64_t v);
 /* Appends a name and a number, unless that is 0. */
 void words_option(struct words *w, const char *name, uint64_t v);
 
-/* Does the same for a pause, where SYNAXIS_NO_WAIT stands for an explicit 0. */
+/* Does the same for a pause or a limit, where SYNAXIS_NO_WAIT or SYNAXIS_NO_LIMIT stands for an explicit 0. */
 void words_pause(struct words *w, const char *name, uint64_t ms);
 
 /* Appends a name and a text, unless that is NULL. */
@@ -50,5 +50,8 @@ enum { UNIQUE_NAME_BYTES = 128 };
 
 /* Writes a name of the form PREFIX:HOST/PID/RANDOM, for the owner of a lock or for a consumer. */
 void unique_name(const char *prefix, char out[UNIQUE_NAME_BYTES]);
+
+/* Writes c:PROGRAM@HOST/PID/RANDOM, where PROGRAM is `client_name`, or the program's name if that is NULL. */
+void consumer_name(const char *client_name, char out[UNIQUE_NAME_BYTES]);
 
 #endif

@@ -137,7 +137,7 @@ static bool add_consumer(struct worker *w)
         if (c->connection == NULL) {
             c->worker = w;
             c->connection = connection_take(w->client);
-            unique_name("c", c->name);
+            consumer_name(w->client->login.name, c->name);
             start_thread(c);
             return true;
         }

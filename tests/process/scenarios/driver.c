@@ -54,6 +54,11 @@ static uint32_t number(const struct call *call, const char *name)
     return (uint32_t)strtoul(or_empty(text(call, name)), NULL, 10);
 }
 
+static uint64_t limit_of(const struct call *call, const char *name)
+{
+    return text(call, name) != NULL && number(call, name) == 0 ? SYNAXIS_NO_LIMIT : number(call, name);
+}
+
 static size_t list(const struct call *call, const char *name, const char *items[LIST_MAX])
 {
     size_t count = 0;
@@ -234,7 +239,7 @@ static enum synaxis_status do_fill(struct call *call)
     return status;
 }
 
-static enum synaxis_status do_create(struct call *call)
+static enum synaxis_status do_configure(struct call *call)
 {
     struct synaxis_topic_options options = {.partitions = number(call, "partitions"),
                                             .ordered = number(call, "ordered"),
@@ -242,9 +247,90 @@ static enum synaxis_status do_create(struct call *call)
                                             .max_deliveries = number(call, "max_deliveries"),
                                             .backoff_ms = number(call, "backoff"),
                                             .backoff_max_ms = number(call, "backoff_max"),
-                                            .max_age_ms = number(call, "max_age"),
-                                            .retention_bytes = number(call, "retention_bytes")};
-    return synaxis_queue_create(client, text(call, "topic"), &options);
+                                            .max_age_ms = limit_of(call, "max_age"),
+                                            .retention_bytes = limit_of(call, "retention_bytes")};
+    if (strcmp(call->fields[1], "create") == 0) {
+        enum synaxis_status status = synaxis_queue_create(client, text(call, "topic"), &options);
+        if (status != SYNAXIS_REFUSED || !number(call, "update")) {
+            return status;
+        }
+    }
+    return synaxis_queue_alter(client, text(call, "topic"), &options);
+}
+
+static enum synaxis_status do_limit(struct call *call)
+{
+    struct synaxis_limits limits = {.concurrency = limit_of(call, "concurrency"),
+                                    .rate = limit_of(call, "rate"),
+                                    .per_ms = number(call, "per"),
+                                    .burst = number(call, "burst"),
+                                    .split = number(call, "split")};
+    return synaxis_queue_limit(client, text(call, "topic"), text(call, "group"), &limits);
+}
+
+static enum synaxis_status do_pause(struct call *call)
+{
+    return synaxis_queue_pause(client, text(call, "topic"), text(call, "group"));
+}
+
+static enum synaxis_status do_resume(struct call *call)
+{
+    return synaxis_queue_resume(client, text(call, "topic"), text(call, "group"));
+}
+
+/* Writes a field for each of the keys, which is empty for a null, and frees the map. */
+static void put_map(struct call *call, struct synaxis_reply *map, const char *const *keys)
+{
+    for (; map != NULL && *keys != NULL; keys++) {
+        const struct synaxis_reply *value = synaxis_reply_field(map, *keys);
+        if (value == NULL) {
+            put_number(call, 0);
+        } else if (value->type == SYNAXIS_REPLY_NULL) {
+            fputc('\t', call->result);
+        } else {
+            put_scalar(call->result, '\t', value);
+        }
+    }
+    free(map);
+}
+
+static enum synaxis_status do_counts(struct call *call)
+{
+    struct synaxis_reply *counts;
+    enum synaxis_status status = synaxis_queue_counts(client, text(call, "topic"), text(call, "group"), &counts);
+    put_map(
+        call, counts,
+        (const char *[]){"ready", "delayed", "in_flight", "dead", "paused", "concurrency", "rate", "rate_ms", NULL});
+    return status;
+}
+
+static enum synaxis_status do_state(struct call *call)
+{
+    struct synaxis_reply *state;
+    enum synaxis_status status =
+        synaxis_queue_state(client, text(call, "topic"), text(call, "group"), text(call, "id"), &state);
+    put_map(call, state, (const char *[]){"state", "deliveries", "consumer", "remaining_ms", "reason", NULL});
+    return status;
+}
+
+static enum synaxis_status do_scan(struct call *call)
+{
+    char cursor[64] = "0";
+    do {
+        struct synaxis_reply *page;
+        enum synaxis_status status =
+            synaxis_queue_scan(client, text(call, "topic"), text(call, "group"), text(call, "state"), cursor, &page);
+        if (status != SYNAXIS_OK) {
+            return status;
+        }
+        const struct synaxis_reply *messages = synaxis_reply_field(page, "messages");
+        for (size_t i = 0; i < messages->count; i++) {
+            put_scalar(call->result, '\t', synaxis_reply_field(&messages->elements[i], "id"));
+        }
+        snprintf(cursor, sizeof cursor, "%s", synaxis_reply_field(page, "cursor")->string);
+        free(page);
+    } while (strcmp(cursor, "0") != 0);
+    return SYNAXIS_OK;
 }
 
 static struct synaxis_publish_options publish_options(const struct call *call)
@@ -287,7 +373,8 @@ static enum synaxis_status do_cancel(struct call *call)
     const char *ids[LIST_MAX];
     size_t count = list(call, "ids", ids);
     uint64_t cancelled = 0;
-    enum synaxis_status status = synaxis_queue_cancel(client, text(call, "topic"), count, ids, &cancelled);
+    enum synaxis_status status = (number(call, "force") ? synaxis_queue_force_cancel : synaxis_queue_cancel)(
+        client, text(call, "topic"), count, ids, &cancelled);
     put_number(call, cancelled);
     return status;
 }
@@ -436,6 +523,9 @@ static enum synaxis_outcome handle(struct synaxis_message *message, void *arg)
     if (strcmp(how, "retry") == 0) {
         return synaxis_message_retry_after(message, number(call, "delay"));
     }
+    if (strcmp(how, "postpone") == 0) {
+        return synaxis_message_postpone(message, number(call, "delay"));
+    }
     return strcmp(how, "dead") == 0 ? SYNAXIS_FATAL : SYNAXIS_RETRY;
 }
 
@@ -462,7 +552,14 @@ static const struct {
     {"set", do_set},
     {"delete", do_delete},
     {"fill", do_fill},
-    {"create", do_create},
+    {"create", do_configure},
+    {"alter", do_configure},
+    {"limit", do_limit},
+    {"pause", do_pause},
+    {"resume", do_resume},
+    {"counts", do_counts},
+    {"state", do_state},
+    {"scan", do_scan},
     {"publish", do_publish},
     {"batch", do_batch},
     {"cancel", do_cancel},
