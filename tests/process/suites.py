@@ -24,7 +24,7 @@ ON_PBFT = """
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
     test_import_append_only test_import_backup test_import_file test_import_follow test_full_disks test_disk_sharing
-    test_cli_work test_schedules test_supervisor
+    test_call_failover test_cli_work test_schedules test_supervisor
     test_library_scenarios test_library_scenarios_faults test_library_scenarios_locks test_library_scenarios_replies test_library_scenarios_workers
     test_library_scenarios_fills test_database_usage test_greedy_database
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
@@ -96,6 +96,7 @@ FULL_ONLY = [
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_unwell_node',
+    'test_call_failover.test_the_leader_is_frozen',
     'test_greedy_database.test_the_others_work_while_one_database_exhausts_every_resource',
     'test_archive_marks.test_healthy_groups_are_archived_while_another_has_no_leader',
     'test_archive_copy',

@@ -71,6 +71,14 @@ def test_a_failed_command_of_a_commit_is_logged_and_can_be_thrown():
     run_cases('failedCommit')
 
 
+def test_a_thousand_calls_share_a_connection_and_a_stream():
+    run_cases('thousandCalls')
+
+
+def test_a_failure_has_a_stack_trace_and_a_consumer_names_its_process():
+    run_cases('traces')
+
+
 def test_a_shutdown_uses_up_no_delivery():
     run_cases('shutdown')
 

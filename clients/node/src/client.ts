@@ -2,6 +2,7 @@
 import { acquire, ACQUIRE_OPTIONS, type AcquireOptions } from './acquire';
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import { Cache } from './cache';
+import { Calls } from './call';
 import { Cluster, type Logger } from './cluster';
 import { Election } from './election';
 import { type EndpointOptions, parseEndpoints } from './endpoint';
@@ -45,11 +46,13 @@ type Use<T> = (lock: Lock) => T | PromiseLike<T>;
 export class Client {
   readonly cache: Cache;
   readonly #cluster: Cluster;
+  readonly #calls: Calls;
 
   /** @internal */
   constructor(cluster: Cluster) {
     this.cache = new Cache(cluster);
     this.#cluster = cluster;
+    this.#calls = new Calls(cluster);
   }
 
   /** Waits for the lock `name`, which is then renewed until it is released. Locks are not reentrant. */
@@ -84,7 +87,7 @@ export class Client {
 
   /** Returns the queue of that name, without contacting the cluster. */
   queue(topic: string): Queue {
-    return new Queue(this.#cluster, nonEmpty('topic', topic));
+    return new Queue(this.#cluster, nonEmpty('topic', topic), this.#calls);
   }
 
   /** Sends any command, and returns its RESP2 reply. One that changes its connection, such as MULTI, is refused. */
@@ -135,7 +138,7 @@ export async function connect(nodes?: string | readonly string[], options: Conne
   const { timeout = DEFAULT_TIMEOUT, logger = console, signal } = options;
   if (typeof logger.warn !== 'function') throw new TypeError('logger must have the method warn()');
   const endpoints = parseEndpoints(nodes ?? process.env.SYNAXIS_NODES ?? '', options);
-  const cluster = new Cluster(endpoints, duration('timeout', timeout, 100, TIMEOUT_MAX), logger);
+  const cluster = new Cluster(endpoints, duration('timeout', timeout, 100, TIMEOUT_MAX), logger, options.clientName);
   try {
     await request(cluster, 'read', ['HELLO'], { signal }); // Unlike PING, HELLO needs no permission.
   } catch (error) {

@@ -33,7 +33,9 @@ export class Cluster {
   private readonly unfinished = new Set<Promise<unknown>>();
   private nextWarning = -Infinity;
 
-  constructor(endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger) {
+  constructor(
+    endpoints: Endpoint[], readonly timeout: number, private readonly logger: Logger, readonly clientName?: string,
+  ) {
     this.nodes = endpoints.map((endpoint) => new Node(endpoint, this.closed));
     this.current = this.nodes[0] as Node;
     void keepAlive(once(this.closed, 'abort'));

@@ -3,12 +3,14 @@ import { types } from 'node:util';
 
 import { CommitError, failedCommands, withNamingAdvice } from './commit';
 import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
+import { formatFailure } from './failure';
 import type { Group } from './group';
-import { type CommitOptions, DeadLetter, type Handler, type Message, Retry } from './message';
+import { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 import {
   applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
 } from './protocol';
 import { exchange, request, transact, UPKEEP } from './request';
+import { Caller, withoutReplyHeader } from './result';
 import { at, type Cancel, now, RETRY_PAUSE } from './time';
 
 const FALLBACK_VISIBILITY = 30_000;
@@ -38,6 +40,13 @@ export interface Terms {
 /** Even `undefined` can be thrown, so a failure is wrapped. */
 type Failure = { error: unknown } | undefined;
 
+/** Returns the options of QUEUE.NACK, and the reason, for what a handler has thrown. */
+function rejection(error: unknown): [Command, string] {
+  if (error instanceof Retry) return [['DELAY', error.delay, 'FAIL'], error.message || 'the handler asked to retry'];
+  if (error instanceof DeadLetter) return [['FATAL'], error.message || 'the handler failed'];
+  return [['FAIL'], formatFailure(error)];
+}
+
 export class Delivery<T> implements Message<T> {
   readonly id: string;
   readonly key: string | null;
@@ -48,6 +57,8 @@ export class Delivery<T> implements Message<T> {
   readonly #receipt: string;
   readonly #visibility: number;
   readonly #cancelled = new AbortController();
+  readonly #caller: Caller | undefined;
+  #result: unknown;
   #expiresAt: number;
   #extensionDueAt = Infinity;
   #limitAt = Infinity;
@@ -62,7 +73,9 @@ export class Delivery<T> implements Message<T> {
     this.id = asText(fields.id);
     this.key = fields.key ? asText(fields.key) : null;
     this.payload = asBytes(fields.payload);
-    this.headers = asHeaders(fields.headers);
+    const headers = asHeaders(fields.headers);
+    this.headers = withoutReplyHeader(headers);
+    this.#caller = Caller.from(headers, terms.group);
     this.deliveries = asNumber(fields.deliveries);
     this.#terms = terms;
     this.#receipt = asText(fields.receipt);
@@ -105,7 +118,7 @@ export class Delivery<T> implements Message<T> {
   async process(handler: Handler<T>, onAckSent: () => void): Promise<void> {
     const { timeLimit, onAbandoned } = this.#terms;
     this.#limitAt = now() + timeLimit;
-    const handled = this.#handle(handler);
+    const handled = this.#runHandler(handler);
     const failure = await (timeLimit === Infinity ? handled : Promise.race([handled, this.#expiryAfterLimit()]));
     this.#cancelLimit?.();
     if (!this.#isHandled) onAbandoned(handled);
@@ -128,10 +141,12 @@ export class Delivery<T> implements Message<T> {
     this.#cancelExtension?.();
   }
 
-  async #handle(handler: Handler<T>): Promise<Failure> {
+  /** failure.ts ends a stack trace at the name of this method, or of #checkLimit. */
+  async #runHandler(handler: Handler<T>): Promise<Failure> {
     let failure: Failure;
     try {
-      if (types.isGeneratorObject(await handler(this))) throw new TypeError('the handler returned a generator');
+      this.#result = await handler(this);
+      if (types.isGeneratorObject(this.#result)) throw new TypeError('the handler returned a generator');
     } catch (error) {
       failure = { error };
     }
@@ -165,23 +180,22 @@ export class Delivery<T> implements Message<T> {
     const failure = handlerFailure ?? commitFailure;
     const isCommitted = this.#commit && !commitFailure;
     if (failure && !isCommitted && isShutdown(failure.error)) return this.handBack();
+    if (failure?.error instanceof Postpone && !isCommitted) return this.handBack(failure.error.delay);
     if (failure?.error instanceof DeadLetter) {
       group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${failure.error.message}`);
     } else if (failure && !(failure.error instanceof Retry)) {
       const text = describe(failure.error, { withStack: true });
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
-    if (isCommitted) return;
-    if (!failure) return group.acknowledge(this.#receipt, onAckSent);
+    if (!failure) {
+      if (this.#caller && !this.signal.aborted) await this.#caller.sendResult(this.#result);
+      return isCommitted ? undefined : group.acknowledge(this.#receipt, onAckSent);
+    }
+    const [mode, reason] = rejection(failure.error);
+    if (isCommitted) return this.#caller?.send('error', reason);
     onFailure(this.id);
-    const { error } = failure;
-    if (error instanceof Retry) {
-      return group.reject(this.#receipt, ['DELAY', error.delay, 'FAIL'], error.message || 'the handler asked to retry');
-    }
-    if (error instanceof DeadLetter) {
-      return group.reject(this.#receipt, ['FATAL'], error.message || 'the handler failed');
-    }
-    return group.reject(this.#receipt, ['FAIL'], describe(error));
+    await group.reject(this.#receipt, mode, reason);
+    await this.#caller?.send('nacked');
   }
 
   async #transact(given: (Command | CommitOptions)[]): Promise<Reply[]> {
@@ -192,6 +206,7 @@ export class Delivery<T> implements Message<T> {
     if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
     const commands = (given as Command[]).map(applicationCommand);
     const all = [...commands, group.command('QUEUE.ACK', this.#receipt).map(encode)];
+    if (this.#caller && !this.signal.aborted) await this.#caller.send('committing');
     if (this.signal.aborted) {
       throw new RefusedError(`nothing was committed: ${describe(this.signal.reason)}`, 'STALERECEIPT');
     }

@@ -12,7 +12,7 @@ const FALLBACK_MAX_DELIVERIES = 5;
 const INFO_TIMEOUT = 500;
 const PATIENT_INFO_TIMEOUT = 2000; // applies while the deliveries are already being extended
 const ACK_BATCH_MAX = 1000;
-const REASON_LENGTH_MAX = 1024;
+const REASON_LENGTH_MAX = 4096;
 
 type Receipts = Map<string, () => void>;
 
@@ -22,7 +22,7 @@ export class Group {
   private maxDeliveries = FALLBACK_MAX_DELIVERIES;
   private infoReadAt = -Infinity;
 
-  constructor(readonly cluster: Cluster, readonly topic: string, private readonly name: string) {}
+  constructor(readonly cluster: Cluster, readonly topic: string, readonly name: string) {}
 
   command(name: string, ...rest: Command): Command {
     return [name, this.topic, 'GROUP', this.name, ...rest];

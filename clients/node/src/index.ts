@@ -2,6 +2,7 @@
 export type { AcquireOptions } from './acquire';
 export type { Abortable } from './arguments';
 export { Cache, type FillOptions, type SetOptions } from './cache';
+export { type CallOptions, JobError, JobTimeoutError } from './call';
 export {
   Client, type CommandOptions, connect, type ConnectOptions, type LockOptions, type SemaphoreOptions,
 } from './client';
@@ -13,9 +14,13 @@ export {
   UnknownOutcomeError,
 } from './errors';
 export { Lock } from './lock';
-export { type CommitOptions, DeadLetter, type Handler, type Message, Retry } from './message';
+export { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 export type { Command, Reply, Value } from './protocol';
 export type { PublishOptions } from './publish';
-export { type DeadMessage, type GroupOptions, type ListedDeadMessage, Queue, type TopicOptions } from './queue';
+export {
+  type AlterOptions, type DeadMessage, type GroupOptions, type LimitOptions, type ListedDeadMessage, Queue,
+  type TopicOptions,
+} from './queue';
 export type { Schedule, ScheduleInfo, ScheduleOptions } from './schedule';
+export type { Counts, MessageState, ScanState } from './state';
 export type { WorkOptions } from './worker';

@@ -19,7 +19,7 @@ export interface Message<T = unknown> {
   readonly deliveries: number;
   /** True if the time limit has passed, or if another worker may have the message. It is read from the clock. */
   readonly lost: boolean;
-  /** This is aborted at the time limit, and when the server reports that the delivery has ended. */
+  /** This is aborted at the time limit, and when the server reports that the delivery has ended or was cancelled. */
   readonly signal: AbortSignal;
   /** Returns the parsed payload. */
   json(): T;
@@ -35,7 +35,10 @@ export interface Message<T = unknown> {
   commit(...commandsAndOptions: [...Command[], CommitOptions]): Promise<Reply[]>;
 }
 
-/** The message is acknowledged when the handler's result is fulfilled, and retried if it throws or rejects. */
+/**
+ * The message is acknowledged when the handler's result is fulfilled, and retried if it throws or rejects. If it was
+ * published by Queue.call(), the caller gets that result.
+ */
 export type Handler<T = unknown> = (message: Message<T>) => unknown;
 
 /** A handler throws this to make its message a dead letter at once. The error's message is kept as the reason. */
@@ -50,6 +53,17 @@ export class Retry extends Error {
 
   constructor(delay: number, reason = '') {
     super(reason);
+    this.delay = duration('delay', delay, 0, 365 * DAY);
+  }
+}
+
+/** A handler throws this to get its message again after `delay` milliseconds, without using up a delivery. */
+export class Postpone extends Error {
+  override readonly name = 'Postpone';
+  readonly delay: number;
+
+  constructor(delay: number) {
+    super('the handler postponed its message');
     this.delay = duration('delay', delay, 0, 365 * DAY);
   }
 }

@@ -1,6 +1,7 @@
 /** The arguments of commands, and the forms of their replies. */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
+import { basename } from 'node:path';
 import { types } from 'node:util';
 
 import { checkArray, nonEmpty } from './arguments';
@@ -85,8 +86,14 @@ export function randomId(): string {
 }
 
 /** Returns a new name for an owner or a consumer, which shows an operator the host and the process. */
-export function uniqueName(): string {
-  return `node:${hostname().slice(0, 63)}/${process.pid}/${randomId()}`;
+export function uniqueName(prefix = ''): string {
+  return `node:${prefix}${hostname().slice(0, 63)}/${process.pid}/${randomId()}`;
+}
+
+/** Returns a new name for a consumer, which also shows the client's name, or else that of the program. */
+export function consumerName(clientName: string | undefined): string {
+  const program = String(clientName || basename(process.argv[1] ?? process.argv0));
+  return uniqueName(`${program.replace(/[^\w.-]/g, '_').slice(0, 24)}@`);
 }
 
 /** Returns the headers of a message. */

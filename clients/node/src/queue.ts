@@ -1,17 +1,24 @@
 /** The operations on one topic. */
 import { type Abortable, checkArray, checkOptions, duration, integer, nonEmpty } from './arguments';
+import type { CallOptions, Calls } from './call';
 import type { Cluster } from './cluster';
-import { SynaxisError, UnknownOutcomeError } from './errors';
+import { hasCode, RefusedError, SynaxisError, UnknownOutcomeError } from './errors';
+import { type FailureText, parseFailure } from './failure';
 import { DEFAULT_GROUP } from './group';
 import type { Handler } from './message';
-import { asBytes, asFields, asHeaders, asList, asNumber, asText, type Command, type Value } from './protocol';
+import {
+  asBytes, asFields, asHeaders, asList, asNumber, asText, type Command, type Reply, type Value,
+} from './protocol';
 import { publish, publishBatch, type PublishOptions } from './publish';
-import { request } from './request';
+import { type Kind, request } from './request';
+import { withoutReplyHeader } from './result';
 import { type Schedule, type ScheduleInfo, type ScheduleOptions, ScheduleStore } from './schedule';
+import { asCounts, asMessageState, type Counts, type MessageState, type ScanState } from './state';
 import { keepAlive } from './time';
 import { Worker, type WorkOptions } from './worker';
 
 const COUNT_MAX = 10_000;
+const SCAN_COUNT = 1000;
 const REDRIVE_ALL = 2 ** 32 - 1; // Without COUNT, servers before 0.9.0 stop at COUNT_MAX in each Raft group.
 
 /** The server's defaults apply to the options that are omitted. */
@@ -30,11 +37,28 @@ export interface TopicOptions extends Abortable {
   maxAge?: number;
   /** The oldest messages of a partition are deleted beyond this size. */
   retentionBytes?: number;
+  /** If the topic exists, the given options are altered. `partitions` and `ordered` must still match. */
+  update?: boolean;
 }
+
+export type AlterOptions = Omit<TopicOptions, 'partitions' | 'ordered' | 'update'>;
 
 export interface GroupOptions extends Abortable {
   /** The consumer group. The default is `workers`. */
   group?: string;
+}
+
+/** An omitted limit stays as it is, and 0 removes one. */
+export interface LimitOptions extends GroupOptions {
+  /** How many deliveries may be in flight, over all workers. */
+  concurrency?: number;
+  /** How many deliveries may start in the time `per`, which is one second by default. */
+  rate?: number;
+  per?: number;
+  /** How many may start at once after an idle period. The default is 100 ms' worth. */
+  burst?: number;
+  /** Divides the limits evenly if the topic is in several Raft groups. Such a topic is otherwise refused. */
+  split?: boolean;
 }
 
 export interface DeadMessage {
@@ -46,13 +70,12 @@ export interface DeadMessage {
 }
 
 /** A dead letter as it is listed. A server before 0.9.0 leaves both of these fields empty. */
-export interface ListedDeadMessage extends DeadMessage {
+export interface ListedDeadMessage extends DeadMessage, FailureText {
   headers: Record<string, string>;
   cursor: string;
 }
 
-const TOPIC_NUMBERS = [
-  ['partitions', 'PARTITIONS', integer],
+const ALTERABLE = [
   ['visibility', 'VISIBILITY', duration],
   ['maxDeliveries', 'MAXDELIVER', integer],
   ['backoff', 'BACKOFF', duration],
@@ -60,26 +83,108 @@ const TOPIC_NUMBERS = [
   ['maxAge', 'MAXAGE', duration],
   ['retentionBytes', 'RETENTION', integer],
 ] as const;
+const ALTERABLE_NAMES = ALTERABLE.map(([name]) => name);
+
+function alterableArguments(options: AlterOptions): Command {
+  return ALTERABLE.flatMap(([name, keyword, check]) =>
+    (options[name] === undefined ? [] : [keyword, check(name, options[name])]));
+}
 
 /** A topic. The first message or worker creates it, unless create() has. */
 export class Queue {
   readonly topic: string;
   readonly #cluster: Cluster;
+  readonly #calls: Calls;
 
   /** @internal */
-  constructor(cluster: Cluster, topic: string) {
+  constructor(cluster: Cluster, topic: string, calls: Calls) {
     this.topic = topic;
     this.#cluster = cluster;
+    this.#calls = calls;
   }
 
-  /** Creates the topic. If it exists with other options, the call is refused with the code TOPICEXISTS. */
+  /** Creates the topic. If it exists with other options, the call needs `update`, or is refused with TOPICEXISTS. */
   async create(options: TopicOptions = {}): Promise<void> {
-    checkOptions(options, 'ordered', ...TOPIC_NUMBERS.map(([name]) => name));
-    const command: Value[] = ['QUEUE.CREATE', this.topic, ...(options.ordered ? ['ORDERED', 'key'] : [])];
-    for (const [name, keyword, check] of TOPIC_NUMBERS) {
-      if (options[name] !== undefined) command.push(keyword, check(name, options[name]));
+    checkOptions(options, 'partitions', 'ordered', 'update', ...ALTERABLE_NAMES);
+    const { partitions, ordered, update, ...alterable } = options;
+    const command = ['QUEUE.CREATE', this.topic, ...alterableArguments(alterable)];
+    if (partitions !== undefined) command.push('PARTITIONS', integer('partitions', partitions));
+    if (ordered) command.push('ORDERED', 'key');
+    try {
+      await request(this.#cluster, 'idempotent', command, { signal: options.signal });
+    } catch (error) {
+      if (!(error instanceof SynaxisError) || !hasCode(error, 'TOPICEXISTS')) throw error;
+      if (update && (await this.#hasLayout(options))) return this.alter(alterable);
+      const advice = update ? 'partitions and ordered cannot be updated' : 'to change it, pass { update: true }';
+      throw error instanceof RefusedError ? new RefusedError(`${error.message} (${advice})`, error.code) : error;
     }
-    await request(this.#cluster, 'idempotent', command, { signal: options.signal });
+  }
+
+  /** Changes the given options of an existing topic. */
+  async alter(options: AlterOptions): Promise<void> {
+    checkOptions(options, ...ALTERABLE_NAMES);
+    const changes = alterableArguments(options);
+    if (changes.length > 0) await this.#send('idempotent', ['QUEUE.ALTER', this.topic, ...changes], options);
+  }
+
+  /** Limits a consumer group's deliveries over all its workers. A missing topic is created with one partition. */
+  async limit(options: LimitOptions): Promise<void> {
+    checkOptions(options, 'group', 'concurrency', 'rate', 'per', 'burst', 'split');
+    const { concurrency, rate, per, burst, split } = options;
+    if (rate === undefined && (per ?? burst) !== undefined) throw new TypeError('per and burst need rate');
+    if (rate === undefined && concurrency === undefined) throw new TypeError('limit() needs concurrency or rate');
+    const command = [...this.#inGroup('QUEUE.LIMIT', options)];
+    if (concurrency !== undefined) command.push('CONCURRENCY', integer('concurrency', concurrency));
+    if (rate !== undefined) command.push('RATE', integer('rate', rate), duration('per', per ?? 1000, 1));
+    if (burst !== undefined) command.push('BURST', integer('burst', burst, 1));
+    if (split) command.push('SPLIT');
+    await this.#send('idempotent', command, options);
+  }
+
+  /** Stops a consumer group's deliveries until resume(). Running handlers continue. */
+  async pause(options: GroupOptions = {}): Promise<void> {
+    checkOptions(options, 'group');
+    await this.#send('idempotent', this.#inGroup('QUEUE.PAUSE', options), options);
+  }
+
+  /** Ends a pause. */
+  async resume(options: GroupOptions = {}): Promise<void> {
+    checkOptions(options, 'group');
+    await this.#send('idempotent', this.#inGroup('QUEUE.RESUME', options), options);
+  }
+
+  /** Returns the numbers of a consumer group's messages, and its limits. */
+  async counts(options: GroupOptions = {}): Promise<Counts> {
+    checkOptions(options, 'group');
+    return asCounts(await this.#send('read', this.#inGroup('QUEUE.LAG', options), options));
+  }
+
+  /** Returns what has become of a message. */
+  async state(id: string, options: GroupOptions = {}): Promise<MessageState> {
+    checkOptions(options, 'group');
+    const command = [...this.#inGroup('QUEUE.STATE', options), 'ID', nonEmpty('id', id)];
+    return asMessageState(asList(await this.#send('read', command, options))[0]);
+  }
+
+  /** Yields the messages in a state. One that keeps its state meanwhile appears exactly once. */
+  async *scan(state: ScanState, options: GroupOptions = {}): AsyncGenerator<MessageState, void, undefined> {
+    checkOptions(options, 'group');
+    const selection = ['STATE', nonEmpty('state', state), 'COUNT', SCAN_COUNT];
+    let cursor = '0';
+    do {
+      const command = [...this.#inGroup('QUEUE.SCAN', options), 'CURSOR', cursor, ...selection];
+      const page = asFields(await this.#send('read', command, options));
+      yield* asList(page.messages).map(asMessageState);
+      cursor = asText(page.cursor);
+    } while (cursor !== '0');
+  }
+
+  /**
+   * Publishes a job, and returns its handler's result: a Buffer for bytes, and any other value by way of JSON. `R` is
+   * not checked. It rejects with a JobError if there will be no result. Neither a timeout nor `signal` cancels the job.
+   */
+  call<R = unknown>(payload: Value, options: CallOptions = {}): Promise<R> {
+    return this.#calls.call(this.topic, payload, options) as Promise<R>;
   }
 
   /** Publishes a message, and returns its ID once it is durable. Retries never add a second message. */
@@ -92,10 +197,14 @@ export class Queue {
     return publishBatch(this.#cluster, this.topic, payloads, options);
   }
 
-  /** Deletes messages for all consumer groups, except those in flight, and returns how many. */
-  async cancel(ids: string | readonly string[], options: Abortable = {}): Promise<number> {
-    checkOptions(options);
-    return this.#countByIds(['QUEUE.CANCEL', this.topic], typeof ids === 'string' ? [ids] : ids, options);
+  /**
+   * Deletes messages for all consumer groups, and returns how many. Those in flight need `force`. Their handlers'
+   * signals are then aborted within a third of the visibility timeout, and their commits fail.
+   */
+  async cancel(ids: string | readonly string[], options: Abortable & { force?: boolean } = {}): Promise<number> {
+    checkOptions(options, 'force');
+    const command = ['QUEUE.CANCEL', this.topic, ...(options.force ? ['FORCE'] : [])];
+    return this.#countByIds(command, typeof ids === 'string' ? [ids] : ids, options);
   }
 
   /**
@@ -111,9 +220,9 @@ export class Queue {
       id: asText(fields.id),
       key: fields.key ? asText(fields.key) : null,
       payload: asBytes(fields.payload),
-      reason: fields.reason ? asText(fields.reason) : '',
+      ...parseFailure(fields.reason ? asText(fields.reason) : ''),
       deliveries: asNumber(fields.deliveries),
-      headers: fields.headers ? asHeaders(fields.headers) : {},
+      headers: fields.headers ? withoutReplyHeader(asHeaders(fields.headers)) : {},
       cursor: fields.cursor ? asText(fields.cursor) : '',
     }));
   }
@@ -170,9 +279,22 @@ export class Queue {
     return [name, this.topic, 'GROUP', nonEmpty('group', group)];
   }
 
+  /** Returns true if the existing topic agrees with the options that cannot be altered. */
+  async #hasLayout(options: TopicOptions): Promise<boolean> {
+    const { partitions, ordered } = options;
+    const info = asFields(await this.#send('read', ['QUEUE.INFO', this.topic], options));
+    return (partitions === undefined || partitions === asNumber(info.partitions)) &&
+      (ordered === undefined || Boolean(ordered) === (asText(info.ordered) === 'key'));
+  }
+
+  /** Sends a command that may wait for any partition, and so must not hold up the shared connection. */
+  #send(kind: Kind, command: Command, { signal }: Abortable): Promise<Reply> {
+    return request(this.#cluster, kind, command, { lane: 'exclusive', signal });
+  }
+
   /** Sends a command that is not resent, because a repeat could count or affect other messages. */
-  async #count(command: Command, { signal }: Abortable): Promise<number> {
-    return asNumber(await request(this.#cluster, 'once', command, { lane: 'exclusive', signal }));
+  async #count(command: Command, options: Abortable): Promise<number> {
+    return asNumber(await this.#send('once', command, options));
   }
 
   async #countByIds(command: Command, ids: readonly string[], options: Abortable): Promise<number> {

@@ -13,7 +13,7 @@ import { DEFAULT_GROUP, Group } from './group';
 import { LastDeliveries } from './last_delivery';
 import type { Handler } from './message';
 import { TURN_TIME, turnToStart } from './pacing';
-import { asFields, asList, option, uniqueName } from './protocol';
+import { asFields, asList, consumerName, option } from './protocol';
 import { request, type RequestOptions } from './request';
 import { at, DAY, nextTurn, now, onAbort, pause, RETRY_PAUSE } from './time';
 
@@ -44,8 +44,12 @@ export interface WorkOptions extends Abortable {
 
 /** One name in the consumer group, and the deliveries that it has not reported yet. */
 class Consumer {
-  readonly name = uniqueName();
+  readonly name: string;
   readonly deliveries = new Set<Promise<void>>();
+
+  constructor({ clientName }: Cluster) {
+    this.name = consumerName(clientName);
+  }
 }
 
 export class Worker<T> {
@@ -56,7 +60,7 @@ export class Worker<T> {
   private readonly timeLimit: number;
   private readonly stopping = new AbortController();
   private readonly leaving = new Set<Promise<unknown>>();
-  private consumer = new Consumer();
+  private consumer: Consumer;
   private readonly running = new Set<Delivery<T>>();
   private unreported = 0;
   private abandoned = 0;
@@ -74,6 +78,7 @@ export class Worker<T> {
     checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit');
     const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity } = options;
     this.group = new Group(cluster, topic, nonEmpty('group', group));
+    this.consumer = new Consumer(cluster);
     this.lastDeliveries = new LastDeliveries(this.group, this.stopping.signal);
     this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
     this.visibility = visibility === undefined ? undefined : duration('visibility', visibility, 100, DAY);
@@ -223,7 +228,7 @@ export class Worker<T> {
   /** Takes a new name. The old one leaves once its handlers end, which returns the messages that never arrived. */
   private replaceConsumer(): void {
     const { name, deliveries } = this.consumer;
-    this.consumer = new Consumer();
+    this.consumer = new Consumer(this.cluster);
     const command = this.group.command('QUEUE.LEAVE', 'CONSUMER', name);
     const leave = (options: RequestOptions): Promise<unknown> => request(this.cluster, 'read', command, options);
     const left = Promise.all(deliveries)

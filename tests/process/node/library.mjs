@@ -197,6 +197,47 @@ const cases = {
     for (const { payload, reason } of await queue.deadLetters()) assert.match(reason, new RegExp(payload));
   },
 
+  async thousandCalls() {
+    const [queue, stop] = [client.queue('{calls}'), new AbortController()];
+    await queue.limit({ concurrency: 50 });
+    const results = Promise.all(times(1000, (json) => client.queue('{calls}').call({ json }, { timeout: LONG, signal: stop.signal })));
+    await until(async () => (await queue.counts()).ready === 1000);
+    assert.ok((await connections()) < 5);
+    const working = queue.work(async (message) => {
+      assert.deepEqual(message.headers, {});
+      if (message.json() % 10 === 0) await message.commit(['INCR', '{calls}count']);
+      return 2 * message.json();
+    }, { concurrency: 100, visibility: LONG, signal: stop.signal });
+    assert.deepEqual(await results, times(1000, (index) => 2 * index));
+    stop.abort();
+    await working;
+    assert.equal((await client.command(['KEYS', '{calls}:results:*'])).length, 1);
+    const stopped = assert.rejects(queue.call('unanswered', { timeout: Infinity }), StoppedError);
+    const checks = record('QUEUE.STATE');
+    await until(() => checks.some(({ args }) => args.includes('{calls}:0:1000')));
+    await client.close();
+    await stopped;
+    assert.deepEqual(warnings, []);
+  },
+
+  async traces() {
+    const queue = client.queue('traced');
+    let error, consumer;
+    await queue.create({ maxDeliveries: 1 });
+    queue.call('job', { timeout: LONG }).catch((thrown) => (error = thrown));
+    await workUntil(queue, {}, async function render({ id }) {
+      ({ consumer } = await queue.state(id));
+      throw new RangeError('no paper');
+    }, () => error);
+    assert.match(consumer, new RegExp(`^node:tested@.+/${process.pid}/`));
+    const [letter] = await queue.deadLetters();
+    assert.deepEqual([error.code, error.messageId, letter.headers], ['DEAD', letter.id, {}]);
+    for (const { reason, trace } of [error, letter, await queue.state(letter.id)]) {
+      assert.equal(reason, 'RangeError: no paper');
+      assert.match(trace, /^ {4}at render .*library\.mjs:\d+.*$/);
+    }
+  },
+
   async failedCommit() {
     const [queue, rejections, results] = [client.queue('{shop}payments'), record('QUEUE.NACK'), []];
     await queue.create({ partitions: 1 });

@@ -13,7 +13,7 @@ const STATUSES = {
 };
 const NUMBERS = new Set([
   'timeout', 'ttl', 'wait', 'delay', 'every', 'visibility', 'time_limit', 'backoff', 'backoff_max', 'max_age',
-  'permits', 'priority', 'count', 'concurrency', 'partitions', 'max_deliveries', 'retention_bytes',
+  'permits', 'priority', 'count', 'concurrency', 'partitions', 'max_deliveries', 'retention_bytes', 'rate', 'per', 'burst',
 ]);
 const calls = new Map();
 const handlers = [];
@@ -26,6 +26,7 @@ function convert(field) {
     case 'ids': case 'payloads': return [name, value ? value.split(',') : []];
     case 'lock': case 'fence': return [name, calls.get(value).held];
     case 'topic': return [name, client.queue(value)];
+    case 'split': case 'update': case 'force': return [name, value === '1'];
     case 'handler': return [name, handlers[value]];
     case 'header': return ['headers', { to: value }];
     case 'ordered': return [name, value === '1'];
@@ -38,6 +39,14 @@ function say(call, ...fields) {
 }
 
 const leaderFields = (leader) => (leader ? [leader.token, leader.owner, leader.value] : []);
+
+// Returns a handler's result, given its description.
+function resultOf(description) {
+  const [, kind, text] = description.match(/^(\w+):(.*)$/);
+  const cyclic = [];
+  cyclic.push(cyclic);
+  return { bytes: Buffer.from, json: JSON.parse, size: () => Buffer.alloc(Number(text), 'x'), cyclic: () => cyclic }[kind](text);
+}
 
 // Each function returns its field, an array of fields, or nothing.
 const FUNCTIONS = {
@@ -76,7 +85,30 @@ const FUNCTIONS = {
   create: ({ topic, ...options }) => topic.create(options),
   publish: ({ topic, payload, ...options }) => topic.publish(payload, options),
   batch: ({ topic, payloads, ...options }) => topic.publishBatch(payloads, options),
-  cancel: ({ topic, ids }) => topic.cancel(ids),
+  cancel: ({ topic, ids, ...options }) => topic.cancel(ids, options),
+  alter: ({ topic, ...options }) => topic.alter(options),
+  limit: ({ topic, ...options }) => topic.limit(options),
+  pause: ({ topic, ...options }) => topic.pause(options),
+  resume: ({ topic, ...options }) => topic.resume(options),
+  async counts({ topic, ...options }) {
+    const { ready, delayed, inFlight, dead, paused, concurrency, rate, per } = await topic.counts(options);
+    return [ready, delayed, inFlight, dead, Number(paused), concurrency, rate, per];
+  },
+  async state({ topic, id, ...options }) {
+    const { state, deliveries, consumer, remaining, reason } = await topic.state(id, options);
+    return [state, deliveries, consumer, remaining, reason];
+  },
+  async scan({ topic, state, ...options }) {
+    const ids = [];
+    for await (const { id } of topic.scan(state, options)) {
+      ids.push(id);
+    }
+    return ids;
+  },
+  async call({ topic, payload, ...options }, call) {
+    const result = await topic.call(payload, { ...options, signal: call.stop.signal });
+    return Buffer.isBuffer(result) ? ['bytes', result] : ['json', JSON.stringify(result)];
+  },
   async dead_letters({ topic, ...options }) {
     const letters = await topic.deadLetters(options);
     return letters.map((dead) => [dead.id, dead.key, dead.payload, dead.deliveries, dead.reason].join(' '));
@@ -100,12 +132,13 @@ const FUNCTIONS = {
     }
   },
   commit: ({ handler: { message }, key }) => message.commit(['HINCRBY', key, message.payload, 1], ['HLEN', key]),
-  end: ({ handler, how, reason, delay }) => ({
-    return: () => handler.resolve(),
+  end: ({ handler, how, reason, delay, returns }) => ({
+    return: () => handler.resolve(returns && resultOf(returns)),
     throw: () => handler.reject(new Error(reason)),
     // A handler has no thread that could exit. The nearest equivalent is to fail without an error.
     exit: () => handler.reject(undefined),
     retry: () => handler.reject(new synaxis.Retry(delay, reason)),
+    postpone: () => handler.reject(new synaxis.Postpone(delay)),
     dead: () => handler.reject(new synaxis.DeadLetter(reason)),
   })[how](),
 };
