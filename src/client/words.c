@@ -5,7 +5,6 @@
 #include "utils/assert.h"
 
 #include <errno.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/random.h>

@@ -17,8 +17,8 @@ type Kind = 'bytes' | 'json' | 'invalid' | 'error' | 'committing' | 'nacked';
 export const inboxKey = (topic: string, inbox: string): string => `${topic}:results:${inbox}`;
 
 /** Returns the headers that the application has set. */
-export function withoutReplyHeader({ [REPLY_HEADER]: _, ...others }: Record<string, string>): Record<string, string> {
-  return others;
+export function withoutReplyHeader(headers: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== REPLY_HEADER));
 }
 
 function encodeResult(result: unknown): [Kind, Argument] {
