@@ -15,17 +15,19 @@ from typing import TYPE_CHECKING
 
 from ._blocking import Cache, Client, Election, Lock, Message, Queue, Schedule, connect
 from ._election import Leader
-from ._errors import (CommitError, DeniedError, Error, LockedError, LockLostError, RefusedError, StoppedError,
-                      UnavailableError, UnknownOutcomeError)
+from ._errors import (CommitError, DeniedError, Error, JobError, JobTimeoutError, LockedError, LockLostError,
+                      RefusedError, StoppedError, UnavailableError, UnknownOutcomeError)
 from ._message import DeadMessage
-from ._outcome import DeadLetter, Retry
+from ._outcome import DeadLetter, Postpone, Retry
 from ._schedule import ScheduleInfo
+from ._status import Counts, MessageState
 from ._time import Duration
 
 __version__ = '0.9.0'
-__all__ = ['Cache', 'Client', 'CommitError', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration', 'Election',
-           'Error', 'Leader', 'Lock', 'LockLostError', 'LockedError', 'Message', 'Queue', 'RefusedError', 'Retry',
-           'Schedule', 'ScheduleInfo', 'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
+__all__ = ['Cache', 'Client', 'CommitError', 'Counts', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration',
+           'Election', 'Error', 'JobError', 'JobTimeoutError', 'Leader', 'Lock', 'LockLostError', 'LockedError',
+           'Message', 'MessageState', 'Postpone', 'Queue', 'RefusedError', 'Retry', 'Schedule', 'ScheduleInfo',
+           'StoppedError', 'UnavailableError', 'UnknownOutcomeError', 'connect']
 
 if TYPE_CHECKING:
     from . import asyncio as asyncio, testing as testing  # noqa: F401

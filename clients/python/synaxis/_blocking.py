@@ -22,6 +22,7 @@ from ._protocol import OMITTED, Command, Value
 from ._queue import BaseQueue
 from ._runtime import BlockingRuntime, blocking, run
 from ._signals import set_on_signal
+from ._status import ListedState, MessageState
 from ._time import TICK, Duration, now, seconds
 from ._worker import Worker
 
@@ -143,8 +144,15 @@ class Queue:
         return BaseQueue(self._cluster, self.topic)
 
     create = blocking(BaseQueue.create)
+    alter = blocking(BaseQueue.alter)
+    limit = blocking(BaseQueue.limit)
+    pause = blocking(BaseQueue.pause)
+    resume = blocking(BaseQueue.resume)
+    counts = blocking(BaseQueue.counts)
     publish = blocking(BaseQueue.publish)
     publish_batch = blocking(BaseQueue.publish_batch)
+    call = blocking(BaseQueue.call)
+    state = blocking(BaseQueue.state)
     cancel = blocking(BaseQueue.cancel)
     dead_letters = blocking(BaseQueue.dead_letters)
     redrive = blocking(BaseQueue.redrive)
@@ -159,6 +167,13 @@ class Queue:
                                                 priority=priority, headers=headers)))
 
     schedule.__doc__ = BaseQueue.schedule.__doc__
+
+    def scan(self, state: ListedState, *, group: str = 'workers') -> Iterator[MessageState]:
+        """Yields the messages in a state, a page at a time. One that keeps its state appears exactly once."""
+        cursor = b'0'
+        while cursor:
+            page, cursor = run(self._core._scan_page(state, group, cursor))
+            yield from page
 
     def work(self, handler: Callable[[Message], object], *, group: str = 'workers', concurrency: int = 1,
              visibility: Duration | None = None, time_limit: Duration | None = None,
@@ -279,7 +294,7 @@ def connect(nodes: str | Iterable[str] | None = None, *, user: str | None = None
         timeout: How long a call keeps trying, apart from the time that it is asked to wait. The maximum is 100 s.
         tls_server_name: The name that the nodes' certificates must have, for example behind a tunnel. It turns TLS on.
             The default is $SYNAXIS_TLS_SERVER_NAME, or else each node's host.
-        client_name: CLIENT LIST shows this for every connection.
+        client_name: CLIENT LIST shows this for every connection, and the console for every worker.
     """
     targets = endpoints(nodes, user, password, tls, tls_ca, tls_cert, tls_key, tls_server_name, database, client_name)
     return Client(run(connected(Cluster(targets, timeout, BlockingRuntime()))))

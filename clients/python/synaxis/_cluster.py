@@ -12,6 +12,7 @@ import os
 import threading
 import weakref
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from ._connection import Connection, LinkError, OnStall
 from ._endpoint import Endpoint
@@ -20,6 +21,9 @@ from ._protocol import as_dict
 from ._runtime import Runtime
 from ._sockets import Dialer
 from ._time import Duration, now, seconds
+
+if TYPE_CHECKING:
+    from ._call import Inbox
 
 log = logging.getLogger('synaxis')
 
@@ -137,6 +141,7 @@ class Cluster:
         self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]
         self.current = self.nodes[0]
         self.held_locks: set[object] = set()
+        self.inboxes: dict[str, 'Inbox'] = {}  # by topic
         self.closed = False
         self._next_warning = -math.inf
         self._mutex = threading.Lock()
@@ -182,7 +187,8 @@ class Cluster:
             node.close()
 
     def reset_after_fork(self) -> None:
-        """Forgets the parent's connections, and the mutexes that its other threads may have held."""
+        """Forgets the parent's connections and calls, and the mutexes that its other threads may have held."""
+        self.inboxes = {}
         self._mutex = threading.Lock()
         for node in self.nodes:
             node.reset_after_fork()

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from ._channel import Channel, Kind, Lane
 from ._errors import CommitError, Error, RefusedError, UnknownOutcomeError
 from ._protocol import Command, Value, encode, transaction_command
+from ._result import ReplyAddress
 from ._time import now
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class Delivery:
         self.has_exited = False  # A subtask of its handler has ended the event loop.
         self.is_excused = False  # The message is returned, and the delivery does not count as a failed one.
         self.return_delay = 0.0
+        self.reply_to: ReplyAddress | None = None
         self.commit_failure: BaseException | None = None
 
     @contextlib.contextmanager
@@ -138,6 +140,7 @@ class Delivery:
 
     async def _execute(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
         """Sends the transaction, and returns the replies to the application's commands."""
+        await worker.answer(self, 'committing')  # The caller would otherwise take the acknowledgement for the end.
         if self.is_overdue:
             raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
         transaction = [*commands, worker.command('QUEUE.ACK', self.receipt)]

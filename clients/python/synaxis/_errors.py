@@ -46,8 +46,28 @@ class CommitError(Error):
         self.replies = list(replies)
 
 
+class JobError(Error):
+    """Queue.call() has published the message `message_id`, but has no result. `code` says why:
+
+    DEAD: The message is a dead letter. `reason` and `trace` are those of its last failure.
+    FAILED: The handler raised an exception after its commit.
+    BADRESULT: The handler has done its work, but its result is too large or cannot be serialised.
+    NORESULT: The message is finished without a result, for example because it was cancelled.
+    """
+
+    def __init__(self, message: str, code: str = '', message_id: str = '', reason: str = '', trace: str = '') -> None:
+        super().__init__(message, code)
+        self.message_id = message_id
+        self.reason = reason
+        self.trace = trace
+
+
+class JobTimeoutError(JobError):
+    """No result has arrived within the timeout of Queue.call(). The job is not cancelled."""
+
+
 class StoppedError(Error):
-    """The `stop` event was set."""
+    """The `stop` event was set, or the client was closed during a wait."""
 
 
 _CLASS_OF_CODE: dict[str, type[Error]] = {

@@ -5,7 +5,9 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from ._delivery import Delivery
+from ._outcome import split_reason
 from ._protocol import as_dict, decode
+from ._result import REPLY_HEADER
 
 _M = TypeVar('_M', bound='BaseMessage')
 
@@ -22,7 +24,7 @@ class BaseMessage:
 
     @property
     def lost(self) -> bool:
-        """True after the time limit, or if the delivery could not be extended. Another worker may get the message."""
+        """True after the time limit, or if the message was cancelled or may have gone to another worker."""
         return self._delivery.lost
 
     def json(self) -> Any:
@@ -44,6 +46,7 @@ class DeadMessage:
     deliveries: int
     headers: Mapping[str, str] = field(default_factory=dict, compare=False)
     cursor: str = field(default='', compare=False)  # for dead_letters(after=...)
+    trace: str = field(default='', compare=False)  # where the handler failed, innermost frame first
 
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
@@ -51,13 +54,13 @@ class DeadMessage:
 
 
 def dead_message_from_reply(fields: dict[str, Any]) -> DeadMessage:
-    reason = (fields['reason'] or b'').decode('utf-8', 'replace')
+    reason, trace = split_reason(fields['reason'])
     return DeadMessage(decode(fields['id']), _key(fields), fields['payload'], reason, fields['deliveries'],
-                       _headers(fields), decode(fields.get('cursor', b'')))
+                       _headers(fields), decode(fields.get('cursor', b'')), trace)
 
 
 def _headers(fields: dict[str, Any]) -> dict[str, str]:
-    return {name: decode(value) for name, value in as_dict(fields.get('headers', [])).items()}
+    return {name: decode(value) for name, value in as_dict(fields.get('headers', [])).items() if name != REPLY_HEADER}
 
 
 def _key(fields: dict[str, Any]) -> str | None:

@@ -2,8 +2,10 @@
 import enum
 import json
 import os
+import re
 import secrets
 import socket
+import sys
 from collections.abc import Sequence
 from typing import Any, TypeAlias
 
@@ -95,6 +97,13 @@ def random_id() -> str:
     return secrets.token_hex(8)
 
 
-def unique_name() -> str:
+def program_name(client_name: str | None) -> str:
+    """Returns a short name for this process: that of its client, or else of its script or package."""
+    script = sys.argv[0].removesuffix(f'{os.sep}__main__.py') if sys.argv else ''
+    return re.sub(r'[^A-Za-z0-9_.-]', '_', decode(encode(client_name or os.path.basename(script))))[:24]
+
+
+def unique_name(program: str = '') -> str:
     """Returns a new name for an owner or a consumer, which shows an operator the host and the process."""
-    return f'python:{socket.gethostname()[:63]}/{os.getpid()}/{random_id()}'
+    prefix = f'{program}@' if program else ''
+    return f'python:{prefix}{socket.gethostname()[:63]}/{os.getpid()}/{random_id()}'

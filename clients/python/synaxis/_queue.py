@@ -3,6 +3,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ._call import Inbox
 from ._channel import Kind, request
 from ._cluster import Cluster
 from ._errors import Error, RefusedError, UnknownOutcomeError
@@ -10,8 +11,10 @@ from ._lock import BaseLock, fence_option
 from ._message import DeadMessage, dead_message_from_reply
 from ._protocol import (OMITTED, Command, Value, as_dict, check_integer, decode, encode, encode_json, encode_payload,
                         random_id)
+from ._result import REPLY_HEADER
 from ._schedule import Schedule, ScheduleInfo, ScheduleStore, time_zone
-from ._time import Duration, milliseconds, seconds
+from ._status import Counts, ListedState, MessageState, counts_from_reply, state_from_reply
+from ._time import DAY, Duration, milliseconds, seconds
 
 PRIORITY_MAX = 3
 PAYLOAD_BYTES_MAX = 1 << 20
@@ -19,6 +22,8 @@ PAYLOAD_BYTES_MAX = 1 << 20
 BATCH_COUNT_MAX = 1000
 BATCH_BYTES_MAX = 512 << 10
 BATCH_ID_BYTES_MAX = 100
+GROUP_BYTES_MAX = 128
+LIMIT_MAX = 10**9
 COUNT_ALL = 2**32 - 1
 
 
@@ -35,6 +40,18 @@ def _publish_options(key: str | None, id: str | None, priority: int, delay: Dura
     for name, value in (headers or {}).items():
         options += ['HEADER', name, value]
     return [*options, *fence_option(fence)]
+
+
+def _topic_options(max_deliveries: int | None, retention_bytes: int | None, **durations: Duration | None) -> Command:
+    """Returns the options that QUEUE.CREATE and QUEUE.ALTER share."""
+    options: list[Value] = []
+    for option, count in ('MAXDELIVER', max_deliveries), ('RETENTION', retention_bytes):
+        if count is not None:
+            options += [option, count]
+    for name, duration in durations.items():
+        if duration is not None:
+            options += [name.replace('_', '').upper(), milliseconds(seconds(name, duration))]
+    return options
 
 
 def _as_list(name: str, items: Iterable[Any]) -> list[Any]:
@@ -68,17 +85,69 @@ class BaseQueue:
     async def create(self, *, partitions: int | None = None, ordered: bool = False, visibility: Duration | None = None,
                      max_deliveries: int | None = None, backoff: Duration | None = None,
                      backoff_max: Duration | None = None, max_age: Duration | None = None,
-                     retention_bytes: int | None = None) -> None:
-        """Creates the topic with the options of QUEUE.CREATE. If it has others, the code TOPICEXISTS is raised."""
-        command: list[Value] = ['QUEUE.CREATE', self.topic, *(['ORDERED', 'key'] if ordered else [])]
-        for option, count in ('PARTITIONS', partitions), ('MAXDELIVER', max_deliveries), ('RETENTION', retention_bytes):
-            if count is not None:
-                command += [option, count]
-        durations = {'visibility': visibility, 'backoff': backoff, 'backoff_max': backoff_max, 'max_age': max_age}
-        for name, duration in durations.items():
-            if duration is not None:
-                command += [name.replace('_', '').upper(), milliseconds(seconds(name, duration))]
-        await request(self._cluster, Kind.IDEMPOTENT, command)
+                     retention_bytes: int | None = None, update: bool = False) -> None:
+        """Creates the topic with the options of QUEUE.CREATE. If it has others, the code TOPICEXISTS is raised.
+
+        With `update`, it gets the given options instead, as in alter(). `partitions` and `ordered` cannot change.
+        """
+        layout: Command = [] if partitions is None else ['PARTITIONS', partitions]
+        options = [*layout, 'ORDERED', 'key' if ordered else 'none', *_topic_options(
+            max_deliveries, retention_bytes, visibility=visibility, backoff=backoff, backoff_max=backoff_max, max_age=max_age)]
+        try:
+            await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.CREATE', self.topic, *options])
+            return
+        except Error as error:
+            if error.code != 'TOPICEXISTS' or str(error).startswith('TOPICEXISTS a stream'):
+                raise
+            if not update:
+                raise type(error)(f'{error}, as does create(update=True)', error.code) from None
+        await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.ALTER', self.topic, *options])
+
+    async def alter(self, *, visibility: Duration | None = None, max_deliveries: int | None = None,
+                    backoff: Duration | None = None, backoff_max: Duration | None = None,
+                    max_age: Duration | None = None, retention_bytes: int | None = None) -> None:
+        """Changes the given options of an existing topic, and keeps the others."""
+        options = _topic_options(max_deliveries, retention_bytes, visibility=visibility, backoff=backoff,
+                                 backoff_max=backoff_max, max_age=max_age)
+        if not options:
+            raise TypeError('give at least one option')
+        await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.ALTER', self.topic, *options])
+
+    async def limit(self, *, concurrency: int | None = None, rate: int | None = None, per: Duration | None = None,
+                    burst: int | None = None, split: bool = False, group: str = 'workers') -> None:
+        """Limits a consumer group over all its workers. An omitted limit is kept, and 0 removes one.
+
+        A missing topic is created with one partition, so call create() first if it needs other options.
+
+        Args:
+            concurrency: The most messages that are in flight at once.
+            rate: The most deliveries that start in the time `per`, by default 1 s. They are spread evenly.
+            burst: How many may start at once after a pause. The default is what the rate allows in 0.1 s.
+            split: This divides the limits evenly if the topic is in several Raft groups, which is otherwise refused.
+        """
+        if rate is None and (concurrency is None or per is not None or burst is not None):
+            raise TypeError('give concurrency=, or rate= with an optional per= and burst=, or both')
+        command: list[Value] = ['QUEUE.LIMIT', self.topic, 'GROUP', group]
+        if concurrency is not None:
+            command += ['CONCURRENCY', check_integer('concurrency', concurrency, 0, LIMIT_MAX)]
+        if rate is not None:
+            period = 1 if per is None else seconds('per', per, 0.001, 31 * DAY)
+            command += ['RATE', check_integer('rate', rate, 0, LIMIT_MAX), milliseconds(period)]
+        if burst is not None:
+            command += ['BURST', check_integer('burst', burst, 1, LIMIT_MAX)]
+        await request(self._cluster, Kind.IDEMPOTENT, [*command, 'SPLIT'] if split else command)
+
+    async def pause(self, *, group: str = 'workers') -> None:
+        """Stops the deliveries to a consumer group until resume(). Running handlers continue."""
+        await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.PAUSE', self.topic, 'GROUP', group])
+
+    async def resume(self, *, group: str = 'workers') -> None:
+        """Resumes the deliveries to a paused consumer group."""
+        await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.RESUME', self.topic, 'GROUP', group])
+
+    async def counts(self, *, group: str = 'workers') -> Counts:
+        """Returns a consumer group's numbers of messages, its limits, and whether it is paused."""
+        return counts_from_reply(await request(self._cluster, Kind.READ, ['QUEUE.LAG', self.topic, 'GROUP', group]))
 
     async def publish(self, payload: Value | None = None, *, json: object = OMITTED, key: str | None = None,
                       id: str | None = None, priority: int = 0, delay: Duration = 0,
@@ -118,9 +187,46 @@ class BaseQueue:
             for start, part in _split(_as_list('payloads', payloads))))
         return [decode(message_id) for reply in replies for message_id in reply]
 
-    async def cancel(self, *ids: str) -> int:
-        """Deletes messages that are not in flight, for all consumer groups, and returns how many."""
-        return sum(await self._send_parts(Kind.ONCE, (['QUEUE.CANCEL', self.topic, *part] for _, part in _split(ids))))
+    async def call(self, payload: Value | None = None, *, json: object = OMITTED, timeout: Duration = 30,
+                   group: str = 'workers', key: str | None = None, priority: int = 0, delay: Duration = 0,
+                   headers: Mapping[str, str] | None = None, fence: BaseLock | None = None) -> Any:
+        """Publishes a message as publish() does, and returns what its handler in the consumer group `group` returns.
+
+        Bytes arrive as bytes, and any other result as JSON, up to 1 MiB. The call outlasts retries and failovers.
+        It raises JobError if the job ends without a result, and JobTimeoutError after `timeout`. Neither a timeout nor
+        an interruption cancels the job.
+        """
+        timeout = seconds('timeout', timeout, 0.001, 365 * DAY)
+        if not 0 < len(encode(group)) <= GROUP_BYTES_MAX:  # The server's refusal would also end the other calls.
+            raise ValueError(f'group must have from 1 to {GROUP_BYTES_MAX} bytes')
+        if REPLY_HEADER in (headers or {}):
+            raise ValueError(f'call() sets the header {REPLY_HEADER} itself')
+        command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', random_id(),
+                            *_publish_options(key, None, priority, delay, headers, fence)]
+        inboxes = self._cluster.inboxes
+        inbox = inboxes.get(self.topic) or inboxes.setdefault(self.topic, Inbox(self._cluster, self.topic))
+        return await inbox.call(command, group, timeout)
+
+    async def state(self, id: str, *, group: str = 'workers') -> MessageState:
+        """Returns what has become of a message in a consumer group."""
+        reply = await request(self._cluster, Kind.READ, ['QUEUE.STATE', self.topic, 'GROUP', group, 'ID', id])
+        return state_from_reply(reply[0])
+
+    async def _scan_page(self, state: ListedState, group: str, cursor: bytes) -> tuple[list[MessageState], bytes]:
+        """Returns a page of scan(), and the next cursor, which is empty after the last page."""
+        command: Command = ['QUEUE.SCAN', self.topic, 'GROUP', group, 'CURSOR', cursor, 'STATE', state,
+                            'COUNT', BATCH_COUNT_MAX]
+        page = as_dict(await request(self._cluster, Kind.READ, command))
+        return [*map(state_from_reply, page['messages'])], b'' if page['cursor'] == b'0' else page['cursor']
+
+    async def cancel(self, *ids: str, force: bool = False) -> int:
+        """Deletes messages for all consumer groups, and returns how many. Without `force`, it skips those in flight.
+
+        A cancelled handler can no longer commit. At its next extension, which is within a third of the visibility
+        timeout, Message.lost becomes true and its asyncio task is cancelled.
+        """
+        command = ['QUEUE.CANCEL', self.topic, *(['FORCE'] if force else [])]
+        return sum(await self._send_parts(Kind.ONCE, ([*command, *part] for _, part in _split(ids))))
 
     async def dead_letters(self, *, group: str = 'workers', count: int = 100,
                            after: str | None = None) -> list[DeadMessage]:

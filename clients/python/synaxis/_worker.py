@@ -14,11 +14,13 @@ from typing import Any, TypeAlias
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
+from ._connection import checked
 from ._delivery import Delivery
-from ._errors import Error, StoppedError, UnknownOutcomeError, may_pass
+from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError, may_pass
 from ._isolation import Isolation
-from ._outcome import check_result, exit_child, nack_options
-from ._protocol import Command, Value, as_dict, check_integer, decode, unique_name
+from ._outcome import Postpone, check_result, exit_child, failure_reason, nack_options
+from ._protocol import Command, Value, as_dict, check_integer, decode, program_name, unique_name
+from ._result import encode_result, reply_address
 from ._runtime import Stop, Work
 from ._sockets import fork_guard
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
@@ -46,7 +48,7 @@ Invoke: TypeAlias = Callable[[dict[str, Any], Delivery], Awaitable[tuple[object,
 @dataclass(eq=False)
 class _Member:
     """A name in the consumer group, and the deliveries to that name."""
-    name: str = field(default_factory=unique_name)
+    name: str
     deliveries: set[Delivery] = field(default_factory=set)
     join_at: float = math.inf
 
@@ -68,7 +70,8 @@ class Worker:
         self.isolation = Isolation(cluster.runtime)
         self.consumers: set[_Consumer] = set()
         self.topic = topic
-        self._group = group
+        self.group = group
+        self.program = program_name(cluster.current.endpoint.client_name)
         self._stop = stop
         self._is_stopping = False
         self._failure: BaseException | None = None
@@ -99,7 +102,7 @@ class Worker:
             raise self._failure
 
     def command(self, name: str, *arguments: Value) -> Command:
-        return [name, self.topic, 'GROUP', self._group, *arguments]
+        return [name, self.topic, 'GROUP', self.group, *arguments]
 
     def should_stop(self) -> bool:
         """Passes a request to stop on to the waiting consumers, and returns whether the worker is stopping."""
@@ -162,6 +165,27 @@ class Worker:
                 log.info('the options of %r could not be read: %s', self.topic, error)
             self._options_read_at = now()
         return self._visibility, self._max_deliveries if needs_limit else 0
+
+    async def send(self, channel: Channel, kind: Kind, *commands: Command) -> Any:
+        """Reports on a delivery, without delaying a cancelled worker for long."""
+        timeout, stop = (LEAVE_TIMEOUT, None) if self.is_cancelled else (None, self.should_give_up)
+        return await channel.request(kind, *commands, timeout=timeout, stop=stop)
+
+    async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> None:
+        """Sends an entry to the Queue.call() that has published the message, if there is one.
+
+        A refusal is only logged. Otherwise a producer could stop the worker, or make it repeat a job that succeeded.
+        """
+        if not delivery.reply_to:
+            return
+        try:
+            with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
+                for reply in await self.send(channel, Kind.TRANSACTION, *delivery.reply_to.commands(kind, value)):
+                    checked(reply)
+        except Error as error:
+            if isinstance(error, (*TRANSIENT, StoppedError)):
+                raise
+            log.error('the result of the message %s cannot be stored in %s:results:*: %s', delivery.id, self.topic, error)
 
     async def park_in_child(self) -> None:
         """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
@@ -246,7 +270,7 @@ class _Consumer:
 
     def __init__(self, worker: Worker, slots: int) -> None:
         self.slots = slots
-        self.member = _Member()
+        self.member = _Member(unique_name(worker.program))
         self.deliveries: set[Delivery] = set()
         self._worker = worker
         self._runtime = worker.cluster.runtime
@@ -321,7 +345,7 @@ class _Consumer:
             # With a new name, a delayed copy of QUEUE.LEAVE cannot take back a later message.
             if not member.deliveries:
                 await self._leave(self._channel, member, worker.cluster.timeout, worker.should_stop)
-            self.member = _Member()
+            self.member = _Member(unique_name(worker.program))
             return []
         finally:
             if member.deliveries:
@@ -384,15 +408,27 @@ class _Consumer:
         if not await worker.isolation.wait_to_start(delivery, worker.should_stop):
             await self._give_back(delivery)
             return
+        delivery.reply_to = reply_address(worker.topic, worker.group, fields)
         result, failure = await worker.invoke(fields, delivery)
         delivery.is_settling = True
         if worker.pid != os.getpid() and fork_guard.forked_by == threading.get_ident():
             exit_child(failure)
         await worker.park_in_child()
         check_result(result)
+        await self._settle(delivery, result, failure)
+
+    async def _settle(self, delivery: Delivery, result: object, failure: BaseException | None) -> None:
+        worker = self._worker
         if delivery.committed:
-            if failure is not None:
+            if failure is None:
+                await self._store_result(delivery, result)
+            else:
                 log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
+                await worker.answer(delivery, 'error', failure_reason(failure))
+            return
+        if delivery.stale:
+            log.warning('the message %s was cancelled or taken back while its handler ran', delivery.id,
+                        exc_info=failure if isinstance(failure, Exception) else None)
             return
         if delivery.is_excused:
             await self._give_back(delivery)
@@ -403,10 +439,19 @@ class _Consumer:
         if failure is None:
             failure = delivery.commit_failure
         if failure is None:
+            await self._store_result(delivery, result)
             await self._acknowledge(delivery.receipt)
+        elif isinstance(failure, Postpone):
+            delivery.return_delay = failure.delay
+            await self._give_back(delivery)
         else:
             worker.isolation.note_failure(delivery)
             await self._report('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, delivery.number))
+            await worker.answer(delivery, 'nacked')
+
+    async def _store_result(self, delivery: Delivery, result: object) -> None:
+        if delivery.reply_to:
+            await self._worker.answer(delivery, *encode_result(result))
 
     async def _give_back(self, delivery: Delivery) -> None:
         """Returns a message to its topic without using up a delivery."""
@@ -428,9 +473,8 @@ class _Consumer:
             done.set()
 
     async def _report(self, name: str, *arguments: Value) -> None:
-        timeout, stop = (LEAVE_TIMEOUT, None) if self._worker.is_cancelled else (None, self._worker.should_give_up)
         with self._side_channel() as channel:
-            await channel.request(Kind.IDEMPOTENT, self._worker.command(name, *arguments), timeout=timeout, stop=stop)
+            await self._worker.send(channel, Kind.IDEMPOTENT, self._worker.command(name, *arguments))
 
     async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
         """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""

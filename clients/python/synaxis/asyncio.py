@@ -27,6 +27,7 @@ from ._message import BaseMessage, message_from_reply
 from ._protocol import Command, Value
 from ._queue import BaseQueue
 from ._schedule import Schedule
+from ._status import ListedState, MessageState
 from ._time import Duration
 
 __all__ = ['Cache', 'Client', 'Election', 'Lock', 'Message', 'Queue', 'Schedule', 'connect']
@@ -149,12 +150,20 @@ class Message(BaseMessage):
 class Queue(BaseQueue):
     """A topic, which Client.queue() returns. The first message or worker creates it."""
 
+    async def scan(self, state: ListedState, *, group: str = 'workers') -> AsyncIterator[MessageState]:
+        """Yields the messages in a state, a page at a time. One that keeps its state appears exactly once."""
+        cursor = b'0'
+        while cursor:
+            page, cursor = await self._scan_page(state, group, cursor)
+            for message in page:
+                yield message
+
     async def work(self, handler: Callable[[Message], Awaitable[object]], *, group: str = 'workers',
                    concurrency: int = 1, visibility: Duration | None = None, time_limit: Duration | None = None,
                    stop: asyncio.Event | None = None) -> None:
         """Runs `handler` in a task for each message, as synaxis.Queue.work() does on threads. It handles no signals.
 
-        A handler is cancelled at `time_limit`, or when the server has taken its message back. Setting `stop` lets the
+        A handler is cancelled at `time_limit`, or when its message is cancelled or taken back. Setting `stop` lets the
         running handlers finish. Cancelling this call, or all tasks, cancels them and returns their messages uncounted.
         """
         if not callable(handler):

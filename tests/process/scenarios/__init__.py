@@ -15,5 +15,6 @@ The loader of `fill` returns `value`, unless that is `fail` or `recursive`. With
 until that file exists.
 
 A worker's handler reports its message in an EVENT that begins with a number. It then executes the calls that have this
-number as `handler`, until `end` tells it how to end. Until then it hangs, even if it is cancelled.
+number as `handler`, until `end` tells it how to end. Until then it hangs, even if it is cancelled. Its result is
+`returns`: `bytes:TEXT`, `json:JSON`, `size:N` for that many bytes, or `cyclic:` for one that cannot be serialised.
 """

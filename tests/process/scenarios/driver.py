@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import importlib
 import itertools
+import json
 import os
 import pathlib
 import queue
@@ -27,9 +28,9 @@ calls, inboxes, handler_numbers, output = {}, {}, itertools.count(1), threading.
 
 def convert(name, value):
     """Returns an option's name and value as the library takes them."""
-    if name in ('timeout', 'ttl', 'wait', 'delay', 'every', 'visibility', 'time_limit', 'backoff', 'backoff_max', 'max_age'):
+    if name in ('timeout', 'ttl', 'wait', 'delay', 'every', 'visibility', 'time_limit', 'backoff', 'backoff_max', 'max_age', 'per'):
         return name, int(value) / 1000
-    if name in ('permits', 'priority', 'count', 'concurrency', 'partitions', 'max_deliveries', 'retention_bytes', 'handler'):
+    if name in ('permits', 'priority', 'count', 'concurrency', 'partitions', 'max_deliveries', 'retention_bytes', 'handler', 'rate', 'burst'):
         return name, int(value)
     if name in ('ids', 'payloads'):
         return name, value.split(',') if value else []
@@ -37,7 +38,9 @@ def convert(name, value):
         return name, calls[value].held
     if name == 'topic':
         return name, Call.client.queue(value)
-    return {'header': ('headers', {'to': value}), 'ordered': (name, value == '1')}.get(name, (name, value))
+    if name in ('ordered', 'split', 'update', 'force'):
+        return name, value == '1'
+    return ('headers', {'to': value}) if name == 'header' else (name, value)
 
 
 def text(value):
@@ -53,6 +56,13 @@ def run_blocking(coroutine):
         return coroutine.send(None)
     except StopIteration as end:
         return end.value
+
+
+def handler_result(description):
+    kind, _, value = description.partition(':')
+    cycle = []
+    cycle.append(cycle)
+    return {'bytes': str.encode, 'json': json.loads, 'size': lambda size: b'x' * int(size), 'cyclic': lambda _: cycle}[kind](value)
 
 
 def leader_fields(leader):
@@ -145,8 +155,35 @@ class Call:
     async def batch(self, topic, payloads, **options):
         return await result(topic.publish_batch(payloads, **options))
 
-    async def cancel(self, topic, ids):
-        return [await result(topic.cancel(*ids))]
+    async def alter(self, topic, **options):
+        await result(topic.alter(**options))
+
+    async def limit(self, topic, **options):
+        await result(topic.limit(**options))
+
+    async def pause(self, topic):
+        await result(topic.pause())
+
+    async def resume(self, topic):
+        await result(topic.resume())
+
+    async def counts(self, topic):
+        found = await result(topic.counts())
+        return [found.ready, found.delayed, found.in_flight, found.dead, int(found.paused), found.concurrency, found.rate, round(found.per * 1000)]
+
+    async def state(self, topic, **options):
+        found = await result(topic.state(**options))
+        return [found.state, found.deliveries, found.consumer, None if found.remaining is None else round(found.remaining * 1000), found.reason]
+
+    async def scan(self, topic, state):
+        return [found.id async for found in topic.scan(state)] if ASYNC else [found.id for found in topic.scan(state)]
+
+    async def call(self, topic, payload, **options):
+        value = await result(topic.call(payload, **options))
+        return ['bytes', value] if isinstance(value, bytes) else ['json', json.dumps(value, separators=(',', ':'), ensure_ascii=False)]
+
+    async def cancel(self, topic, ids, **options):
+        return [await result(topic.cancel(*ids, **options))]
 
     async def dead_letters(self, topic, **options):
         letters = await result(topic.dead_letters(**options))
@@ -172,7 +209,7 @@ class Call:
 
     async def work(self, topic, **options):
         async def handle(message):
-            await Handler(message).run(self)
+            return await Handler(message).run(self)
         await result(topic.work(handle if ASYNC else lambda message: run_blocking(handle(message)), stop=self.stop, **options))
 
     async def message_lost(self, handler):
@@ -191,15 +228,15 @@ class Call:
                 raise synaxis.UnknownOutcomeError('the commit was cancelled') from error
             raise
 
-    async def end(self, handler, how, reason='', delay=0):
-        handler.ended = True
+    async def end(self, handler, how, reason='', delay=0, returns='json:null'):
+        handler.ended, handler.result = True, handler_result(returns)
         handler.error = {'return': None, 'throw': OSError(reason), 'exit': SystemExit(2), 'retry': synaxis.Retry(delay, reason),
-                         'dead': synaxis.DeadLetter(reason)}[how]
+                         'dead': synaxis.DeadLetter(reason), 'postpone': synaxis.Postpone(delay)}[how]
 
 
 class Handler:
     def __init__(self, message):
-        self.message, self.cancelled, self.ended, self.error = message, False, False, None
+        self.message, self.cancelled, self.ended, self.error, self.result = message, False, False, None, None
 
     @contextlib.contextmanager
     def ignoring_cancellation(self):
@@ -217,6 +254,7 @@ class Handler:
                 await (await result(inbox.get())).run(self)
         if self.error:
             raise self.error
+        return self.result
 
 
 async def main():

@@ -96,7 +96,7 @@ class Handler:
         return self._begin('commit', key=key)
 
     def end(self, how='return', **options):
-        """Ends the handler by `return`, `throw`, `exit`, `retry` or `dead`. The options are `reason` and `delay`."""
+        """Ends the handler by `return`, `throw`, `exit`, `retry`, `postpone` or `dead`. The options are `reason`, `delay` and `returns`."""
         self._begin('end', how=how, **options).result()
 
 

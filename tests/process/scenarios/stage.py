@@ -103,7 +103,7 @@ def happens(condition, duration):
     return outcome == 'true'
 
 
-def play(scenario, node, connect=True, env=None):
+def play(scenario, node, connect=True, env=None, apis=APIS):
     """Calls scenario(stage) for each API. With `connect`, the driver is first connected through its relay."""
     def play_one(api):
         with node.client(3, timeout=60) as raw, Stage(api, node, raw, env) as stage:
@@ -112,7 +112,7 @@ def play(scenario, node, connect=True, env=None):
             scenario(stage)
 
     with ThreadPoolExecutor(len(APIS)) as pool:
-        runs = {api: pool.submit(play_one, api) for api in APIS}
+        runs = {api: pool.submit(play_one, api) for api in apis}
     failed = {api: run.exception() for api, run in runs.items() if run.exception()}
     for api, error in failed.items():
         if isinstance(error, Skip) and len(failed) == 1:

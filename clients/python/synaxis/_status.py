@@ -1,0 +1,52 @@
+"""What the server reports about one message, and about a consumer group."""
+from dataclasses import dataclass
+from typing import Any, Literal, TypeAlias, cast
+
+from ._outcome import split_reason
+from ._protocol import as_dict, decode
+
+ListedState: TypeAlias = Literal['delayed', 'blocked', 'in_flight', 'retrying', 'dead']
+State: TypeAlias = ListedState | Literal['ready', 'finished', 'unknown']
+
+
+@dataclass(frozen=True)
+class MessageState:
+    """What has become of a message in one consumer group. 'finished' includes cancelled and expired messages."""
+    id: str
+    state: State
+    deliveries: int
+    consumer: str | None  # This is set while the message is in flight.
+    remaining: float | None  # the seconds until it is due, or until its visibility timeout
+    reason: str  # why it is dead
+    trace: str  # where its handler failed
+
+
+def state_from_reply(reply: list[Any]) -> MessageState:
+    fields = as_dict(reply)
+    consumer, remaining_ms = fields['consumer'], fields['remaining_ms']
+    return MessageState(decode(fields['id']), cast(State, decode(fields['state'])), fields['deliveries'],
+                        decode(consumer) if consumer else None, None if remaining_ms is None else remaining_ms / 1000,
+                        *split_reason(fields['reason']))
+
+
+@dataclass(frozen=True)
+class Counts:
+    """A consumer group's numbers of messages, as in QUEUE.LAG, and its limits, where 0 means none."""
+    ready: int
+    delayed: int
+    in_flight: int
+    waiting: int
+    dead: int
+    oldest_ready: float  # in seconds
+    paused: bool
+    concurrency: int
+    rate: int
+    per: float  # in seconds
+    burst: int
+
+
+def counts_from_reply(reply: list[Any]) -> Counts:
+    fields = as_dict(reply)
+    return Counts(fields['ready'], fields['delayed'], fields['in_flight'], fields['waiting'], fields['dead'],
+                  fields['oldest_ready_ms'] / 1000, bool(fields['paused']), fields.get('concurrency', 0),
+                  fields.get('rate', 0), fields.get('rate_ms', 0) / 1000, fields.get('burst', 0))

@@ -1,0 +1,173 @@
+"""call() in blocking Python, asyncio and Node.js: its results and errors, its access rules, and a failover."""
+import contextlib
+import itertools
+import pathlib
+import re
+import shlex
+import subprocess
+
+from c_client import addresses, fault, faulty_cluster, leader_first
+from harness import BINARY, ROOT, wait_for
+from scenarios.drivers import APIS, LONG, PATIENCE, Driver
+from scenarios.stage import GROUP, play, steady_node
+
+CALLERS = [api for api in APIS if api != 'c']
+INBOX, NUMBER = 'a' * 32, '0' * 16
+
+
+def on_every_caller(scenario):
+    with steady_node() as (node, _):
+        play(scenario, node, apis=CALLERS)
+
+
+def call(stage, payload='job', **options):
+    return stage.begin('call', topic=stage.name, payload=payload, **{'timeout': LONG, **options})
+
+
+def wait_for_checks(stage):
+    """Waits until the caller has asked for the states of its messages, and has acted on the reply."""
+    goal = len(stage.relay.sent('QUEUE.STATE')) + 2
+    wait_for('two checks', lambda: len(stage.relay.sent('QUEUE.STATE')) >= goal)
+
+
+def test_a_call_returns_the_result_or_the_final_error():
+    @on_every_caller
+    def scenario(stage):
+        stage.create(max_deliveries=2)
+        worker = stage.work()
+        for returns, status, expected in [('json:null', 'OK', 'null'), ('bytes:', 'OK', ''), (f'size:{1 << 20}', 'OK', 'x' * (1 << 20)),
+                                          (f'size:{(1 << 20) + 1}', 'BADRESULT', ''), ('cyclic:', 'BADRESULT', '')]:
+            pending = call(stage, returns)
+            worker.handler(returns, 1).end(returns=returns)
+            assert pending.result(status)[-1] == expected or status != 'OK', returns
+        for how, status, expected in ('return', 'OK', '7'), ('throw', 'DEAD', 'second'), ('dead', 'DEAD', 'second'):
+            pending = call(stage, how)
+            worker.handler(how, 1).end('postpone', delay=1)
+            worker.handler(how, 1).end('throw', reason='first')
+            worker.handler(how, 2).end(how, reason='second', returns='json:7')
+            assert expected in pending.result(status)[-1]
+        stage.wait_for_messages(dead=2)
+        worker.stop()
+
+
+def test_a_call_ends_although_no_worker_answers():
+    @on_every_caller
+    def scenario(stage):
+        stage.create(max_deliveries=1)
+        # The rival settles messages as a worker of an earlier release does.
+        acknowledged = call(stage)
+        stage.raw.cmd('QUEUE.ACK', stage.name, *GROUP, stage.take()['receipt'])
+        crashed = call(stage)
+        stage.raw.cmd('QUEUE.EXTEND', stage.name, *GROUP, stage.take()['receipt'], 10)
+        cancelled = call(stage)
+        stage.queue('cancel', ids=[stage.take()['id']], force=1)
+        acknowledged.result('NORESULT')
+        crashed.result('DEAD')
+        cancelled.result('NORESULT')
+        deleted = call(stage)
+        stage.take()
+        stage.raw.cmd('QUEUE.DELETE', stage.name)
+        deleted.result('NORESULT')
+
+        for timeout in stage.attempts('a timeout after the publish'):
+            stage.create()
+            if call(stage, timeout=timeout).status('TIMEOUT UNKNOWN UNAVAILABLE') == 'TIMEOUT' and stage.stored() == ['job']:
+                break
+
+
+def test_a_call_waits_for_a_handler_that_has_committed():
+    @on_every_caller
+    def scenario(stage):
+        stage.create()
+        worker, running = stage.work(concurrency=2), []
+        for how, status in ('return', 'OK'), ('throw', 'FAILED'):
+            pending, handler = call(stage, how), worker.handler(how)
+            assert len(handler.commit(f'{stage.name}:done').result()) == 2
+            running.append((how, status, pending, handler))
+        wait_for_checks(stage)
+        for how, status, pending, handler in running:
+            handler.end(how, returns='bytes:late', reason='late')
+            assert 'late' in pending.result(status)[-1]
+        worker.stop()
+
+
+def test_a_call_outlasts_lost_replies():
+    @on_every_caller
+    def scenario(stage):
+        stage.create()
+        worker = stage.work()
+        call(stage, 'first')
+        worker.handler('first').end()
+        stage.wait_for_messages()
+        for command in 'QUEUE.PUBLISH', 'XADD', 'XREAD', 'XDEL':
+            reply, pending = stage.relay.hold_reply(command), call(stage, command)
+            if command == 'QUEUE.PUBLISH':
+                reply.lose()
+            worker.handler(command, 1).end(returns=f'bytes:{command}')
+            if command != 'QUEUE.PUBLISH':
+                reply.lose()
+            assert pending.result() == ['bytes', command]
+            stage.wait_for_messages()
+        worker.stop()
+
+
+def test_a_worker_writes_only_expiring_results_of_its_topic_and_group():
+    @on_every_caller
+    def scenario(stage):
+        stage.create()
+        worker, other = stage.work(), 'b' * 32
+        stage.raw.cmd('SET', f'{stage.name}:results:{other}', 'not a stream')
+        invalid = ['victim', '', f'{{x}}{INBOX}', f'{INBOX}\n', INBOX.upper(), f'{INBOX}a', f'other:results:{INBOX}']
+        for header in ['victim', f'{INBOX}:{NUMBER}:others', *(f'{inbox}:{NUMBER}:workers' for inbox in [*invalid, other, INBOX])]:
+            stage.raw.cmd('QUEUE.PUBLISH', stage.name, 'job', 'HEADER', 'synaxis-reply', header)
+            worker.handler('job', 1).end(returns='bytes:done')
+        stage.wait_for_messages()
+        worker.stop()
+        keys = [f'{stage.name}:results:{inbox}' for inbox in (other, INBOX)]
+        assert [words[0] for words in stage.relay.sent('XADD')] == keys
+        assert 0 < stage.raw.cmd('PTTL', keys[1]) <= 300_000
+
+
+def test_a_call_needs_the_rules_of_the_manual():
+    manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text()
+
+    @on_every_caller
+    def scenario(stage):
+        def log_in(driver, role, with_rules):
+            line = re.search(rf'^synaxis user add \w+ (render --role {role} .*)$', manual, re.MULTILINE)[1]
+            options, user = shlex.split(line.replace('render', stage.name)), f'{stage.api}-{role}-{with_rules}'
+            subprocess.run([BINARY, 'user', 'add', user, *(options if with_rules else options[:3]), '--nodes', addresses(stage.node)],
+                           input=b'secret', check=True, timeout=PATIENCE)
+            driver.connect(f'redis://{user}:secret@{addresses(stage.relay)}')
+
+        stage.create()
+        log_in(stage, 'producer', False)
+        call(stage).result('DENIED')
+        assert stage.stored() == []
+        log_in(stage, 'producer', True)
+        with Driver(stage.api) as consumer:
+            for with_rules, status in (False, 'NORESULT'), (True, 'OK'):
+                log_in(consumer, 'consumer', with_rules)
+                worker, pending = consumer.begin('work', topic=stage.name), call(stage)
+                worker.handler('job', 1).end()
+                pending.result(status)
+                worker.stop()
+
+
+def test_calls_cross_languages_and_a_failover():
+    outcomes = [('return', 'json:{"a":["é",1.5,null]}'), ('return', 'json:"text"'), ('return', 'bytes:é'), ('dead', 'json:null')]
+    with faulty_cluster() as cluster, contextlib.ExitStack() as stack:
+        nodes, running = leader_first(cluster), []
+        drivers = [stack.enter_context(Driver(api)) for api in CALLERS]
+        for driver in drivers:
+            driver.connect(addresses(*nodes))
+        for caller, callee in itertools.product(drivers, repeat=2):
+            topic = f'{caller.api}-{callee.api}'
+            worker = callee.begin('work', topic=topic, concurrency=len(outcomes), visibility=LONG)
+            for how, returns in outcomes:
+                running.append((how, returns, caller.begin('call', topic=topic, payload='job', timeout=LONG), worker.handler()))
+        with fault(cluster, nodes[0], 'kill'):
+            for how, returns, _, handler in running:
+                handler.end(how, returns=returns, reason='no such town')
+            for how, returns, pending, _ in running:
+                assert 'no such town' in pending.result('DEAD')[0] if how == 'dead' else pending.result() == returns.split(':', 1)

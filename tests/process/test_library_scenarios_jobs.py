@@ -1,0 +1,114 @@
+"""All four client APIs limit, alter and pause a topic, and look up, postpone and cancel its messages."""
+from harness import wait_for
+from scenarios.drivers import LONG
+from scenarios.stage import GROUP, on_every_api
+
+VISIBILITY = 24_000  # A worker notices a cancellation within a third of this.
+COUNTS = 'ready', 'delayed', 'in_flight', 'dead', 'paused', 'concurrency', 'rate', 'per'
+
+
+def counts(stage):
+    """Returns the counts that are not zero."""
+    return {name: int(value) for name, value in zip(COUNTS, stage.queue('counts'), strict=True) if value != '0'}
+
+
+def wait_for_state(stage, message, state):
+    """Returns the message's deliveries, consumer, remaining time and reason."""
+    return wait_for(f'{message} to be {state}', lambda: (fields := stage.queue('state', id=message))[0] == state and fields[1:])
+
+
+def test_limits_and_pauses_hold_messages_back():
+    @on_every_api
+    def scenario(stage):
+        stage.create('a', 'b', 'c', 'd', max_deliveries=1)
+        stage.queue('limit', concurrency=1)
+        stage.queue('limit', rate=1, per=LONG, burst=2)
+        worker = stage.work(concurrency=3)
+        first = worker.handler('a', 1)
+        assert counts(stage) == {'ready': 3, 'in_flight': 1, 'concurrency': 1, 'rate': 1, 'per': LONG}
+        first.end()
+        worker.handler('b', 1).end()
+        stage.wait_for_messages(ready=2)
+        stage.queue('pause')
+        stage.queue('limit', concurrency=0, rate=0)
+        assert counts(stage) == {'ready': 2, 'paused': 1}
+        stage.queue('resume')
+        for handler in worker.handler(deliveries=1), worker.handler(deliveries=1):
+            handler.end()
+        worker.stop()
+        stage.begin('limit', topic=stage.name).result('INVALID')
+
+        stage.rename()
+        stage.create(partitions=6)
+        stage.queue('limit', concurrency=12, split=1)
+        assert counts(stage) == {'concurrency': 12}
+
+
+def test_a_deployment_changes_the_options_of_its_topic():
+    @on_every_api
+    def scenario(stage):
+        def options():
+            info = stage.raw.cmd('QUEUE.INFO', stage.name)
+            return info['max_deliver'], info['visibility_ms']
+
+        stage.begin('alter', topic=stage.name, max_deliveries=2).result('NOTOPIC')
+        stage.create(max_deliveries=2, update=1)
+        assert 'update' in stage.begin('create', topic=stage.name, partitions=1, max_deliveries=3).result('TOPICEXISTS')[0]
+        stage.queue('create', max_deliveries=3, update=1)
+        assert options() == (3, LONG)
+        for layout in {'partitions': 2}, {'ordered': 1}:
+            stage.begin('create', topic=stage.name, max_deliveries=4, update=1, **layout).status('ERR TOPICEXISTS')
+        stage.queue('alter', visibility=5000)
+        assert options() == (3, 5000)
+
+
+def test_a_message_is_followed_through_its_states():
+    @on_every_api
+    def scenario(stage):
+        postponed, retried, dead, done = stage.create('postponed', 'retried', 'dead', 'done', max_deliveries=2)
+        assert wait_for_state(stage, done, 'ready') == ['0', '', '', '']
+        wait_for_state(stage, f'{stage.name}:0:99', 'unknown')
+        worker = stage.work()
+        handler = worker.handler('postponed', 1)
+        deliveries, consumer, remaining, _ = wait_for_state(stage, postponed, 'in_flight')
+        assert deliveries == '1' and 'driver' in consumer and LONG / 2 < int(remaining) < 2 * LONG, (consumer, remaining)
+        handler.end('postpone', delay=LONG)
+        worker.handler('retried').end('retry', delay=LONG, reason='later')
+        worker.handler('dead').end('dead', reason='no such town')
+        worker.handler('done').end()
+        wait_for_state(stage, done, 'finished')
+        assert wait_for_state(stage, dead, 'dead') == ['1', '', '', 'no such town']
+        later = stage.queue('batch', payloads=['later'] * 1100, delay=LONG)
+        for state, expected in {'delayed': [postponed, *later], 'retrying': [retried], 'dead': [dead], 'in_flight': []}.items():
+            assert stage.queue('scan', state=state) == expected, state
+        worker.stop()
+
+
+def test_postponing_uses_up_no_delivery():
+    @on_every_api
+    def scenario(stage):
+        message, = stage.create('job', max_deliveries=1)
+        worker = stage.work()
+        for _ in range(3):
+            worker.handler('job', 1).end('postpone', delay=1)
+        worker.handler('job', 1).end('throw', reason='no such town')
+        assert wait_for_state(stage, message, 'dead')[-1].endswith('no such town')
+        assert stage.api == 'c' or '\n    at ' in stage.raw.cmd('QUEUE.DLQ', stage.name, *GROUP)[0]['reason']
+        worker.stop()
+
+
+def test_a_running_job_is_cancelled():
+    @on_every_api
+    def scenario(stage):
+        message, _ = stage.create('cancelled', 'next')
+        worker = stage.work(visibility=VISIBILITY)
+        handler = worker.handler('cancelled')
+        assert stage.queue('cancel', ids=[message]) == ['0']
+        assert stage.queue('cancel', ids=[message], force=1) == ['1']
+        handler.wait_cancelled()
+        assert handler.lost()
+        handler.commit(f'{stage.name}:done').result('STALERECEIPT')
+        handler.end()
+        worker.handler('next', 1).end()
+        stage.wait_for_messages()
+        worker.stop()
