@@ -53,7 +53,8 @@ def test_a_deployment_changes_the_options_of_its_topic():
 
         stage.begin('alter', topic=stage.name, max_deliveries=2).result('NOTOPIC')
         stage.create(max_deliveries=2, update=1)
-        assert 'update' in stage.begin('create', topic=stage.name, partitions=1, max_deliveries=3).result('TOPICEXISTS')[0]
+        refusal, = stage.begin('create', topic=stage.name, partitions=1, max_deliveries=3).result('TOPICEXISTS')
+        assert ('ALTER' if stage.api == 'c' else 'update') in refusal
         stage.queue('create', max_deliveries=3, update=1)
         assert options() == (3, LONG)
         for layout in {'partitions': 2}, {'ordered': 1}:

@@ -83,6 +83,9 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
 TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM')
+# A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
+_TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",
+            "ERR 'FORCE' is not a message ID")
 
 
 def may_pass(error: Error) -> bool:
@@ -93,4 +96,6 @@ def may_pass(error: Error) -> bool:
 def error_from_reply(text: str) -> Error:
     """Returns the exception for an error reply."""
     code = text.partition(' ')[0]
+    if text.startswith(_TOO_OLD):
+        text = f'ERR this call needs cluster version 11: upgrade the cluster. The server said: {text}'
     return _CLASS_OF_CODE.get(code, RefusedError)(text, code)

@@ -138,7 +138,7 @@ class BaseQueue:
         await request(self._cluster, Kind.IDEMPOTENT, [*command, 'SPLIT'] if split else command)
 
     async def pause(self, *, group: str = 'workers') -> None:
-        """Stops the deliveries to a consumer group until resume(). Running handlers continue."""
+        """Stops the deliveries to an existing consumer group until resume(). Running handlers continue."""
         await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.PAUSE', self.topic, 'GROUP', group])
 
     async def resume(self, *, group: str = 'workers') -> None:
