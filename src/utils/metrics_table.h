@@ -74,6 +74,8 @@
       "For how long the oldest ready message of a consumer group has been ready.")                                     \
     X(QUEUE_GROUP_PAUSED, GAUGE, "synaxis_queue_group_paused", CONSUMER_GROUP,                                         \
       "1 if a consumer group is paused.")                                                                              \
+    X(QUEUE_GROUP_LIMITED, GAUGE, "synaxis_queue_group_limited", CONSUMER_GROUP,                                       \
+      "1 if a consumer group has reached the concurrency or rate that QUEUE.LIMIT allows.")                            \
     X(QUEUE_TOPIC_DISK_BYTES, GAUGE, "synaxis_queue_topic_disk_bytes", TOPIC,                                          \
       "Bytes that a topic takes in this node's message files, for the 100 topics that take the most.")                 \
     X(QUEUE_MEMORY_BYTES, GAUGE, "synaxis_queue_memory_bytes", NONE,                                                   \

@@ -133,6 +133,7 @@ struct queue_query {
     bool by_id, reverse;        /* RANGE: first and last are stream ids. PENDING by_id: the message `first` alone; older programs begin there.
                                  * KEYS by_id: with the streams that are no keys; older programs leave them out */
     bool omits_bodies;          /* DEAD: every message is reported as gone. Older programs ignore this. */
+    bool with_limits;           /* INFO: the reply has LIMITS_ROWs. */
     struct stream_id first, last; /* offsets in .ms unless by_id; both included. SEEK: first. PENDING: offsets. KEYS: the cursor */
     uint32_t count;
     uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long. With count 0, one

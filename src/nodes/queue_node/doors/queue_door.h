@@ -74,6 +74,7 @@ struct topic_ref {
     uint64_t id, version;
     uint64_t asked_ms;          /* when group 0 was asked for it last ... */
     bool asked_create;          /* ... and was to make it if there is none */
+    bool asked_single;          /* That request was WANT_OR_CREATE_SINGLE. */
     bool was_created;           /* The directory created the topic for that request. */
     bool only_stream;           /* The row is for stream commands alone (topics_exclude_streams). */
     bool no_stream, is_string;  /* what the group of the name has answered to that question */
@@ -119,6 +120,7 @@ enum topic_want {
     WANT_FRESH,            /* as group 0 has it now, not as this node last saw it: where the options themselves are read or changed */
     WANT_IF_THERE,         /* missing: c->missing is set, no error */
     WANT_OR_CREATE,
+    WANT_OR_CREATE_SINGLE, /* A new topic gets one partition. */
     WANT_OR_CREATE_STREAM
 };
 /* The row of a topic. NULL: the call was put off until it is known (c->later), or answered with an error. */

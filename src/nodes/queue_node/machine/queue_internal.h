@@ -31,7 +31,7 @@ enum { PRIORITIES = LIMIT_PRIORITY + 1 };
 #define LATER_TOPICS (1ull << 40)
 
 /* In the order in which those of one instant are done. */
-enum queue_due_kind { QDUE_PEND = 1, QDUE_DELAYED, QDUE_AGE };
+enum queue_due_kind { QDUE_PEND = 1, QDUE_DELAYED, QDUE_AGE, QDUE_LIMITER };
 struct queue_due {
     struct timer timer;
     uint8_t kind;
@@ -139,6 +139,7 @@ struct position {
     uint32_t slot;             /* 1 plus its bit in the records of delayed messages, or 0 until it needs one */
     bool is_paused;
     bool had_deadlines;        /* A pend in flight may have a timer. This is not replicated. */
+    struct limiter *limiter;   /* NULL unless its consumer group has limits (queue_limits.h) */
     struct list ready;         /* the available pends, by pend_ready_ms() */
     uint64_t note_bytes;       /* the size of the notes of its dead pends */
     struct map keys;
@@ -297,6 +298,7 @@ struct queue_sm {
     const struct topic *keys_at; /* where queue_sm_keys stopped last; NULL: unknown */
     uint64_t keys[DATABASES];  /* streams that are keys, as far as queue_sm_measure has looked */
     uint64_t n_partitions;
+    uint64_t n_limiters;
     bool key_streams;          /* streams belong to keys (queue_key_streams.h) */
     bool hides_keys;           /* during an apply whose caller updates the key itself: nothing goes to queue_out.keys */
     uint64_t n_streams, n_directory_streams;

@@ -4,12 +4,20 @@
 
 #include "nodes/queue_node/machine/queue_sm.h"
 
+/* The limits of a consumer group over all Raft groups. A `concurrency` or `rate` of 0 means that there is none. */
+struct group_limits {
+    uint32_t concurrency;
+    uint32_t rate, rate_ms, burst;
+};
+
 struct queue_readiness {
     /* A message that waits for its ORDERED key counts as ready until a claim has looked at it. */
     uint64_t ready;
     uint64_t delayed;         /* those that wait for their delay or backoff */
     uint64_t oldest_ready_ms; /* for how long the oldest has been ready, or 0 if none is */
     bool is_paused;
+    bool is_limited; /* It is at one of its limits, or was a moment ago. */
+    struct group_limits limits;
 };
 
 /* Returns the counts of a consumer group at a partition, given the present log time and wall time. If it has no

@@ -16,6 +16,7 @@ enum queue_record_kind {
     QREC_DIGESTS = QREC_LANE + LIMIT_PRIORITY, QREC_UPGRADED,
     QREC_GROUP_STATE,          /* follows a GROUP that has a slot or is paused */
     QREC_MEMORY,               /* follows HEAD unless memory is ample */
+    QREC_LIMITER,              /* from FEATURE_JOBS on: follows the GROUP that stores the limits of its consumer group */
 };
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };

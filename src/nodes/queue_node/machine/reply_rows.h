@@ -93,6 +93,12 @@ ROW_CODEC(position_row_put, position_row_get, group_info, POSITION_ROW)
 #define READINESS_ROW(F, g) F(u64, g->ready) F(u64, g->delayed) F(u64, g->oldest_ready_ms) F(u8, g->is_paused)
 ROW_CODEC(readiness_row_put, readiness_row_get, queue_readiness, READINESS_ROW)
 
+/* If QQ_INFO also has with_limits, which needs FEATURE_JOBS, this row follows each READINESS_ROW. */
+#define LIMITS_ROW(F, g) \
+    F(u32, g->limits.concurrency) F(u32, g->limits.rate) F(u32, g->limits.rate_ms) F(u32, g->limits.burst) \
+    F(u8, g->is_limited)
+ROW_CODEC(limits_row_put, limits_row_get, queue_readiness, LIMITS_ROW)
+
 /* A message in flight, in QQ_PENDING. */
 #define PENDING_ROW(F, p) \
     F(bytes, p->consumer) F(u64, p->offset) ID_FIELDS(F, p->id) F(u64, p->idle_ms) F(u64, p->deliveries) \
