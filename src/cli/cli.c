@@ -108,6 +108,8 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue scan orders retrying --group billing"},
     {"queue cancel", cmd_queue_cancel, "TOPIC ID...", 2, MANY, false, "force", "Deletes single messages, and prints how many. Those in flight need --force, which also stops their handlers.",
      "synaxis queue cancel orders orders:0:17"},
+    {"queue limit", cmd_queue_limit, "TOPIC", 1, 1, false, "group concurrency rate per burst split", "Limits the concurrency and the rate of a consumer group.",
+     "synaxis queue limit invoices --group billing --concurrency 4 --rate 100 --per 1m"},
     {"queue pause", cmd_queue_pause, "TOPIC", 1, 1, false, "group", "Stops deliveries to a consumer group.", "synaxis queue pause orders --group billing"},
     {"queue resume", cmd_queue_resume, "TOPIC", 1, 1, false, "group", "Resumes deliveries to a paused consumer group.", "synaxis queue resume orders --group billing"},
     {"queue forget", cmd_queue_forget, "TOPIC", 1, 1, false, "group",

@@ -73,6 +73,11 @@ const struct cli_option CLI_OPTIONS[] = {
     {"block", 0, OPT_DURATION, AT(block_ms), 0, 86400000, "TIME", "exit if no message arrives for this long (default: run until interrupted)"},
     {"concurrency", 'c', OPT_NUMBER, AT(concurrency), 1, 256, "N", "commands that run at the same time (default 1)"},
     {"time-limit", 0, OPT_DURATION, AT(time_limit_ms), 1, INT64_MAX, "TIME", "terminate a command after this long, as a failed delivery (default: no limit)"},
+    {"concurrency", 0, OPT_NUMBER, AT(concurrency_limit), 0, 1000000000, "N", "messages in flight over all workers; 0 removes the limit"},
+    {"rate", 0, OPT_NUMBER, AT(rate_limit), 0, 1000000000, "N", "deliveries in each period over all workers; 0 removes the limit"},
+    {"per", 0, OPT_DURATION, AT(per_ms), 1, UINT64_C(31) * 86400000, "TIME", "the period of --rate (default 1s)"},
+    {"burst", 0, OPT_NUMBER, AT(burst), 1, 1000000000, "N", "deliveries that may start at once (default: those of 100ms)"},
+    {"split", 0, OPT_FLAG, AT(split), 0, 0, NULL, "divide the limits among the Raft groups of the topic"},
     {"every", 0, OPT_DURATION, AT(every_ms), 100, UINT64_C(366) * 86400000, "TIME", "publish whenever the Unix time is a multiple of this interval"},
     {"cron", 0, OPT_TEXT, AT(cron), 0, 0, "RULE", "publish at these times: 'MINUTE HOUR DAY MONTH WEEKDAY' as in crontab, or @daily and the like"},
     {"tz", 0, OPT_TEXT, AT(tz), 0, 0, "ZONE", "the time zone of --cron, such as Europe/Berlin (default UTC)"},
@@ -162,6 +167,10 @@ bool cli_takes(const struct cli_command *command, const struct cli_option *optio
     if (strcmp(option->name, "wait") == 0 && word_in(command->options, "wait")) {
         return (option->kind == OPT_FLAG) == word_in(command->path, "cluster");
     }
+    /* `queue limit` has its own rows for these two, which accept 0. */
+    if (word_in("concurrency rate", option->name) && word_in(command->options, option->name)) {
+        return (option->min == 0) == (strcmp(command->path, "queue limit") == 0);
+    }
     return word_in("nodes user password db tls cacert tls-server-name cert cert-key timeout json help", option->name) || word_in(command->options, option->name);
 }
 
@@ -193,6 +202,8 @@ void cli_options_init(struct cli_options *o)
         .delay_ms = CLI_UNSET,
         .block_ms = CLI_UNSET,
         .count = CLI_UNSET,
+        .concurrency_limit = CLI_UNSET,
+        .rate_limit = CLI_UNSET,
         .batch = 1,
         .bytes = 128,
         .fill = 100000,

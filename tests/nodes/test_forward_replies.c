@@ -246,6 +246,7 @@ static const char *const COMMANDS[] = {
     "QUEUE.REDRIVE t GROUP g",
     "QUEUE.CANCEL t t:0:1",
     "QUEUE.DISCARD t GROUP g",
+    "QUEUE.LIMIT t GROUP g CONCURRENCY 1000 SPLIT",
     "QUEUE.PAUSE t GROUP g",
     "QUEUE.PURGE t",
     "QUEUE.CREATE t PARTITIONS 3",

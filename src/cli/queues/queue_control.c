@@ -1,4 +1,4 @@
-/* Implements `synaxis queue state`, `scan`, `cancel`, `redrive`, `discard`, `pause` and `resume`. */
+/* Implements `synaxis queue state`, `scan`, `cancel`, `redrive`, `discard`, `limit`, `pause` and `resume`. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
@@ -117,6 +117,40 @@ int cmd_queue_discard(struct cli *c)
     snprintf(question, sizeof question, "Delete %s dead letters of '%.200s' in '%.200s'?",
              c->argc > 1 || c->opt.count != CLI_UNSET ? "the selected" : "all", c->opt.group, c->argv[0]);
     return send_for_letters(c, "QUEUE.DISCARD", question);
+}
+
+static int send_limits(struct cli *c, struct resp_client *client)
+{
+    enum { DEFAULT_PERIOD_MS = 1000 };
+    const struct cli_options *o = &c->opt;
+    struct words w = WORDS("QUEUE.LIMIT", c->argv[0], "GROUP", o->group);
+    slice_t reply = SLICE_NONE;
+    if (o->concurrency_limit != CLI_UNSET) {
+        words_add(&w, "CONCURRENCY");
+        words_number(&w, o->concurrency_limit);
+    }
+    if (o->rate_limit != CLI_UNSET) {
+        words_add(&w, "RATE");
+        words_number(&w, o->rate_limit);
+        words_number(&w, o->per_ms > 0 ? o->per_ms : DEFAULT_PERIOD_MS);
+        words_option(&w, "BURST", o->burst);
+    }
+    if (o->split) {
+        words_add(&w, "SPLIT");
+    }
+    int code = queue_warn_if_new(c, client, c->argv[0], QUEUE_CREATES_TOPIC);
+    code = code == CLI_OK ? cli_ask(c, client, &w, 0, &reply) : code;
+    return code == CLI_OK ? cli_show(c, reply) : code;
+}
+
+int cmd_queue_limit(struct cli *c)
+{
+    const struct cli_options *o = &c->opt;
+    if (o->rate_limit == CLI_UNSET && (o->concurrency_limit == CLI_UNSET || o->per_ms > 0 || o->burst > 0)) {
+        fputs("synaxis: queue limit: give --concurrency or --rate; --per and --burst need --rate\n", c->err);
+        return CLI_USAGE;
+    }
+    return queue_needs_group(c) ? cli_with_client(c, send_limits) : CLI_USAGE;
 }
 
 int cmd_queue_pause(struct cli *c)

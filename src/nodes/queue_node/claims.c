@@ -18,6 +18,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -401,6 +402,14 @@ static bool parked_is_covered(const struct node_group *g, const struct parked *p
     return covered;
 }
 
+/* Returns true if the limits of its consumer group leave no room for a waiting claim after those that come first. */
+static bool parked_must_yield(const struct node_group *g, const struct parked *p, const struct wait_queue *w)
+{
+    struct queue_sm *sm = queue_machine(g)->sm;
+    return p->wait && queue_sm_has_limits(sm, p->claim.topic, p->claim.group) &&
+           queue_sm_must_yield(sm, &p->claim, p->req.origin, wait_queue_head(w) == p ? w->requested : UINT32_MAX);
+}
+
 slice_t claim_operation(slice_t payload)
 {
     size_t extra = CLAIM_OP_AT + (payload.len > CLAIM_OP_AT && payload.ptr[1] & CLAIM_LATE ? sizeof(uint64_t) : 0);
@@ -453,7 +462,8 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     /* Under PBFT this replica may lag behind a publish that another node has acknowledged. A claim that does not wait is
      * therefore ordered like any read, even if nothing is available here. */
     bool must_order = consensus_is_bft(n->opt.protocol) && !p->wait && !p->watch;
-    bool has_turn = must_order || queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p));
+    bool yields = p->n_links > 0 && parked_must_yield(g, p, p->links[0].queue);
+    bool has_turn = must_order || queue_sm_answered(sm, p->req) || (!yields && queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p));
     has_turn |= p->wait && !p->watch && parked_expects_message(p);
     p->registers = queue_sm_note_poll(queue_machine(g)->sm, &p->claim, group_log_now(n, g)) && !has_turn;
     if (has_turn || p->registers) {
@@ -523,7 +533,7 @@ static bool wait_queue_step(struct node *n, struct node_group *g, struct wait_qu
         answer_deleted(n, g, p);
     } else if (available && parked_is_deserted(n, p)) {
         answer_nothing(n, g, p);
-    } else if (available && !wait_queue_is_covered(g, w)) {
+    } else if (available && !wait_queue_is_covered(g, w) && !parked_must_yield(g, p, w)) {
         return parked_propose(n, g, p) == PROPOSE_OK;
     } else if (p != NULL && !available && (!p->wait || queue_sm_held_up(sm, &p->claim) != NULL)) {
         found_nothing(n, g, p);
@@ -574,6 +584,9 @@ static void wait_queue_expect(struct node *n, struct node_group *g, struct wait_
  * PUBLISH in the log cannot take it, so spare capacity counts within one operation only. */
 static void wait_queue_follow_publish(struct node *n, struct node_group *g, struct wait_queue *w)
 {
+    if (queue_sm_has_limits(queue_machine(g)->sm, w->at->topic, buf_slice(&w->group))) {
+        return; /* The claim might find no room, so it waits until the message is applied. */
+    }
     if (w->publish_no != group_queue(g)->publishes) {
         w->publish_no = group_queue(g)->publishes;
         w->spare = 0;

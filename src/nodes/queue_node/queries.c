@@ -20,7 +20,7 @@ void queue_query_encode(struct buf *out, const struct queue_query *q)
     buf_put_bytes(out, q->name);
     buf_put_u64(out, q->topic);
     buf_put_u32(out, q->partition);
-    buf_put_u8(out, (uint8_t)(q->by_id | q->reverse << 1 | q->omits_bodies << 2));
+    buf_put_u8(out, (uint8_t)(q->by_id | q->reverse << 1 | q->omits_bodies << 2 | q->with_limits << 3));
     stream_id_write(out, q->first);
     stream_id_write(out, q->last);
     buf_put_u32(out, q->count);
@@ -39,6 +39,7 @@ bool queue_query_decode(slice_t bytes, struct queue_query *q)
     q->by_id = flags & 1;
     q->reverse = flags >> 1 & 1;
     q->omits_bodies = flags >> 2 & 1;
+    q->with_limits = flags >> 3 & 1;
     q->first = stream_id_read(&r);
     q->last = stream_id_read(&r);
     q->count = reader_u32(&r);
@@ -59,6 +60,7 @@ struct rows {
     uint32_t max;
     uint64_t now;
     bool has_readiness; /* INFO: it has READINESS_ROWs. */
+    bool has_limits;    /* INFO: it has LIMITS_ROWs too. */
     uint32_t partition; /* INFO: the one that is being written */
 };
 
@@ -114,6 +116,9 @@ static void put_readiness(const struct rows *rows, slice_t group)
     if (rows->has_readiness) {
         struct queue_readiness row = queue_sm_readiness(rows->q->sm, rows->topic, rows->partition, group, rows->now, rows->q->n->wall_ms);
         readiness_row_put(rows->out, &row);
+        if (rows->has_limits) {
+            limits_row_put(rows->out, &row);
+        }
     }
 }
 
@@ -216,6 +221,7 @@ static void partition_query(struct node_group *g, const struct queue_query *q, u
     if (q->kind == QQ_INFO) {
         rows.only = q->name;
         rows.has_readiness = q->by_id;
+        rows.has_limits = q->with_limits;
         queue_sm_partitions(queue_machine(g)->sm, q->topic, put_partition, &rows);
     } else if (q->kind == QQ_PENDING && q->by_id) {
         queue_sm_pending_one(queue_machine(g)->sm, q->topic, q->partition, q->name, now, q->first.ms, put_pending, &rows);

@@ -112,7 +112,8 @@ static struct reply_format query_format(slice_t request)
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);
     if (ok && q.kind == QQ_INFO && q.by_id) {
-        return (struct reply_format){.text = INFO(FORMAT(READINESS_ROW))};
+        return (struct reply_format){.text = q.with_limits ? INFO(FORMAT(READINESS_ROW) FORMAT(LIMITS_ROW))
+                                                           : INFO(FORMAT(READINESS_ROW))};
     }
     return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
 }

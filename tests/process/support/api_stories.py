@@ -72,6 +72,7 @@ def tell_queues(ask):
         ask('GET', path, template=template)
     ask('POST', '/redrive', group)
     ask('POST', '/cancel', {'topic': 't', 'message_ids': [message['message_id']]})
+    ask('POST', '/limit', {**group, 'concurrency': 100, 'split': True})
     for path in ('/discard', '/pause', '/resume'):
         ask('POST', path, group)
     ask('DELETE', '/topic?topic=t')

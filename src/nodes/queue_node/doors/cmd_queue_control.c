@@ -45,8 +45,7 @@ struct topic_ref *control_topic(struct call *c, const char *feature)
     return t;
 }
 
-/* Sends an operation for the consumer group in m->name. */
-static void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
+void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
 {
     struct request *r = multi_op(m, raft_group, QUEUE_OP_CONTROL, raft_group);
     o.topic = m->topic_id;
@@ -307,6 +306,14 @@ static const struct command ROWS[] = {
      "Deletes dead letters of a consumer group, and returns how many: all, those that QUEUE.DLQ lists with the same "
      "COUNT, or those with the given IDs. After an error, some may have been deleted.",
      "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.LIMIT", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_limit, "queue",
+     "Limits a consumer group's messages in flight, and its rate of deliveries. An omitted limit is kept, and 0 "
+     "removes one. "
+     "It creates a missing consumer group, and a missing topic with one partition. A topic in several Raft groups "
+     "needs SPLIT; "
+     "after an error, only some of them may have the new limits.",
+     "topic GROUP group [CONCURRENCY count] [RATE count milliseconds [BURST count]] [SPLIT]", "0.9.0",
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PAUSE", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
      "Stops deliveries to a consumer group. Messages in flight can still be acknowledged. "
      "After an error, some partitions may be paused.",

@@ -3,6 +3,7 @@
 #define SYN_NODES_QUEUE_NODE_DOORS_CMD_QUEUE_CONTROL_H
 
 #include "nodes/doors/service_api.h"
+#include "nodes/queue_node/machine/queue_control.h"
 
 extern const struct command_table cmd_queue_control_rows;
 extern const struct command_table cmd_queue_states_rows;
@@ -10,6 +11,13 @@ extern const struct route_table http_queue_control_routes;
 
 /* Returns the topic argv[1], or NULL if the call was refused or deferred. `feature` names the command in errors. */
 struct topic_ref *control_topic(struct call *c, const char *feature);
+
+/* Sends an operation for the consumer group in m->name. */
+struct multi;
+void send_control(struct multi *m, uint32_t raft_group, struct queue_control o);
+
+/* Runs QUEUE.LIMIT (cmd_queue_limit.c). */
+void handle_queue_limit(struct call *c);
 
 struct named_message {
     uint32_t raft_group, partition;

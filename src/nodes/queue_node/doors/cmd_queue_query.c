@@ -89,7 +89,8 @@ static void handle_queue_list(struct call *c)
 static void ask_info(struct multi *m, struct topic_ref *t, slice_t group)
 {
     struct queue_query q = {.kind = QQ_INFO, .topic = t->id, .name = group, .by_id = m->n->cluster_version >= FEATURE_QUEUE_CONTROL};
-    m->want = q.by_id ? READINESS_FIELDS : 0;
+    q.with_limits = m->n->cluster_version >= FEATURE_JOBS;
+    m->want = q.with_limits ? READINESS_AND_LIMIT_FIELDS : q.by_id ? READINESS_FIELDS : 0;
     m->missing_ok = true;
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
         if (topic_has_group(t, g)) {
@@ -441,7 +442,7 @@ static const struct command ROWS[] = {
     {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics, oldest first. Unless NOSTREAMS is given, the list also has the streams, in no defined position.", "[NOSTREAMS]", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
     {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
      "topic [MEMBERS group]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how many messages of a consumer group are ready, delayed, in flight or dead, how long the oldest has been ready, and whether it is paused.",
+    {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how many messages of a consumer group are ready, delayed, in flight or dead, how long the oldest has been ready, whether it is paused, and its limits.",
      "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.INFO", 2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_info, "queue", "Shows a topic, its partitions and the positions of its consumer groups.", "topic",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},

@@ -4,6 +4,7 @@
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/doors/http_queue_view.h"
 #include "nodes/queue_node/machine/queue_control.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include <jansson.h>
 
@@ -83,6 +84,26 @@ static void http_scan(struct http_call *h)
     http_get(h, argv, sizeof argv / sizeof *argv, parameters, &view);
 }
 
+/* Appends the period of a rate. */
+static bool rate_period(struct json_in *in, const struct http_field *f, struct http_args *a)
+{
+    if (json_is_given(in, "rate")) {
+        return http_duration(in, f, a);
+    }
+    return !(json_is_given(in, f->name) || json_is_given(in, "burst")) ||
+           http_invalid(in, "rate_ms and burst need rate");
+}
+
+static const struct http_field LIMIT_FIELDS[] = {
+    {"topic", .type = http_text, .max = LIMIT_KEY_BYTES, .required = true},
+    {"consumer_group", "GROUP", .type = http_text, .max = LIMIT_CONSUMER_BYTES, .required = true},
+    {"concurrency", "CONCURRENCY", .type = http_count, .max = GROUP_LIMIT_MAX},
+    {"rate", "RATE", .type = http_count, .max = GROUP_LIMIT_MAX},
+    {"rate_ms", .type = rate_period, .max = RATE_MS_MAX, .default_number = 1000},
+    {"burst", "BURST", .type = http_count, .min = 1, .max = GROUP_LIMIT_MAX},
+    {"split", "SPLIT", .type = http_flag},
+    {0}};
+
 static const struct route ROUTES[] = {
     {"/state", METHOD_GET, .name = "topic", .command = "QUEUE.STATE", .fields = STATE_PARAMETERS,
      .view = {.put = view_messages}},
@@ -91,6 +112,8 @@ static const struct route ROUTES[] = {
     {"/cancel", METHOD_POST, .command = "QUEUE.CANCEL", .fields = CANCEL_FIELDS, .view = {.member = "cancelled"}},
     {"/redrive", METHOD_POST, .command = "QUEUE.REDRIVE", .fields = REDRIVE_FIELDS, .view = {.member = "redriven"}},
     {"/discard", METHOD_POST, .command = "QUEUE.DISCARD", .fields = DISCARD_FIELDS, .view = {.member = "discarded"}},
+    {"/limit", METHOD_POST, .command = "QUEUE.LIMIT", .fields = LIMIT_FIELDS,
+     .view = {.constant = "{\"updated\":true}"}},
     {"/pause", METHOD_POST, .command = "QUEUE.PAUSE", .fields = GROUP_FIELDS,
      .view = {.constant = "{\"paused\":true}"}},
     {"/resume", METHOD_POST, .command = "QUEUE.RESUME", .fields = GROUP_FIELDS,

@@ -198,6 +198,8 @@ static void put_groups(struct node *n)
                           g->readiness.oldest_ready_ms / 1000);
         metrics_set_named(&n->metrics, METRIC_QUEUE_GROUP_PAUSED, topics[g->topic].name, g->name,
                           g->readiness.is_paused);
+        metrics_set_named(&n->metrics, METRIC_QUEUE_GROUP_LIMITED, topics[g->topic].name, g->name,
+                          g->readiness.is_limited);
     }
     free(r.rows);
 }
@@ -209,7 +211,7 @@ void queue_topic_metrics(struct node *n, uint64_t messages)
                                            METRIC_QUEUE_GROUP_LAG,     METRIC_QUEUE_GROUP_IN_FLIGHT,
                                            METRIC_QUEUE_GROUP_DEAD,    METRIC_QUEUE_GROUP_READY,
                                            METRIC_QUEUE_GROUP_DELAYED, METRIC_QUEUE_GROUP_OLDEST_READY,
-                                           METRIC_QUEUE_GROUP_PAUSED};
+                                           METRIC_QUEUE_GROUP_PAUSED,  METRIC_QUEUE_GROUP_LIMITED};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         metrics_forget_named(&n->metrics, named[i]);
     }

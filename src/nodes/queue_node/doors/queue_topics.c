@@ -299,6 +299,7 @@ void topic_send_create(struct node *n, struct topic_ref *t, bool stream)
     r->arg = (uintptr_t)t;
     r->arg2 = 1;
     struct topic_create o = {.name = topic_name(t), .maybe = true, .config = topic_defaults(n, stream)};
+    o.config.partitions = t->asked_single ? 1 : o.config.partitions;
     topic_put_create(&r->payload, &o);
     request_submit(n, r);
 }
@@ -354,7 +355,7 @@ static void done_stream(struct node *n, struct request *r, struct reply a)
         done_row(n, r, a);
         return;
     }
-    if (want == WANT_OR_CREATE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
+    if (want == WANT_OR_CREATE || want == WANT_OR_CREATE_SINGLE || (want == WANT_OR_CREATE_STREAM && !t->is_string)) {
         topic_send_create(n, t, want == WANT_OR_CREATE_STREAM);
     } else {
         request_submit(n, row_request(n, t, QQ_TOPIC, done_row));
@@ -428,6 +429,7 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
     t->state = TOPIC_ASKED;
     t->asked_ms = n->now_ms;
     t->asked_create = want >= WANT_OR_CREATE;
+    t->asked_single = want == WANT_OR_CREATE_SINGLE;
     t->no_stream = topics_exclude_streams(n) && !t->only_stream;
     if (cluster_uses_engine(n) && !t->no_stream) {
         struct request *r = row_request(n, t, QQ_STREAM, done_stream);

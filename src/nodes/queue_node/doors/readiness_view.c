@@ -17,25 +17,38 @@ void readiness_add(struct queue_readiness *sum, const struct queue_readiness *pa
     sum->delayed += part->delayed;
     sum->oldest_ready_ms = part->oldest_ready_ms > sum->oldest_ready_ms ? part->oldest_ready_ms : sum->oldest_ready_ms;
     sum->is_paused |= part->is_paused;
+    sum->is_limited |= part->is_limited;
+    sum->limits = part->limits.concurrency > 0 || part->limits.rate > 0 ? part->limits : sum->limits;
 }
 
 struct queue_readiness readiness_read(const struct multi *m, struct reader *r)
 {
     struct queue_readiness readiness = {0};
-    if (m->want == READINESS_FIELDS) {
+    if (m->want >= READINESS_FIELDS) {
         readiness_row_get(r, &readiness);
+    }
+    if (m->want == READINESS_AND_LIMIT_FIELDS) {
+        limits_row_get(r, &readiness);
     }
     return readiness;
 }
 
 void readiness_put(const struct multi *m, struct buf *out, struct queue_readiness readiness)
 {
-    if (m->want == READINESS_FIELDS) {
+    if (m->want >= READINESS_FIELDS) {
         resp_field_u64(out, "ready", readiness.ready);
         resp_field_u64(out, "delayed", readiness.delayed);
         resp_field_u64(out, "oldest_ready_ms", readiness.oldest_ready_ms);
         resp_bulk_str(out, "paused");
         resp_bool(out, readiness.is_paused);
+    }
+    if (m->want == READINESS_AND_LIMIT_FIELDS) {
+        resp_field_u64(out, "concurrency", readiness.limits.concurrency);
+        resp_field_u64(out, "rate", readiness.limits.rate);
+        resp_field_u64(out, "rate_ms", readiness.limits.rate_ms);
+        resp_field_u64(out, "burst", readiness.limits.burst);
+        resp_bulk_str(out, "limited");
+        resp_bool(out, readiness.is_limited);
     }
 }
 
@@ -50,9 +63,11 @@ void readiness_put_total(const struct multi *m, struct buf *out)
     struct queue_readiness sum = {0};
     for (uint32_t i = 0; i < m->n_order; i++) {
         slice_t row = slice_of(m->out.ptr + m->order[i].off, m->order[i].len);
-        readiness_add(&sum,
-                      &(struct queue_readiness){number_in(row, "ready"), number_in(row, "delayed"),
-                                                number_in(row, "oldest_ready_ms"), number_in(row, "paused") != 0});
+        struct group_limits limits = {(uint32_t)number_in(row, "concurrency"), (uint32_t)number_in(row, "rate"),
+                                      (uint32_t)number_in(row, "rate_ms"), (uint32_t)number_in(row, "burst")};
+        readiness_add(&sum, &(struct queue_readiness){number_in(row, "ready"), number_in(row, "delayed"),
+                                                      number_in(row, "oldest_ready_ms"), number_in(row, "paused") != 0,
+                                                      number_in(row, "limited") != 0, limits});
     }
     readiness_put(m, out, sum);
 }

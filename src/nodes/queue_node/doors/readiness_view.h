@@ -9,14 +9,14 @@
 struct queue_readiness readiness_now(const struct node *n, uint32_t raft_group, uint64_t topic,
                                      const struct group_lag *at);
 
-/* Adds a partition to a total, which counts as paused if any partition is. */
+/* Adds a partition to a total, which counts as paused or limited if any partition is. */
 void readiness_add(struct queue_readiness *sum, const struct queue_readiness *part);
 
-/* A call that sends QQ_INFO sets multi.want to this number of fields if it asks for readiness. Otherwise the next three
- * functions read and write nothing. */
-enum { READINESS_FIELDS = 4 };
+/* A call that sends QQ_INFO sets multi.want to one of these numbers of fields if it asks for readiness. Otherwise the
+ * next three functions read and write nothing. */
+enum { READINESS_FIELDS = 4, READINESS_AND_LIMIT_FIELDS = 9 };
 
-/* Reads a READINESS_ROW. */
+/* Reads a READINESS_ROW, and its LIMITS_ROW if the call has asked for that. */
 struct queue_readiness readiness_read(const struct multi *m, struct reader *r);
 
 /* Appends the fields to a RESP map. */

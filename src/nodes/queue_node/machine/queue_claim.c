@@ -9,7 +9,9 @@
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_stored.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
+#include "utils/hash.h"
 #include "utils/version_limits.h"
 
 /* From FEATURE_SHARED_GROUPS on, a claim at a topic looks at no more new messages than this, so that a million delayed
@@ -383,6 +385,12 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     sm->out->results[sm->out->n_results - 1].topic = c.topic;
     sm->out->results[sm->out->n_results - 1].sized = c.max_bytes > 0;
     cl.left = c.max_bytes > 0 ? c.count : capped_count(sm, c.count);
+    struct limiter *limiter = limiter_find(sm, t, c.group);
+    if (limiter != NULL) {
+        uint32_t room = limiter_admit(sm, limiter, &c);
+        cl.left = room < cl.left ? room : cl.left;
+        c.rotate = (uint32_t)hash_u64(sm->index); /* The consumer's own rotation could fall into step with the rate. */
+    }
     cl.visibility_ms = c.visibility_ms > 0 ? c.visibility_ms : t->config.visibility_ms;
     cl.deadline_ms = cl.visibility_ms > 0 ? add_sat(sm->time_ms, cl.visibility_ms / (MUTANT("Q5") ? 2 : 1)) : UINT64_MAX;
     struct claim_refusal no = {0};
@@ -401,6 +409,8 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
     le32_put(cl.out->ptr + count, cl.n);
     if (cl.n == 0) {
         claim_empty(sm, reply, &no);
+    } else if (limiter != NULL) {
+        limiter_charge(sm, limiter, cl.n);
     }
 }
 
@@ -408,7 +418,8 @@ void queue_op_claim(struct queue_sm *sm, struct reader *r)
 static bool takeable(const struct queue_sm *sm, const struct queue_take *o, const struct pend *r)
 {
     bool pending = r->state == PEND_IN_FLIGHT || ((r->state == PEND_AVAILABLE || r->state == PEND_WAITING) && r->deliveries > 0);
-    return pending && (o->min_idle_ms == 0 || sm->time_ms - r->delivered_ms >= o->min_idle_ms);
+    bool has_room = r->pos->limiter == NULL || limiter_room(sm, r->pos->limiter) > 0;
+    return pending && has_room && (o->min_idle_ms == 0 || sm->time_ms - r->delivered_ms >= o->min_idle_ms);
 }
 
 static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queue_take *o, struct pend *r)
@@ -427,6 +438,9 @@ static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queu
     pend_set_in_flight(sm, r, cl->consumer, cl->deadline_ms);
     put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id);
     consumer_rest(sm, cl->pos, former);
+    if (cl->pos->limiter != NULL) {
+        limiter_charge(sm, cl->pos->limiter, 1);
+    }
 }
 
 static bool forces(const struct partition *p, const struct queue_take *o, uint64_t offset)

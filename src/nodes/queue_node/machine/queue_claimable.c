@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 /* Publishers can fill a partition and a position with delayed messages. A position takes both, and as many again from
  * NACK, before it is full. */
@@ -59,9 +60,14 @@ bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const stru
            sm->opt.assigned(sm->opt.assigned_arg, t->id, c->group, c->consumer, part.partition, part.generation, since);
 }
 
+static bool is_paused_or_limited(const struct queue_sm *sm, const struct position *pos)
+{
+    return pos->is_paused || (pos->limiter != NULL && limiter_room(sm, pos->limiter) == 0);
+}
+
 static struct queue_offer position_offer(const struct queue_sm *sm, const struct position *pos, bool no_ack)
 {
-    if (pos->is_paused || position_has_enough_in_flight(sm, pos)) {
+    if (is_paused_or_limited(sm, pos) || position_has_enough_in_flight(sm, pos)) {
         return (struct queue_offer){0};
     }
     for (int priority = pos->part->lanes != NULL ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
@@ -134,6 +140,9 @@ struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_
         best.messages += offer.level == best.level ? offer.messages : 0;
         best = offer.level > best.level ? offer : best;
     }
+    const struct limiter *limiter = limiter_find(sm, t, c->group);
+    uint32_t room = limiter != NULL ? limiter_room(sm, limiter) : UINT32_MAX;
+    best.messages = room > 0 && room < best.messages ? room : best.messages;
     return best.level == 0 && queue_sm_held_up(sm, c) != NULL ? (struct queue_offer){1, 1} : best;
 }
 
@@ -155,7 +164,7 @@ const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim
     for (uint32_t i = 0; t != NULL && i < c->n_parts; i++) {
         const struct partition *p = topic_part(t, le32_get(c->parts.ptr + (size_t)i * 12));
         const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-        if (pos == NULL || pos->next >= p->end || pos->is_paused) {
+        if (pos == NULL || pos->next >= p->end || is_paused_or_limited(sm, pos)) {
             continue;
         }
         if (bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead)) {

@@ -14,6 +14,7 @@ enum control_action {
     CONTROL_PAUSE, /* This and the next count the partitions at which they have changed something. */
     CONTROL_RESUME,
     CONTROL_FORCE_CANCEL, /* Works like CONTROL_CANCEL, but also ends deliveries. It needs FEATURE_JOBS. */
+    CONTROL_LIMIT,        /* `messages` holds a struct limit_change (queue_limits.h). It needs FEATURE_JOBS. */
 };
 
 /* One operation lists or discards at most this many messages. */

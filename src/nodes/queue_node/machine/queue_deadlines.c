@@ -4,6 +4,7 @@
  * there until a TICK has room for it and, if it is renewable, a horizon that has reached it. */
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include "utils/array.h"
 
@@ -16,6 +17,8 @@ struct partition *due_part(const struct queue_due *d)
         return CONTAINER_OF(d, struct pend, due)->pos->part;
     case QDUE_DELAYED:
         return CONTAINER_OF(d, struct delayed, due)->part;
+    case QDUE_LIMITER:
+        return limiter_owner(d)->part;
     default:
         return CONTAINER_OF(d, struct partition, age);
     }
@@ -42,7 +45,7 @@ static int cmp_due(const void *x, const void *y)
     if (c == 0 && a->kind == QDUE_DELAYED) {
         return cmp_u64(CONTAINER_OF(a, struct delayed, due)->offset, CONTAINER_OF(b, struct delayed, due)->offset);
     }
-    return c;
+    return c == 0 && a->kind == QDUE_LIMITER ? cmp_u64(limiter_owner(a)->serial, limiter_owner(b)->serial) : c;
 }
 
 static struct queue_due *due_of(const struct list *link)

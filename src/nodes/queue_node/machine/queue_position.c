@@ -10,6 +10,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include "utils/alloc.h"
 #include "utils/hash.h"
@@ -47,6 +48,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
 {
     struct position *pos = xcalloc(1, sizeof *pos + name.len);
     pos->part = p;
+    pos->limiter = limiter_find(sm, p->topic, name);
     pos->serial = sm->next_serial++;
     pos->next = p->floor;
     pos->entries_read = ENTRIES_READ_DERIVED;
@@ -80,6 +82,9 @@ void position_ready_new(struct queue_sm *sm, struct position *pos)
 
 void position_free(struct queue_sm *sm, struct position *pos)
 {
+    if (pos->limiter != NULL) {
+        limiter_free(sm, pos);
+    }
     position_forget_deferred(sm, pos, UINT64_MAX);
     position_clear_pends(sm, pos);
     list_each_safe(it, &pos->consumers) {
@@ -218,6 +223,9 @@ void pend_leave(struct queue_sm *sm, struct pend *r)
         r->consumer = NULL;
         pos->n_in_flight--;
         sm->stats.in_flight--;
+        if (pos->limiter != NULL) {
+            limiter_vacate(sm, pos->limiter, 1);
+        }
         break;
     case PEND_AVAILABLE:
         tree_remove(&pos->available[r->priority], TREE_OF_STATE, r);
@@ -280,6 +288,9 @@ void pend_set_in_flight(struct queue_sm *sm, struct pend *r, struct consumer *c,
     }
     r->pos->n_in_flight++;
     sm->stats.in_flight++;
+    if (r->pos->limiter != NULL) {
+        limiter_occupy(r->pos->limiter);
+    }
     if (deadline_ms != UINT64_MAX) {
         wheel_set(&sm->wheel, &r->due.timer, deadline_ms);
         r->pos->had_deadlines = true;

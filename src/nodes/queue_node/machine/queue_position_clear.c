@@ -1,6 +1,7 @@
 /* Frees all pends of a position at once, by resetting its containers instead of removing each pend from them. The
  * pending entries of a stream normally need no visit at all. */
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 /* Releases what a pend has outside its position. */
 static void release(struct queue_sm *sm, struct pend *r)
@@ -42,6 +43,9 @@ void position_clear_pends(struct queue_sm *sm, struct position *pos)
     map_fini(&pos->keys);
     memset(pos->available, 0, sizeof pos->available);
     pos->dead = pos->deaths = pos->index = NULL;
+    if (pos->limiter != NULL) {
+        limiter_vacate(sm, pos->limiter, pos->n_in_flight);
+    }
     sm->stats.in_flight -= pos->n_in_flight;
     sm->stats.dead -= pos->n_dead;
     pos->n_in_flight = pos->n_available = pos->n_waiting = pos->n_dead = pos->n_delayed = pos->n_retrying = 0;

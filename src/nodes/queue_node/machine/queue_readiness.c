@@ -3,6 +3,7 @@
 
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_priority.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -97,9 +98,13 @@ struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t to
         pos = &newcomer;
     }
     uint64_t not_due = records_ahead(pos, false, pos->next);
-    return (struct queue_readiness){.ready = pos != &newcomer ? position_count_ready(pos) : newcomer_count_ready(p),
-                                    .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
-                                    .oldest_ready_ms =
-                                        later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),
-                                    .is_paused = pos->is_paused};
+    struct queue_readiness readiness = {
+        .ready = pos != &newcomer ? position_count_ready(pos) : newcomer_count_ready(p),
+        .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
+        .oldest_ready_ms = later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),
+        .is_paused = pos->is_paused};
+    if (pos->limiter != NULL) {
+        limiter_describe(sm, pos->limiter, log_ms, &readiness);
+    }
+    return readiness;
 }

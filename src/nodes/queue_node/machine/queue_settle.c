@@ -11,6 +11,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 static uint64_t backoff_ms(const struct pend *r)
 {
@@ -246,6 +247,8 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     struct partition *p = due_part(d);
     if (d->kind == QDUE_AGE) {
         part_dirty(sm, p);
+    } else if (d->kind == QDUE_LIMITER) {
+        limiter_on_timer(sm, d);
     } else if (d->kind == QDUE_DELAYED) {
         delayed_on_timer(sm, CONTAINER_OF(d, struct delayed, due));
     } else {

@@ -9,6 +9,7 @@
 #include "nodes/queue_node/machine/queue_readiness.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include "utils/array.h"
 #include "utils/heap.h"
@@ -117,6 +118,7 @@ static struct topic_size size_of(const struct partition *p)
     list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         s.fixed += pos->name_len;
+        s.budgeted += pos->limiter != NULL ? limiter_bytes(pos) : 0;
         s.unsettled += position_unsettled(pos) + pos->n_dead;
         s.budgeted += pos->pends_by_offset.count * (sizeof(struct pend) + MAP_SLOT_BYTES) + pos->note_bytes +
                       pos->keys.count * (sizeof(struct key_chain) + MAP_SLOT_BYTES) +

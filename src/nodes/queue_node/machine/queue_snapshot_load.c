@@ -6,6 +6,7 @@
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 static bool by_delivery(const struct list *a, const struct list *b)
 {
@@ -95,6 +96,13 @@ static bool load_part(struct queue_sm *sm, struct reader *r)
     if (!r->ok || !queue_load_end_partition(sm) || re->positions_left > 0 || t == NULL ||
         topic_part(t, number) != NULL) {
         return false;
+    }
+    if (t->n_parts > 0 && number < t->parts[0]->number) { /* The owner of a limiter must stay at the first partition. */
+        list_each (it, &t->parts[0]->positions_all) {
+            if (CONTAINER_OF(it, struct position, all)->limiter != NULL) {
+                return false;
+            }
+        }
     }
     uint64_t serial = sm->next_serial;
     struct partition *p = topic_add_part(sm, t, number);
@@ -338,6 +346,8 @@ bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
         return load_upgraded(sm->restore, r);
     case QREC_GROUP_STATE:
         return load_group_state(sm->restore->pos, r);
+    case QREC_LIMITER:
+        return limiter_load(sm, sm->restore->pos, r);
     case QREC_MEMORY:
         sm->memory_level = reader_u8(r);
         return reader_done(r) && sm->memory_level <= QUEUE_MEMORY_FULL;

@@ -15,6 +15,7 @@
 #include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/queue_snapshot.h"
 #include "nodes/queue_node/machine/queue_delayed.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 
 #include "utils/alloc.h"
 
@@ -130,6 +131,9 @@ static size_t put_position(const struct position *pos, struct buf *out)
         buf_put_u32(out, pos->slot);
         buf_put_u8(out, pos->is_paused);
         record_end(out, at);
+    }
+    if (pos->limiter != NULL) {
+        limiter_save(pos, out);
     }
     return name_at;
 }

@@ -1,0 +1,64 @@
+/* Enforces the concurrency and the rate of a consumer group (docs/internals/queue.md, "Limits"). Its positions in one
+ * Raft group share a limiter, which the position at the first of those partitions owns. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_LIMITS_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_LIMITS_H
+
+#include "nodes/queue_node/machine/queue_readiness.h"
+
+/* The largest concurrency, rate or burst, and the longest period. Their product fits in 62 bits. */
+enum { GROUP_LIMIT_MAX = 1000000000 };
+#define RATE_MS_MAX (31u * 24 * 60 * 60 * 1000)
+
+/* The argument of CONTROL_LIMIT. The limits are divided among `shares` Raft groups, and this is number `share`. */
+struct limit_change {
+    struct group_limits limits;
+    uint32_t share, shares;
+    bool sets_concurrency, sets_rate; /* A limit that is not set keeps its value. */
+};
+void limit_change_put(struct buf *out, const struct limit_change *change);
+/* Returns false if the change is malformed or out of range. */
+bool limit_change_get(struct reader *r, struct limit_change *change);
+
+/* Returns true if the consumer group has limits. */
+bool queue_sm_has_limits(const struct queue_sm *sm, uint64_t topic, slice_t group);
+
+/* Returns true if a waiting claim should not be proposed yet, because others come first. `requested` is the number of
+ * messages that earlier claims for its partitions may take. Its partitions are woken when its turn comes. This may put
+ * its consumer in line, but changes no replicated state. */
+bool queue_sm_must_yield(struct queue_sm *sm, const struct queue_claim *c, uint64_t origin, uint64_t requested);
+
+/* --- For the state machine */
+
+struct limiter;
+struct queue_due;
+
+/* Applies CONTROL_LIMIT and replies, unless `argument` is malformed. It creates the missing positions. */
+void limits_apply(struct queue_sm *sm, const struct topic *t, slice_t group, slice_t argument);
+
+/* Returns the limiter of a consumer group, or NULL. `t` may be NULL. */
+struct limiter *limiter_find(const struct queue_sm *sm, const struct topic *t, slice_t group);
+/* Returns the number of deliveries that may start now. */
+uint32_t limiter_room(const struct queue_sm *sm, const struct limiter *l);
+/* Sets the fields `limits` and `is_limited`, given the present log time. */
+void limiter_describe(const struct queue_sm *sm, const struct limiter *l, uint64_t log_ms, struct queue_readiness *out);
+
+/* These count the messages that enter and leave the state PEND_IN_FLIGHT. */
+void limiter_occupy(struct limiter *l);
+void limiter_vacate(struct queue_sm *sm, struct limiter *l, uint32_t count);
+/* Charges deliveries that have just started to the rate. They must have had room. */
+void limiter_charge(struct queue_sm *sm, struct limiter *l, uint32_t count);
+/* Returns the room for a claim that is being applied, and updates the line of waiting consumers. */
+uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queue_claim *c);
+
+/* These take a deadline of the kind QDUE_LIMITER. The first returns the position that owns the limiter. */
+struct position *limiter_owner(const struct queue_due *d);
+void limiter_on_timer(struct queue_sm *sm, struct queue_due *d);
+
+/* The next three require pos->limiter, and treat a position that does not own it as having none. */
+void limiter_free(struct queue_sm *sm, struct position *pos);
+uint64_t limiter_bytes(const struct position *pos);
+void limiter_save(const struct position *pos, struct buf *out);
+/* Loads a QREC_LIMITER record for `pos`, which may be NULL. Returns false if it is invalid. */
+bool limiter_load(struct queue_sm *sm, struct position *pos, struct reader *r);
+
+#endif
