@@ -31,6 +31,7 @@ nav:
   - Use:
       - docs/locks.md
       - docs/queues.md
+      - docs/jobs.md
       - docs/job-queues.md
       - docs/cache.md
       - docs/transactions.md

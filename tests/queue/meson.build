@@ -38,6 +38,7 @@ test('dedup', executable('test_dedup', 'test_dedup.c', dependencies : [dedup_dep
 topics_test = executable('test_topics', 'test_topics.c', dependencies : [topic_world_dep, cmocka_dep])
 test('topics', topics_test, suite : 'queue')
 test('topic_subscription', executable('test_topic_subscription', 'test_topic_subscription.c', dependencies : [topic_world_dep, cmocka_dep]), suite : 'queue')
+test('queue_limiter', executable('test_queue_limiter', 'test_queue_limiter.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_budget', executable('test_queue_budget', 'test_queue_budget.c', dependencies : [topic_world_dep, queue_world_dep, cmocka_dep]), suite : 'queue')
 test('topic_assign', executable('test_topic_assign', 'test_topic_assign.c', dependencies : topic_world_dep), suite : 'queue', timeout : 300)
 test('topic_spread', executable('test_topic_spread', 'test_topic_spread.c', dependencies : [topic_world_dep, cmocka_dep, cc.find_library('m', required : false)]), suite : 'queue')

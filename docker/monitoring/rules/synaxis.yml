@@ -514,6 +514,7 @@ groups:
           sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag) > 1e5
             and deriv(sum by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_ready or synaxis_queue_group_lag)[15m:1m]) > 0
             unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_paused) == 1
+            unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_limited) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -525,6 +526,7 @@ groups:
         expr: |
           max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_oldest_ready_seconds) > 3600
             unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_paused) == 1
+            unless max by (cluster, namespace, job, topic, consumer_group) (synaxis_queue_group_limited) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -566,7 +568,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $value | humanize }} messages wait in cluster {{ or $labels.cluster $labels.job }}, and there are more and more'
-          description: Consumers are missing, or too slow. The disk will be full some day.
+          description: Consumers are missing, too slow, or held back by QUEUE.LIMIT. The disk will be full some day.
           runbook_url: *runbook
 
       - alert: SynaxisDeadLetters

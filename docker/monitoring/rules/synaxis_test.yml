@@ -248,7 +248,7 @@ tests:
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing"}', eval_time: 46m, exp_samples: [{labels: 'ALERTS{alertname="SynaxisDeadLetters",alertstate="firing",cluster="a",severity="warning"}', value: 1}]}
       - {expr: 'ALERTS{alertname="SynaxisDeadLetters"}', eval_time: 58m, exp_samples: []}
 
-  - name: ready messages count, unless their consumer group is paused
+  - name: ready messages count, unless their consumer group is paused or at its limit
     interval: 1m
     input_series:
       - {series: 'synaxis_queue_group_lag{cluster="a",instance="n1",topic="t",consumer_group="due"}', values: 0+0x30}
@@ -260,6 +260,9 @@ tests:
       - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 200000+100x30}
       - {series: 'synaxis_queue_group_oldest_ready_seconds{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 3600+60x30}
       - {series: 'synaxis_queue_group_paused{cluster="a",instance="n1",topic="t",consumer_group="paused"}', values: 1+0x30}
+      - {series: 'synaxis_queue_group_ready{cluster="a",instance="n1",topic="t",consumer_group="limited"}', values: 200000+100x30}
+      - {series: 'synaxis_queue_group_oldest_ready_seconds{cluster="a",instance="n1",topic="t",consumer_group="limited"}', values: 3600+60x30}
+      - {series: 'synaxis_queue_group_limited{cluster="a",instance="n1",topic="t",consumer_group="limited"}', values: 1+0x30}
       - {series: 'synaxis_queue_memory_bytes{cluster="a",instance="n1"}', values: 81+0x30}
       - {series: 'synaxis_queue_memory_bytes{cluster="a",instance="n2"}', values: 79+0x30}
       - {series: 'synaxis_queue_memory_bound_bytes{cluster="a",instance="n1"}', values: 100+0x30}

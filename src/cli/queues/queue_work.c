@@ -18,6 +18,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sysexits.h>
 #include <unistd.h>
 
 enum { TICK_MS = 20, REPORT_MS = 5000, REQUEST_MS = 30000, VARIABLE_BYTES_MAX = 16 * 1024 };
@@ -134,8 +135,9 @@ static bool must_stop(const struct cli_options *o, struct synaxis_message *m, ui
     return m->reason[0] != '\0';
 }
 
-/* Runs the command, and sets m->reason unless it has succeeded. Returns an errno if it cannot be started, or else 0. */
-static int run_job(const struct cli *c, struct synaxis_message *m)
+/* Runs the command, and sets m->reason unless it has succeeded or *postpones is set. Returns an errno if it cannot be
+ * started, or else 0. */
+static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpones)
 {
     struct supervisor s;
     int error = start(c, m, &s);
@@ -160,6 +162,8 @@ static int run_job(const struct cli *c, struct synaxis_message *m)
         snprintf(m->reason, sizeof m->reason, "the command was terminated, because its supervision failed");
     } else if (WIFSIGNALED(result.status)) {
         snprintf(m->reason, sizeof m->reason, "the command was killed by signal %d", WTERMSIG(result.status));
+    } else if (WEXITSTATUS(result.status) == EX_TEMPFAIL && c->opt.postpone_ms > 0) {
+        *postpones = true;
     } else if (WEXITSTATUS(result.status) != 0) {
         snprintf(m->reason, sizeof m->reason, "the command exited with %d", WEXITSTATUS(result.status));
     }
@@ -187,14 +191,15 @@ static int cannot_start(const struct cli *c, int error)
 static enum synaxis_outcome handle(struct synaxis_message *m, void *arg)
 {
     struct work *w = arg;
-    int error = run_job(w->c, m);
+    bool postpones = false;
+    int error = run_job(w->c, m, &postpones);
     if (error != 0) { /* Continuing would turn every message into a dead letter. */
         w->code = cannot_start(w->c, error);
         worker_give_up(m);
         return SYNAXIS_RETRY;
     }
     if (m->reason[0] == '\0') {
-        return SYNAXIS_DONE;
+        return postpones ? synaxis_message_postpone(m, w->c->opt.postpone_ms) : SYNAXIS_DONE;
     }
     struct pollfd output = {.fd = STDOUT_FILENO};
     if (poll(&output, 1, 0) > 0 && output.revents & POLLERR) { /* Every further command would fail in the same way. */
