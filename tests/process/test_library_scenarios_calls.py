@@ -1,12 +1,10 @@
-"""call() in blocking Python, asyncio and Node.js: its results and errors, its access rules, and a failover."""
-import contextlib
-import itertools
+"""call() in blocking Python, asyncio and Node.js: its results, errors and access rules. See also test_call_failover.py."""
 import pathlib
 import re
 import shlex
 import subprocess
 
-from c_client import addresses, fault, faulty_cluster, leader_first
+from c_client import addresses
 from harness import BINARY, ROOT, wait_for
 from scenarios.drivers import APIS, LONG, PATIENCE, Driver
 from scenarios.stage import GROUP, play, steady_node
@@ -152,22 +150,3 @@ def test_a_call_needs_the_rules_of_the_manual():
                 worker.handler('job', 1).end()
                 pending.result(status)
                 worker.stop()
-
-
-def test_calls_cross_languages_and_a_failover():
-    outcomes = [('return', 'json:{"a":["é",1.5,null]}'), ('return', 'json:"text"'), ('return', 'bytes:é'), ('dead', 'json:null')]
-    with faulty_cluster() as cluster, contextlib.ExitStack() as stack:
-        nodes, running = leader_first(cluster), []
-        drivers = [stack.enter_context(Driver(api)) for api in CALLERS]
-        for driver in drivers:
-            driver.connect(addresses(*nodes))
-        for caller, callee in itertools.product(drivers, repeat=2):
-            topic = f'{caller.api}-{callee.api}'
-            worker = callee.begin('work', topic=topic, concurrency=len(outcomes), visibility=LONG)
-            for how, returns in outcomes:
-                running.append((how, returns, caller.begin('call', topic=topic, payload='job', timeout=LONG), worker.handler()))
-        with fault(cluster, nodes[0], 'kill'):
-            for how, returns, _, handler in running:
-                handler.end(how, returns=returns, reason='no such town')
-            for how, returns, pending, _ in running:
-                assert 'no such town' in pending.result('DEAD')[0] if how == 'dead' else pending.result() == returns.split(':', 1)
