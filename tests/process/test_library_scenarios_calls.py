@@ -6,6 +6,7 @@ import subprocess
 
 from c_client import addresses
 from harness import BINARY, ROOT, wait_for
+from python_client_help import in_background
 from scenarios.drivers import APIS, LONG, PATIENCE, Driver
 from scenarios.stage import GROUP, play, steady_node
 
@@ -98,12 +99,10 @@ def test_a_call_outlasts_lost_replies():
         worker.handler('first').end()
         stage.wait_for_messages()
         for command in 'QUEUE.PUBLISH', 'XADD', 'XREAD', 'XDEL':
-            reply, pending = stage.relay.hold_reply(command), call(stage, command)
-            if command == 'QUEUE.PUBLISH':
-                reply.lose()
+            # A held reply also holds up the later ones on its connection, so it is lost as soon as it arrives.
+            loss, pending = in_background(stage.relay.hold_reply(command).lose), call(stage, command)
             worker.handler(command, 1).end(returns=f'bytes:{command}')
-            if command != 'QUEUE.PUBLISH':
-                reply.lose()
+            loss.result()
             assert pending.result() == ['bytes', command]
             stage.wait_for_messages()
         worker.stop()
@@ -127,17 +126,11 @@ def test_a_worker_writes_only_expiring_results_of_its_topic_and_group():
 
 
 def test_a_call_needs_the_rules_of_the_manual():
-    manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text()
-
-    @on_every_caller
     def scenario(stage):
         def log_in(driver, role, with_rules):
-            line = re.search(rf'^synaxis user add \w+ (render --role {role} .*)$', manual, re.MULTILINE)[1]
-            options, user = shlex.split(line.replace('render', stage.name)), f'{stage.api}-{role}-{with_rules}'
-            subprocess.run([BINARY, 'user', 'add', user, *(options if with_rules else options[:3]), '--nodes', addresses(stage.node)],
-                           input=b'secret', check=True, timeout=PATIENCE)
-            driver.connect(f'redis://{user}:secret@{addresses(stage.relay)}')
+            driver.connect(f'redis://{role}-{with_rules}:secret@{addresses(stage.relay)}')
 
+        stage.name = f'render{CALLERS.index(stage.api)}'
         stage.create()
         log_in(stage, 'producer', False)
         call(stage).result('DENIED')
@@ -150,3 +143,12 @@ def test_a_call_needs_the_rules_of_the_manual():
                 worker.handler('job', 1).end()
                 pending.result(status)
                 worker.stop()
+
+    manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text('utf-8')
+    with steady_node() as (node, _):
+        for line, role in re.findall(r'^synaxis user add \w+ (render --role (\w+) .*)$', manual, re.MULTILINE):
+            options = shlex.split(line.replace('render', 'render?'))  # The APIs share the users, because passwords are slow to hash.
+            for with_rules in False, True:
+                subprocess.run([BINARY, 'user', 'add', f'{role}-{with_rules}', *(options if with_rules else options[:3]), '--nodes', addresses(node)],
+                               input=b'secret', check=True, timeout=PATIENCE)
+        play(scenario, node, connect=False, apis=CALLERS)

@@ -11,6 +11,7 @@ import select
 import socket
 import threading
 import time
+import weakref
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar
 
@@ -83,8 +84,11 @@ class Runtime(abc.ABC):
             finally:
                 done.set()
 
+        finishing = finish()
+        # The end of asyncio.run() may cancel the task before it starts, and Python would warn of the unused work.
+        weakref.finalize(finishing, work.close).atexit = False
         try:
-            self.spawn(finish(), 'synaxis-cleanup')
+            self.spawn(finishing, 'synaxis-cleanup')
         except RuntimeError:  # The interpreter or the event loop is shutting down.
             work.close()
         else:

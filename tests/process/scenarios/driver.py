@@ -22,7 +22,7 @@ api = importlib.import_module('synaxis.asyncio') if ASYNC else synaxis
 
 STATUSES = {synaxis.LockedError: 'LOCKED', synaxis.LockLostError: 'LOCK_LOST', synaxis.UnavailableError: 'UNAVAILABLE',
             synaxis.UnknownOutcomeError: 'UNKNOWN', synaxis.DeniedError: 'DENIED',
-            asyncio.CancelledError if ASYNC else synaxis.StoppedError: 'STOPPED', ValueError: 'INVALID'}
+            asyncio.CancelledError if ASYNC else synaxis.StoppedError: 'STOPPED', ValueError: 'INVALID', TypeError: 'INVALID'}
 calls, inboxes, handler_numbers, output = {}, {}, itertools.count(1), threading.Lock()
 
 
