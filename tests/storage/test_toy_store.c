@@ -69,6 +69,11 @@ void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
 {
     (void)m, (void)bytes;
 }
+
+void sim_storage_set_size(struct sim_storage *m, uint64_t bytes)
+{
+    sim_storage_limit(m, bytes);
+}
 void sim_storage_heal(struct sim_storage *m)
 {
     (void)m;
