@@ -73,6 +73,21 @@ static void partitions_share_the_slots(void **state)
     assert_int_equal(restore_and_claim(0), 1);
 }
 
+static void an_overtaken_partition_is_offered_without_room(void **state)
+{
+    (void)state;
+    const uint8_t part[12] = {1};
+    const struct queue_claim watch = {
+        .topic = WORLD_TOPIC, .group = SLICE_LIT("g"), .n_parts = 1, .parts = {part, sizeof part}};
+    limit((struct group_limits){.concurrency = 1}, 1);
+    for (int claims = 1; claims <= 5; claims++) {
+        assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+        assert_int_equal(queue_sm_offer(w.sm, &watch).level, claims == 5);
+        assert_false(queue_sm_available(w.sm, &watch));
+        world_ack(&w, "g", w.got[0].receipt);
+    }
+}
+
 static void setting_a_rate_again_keeps_the_tokens(void **state)
 {
     (void)state;
@@ -118,6 +133,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(partitions_share_the_slots, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_overtaken_partition_is_offered_without_room, set_up, tear_down),
         cmocka_unit_test_setup_teardown(setting_a_rate_again_keeps_the_tokens, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_share_may_be_less_than_one_delivery_a_period, set_up, tear_down),
         cmocka_unit_test_setup_teardown(extreme_and_malformed_limits, set_up, tear_down),

@@ -60,14 +60,14 @@ bool claim_assigned(const struct queue_sm *sm, const struct topic *t, const stru
            sm->opt.assigned(sm->opt.assigned_arg, t->id, c->group, c->consumer, part.partition, part.generation, since);
 }
 
-static bool is_paused_or_limited(const struct queue_sm *sm, const struct position *pos)
+static bool lacks_room(const struct queue_sm *sm, const struct position *pos)
 {
-    return pos->is_paused || (pos->limiter != NULL && limiter_room(sm, pos->limiter) == 0);
+    return pos->limiter != NULL && limiter_room(sm, pos->limiter) == 0;
 }
 
 static struct queue_offer position_offer(const struct queue_sm *sm, const struct position *pos, bool no_ack)
 {
-    if (is_paused_or_limited(sm, pos) || position_has_enough_in_flight(sm, pos)) {
+    if (pos->is_paused || position_has_enough_in_flight(sm, pos)) {
         return (struct queue_offer){0};
     }
     for (int priority = pos->part->lanes != NULL ? LIMIT_PRIORITY : 0; priority >= 0; priority--) {
@@ -88,10 +88,10 @@ static struct queue_offer position_offer(const struct queue_sm *sm, const struct
 }
 
 /* The offer is not empty when a claim at this position would be answered now, or would make or take over the position.
- * With `skips_unused`, taking over a position that nobody has claimed at does not count, because it frees no messages.
+ * With `is_watch`, taking over a position that nobody has claimed at does not count, because it frees no messages.
  */
 static struct queue_offer part_offer(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,
-                                     uint32_t i, bool skips_unused)
+                                     uint32_t i, bool is_watch)
 {
     static const struct queue_offer ANSWERED = {1, 1};
     struct claim_part part = {le32_get(c->parts.ptr + (size_t)i * 12), le64_get(c->parts.ptr + (size_t)i * 12 + 4)};
@@ -103,8 +103,9 @@ static struct queue_offer part_offer(const struct queue_sm *sm, const struct top
     }
     const struct consumer *owner = pos->owner;
     bool other = part.generation > 0 && owner != NULL && !slice_eq(consumer_name(owner), c->consumer);
-    struct queue_offer offer = position_offer(sm, pos, c->no_ack);
-    bool takes_over = (part.generation != pos->generation || other) && !(skips_unused && pos->generation == 0);
+    bool is_withheld = lacks_room(sm, pos) && !(is_watch && limiter_is_overdue(pos->limiter, p));
+    struct queue_offer offer = is_withheld ? (struct queue_offer){0} : position_offer(sm, pos, c->no_ack);
+    bool takes_over = (part.generation != pos->generation || other) && !(is_watch && pos->generation == 0);
     return offer.level == 0 && !t->config.stream && takes_over ? ANSWERED : offer;
 }
 
@@ -142,7 +143,7 @@ struct queue_offer queue_sm_offer(const struct queue_sm *sm, const struct queue_
     }
     const struct limiter *limiter = limiter_find(sm, t, c->group);
     uint32_t room = limiter != NULL ? limiter_room(sm, limiter) : UINT32_MAX;
-    best.messages = room > 0 && room < best.messages ? room : best.messages;
+    best.messages = room < best.messages ? room + (room == 0) : best.messages;
     return best.level == 0 && queue_sm_held_up(sm, c) != NULL ? (struct queue_offer){1, 1} : best;
 }
 
@@ -154,7 +155,8 @@ uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t pa
     if (pos == NULL) {
         return UINT64_MAX;
     }
-    return pos->n_available + (pos->next < p->end ? p->end - pos->next : 0);
+    uint64_t backlog = pos->n_available + (pos->next < p->end ? p->end - pos->next : 0);
+    return pos->limiter != NULL && limiter_room(sm, pos->limiter) < backlog ? limiter_room(sm, pos->limiter) : backlog;
 }
 
 /* Pending messages of a queue topic come back by themselves, those of a stream do not. */
@@ -164,7 +166,7 @@ const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim
     for (uint32_t i = 0; t != NULL && i < c->n_parts; i++) {
         const struct partition *p = topic_part(t, le32_get(c->parts.ptr + (size_t)i * 12));
         const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
-        if (pos == NULL || pos->next >= p->end || is_paused_or_limited(sm, pos)) {
+        if (pos == NULL || pos->next >= p->end || pos->is_paused || lacks_room(sm, pos)) {
             continue;
         }
         if (bound_reached(sm->opt.bounds, BOUND_DEAD, pos->n_dead)) {

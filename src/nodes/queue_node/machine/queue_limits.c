@@ -10,7 +10,8 @@
 enum {
     TURN_MS = 100,               /* Room that has just appeared is kept this long for those in line. */
     STALLED_MS = 60 * 60 * 1000, /* Slots that are held for this long suggest stuck handlers rather than a limit. */
-    LINE_NODES = 32,             /* The line has this many places, and one for each partition. */
+    OVERDUE_ROUNDS = 2, /* A partition is overdue after this many claims for each local partition have left it out. */
+    LINE_NODES = 32,    /* The line has this many places, and one for each partition. */
 };
 
 struct limiter {
@@ -23,6 +24,8 @@ struct limiter {
     uint64_t delivered_ms; /* the log time of the latest delivery, or of its creation */
     /* The remaining fields are not replicated. They only decide when a claim is proposed. */
     uint64_t woken_index;
+    uint64_t n_served;   /* the number of claims that have found room */
+    uint64_t *served_at; /* by partition: n_served after its latest such claim; stored after `line` */
     uint32_t line_len, line_cap;
     uint64_t line[]; /* the claimant_id() of those that wait for room, oldest first */
 };
@@ -201,10 +204,19 @@ uint32_t limiter_admit(struct queue_sm *sm, struct limiter *l, const struct queu
     bool waits = sm->head.req.origin & 1; /* See request_origin.h. */
     if (room > 0) {
         leave_line(l, place_in_line(l, claimant));
+        l->n_served++;
+        for (struct reader r = reader_of(c->parts); reader_left(&r) > 0; reader_u64(&r)) {
+            l->served_at[reader_u32(&r) % l->line_cap] = l->n_served;
+        }
     } else if (all_nodes_propose(sm) && waits) {
         join_line(sm, l, c, claimant);
     }
     return room;
+}
+
+bool limiter_is_overdue(const struct limiter *l, const struct partition *p)
+{
+    return l->n_served - l->served_at[p->number % l->line_cap] > (uint64_t)OVERDUE_ROUNDS * p->topic->n_parts;
 }
 
 bool queue_sm_must_yield(struct queue_sm *sm, const struct queue_claim *c, uint64_t origin, uint64_t requested)
@@ -269,7 +281,8 @@ static uint64_t link_positions(const struct queue_sm *sm, const struct position 
 static struct limiter *limiter_new(struct queue_sm *sm, struct position *owner)
 {
     uint32_t line_cap = LINE_NODES + owner->part->topic->config.partitions;
-    struct limiter *l = xcalloc(1, sizeof *l + line_cap * sizeof *l->line);
+    struct limiter *l = xcalloc(1, sizeof *l + 2 * sizeof *l->line * line_cap);
+    l->served_at = l->line + line_cap;
     l->due.kind = QDUE_LIMITER;
     timer_init(&l->due.timer);
     l->owner = owner;
@@ -293,7 +306,7 @@ void limiter_free(struct queue_sm *sm, struct position *pos)
 
 uint64_t limiter_bytes(const struct position *pos)
 {
-    return pos->limiter->owner == pos ? sizeof(struct limiter) + pos->limiter->line_cap * sizeof(uint64_t) : 0;
+    return pos->limiter->owner == pos ? sizeof(struct limiter) + 2 * sizeof(uint64_t) * pos->limiter->line_cap : 0;
 }
 
 /* A first rate begins with a full bucket. Any later one keeps the tokens, including a fraction of one. */

@@ -39,6 +39,9 @@ void limits_apply(struct queue_sm *sm, const struct topic *t, slice_t group, sli
 struct limiter *limiter_find(const struct queue_sm *sm, const struct topic *t, slice_t group);
 /* Returns the number of deliveries that may start now. */
 uint32_t limiter_room(const struct queue_sm *sm, const struct limiter *l);
+/* Returns true if the consumers of other partitions keep taking all room. The partition is then offered even without
+ * room, so that its consumer gets in line instead of always turning to another Raft group. */
+bool limiter_is_overdue(const struct limiter *l, const struct partition *p);
 /* Sets the fields `limits` and `is_limited`, given the present log time. */
 void limiter_describe(const struct queue_sm *sm, const struct limiter *l, uint64_t log_ms, struct queue_readiness *out);
 
