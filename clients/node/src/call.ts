@@ -18,6 +18,7 @@ const CHECK_INTERVAL = 1000;
 const CHECK_TIMEOUT = 3000; // An unavailable partition delays the results from the others by at most this time.
 const IDS_PER_COMMAND = 1000;
 const ENTRIES_PER_READ = 100;
+const PROBED_TOPICS_MAX = 10_000;
 const USED_UP = 'it has used up its deliveries';
 
 export interface CallOptions extends Omit<PublishOptions, 'id'> {
@@ -89,9 +90,10 @@ class Inbox {
   private checkAt = now() + CHECK_INTERVAL;
 
   constructor(
-    private readonly cluster: Cluster, private readonly topic: string, private readonly key: string, onEnd: () => void,
+    private readonly cluster: Cluster, private readonly topic: string, private readonly key: string,
+    needsProbe: boolean, onEnd: (hasFailed: boolean) => void,
   ) {
-    this.probed = this.probe();
+    this.probed = needsProbe ? this.probe() : Promise.resolve();
     cluster.finishBeforeClose(this.run(onEnd));
   }
 
@@ -112,14 +114,15 @@ class Inbox {
     }
   }
 
-  private async run(onEnd: () => void): Promise<void> {
+  private async run(onEnd: (hasFailed: boolean) => void): Promise<void> {
     try {
       await this.probed;
       while (this.calls.size > 0) await this.poll();
+      onEnd(false);
     } catch (error) {
       for (const call of this.calls.values()) call.settle({ error });
+      onEnd(true);
     }
-    onEnd();
   }
 
   private async poll(): Promise<void> {
@@ -204,6 +207,8 @@ class Inbox {
 export class Calls {
   private readonly inboxId = randomId() + randomId();
   private readonly inboxes = new Map<string, Inbox>();
+  /** The last readers of these topics have ended without an error, so the next ones need no probe. */
+  private readonly probed = new Set<string>();
 
   constructor(private readonly cluster: Cluster) {}
 
@@ -234,8 +239,13 @@ export class Calls {
   }
 
   private inbox(topic: string): Inbox {
+    const onEnd = (hasFailed: boolean): void => {
+      this.inboxes.delete(topic);
+      if (this.probed.size === PROBED_TOPICS_MAX) this.probed.clear();
+      if (!hasFailed) this.probed.add(topic);
+    };
     const inbox = this.inboxes.get(topic) ??
-      new Inbox(this.cluster, topic, inboxKey(topic, this.inboxId), () => this.inboxes.delete(topic));
+      new Inbox(this.cluster, topic, inboxKey(topic, this.inboxId), !this.probed.delete(topic), onEnd);
     this.inboxes.set(topic, inbox);
     return inbox;
   }
