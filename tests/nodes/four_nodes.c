@@ -130,8 +130,7 @@ static void read_log(struct four *f, int n, const struct effect *e)
     buf_fini(&run);
 }
 
-/* Carries out an effect on a snapshot or a backlog file. */
-static void run_disk_job(struct four *f, int n, struct effect *e)
+void four_run_disk_job(struct four *f, int n, struct effect *e)
 {
     struct store_job job;
     struct event ev;
@@ -193,7 +192,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
     case EF_BACKLOG_WRITE:
     case EF_BACKLOG_READ:
         if (x->disk != FOUR_DISK_LOG_ONLY) {
-            run_disk_job(f, n, e);
+            four_run_disk_job(f, n, e);
         }
         break;
     case EF_CLUSTER_META:

@@ -86,6 +86,9 @@ enum four_disk { FOUR_DISK_LOG_ONLY, FOUR_DISK_WORKS, FOUR_DISK_FAILS_SNAPSHOTS 
 /* Sets the behaviour of node n's disk. Unless it is FOUR_DISK_LOG_ONLY, a restart also restores the snapshot. */
 void four_set_disk(struct four *f, int n, enum four_disk disk);
 
+/* Carries out an effect on a snapshot or a backlog file, such as one that FOUR_DISK_LOG_ONLY has left undone. */
+void four_run_disk_job(struct four *f, int n, struct effect *e);
+
 /* While `stalled` is true, node n is not notified that its log writes are durable, as if its disk were slow. */
 void four_stall_log(struct four *f, int n, bool stalled);
 

@@ -57,6 +57,7 @@ test('recorded_levels', executable('test_recorded_levels', 'test_recorded_levels
 test('tenant_rule', executable('test_tenant_rule', 'test_tenant_rule.c', dependencies : [dedup_dep, cmocka_dep]), suite : 'nodes')
 test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('queue_limits', executable('test_queue_limits', 'test_queue_limits.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
+test('forced_cancel', executable('test_forced_cancel', 'test_forced_cancel.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('queues_bft', executable('test_queues_bft', 'test_queues_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_bft', executable('test_transactions_bft', 'test_transactions_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 forged_batches_lib = static_library('forged_batches', files('forged_batches.c'), link_with : one_node_lib, dependencies : [nodes_dep, storage_dep])

@@ -100,7 +100,8 @@ static const char OTHER_ARGUMENTS[] =
     "min-idle-time name number numpayloads numkeys numreplicas numresources offset offset-or-time origin owner "
     "numids partition numlocal frequency serialized-value ttl "
     "password pattern payload priority protover reason receipt rule script seconds secret "
-    "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
+    "section session sha1 start state subcommand threshold time timeout token type unix-milliseconds unix-seconds "
+    "unix-time "
     "username value height latitude longitude member1 member2 radius width "
     "element encoding len limit max member min num-matches numfields pivot rank score stop weight "
     "archive cluster condition first gap-time last location mark mark-time standby switch ";

@@ -96,6 +96,7 @@ FULL_ONLY = [
     'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
+    'test_queue_states.test_scans_of_100000_messages_and_of_long_reasons',
     'test_unwell_node',
     'test_call_failover.test_the_leader_is_frozen',
     'test_greedy_database.test_the_others_work_while_one_database_exhausts_every_resource',

@@ -147,7 +147,8 @@ def test_ordered_keys_receipts_transactions_and_dead_letters():
         messages = consume(client, 'c', 'SHARED', 'COUNT', 5)
         assert payloads(messages) == ['in a script', 'in MULTI', 'second']
         assert client.cmd('QUEUE.NACK', *GROUP, messages[0]['receipt'], 'FATAL', 'REASON', '€' * 30000) == 1
-        assert as_map(client.cmd('QUEUE.DLQ', *GROUP)[0])['reason'] == '€' * 85
+        version = int(client.cmd('INFO', 'server').split('\ncluster_version:')[1].split()[0])
+        assert as_map(client.cmd('QUEUE.DLQ', *GROUP)[0])['reason'] == '€' * (1365 if version >= 11 else 85)
         assert client.cmd('QUEUE.REDRIVE', *GROUP) == 1
         assert payloads(consume(client, 'd', 'SHARED')) == ['in a script']
 

@@ -132,6 +132,14 @@ static bool is_stream(const struct node_group *g, uint64_t topic)
     return queue_sm_topic(queue_machine(g)->sm, topic, &config, NULL, NULL) && config.stream;
 }
 
+/* Returns true if the message is deleted and in flight nowhere. The message store may still have its payload. */
+static bool was_cancelled(const struct node_group *g, const struct message_reply *f, const struct delivery *d)
+{
+    const struct topic *t = topic_live(queue_machine(g)->sm, f->topic);
+    return t != NULL && queue_sm_deleted(queue_machine(g)->sm, f->topic, d->receipt.partition, d->receipt.offset) &&
+           !part_has_in_flight(topic_part(t, d->receipt.partition), d->receipt.offset);
+}
+
 /* True: all deliveries are in `out`. Each: the delivery, then its message; a message that is gone has the flags 255 and no body. */
 static bool step_deliveries(struct node_group *g, struct message_reply *f)
 {
@@ -152,7 +160,8 @@ static bool step_deliveries(struct node_group *g, struct message_reply *f)
             f->at = (size_t)(before - f->in.ptr);
             return false;
         }
-        if (got != QUEUE_LOG_OK && !is_stream(g, f->topic)) {
+        bool has_waited = !list_empty(&f->link);
+        if ((got != QUEUE_LOG_OK || (has_waited && was_cancelled(g, f, &d))) && !is_stream(g, f->topic)) {
             f->left--; /* The message was cancelled meanwhile, or its topic was deleted. */
             continue;
         }

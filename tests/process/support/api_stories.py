@@ -70,6 +70,9 @@ def tell_queues(ask):
     for path, template in (('/topics', None), ('/topic?topic=t', None), ('/topic/t', '/topic/{topic}'), ('/dlq?topic=t&group=g', None),
                            ('/topic/t/dlq?group=g', '/topic/{topic}/dlq'), ('/group?topic=t&group=g', None), ('/group/g?topic=t', '/group/{group}')):
         ask('GET', path, template=template)
+    ask('GET', f'/state?topic=t&id={message["message_id"]}')
+    ask('POST', '/state', {**group, 'message_ids': [message['message_id']]})
+    ask('GET', '/scan?topic=t&group=g&state=dead')
     ask('POST', '/redrive', group)
     ask('POST', '/cancel', {'topic': 't', 'message_ids': [message['message_id']]})
     ask('POST', '/limit', {**group, 'concurrency': 100, 'split': True})

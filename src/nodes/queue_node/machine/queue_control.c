@@ -30,7 +30,7 @@ static bool queue_get_control(struct reader *r, struct queue_control *o)
            o->messages.len / MESSAGE_NAME_BYTES <= CONTROL_MESSAGES_MAX;
 }
 
-static bool is_in_flight(const struct partition *p, uint64_t offset)
+bool part_has_in_flight(const struct partition *p, uint64_t offset)
 {
     list_each (it, &p->positions_all) {
         const struct pend *r = pend_find(CONTAINER_OF(it, struct position, all), offset);
@@ -57,8 +57,8 @@ static bool has_too_many_holes(const struct queue_sm *sm, const struct topic *t,
 
 static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
-    return offset < p->end && !queue_sm_deleted(sm, p->topic->id, p->number, offset) && !is_in_flight(p, offset) &&
-           part_erase(sm, p, offset, false);
+    return offset < p->end && !queue_sm_deleted(sm, p->topic->id, p->number, offset) &&
+           !part_has_in_flight(p, offset) && part_erase(sm, p, offset, false);
 }
 
 static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)

@@ -32,6 +32,10 @@ void queue_put_control(struct buf *out, const struct queue_control *o);
 
 void queue_op_control(struct queue_sm *sm, struct reader *r);
 
+/* Returns true if some consumer group has the message in flight. */
+struct partition;
+bool part_has_in_flight(const struct partition *p, uint64_t offset);
+
 /* A place in the order of death is a time (`ms`) and an offset (`seq`). Returns the place of the first dead letter at
  * or after `from`, or the highest place if there is none. */
 struct stream_id queue_sm_next_death(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group,
