@@ -151,4 +151,4 @@ def test_a_call_needs_the_rules_of_the_manual():
             for with_rules in False, True:
                 subprocess.run([BINARY, 'user', 'add', f'{role}-{with_rules}', *(options if with_rules else options[:3]), '--nodes', addresses(node)],
                                input=b'secret', check=True, timeout=PATIENCE)
-        play(scenario, node, connect=False, apis=CALLERS)
+        play(scenario, node, apis=CALLERS)
