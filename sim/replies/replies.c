@@ -34,6 +34,9 @@ static const struct sim_scenario {
 enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof SCENARIOS[0] };
 
 static const struct sim_scenario GREEDY = {"greedy", scenario_greedy};
+static const struct sim_scenario JOBS = {"jobs", scenario_jobs};
+static const struct sim_scenario LIMITS = {"limits", scenario_limits};
+static const struct sim_scenario *const ON_REQUEST[] = {&GREEDY, &JOBS, &LIMITS};
 
 static const struct staged_scenario {
     struct sim_scenario scenario;
@@ -86,8 +89,13 @@ const struct sim_scenario *sim_scenario_named(const char *name)
             return &SCENARIOS[i];
         }
     }
+    for (size_t i = 0; i < sizeof ON_REQUEST / sizeof ON_REQUEST[0]; i++) {
+        if (strcmp(name, ON_REQUEST[i]->name) == 0) {
+            return ON_REQUEST[i];
+        }
+    }
     const struct staged_scenario *staged = staged_named(name);
-    return staged != NULL ? &staged->scenario : strcmp(name, GREEDY.name) == 0 ? &GREEDY : NULL;
+    return staged != NULL ? &staged->scenario : NULL;
 }
 
 /* Snapshots do not count as a fault, because no client may notice them. */
@@ -109,7 +117,7 @@ void replies_shape(struct sim *s)
     s->n_clients = s->o.clients != 0 ? s->o.clients : 1;
     /* With the usual number of faults, hardly an episode would get beyond its first commands. */
     bool is_spared = s->o.seed % 2 == 1;
-    bool keeps_faults = replies_are_greedy(&s->o) && s->o.seed % 4 == 0;
+    bool keeps_faults = (replies_are_greedy(&s->o) || s->o.scenario == &LIMITS) && s->o.seed % 4 == 0;
     for (uint32_t f = 0; f < FAULT_COUNT && !keeps_faults; f++) {
         s->on[f] &= f == FAULT_OP_SNAPSHOT || (s->o.faults_on >> f & 1) || (!is_spared && prng_below(&s->prng, 3) == 0);
     }

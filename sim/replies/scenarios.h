@@ -19,6 +19,11 @@ void scenario_full_replies(struct episode *e);
 /* Redrives dead letters of an ORDERED topic that has delayed messages. */
 void scenario_ordered_keys(struct episode *e);
 
+/* Limits consumer groups, postpones and cancels running jobs, and looks up every message after each step. */
+void scenario_jobs(struct episode *e);
+/* Keeps a consumer group at its concurrency or rate, through all faults. */
+void scenario_limits(struct episode *e);
+
 /* Pipelines waiters for a lock, observes it, and ends holds and waits in every way. */
 void scenario_lock_waiters(struct episode *e);
 /* An owner that returns with a new session waits for its turn, and then keeps the lock. */

@@ -32,6 +32,10 @@ topic_action act_wait;
 topic_action act_settle;
 /* Turns the messages in flight into dead letters. */
 topic_action act_reject;
+/* Postpones a message in flight, briefly or beyond the episode. */
+topic_action act_postpone;
+/* Blocks the consumers at their concurrency, and expects a delivery as soon as a slot is free. */
+topic_action act_wait_for_slot;
 /* Pipelines an acknowledgement behind a blocked QUEUE.CONSUME, which it must overtake. */
 topic_action act_settle_behind_wait;
 /* Tries to settle with stale receipts. */
@@ -59,9 +63,18 @@ topic_action act_redrive;
 topic_action act_discard;
 /* Cancels messages in any state. */
 topic_action act_cancel;
+/* Cancels messages with FORCE, including one in flight. */
+topic_action act_force_cancel;
+/* Sets, changes or removes the consumer group's limits. */
+topic_action act_limit;
 /* Pauses the consumer group, or resumes it if it is paused. */
 topic_action act_pause;
 /* Deletes all messages. */
 topic_action act_purge;
+
+/* --- States (topic_states.c) */
+
+/* Checks QUEUE.STATE for every message, and QUEUE.SCAN for one state. */
+topic_action act_look_up;
 
 #endif

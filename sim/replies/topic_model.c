@@ -3,8 +3,6 @@
 
 #include <stdio.h>
 
-enum { ROUNDING_US = 2 * MS };
-
 /* --- State */
 
 struct topic_message *topic_next_stored(struct topic_model *t, struct topic_message *from)
@@ -35,8 +33,35 @@ uint32_t topic_count(struct topic_model *t, uint32_t group, enum progress_state 
     return count;
 }
 
-/* Returns a message for which `m` must wait because of their ORDERED key, or NULL. */
-static const struct topic_message *key_blocker(struct topic_model *t, const struct topic_message *m, uint32_t group)
+struct topic_message *topic_any_in_flight(struct topic_model *t, uint32_t group)
+{
+    struct topic_message *chosen = NULL;
+    uint32_t seen = 0;
+    stored_each (m, t) {
+        if (m->groups[group].state == PROGRESS_IN_FLIGHT && episode_draw(t->episode, ++seen) == 0) {
+            chosen = m;
+        }
+    }
+    return chosen;
+}
+
+uint32_t topic_connection(struct topic_model *t)
+{
+    return t->blocked + episode_draw(t->episode, EPISODE_CONNECTIONS - t->blocked);
+}
+
+bool topic_needs_split(const struct episode *e, uint32_t partitions, slice_t reply)
+{
+    return partitions > 1 && e->sim->n_groups > 1 && reply_begins(reply, "-ERR ");
+}
+
+bool topic_is_full(struct topic_model *t, uint32_t group)
+{
+    uint32_t slots = t->groups[group].limits.concurrency / (t->is_split ? t->partitions : 1);
+    return slots != 0 && topic_count(t, group, PROGRESS_IN_FLIGHT) >= slots;
+}
+
+const struct topic_message *topic_key_blocker(struct topic_model *t, const struct topic_message *m, uint32_t group)
 {
     if (!t->is_ordered || m->key == 0) {
         return NULL;
@@ -53,9 +78,12 @@ static const struct topic_message *key_blocker(struct topic_model *t, const stru
 
 const struct topic_message *topic_deliverable(struct topic_model *t, uint32_t group)
 {
+    if (t->groups[group].is_paused || topic_is_full(t, group)) {
+        return NULL;
+    }
     stored_each (m, t) {
-        if (m->groups[group].state == PROGRESS_WAITING && m->due_us != NEVER_US && !t->groups[group].is_paused &&
-            key_blocker(t, m, group) == NULL) {
+        if (m->groups[group].state == PROGRESS_WAITING && m->due_us != NEVER_US &&
+            m->groups[group].retry_us != NEVER_US && topic_key_blocker(t, m, group) == NULL) {
             return m;
         }
     }
@@ -169,12 +197,15 @@ static void check_delivery(struct topic_model *t, const struct topic_message *m,
     static const char *const STATES[] = {"waiting", "in flight", "dead", "finished"};
     struct episode *e = t->episode;
     const struct progress *p = &m->groups[group];
-    const struct topic_message *blocker = key_blocker(t, m, group);
+    const struct topic_message *blocker = topic_key_blocker(t, m, group);
     uint64_t now_us = e->sim->now_us + ROUNDING_US;
     TRACE(e->sim, "episode delivery %" PRIu64 " of %s", deliveries, m->id);
     expect(e, p->state == PROGRESS_WAITING, "RP-delivery: %s is delivered while it is %s", m->id, STATES[p->state]);
     expect(e, !t->groups[group].is_paused, "RP-delivery: %s is delivered to a paused consumer group", m->id);
-    expect(e, m->due_us != NEVER_US, "RP-delivery: %s is delivered days early", m->id);
+    expect(e, m->due_us != NEVER_US && p->retry_us != NEVER_US, "RP-delivery: %s is delivered far too early", m->id);
+    uint32_t slots = t->groups[group].limits.concurrency;
+    expect(e, slots == 0 || topic_count(t, group, PROGRESS_IN_FLIGHT) < slots,
+           "RP-limit: %s is delivered beyond a concurrency of %u", m->id, slots);
     expect(e, blocker == NULL, "RP-order: %s does not wait for %s of its key", m->id, blocker ? blocker->id : "");
     expect(e, !p->was_passed || deliveries > 1, "RP-order: %s is first delivered after a later message", m->id);
     expect_if_healthy(e, now_us >= m->due_us && now_us >= p->retry_us, "RP-delivery: %s is delivered early", m->id);
@@ -249,6 +280,17 @@ slice_t topic_settled_lag(struct topic_model *t, uint32_t group)
     }
 }
 
+static void check_limits(struct topic_model *t, uint32_t group, slice_t lag)
+{
+    const struct topic_limits *limits = &t->groups[group].limits;
+    bool are_shown = reply_number(reply_field(lag, "concurrency")) == limits->concurrency &&
+                     reply_number(reply_field(lag, "rate")) == limits->rate &&
+                     reply_number(reply_field(lag, "rate_ms")) == limits->rate_ms &&
+                     reply_number(reply_field(lag, "burst")) == limits->burst;
+    expect(t->episode, are_shown, "RP-limit: expected CONCURRENCY %u RATE %u %u BURST %u", limits->concurrency,
+           limits->rate, limits->rate_ms, limits->burst);
+}
+
 static void check_lag(struct topic_model *t, uint32_t group)
 {
     slice_t lag = topic_settled_lag(t, group);
@@ -258,6 +300,7 @@ static void check_lag(struct topic_model *t, uint32_t group)
     /* A message that waits for its ORDERED key may count as neither. */
     expect(t->episode, t->is_ordered ? reported <= waiting : reported == waiting,
            "RP-count: %" PRIu64 " messages are ready or delayed, instead of %u", reported, waiting);
+    check_limits(t, group, lag);
 }
 
 void topic_check_counts(struct topic_model *t)

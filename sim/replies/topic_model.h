@@ -13,6 +13,7 @@ enum {
     TOPIC_CONSUMERS = 3, /* Consumer i of each consumer group uses connection i. */
     TOPIC_STALE_RECEIPTS = 16,
     RECEIPT_SIZE = 80,
+    ROUNDING_US = 2 * MS,
 };
 
 /* The due time of a message whose delay outlasts the episode. */
@@ -44,7 +45,13 @@ struct topic_message {
     struct progress groups[TOPIC_GROUPS];
 };
 
+/* What QUEUE.LIMIT has set. Zero stands for no limit. */
+struct topic_limits {
+    uint32_t concurrency, rate, rate_ms, burst;
+};
+
 struct topic_group {
+    struct topic_limits limits;
     bool exists, is_shared, is_paused;
     bool was_joined; /* It has had a member, which one that QUEUE.SEEK created has not. */
     char stale[TOPIC_STALE_RECEIPTS][RECEIPT_SIZE]; /* A ring of the receipts that became stale last. */
@@ -56,6 +63,9 @@ struct topic_model {
     uint32_t partitions, max_deliver;
     bool is_ordered, has_max_age;
     bool has_delays, has_priorities; /* Publishes may use these options. */
+    bool is_split;                   /* QUEUE.LIMIT has asked for SPLIT. */
+    bool is_looked_up;               /* act_look_up() follows every action. */
+    uint32_t blocked;                /* The connections below this one cannot take a command now. */
     uint32_t padding_max;
     uint32_t round;
     uint64_t ends[TOPIC_PARTITIONS]; /* The number of messages that each partition has accepted. */
@@ -75,6 +85,16 @@ struct topic_message *topic_next_stored(struct topic_model *t, struct topic_mess
 uint32_t topic_depth(struct topic_model *t);
 /* Returns the number of stored messages that are in the given state for a consumer group. */
 uint32_t topic_count(struct topic_model *t, uint32_t group, enum progress_state state);
+/* Returns a random message that the consumer group has in flight, or NULL. */
+struct topic_message *topic_any_in_flight(struct topic_model *t, uint32_t group);
+/* Returns a random connection that can take a command. */
+uint32_t topic_connection(struct topic_model *t);
+/* Returns true if a reply to QUEUE.LIMIT is a refusal, and the topic may indeed be in several Raft groups. */
+bool topic_needs_split(const struct episode *e, uint32_t partitions, slice_t reply);
+/* Returns true if the consumer group has reached its concurrency, or may have reached a Raft group's share of it. */
+bool topic_is_full(struct topic_model *t, uint32_t group);
+/* Returns a message for which `m` must wait because of their ORDERED key, or NULL. */
+const struct topic_message *topic_key_blocker(struct topic_model *t, const struct topic_message *m, uint32_t group);
 /* Returns a message that the consumer group must receive without any further settlement, or NULL. */
 const struct topic_message *topic_deliverable(struct topic_model *t, uint32_t group);
 /* Appends the payload of a message. */

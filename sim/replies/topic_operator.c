@@ -5,11 +5,6 @@
 
 enum { PAGE_MAX = 6 };
 
-static uint32_t any_connection(struct episode *e)
-{
-    return episode_draw(e, EPISODE_CONNECTIONS);
-}
-
 /* Returns a message of the present topic, which may no longer be stored, or NULL if it never had one. */
 static struct topic_message *any_message(struct topic_model *t)
 {
@@ -35,7 +30,7 @@ void act_create(struct topic_model *t, uint32_t group)
     (void)group;
     struct episode *e = t->episode;
     slice_t reply = episode_retry(
-        e, any_connection(e),
+        e, topic_connection(t),
         "QUEUE.CREATE %s PARTITIONS %u MAXDELIVER %u VISIBILITY %u BACKOFF 10 MAXAGE %" PRIu64 " ORDERED %s", e->name,
         t->partitions, t->max_deliver, HOUR_MS, max_age_ms(t), t->is_ordered ? "key" : "none");
     expect_reply(e, reply, "+OK");
@@ -46,11 +41,13 @@ void act_recreate(struct topic_model *t, uint32_t group)
     struct episode *e = t->episode;
     remove_all(t);
     t->first = t->count;
+    t->is_split = false;
     memset(t->ends, 0, sizeof t->ends);
     for (struct topic_group *g = t->groups; g < t->groups + TOPIC_GROUPS; g++) {
         g->exists = g->was_joined = g->is_paused = false;
+        g->limits = (struct topic_limits){0};
     }
-    expect_reply(e, episode_call(e, any_connection(e), "QUEUE.DELETE %s", e->name), "+OK");
+    expect_reply(e, episode_call(e, topic_connection(t), "QUEUE.DELETE %s", e->name), "+OK");
     t->partitions = episode_draw(e, 2) ? t->partitions : 1 + episode_draw(e, TOPIC_PARTITIONS);
     act_create(t, group);
 }
@@ -66,7 +63,7 @@ void act_alter(struct topic_model *t, uint32_t group)
             m->died_without_max_age |= m->groups[i].state == PROGRESS_DEAD;
         }
     }
-    expect_reply(e, episode_retry(e, any_connection(e), "QUEUE.ALTER %s MAXAGE %" PRIu64, e->name, max_age_ms(t)),
+    expect_reply(e, episode_retry(e, topic_connection(t), "QUEUE.ALTER %s MAXAGE %" PRIu64, e->name, max_age_ms(t)),
                  "+OK");
 }
 
@@ -74,13 +71,12 @@ void act_purge(struct topic_model *t, uint32_t group)
 {
     (void)group;
     struct episode *e = t->episode;
-    expect_integer(e, episode_call(e, any_connection(e), "QUEUE.PURGE %s", e->name), topic_depth(t));
+    expect_integer(e, episode_call(e, topic_connection(t), "QUEUE.PURGE %s", e->name), topic_depth(t));
     remove_all(t);
 }
 
-void act_cancel(struct topic_model *t, uint32_t group)
+static void cancel(struct topic_model *t, uint32_t group, bool is_forced)
 {
-    (void)group;
     struct episode *e = t->episode;
     if (t->count == t->first) {
         return;
@@ -88,10 +84,11 @@ void act_cancel(struct topic_model *t, uint32_t group)
     struct buf ids = {0};
     uint32_t cancelled = 0;
     for (uint32_t left = 1 + episode_draw(e, PAGE_MAX); left > 0; left--) {
-        struct topic_message *m = any_message(t);
+        struct topic_message *m = is_forced && left == 1 ? topic_any_in_flight(t, group) : NULL;
+        m = m != NULL ? m : any_message(t);
         bool is_cancelled = m->is_stored;
         for (uint32_t i = 0; i < TOPIC_GROUPS; i++) {
-            is_cancelled &= m->groups[i].state != PROGRESS_IN_FLIGHT;
+            is_cancelled &= is_forced || m->groups[i].state != PROGRESS_IN_FLIGHT;
         }
         if (is_cancelled) {
             topic_remove(t, m);
@@ -99,10 +96,20 @@ void act_cancel(struct topic_model *t, uint32_t group)
         }
         buf_printf(&ids, " %s", m->id);
     }
-    slice_t reply =
-        episode_call(e, any_connection(e), "QUEUE.CANCEL %s%.*s", e->name, (int)ids.len, (const char *)ids.ptr);
+    slice_t reply = episode_call(e, topic_connection(t), "QUEUE.CANCEL %s%s%.*s", e->name, is_forced ? " FORCE" : "",
+                                 (int)ids.len, (const char *)ids.ptr);
     expect_integer(e, reply, cancelled);
     buf_fini(&ids);
+}
+
+void act_cancel(struct topic_model *t, uint32_t group)
+{
+    cancel(t, group, false);
+}
+
+void act_force_cancel(struct topic_model *t, uint32_t group)
+{
+    cancel(t, group, true);
 }
 
 /* --- Consumer groups */
@@ -185,7 +192,7 @@ void act_seek(struct topic_model *t, uint32_t group)
         }
     }
     t->groups[group].exists = true;
-    expect_reply(e, episode_call(e, any_connection(e), "QUEUE.SEEK %s GROUP g%u %s", e->name, group, to.text), "+OK");
+    expect_reply(e, episode_call(e, topic_connection(t), "QUEUE.SEEK %s GROUP g%u %s", e->name, group, to.text), "+OK");
     note_replayed_dead(t, group, &to);
 }
 
@@ -198,11 +205,12 @@ void act_switch_group(struct topic_model *t, uint32_t group)
     }
     act_leave(t, group);
     act_consume(t, (group + 1) % TOPIC_GROUPS);
-    expect_integer(e, episode_call(e, any_connection(e), "QUEUE.FORGET %s GROUP g%u", e->name, group), 1);
+    expect_integer(e, episode_call(e, topic_connection(t), "QUEUE.FORGET %s GROUP g%u", e->name, group), 1);
     stored_each (m, t) {
         topic_rewind(t, m, group);
     }
     g->exists = g->was_joined = g->is_paused = false;
+    g->limits = (struct topic_limits){0};
     g->is_shared = episode_draw(e, 2);
 }
 
@@ -213,7 +221,51 @@ void act_pause(struct topic_model *t, uint32_t group)
     if (g->exists) {
         g->is_paused = !g->is_paused;
         const char *command = g->is_paused ? "QUEUE.PAUSE" : "QUEUE.RESUME";
-        expect_reply(e, episode_call(e, any_connection(e), "%s %s GROUP g%u", command, e->name, group), "+OK");
+        expect_reply(e, episode_call(e, topic_connection(t), "%s %s GROUP g%u", command, e->name, group), "+OK");
+    }
+}
+
+/* Changes the concurrency, the rate or both. A rate is too high to exhaust anybody's patience. */
+static slice_t change_limits(struct topic_model *t, uint32_t group, struct topic_limits *to)
+{
+    struct episode *e = t->episode;
+    uint32_t least = t->is_split ? t->partitions : 1, form = episode_draw(e, 4);
+    struct buf text = {0};
+    *to = t->groups[group].limits;
+    buf_printf(&text, "QUEUE.LIMIT %s GROUP g%u", e->name, group);
+    if (form != 0) {
+        to->concurrency = episode_draw(e, 6) == 0 ? 0 : least + episode_draw(e, 6);
+        buf_printf(&text, " CONCURRENCY %u", to->concurrency);
+    }
+    if (form <= 1) {
+        to->rate = episode_draw(e, 4) * 7;
+        to->rate_ms = to->rate != 0 ? 30 + episode_draw(e, 70) : 0;
+        to->burst = to->rate != 0 ? (to->rate * 100 + to->rate_ms - 1) / to->rate_ms : 0;
+        buf_printf(&text, " RATE %u %u", to->rate, to->rate_ms);
+        if (to->rate != 0 && episode_draw(e, 2)) {
+            to->burst = least + episode_draw(e, 4);
+            buf_printf(&text, " BURST %u", to->burst);
+        }
+    }
+    slice_t reply = episode_retry(e, topic_connection(t), "%.*s%s", (int)text.len, (const char *)text.ptr,
+                                  t->is_split ? " SPLIT" : "");
+    buf_fini(&text);
+    return reply;
+}
+
+void act_limit(struct topic_model *t, uint32_t group)
+{
+    struct topic_limits limits;
+    slice_t reply = change_limits(t, group, &limits);
+    if (!t->is_split && topic_needs_split(t->episode, t->partitions, reply)) {
+        t->is_split = true;
+        reply = change_limits(t, group, &limits);
+    }
+    t->groups[group].limits = limits;
+    t->groups[group].exists |= expect_reply(t->episode, reply, "+OK");
+    /* A Raft group cannot know that another still has more in flight than its new share. */
+    if (t->is_split) {
+        act_reject(t, group);
     }
 }
 
@@ -232,7 +284,7 @@ struct dead_letters {
 static uint32_t read_dead_page(struct topic_model *t, uint32_t group, uint32_t count, struct dead_letters *list)
 {
     struct episode *e = t->episode;
-    slice_t page = episode_retry(e, any_connection(e), "QUEUE.DLQ %s GROUP g%u COUNT %u%s%s", e->name, group, count,
+    slice_t page = episode_retry(e, topic_connection(t), "QUEUE.DLQ %s GROUP g%u COUNT %u%s%s", e->name, group, count,
                                  list->count > 0 ? " AFTER " : "", list->cursor);
     uint32_t left = topic_count(t, group, PROGRESS_DEAD) - list->count;
     expect(e, reply_count(page) == (count < left ? count : left), "RP-dead: %u of %u dead letters are listed",
@@ -290,7 +342,7 @@ static void resolve_dead(struct topic_model *t, uint32_t group, const char *comm
         m->groups[group].deliveries = 0;
         resolved++;
     }
-    slice_t reply = episode_call(e, any_connection(e), "%.*s", (int)text.len, (const char *)text.ptr);
+    slice_t reply = episode_call(e, topic_connection(t), "%.*s", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
     expect(e, reply_number(reply) == resolved, "RP-dead: expected %u dead letters to be affected", resolved);
     check_paging(t, group);

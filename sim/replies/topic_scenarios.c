@@ -54,6 +54,9 @@ static void run(struct topic_model *t, uint32_t groups, topic_action *const *act
         action(t, episode_draw(e, groups));
         topic_remove_finished(t);
         topic_check_counts(t);
+        if (t->is_looked_up) {
+            act_look_up(t, episode_draw(e, TOPIC_GROUPS));
+        }
         episode_sleep(e, draw_exp(&e->prng, THINK_US));
     }
     for (uint32_t group = 0; group < groups; group++) {
@@ -152,4 +155,17 @@ void scenario_ordered_keys(struct episode *e)
     struct topic_model *t = draw_topic(e);
     t->is_ordered = t->has_delays = true;
     run(t, 1, ACTIONS);
+}
+
+void scenario_jobs(struct episode *e)
+{
+    static topic_action *const ACTIONS[] = {
+        act_publish,       act_publish,       act_consume, act_consume, act_wait,         act_wait_for_slot,
+        act_wait_for_slot, act_wait_for_slot, act_limit,   act_limit,   act_limit,        act_postpone,
+        act_postpone,      act_settle,        act_settle,  act_settle,  act_force_cancel, act_force_cancel,
+        act_settle_stale,  act_cancel,        act_leave,   act_seek,    act_switch_group, act_redrive,
+        act_discard,       act_alter,         act_pause,   act_purge,   act_recreate,     NULL};
+    struct topic_model *t = draw_topic(e);
+    t->is_looked_up = true;
+    run(t, 1 + episode_draw(e, TOPIC_GROUPS), ACTIONS);
 }

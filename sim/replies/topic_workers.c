@@ -127,7 +127,8 @@ void act_consume(struct topic_model *t, uint32_t group)
     consume_round(t, group, consumers, 1 + episode_draw(t->episode, 12));
 }
 
-void act_wait(struct topic_model *t, uint32_t group)
+/* Returns the COUNT with which the consumers wait. */
+static uint32_t block_consumers(struct topic_model *t, uint32_t group)
 {
     struct episode *e = t->episode;
     uint32_t count = 1 + episode_draw(e, 4);
@@ -135,14 +136,28 @@ void act_wait(struct topic_model *t, uint32_t group)
         send_consume(t, group, i, count, HOUR_MS);
     }
     episode_sleep(e, episode_draw(e, BLOCK_MS * MS));
-    act_publish(t, group);
-    if (episode_draw(e, 2) && topic_deliverable(t, group) != NULL) {
+    t->blocked = TOPIC_CONSUMERS;
+    return count;
+}
+
+static void end_waits(struct topic_model *t, uint32_t group, uint32_t count, bool awaits_delivery)
+{
+    struct episode *e = t->episode;
+    if (awaits_delivery && topic_deliverable(t, group) != NULL) {
         episode_await_any(e, TOPIC_CONSUMERS);
     }
     for (uint32_t i = 0; i < TOPIC_CONSUMERS; i++) {
         episode_unblock(e, i, "TIMEOUT");
     }
     receive_round(t, group, TOPIC_CONSUMERS, count);
+    t->blocked = 0;
+}
+
+void act_wait(struct topic_model *t, uint32_t group)
+{
+    uint32_t count = block_consumers(t, group);
+    act_publish(t, group);
+    end_waits(t, group, count, episode_draw(t->episode, 2));
 }
 
 void act_leave(struct topic_model *t, uint32_t group)
@@ -225,6 +240,48 @@ void act_settle(struct topic_model *t, uint32_t group)
 void act_reject(struct topic_model *t, uint32_t group)
 {
     settle_all(t, group, &(enum settlement){NACK_FATAL}, 1);
+}
+
+void act_postpone(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct topic_message *m = topic_any_in_flight(t, group);
+    if (m == NULL) {
+        return;
+    }
+    struct progress *p = &m->groups[group];
+    uint32_t delay_ms = episode_draw(e, 3) == 0 ? HOUR_MS : 1 + episode_draw(e, DELAY_MS_MAX);
+    topic_move(t, m, group, PROGRESS_WAITING);
+    p->deliveries--;
+    p->retry_us = delay_ms == HOUR_MS ? NEVER_US : e->sim->now_us + (uint64_t)delay_ms * MS;
+    slice_t reply = episode_call(e, topic_connection(t), "QUEUE.NACK %s GROUP g%u %s DELAY %u SILENT", e->name, group,
+                                 p->receipt, delay_ms);
+    expect_integer(e, reply, 1);
+}
+
+/* The consumer group must have a message in flight. */
+static void settle_one(struct topic_model *t, uint32_t group)
+{
+    struct episode *e = t->episode;
+    struct topic_message *m = topic_any_in_flight(t, group);
+    enum settlement how = episode_draw(e, SETTLEMENTS);
+    send_settlement(e, CONTROL, group, m->groups[group].receipt, how);
+    apply_settlement(t, m, group, how);
+    expect_integer(e, episode_receive(e, CONTROL), 1);
+}
+
+void act_wait_for_slot(struct topic_model *t, uint32_t group)
+{
+    /* Each takes effect in one step, so the model can apply it before the deliveries that it allows. */
+    static topic_action *const RELEASES[] = {settle_one, settle_one, act_postpone, act_force_cancel, act_limit};
+    struct episode *e = t->episode;
+    act_consume(t, group);
+    if (t->is_split || !topic_is_full(t, group)) {
+        return;
+    }
+    uint32_t count = block_consumers(t, group);
+    RELEASES[episode_draw(e, sizeof RELEASES / sizeof RELEASES[0])](t, group);
+    end_waits(t, group, count, true);
 }
 
 void act_settle_behind_wait(struct topic_model *t, uint32_t group)

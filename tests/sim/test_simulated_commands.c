@@ -66,11 +66,12 @@ static void mark_sent(slice_t bytes, bool *is_sent)
     resp_parser_fini(&parser);
 }
 
-static void run_workload(uint64_t seed, enum sim_work work, bool *is_sent)
+static void run_workload(uint64_t seed, enum sim_work work, const struct sim_scenario *scenario, bool *is_sent)
 {
     struct buf sent = {0};
     struct sim_options options = {.seed = seed,
                                   .work = work,
+                                  .scenario = scenario,
                                   .nodes = 1,
                                   .groups = 1,
                                   .seconds = 10,
@@ -108,8 +109,9 @@ static void every_command_that_writes_or_waits_is_sent(void **state)
     bool *is_sent = xcalloc(command_count(), sizeof *is_sent);
     for (uint64_t seed = 1; seed <= SEEDS_MAX && count_missing(is_sent, false) > 0; seed++) {
         for (size_t i = 0; i < sizeof WORKLOADS / sizeof WORKLOADS[0]; i++) {
-            run_workload(seed, WORKLOADS[i], is_sent);
+            run_workload(seed, WORKLOADS[i], NULL, is_sent);
         }
+        run_workload(seed, SIM_WORK_REPLIES, sim_scenario_named("jobs"), is_sent);
     }
     uint32_t missing = count_missing(is_sent, true);
     free(is_sent);
