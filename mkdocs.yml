@@ -32,6 +32,7 @@ nav:
       - docs/locks.md
       - docs/queues.md
       - docs/jobs.md
+      - docs/schedules.md
       - docs/job-queues.md
       - docs/cache.md
       - docs/transactions.md

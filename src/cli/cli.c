@@ -79,7 +79,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "Prints and acknowledges messages, one per line. They are lost if a pipe's reader fails, so use queue work to process them.",
      "synaxis queue consume orders --group archive >>orders.log\nsynaxis queue consume orders --group billing --shared --block 0 --json   # only what is waiting now\n"
      "synaxis queue consume mail --group senders --shared   # any idle consumer gets the next message"},
-    {"queue schedule", cmd_queue_schedule, "TOPIC NAME [PAYLOAD]", 2, 3, false, "every cron tz priority header interval quiet",
+    {"queue schedule", cmd_queue_schedule, "TOPIC NAME [PAYLOAD]", 2, 3, false, "every cron tz skip-overlap priority header interval quiet",
      "Publishes a recurring message for as long as it runs. Any number of copies may run, and no occurrence is published twice.",
      "synaxis queue schedule reports daily --cron '0 6 * * mon-fri' --tz Europe/Berlin   # the payload is the name\n"
      "synaxis queue schedule jobs cleanup 'delete old carts' --every 5m"},

@@ -82,6 +82,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"every", 0, OPT_DURATION, AT(every_ms), 100, UINT64_C(366) * 86400000, "TIME", "publish whenever the Unix time is a multiple of this interval"},
     {"cron", 0, OPT_TEXT, AT(cron), 0, 0, "RULE", "publish at these times: 'MINUTE HOUR DAY MONTH WEEKDAY' as in crontab, or @daily and the like"},
     {"tz", 0, OPT_TEXT, AT(tz), 0, 0, "ZONE", "the time zone of --cron, such as Europe/Berlin (default UTC)"},
+    {"skip-overlap", 0, OPT_FLAG, AT(skip_overlap), 0, 0, NULL, "skip an occurrence while the previous message is unfinished"},
     {"no-ack", 0, OPT_FLAG, AT(no_ack), 0, 0, NULL, "do not acknowledge: the messages are delivered again"},
     {"key", 'k', OPT_TEXT, AT(key), 0, 0, "KEY", "key of every message; messages of one key go to one partition"},
     {"key-sep", 0, OPT_TEXT, AT(key_sep), 0, 0, "TEXT", "each line is KEY, this text, PAYLOAD"},

@@ -22,6 +22,7 @@ struct cli_options {
     /* Queues; numbers of a topic's settings are CLI_UNSET unless given. */
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered, *after;
     const char *cron, *tz;
+    bool skip_overlap;
     uint64_t every_ms, concurrency, time_limit_ms;
     uint64_t concurrency_limit, rate_limit, per_ms, burst, postpone_ms;
     bool split;

@@ -22,6 +22,9 @@ struct synaxis_schedule {
     volatile sig_atomic_t stopping; /* accessed atomically */
 };
 
+/* The number of schedules that this process runs. It is accessed atomically. */
+static uint64_t running_count;
+
 static enum synaxis_status unknown_zone(const char *name)
 {
     return client_fail(SYNAXIS_INVALID, "unknown time zone '%.128s': check its name, and install tzdata", name);
@@ -36,14 +39,26 @@ static void *run_schedule(void *arg)
 {
     struct synaxis_schedule *s = arg;
     const struct resp_client *resp = &s->connection->resp;
+    __atomic_add_fetch(&running_count, 1, __ATOMIC_RELAXED);
     for (enum schedule_tick tick = SCHEDULE_RUNNING; tick != SCHEDULE_REMOVED && !resp_client_is_stopped(resp);) {
         uint64_t pause_ms = INTERVAL_MS;
         enum schedule_tick before = tick;
         connection_prepare(s->connection, REQUEST_IDEMPOTENT);
-        tick = scheduler_tick(&s->scheduler, s->name, &pause_ms);
+        tick = scheduler_tick(&s->scheduler, s->name);
+        bool was_reset = false;
+        if (tick == SCHEDULE_RUNNING) {
+            pause_ms =
+                scheduler_pause_ms(&s->scheduler, INTERVAL_MS, __atomic_load_n(&running_count, __ATOMIC_RELAXED));
+            was_reset = schedule_field_ms(s->scheduler.reply, "reset_ms") > 0;
+        }
         enum synaxis_status status = tick == SCHEDULE_UNKNOWN_ZONE ? unknown_zone(s->scheduler.zone) : latest_result(s);
         status = status == SYNAXIS_OK && tick == SCHEDULE_REFUSED ? client_bad_reply("EVAL") : status;
-        if (status != SYNAXIS_OK && status != SYNAXIS_STOPPED && tick != before && s->on_failure != NULL) {
+        if (was_reset) {
+            status =
+                client_fail(SYNAXIS_INVALID, "the cluster's clock went back; the schedule continues from the present");
+        }
+        if (status != SYNAXIS_OK && status != SYNAXIS_STOPPED && (tick != before || was_reset) &&
+            s->on_failure != NULL) {
             s->on_failure(s->arg);
         }
         for (uint64_t now = now_ms(), end_ms = now + pause_ms; now < end_ms && !resp_client_is_stopped(resp);
@@ -51,6 +66,7 @@ static void *run_schedule(void *arg)
             poll(NULL, 0, end_ms - now < STOP_MS ? (int)(end_ms - now) : STOP_MS);
         }
     }
+    __atomic_sub_fetch(&running_count, 1, __ATOMIC_RELAXED);
     return NULL;
 }
 
@@ -66,7 +82,9 @@ static enum synaxis_status start(struct synaxis_schedule *s, const struct synaxi
         argv[argc++] = slice_str(o->headers[i].value);
     }
     connection_prepare(s->connection, REQUEST_IDEMPOTENT);
-    scheduler_call_with_topics(&s->scheduler, argv, argc);
+    if (!o->skip_overlap || scheduler_can_skip(&s->scheduler)) {
+        scheduler_call_with_topics(&s->scheduler, argv, argc);
+    }
     free(argv);
     enum synaxis_status status = latest_result(s);
     if (status != SYNAXIS_OK) {

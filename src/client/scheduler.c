@@ -4,13 +4,14 @@
 #include "communication/resp_fields.h"
 #include "utils/hash.h"
 
+#include <openssl/sha.h>
 #include <poll.h>
 #include <stdio.h>
 
 extern const unsigned char schedule_lua[];
 extern const size_t schedule_lua_bytes;
 
-enum { RETRY_MS = 200 };
+enum { RETRY_MS = 200, SCHEDULES_PER_INTERVAL = 10, INTERVALS_MAX = 60 };
 #define TIME_MS_MAX INT64_C(99999999999999)
 
 void scheduler_select(struct scheduler *s, slice_t topic)
@@ -41,6 +42,7 @@ void scheduler_fini(struct scheduler *s)
 {
     buf_fini(&s->store);
     buf_fini(&s->offsets);
+    buf_fini(&s->previous_id);
 }
 
 void scheduler_words(struct words *w, const struct scheduler *s, const char *operation, const char *name)
@@ -58,7 +60,7 @@ void scheduler_words(struct words *w, const struct scheduler *s, const char *ope
 void scheduler_words_define(struct words *w, const struct scheduler *s, const char *name,
                             const struct synaxis_schedule_options *o)
 {
-    scheduler_words(w, s, "define", name);
+    scheduler_words(w, s, o->skip_overlap ? "define_without_overlap" : "define", name);
     words_number(w, o->every_ms);
     words_add(w, o->cron != NULL ? o->cron : "");
     words_add(w, o->tz != NULL ? o->tz : "UTC");
@@ -121,26 +123,98 @@ static bool is_temporary(const struct scheduler *s)
            scheduler_failed_with(s, "NOTOPIC") || scheduler_failed_with(s, "FULL") || scheduler_failed_with(s, "OOM");
 }
 
-enum schedule_tick scheduler_tick(struct scheduler *s, const char *name, uint64_t *pause_ms)
+/* Returns true if QUEUE.STATE has failed because the topic was deleted, or recreated with fewer partitions. */
+static bool is_partition_gone(const struct scheduler *s)
 {
+    const slice_t text = SLICE_LIT("is not a message ID");
+    return scheduler_failed_with(s, "NOTOPIC") ||
+           (scheduler_failed_with(s, "ERR") && memmem(s->reply.ptr, s->reply.len, text.ptr, text.len) != NULL);
+}
+
+/* Adds previous_id and that message's state to `w`. Returns false if the state cannot be read. */
+static bool add_previous_state(struct scheduler *s, struct words *w)
+{
+    const slice_t argv[] = {SLICE_LIT("QUEUE.STATE"), s->topic, SLICE_LIT("ID"), buf_slice(&s->previous_id)};
+    slice_t state = SLICE_LIT("unknown");
+    if (scheduler_call(s, argv, sizeof argv / sizeof *argv)) {
+        struct reader r = reader_of(s->reply);
+        state = resp_next(&r, &(struct resp_value){0}) ? resp_field_text(slice_of(r.p, reader_left(&r)), "state")
+                                                       : SLICE_NONE;
+    } else if (!is_partition_gone(s)) {
+        return false;
+    }
+    words_bytes(w, buf_slice(&s->previous_id));
+    snprintf(w->text[w->n], sizeof w->text[0], "%.*s", (int)state.len, state.len > 0 ? (const char *)state.ptr : "");
+    words_add(w, w->text[w->n]);
+    return true;
+}
+
+bool scheduler_can_skip(struct scheduler *s)
+{
+    buf_clear(&s->previous_id);
+    buf_append_slice(&s->previous_id, s->topic);
+    buf_append_str(&s->previous_id, ":0:0");
+    return add_previous_state(s, &(struct words){0});
+}
+
+/* Sends the EVAL in `w` as EVALSHA, and unchanged if that is refused. */
+static bool call_by_sha(struct scheduler *s, const struct words *w)
+{
+    if (!s->sends_text) {
+        uint8_t digest[SHA_DIGEST_LENGTH] = {0};
+        char hex[2 * SHA_DIGEST_LENGTH + 1];
+        SHA1(schedule_lua, schedule_lua_bytes, digest);
+        for (size_t i = 0; i < sizeof digest; i++) {
+            snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+        }
+        struct words by_sha = *w;
+        by_sha.v[0] = SLICE_LIT("EVALSHA");
+        by_sha.v[1] = slice_str(hex);
+        bool ok = scheduler_call_with_topics(s, by_sha.v, by_sha.n);
+        s->sends_text = scheduler_failed_with(s, "NOPERM");
+        if (!s->sends_text && !scheduler_failed_with(s, "NOSCRIPT")) {
+            return ok;
+        }
+    }
+    return scheduler_call_with_topics(s, w->v, w->n);
+}
+
+static int64_t time_left_ms(const struct scheduler *s)
+{
+    return schedule_field_ms(s->reply, "next_ms") - schedule_field_ms(s->reply, "now_ms");
+}
+
+enum schedule_tick scheduler_tick(struct scheduler *s, const char *name)
+{
+    bool checks = false;
     do {
         struct words w;
         scheduler_words(&w, s, "tick", name);
         words_add(&w, s->offsets.len > 0 ? s->zone : "");
         words_number(&w, (uint64_t)s->zone_ms);
         words_bytes(&w, buf_slice(&s->offsets));
-        if (!scheduler_call_with_topics(s, w.v, w.n)) {
+        if ((checks && !add_previous_state(s, &w)) || !call_by_sha(s, &w)) {
             return is_temporary(s) ? SCHEDULE_UNAVAILABLE : SCHEDULE_REFUSED;
         }
-        slice_t status = resp_field_text(s->reply, "status");
-        int64_t left_ms = schedule_field_ms(s->reply, "next_ms") - schedule_field_ms(s->reply, "now_ms");
-        if (left_ms > 0) {
-            *pause_ms = (uint64_t)left_ms < *pause_ms ? (uint64_t)left_ms : *pause_ms;
+        if (time_left_ms(s) > 0) {
             return SCHEDULE_RUNNING;
         }
-        if (!slice_ieq(status, "zone")) {
+        slice_t status = resp_field_text(s->reply, "status");
+        checks = slice_ieq(status, "check");
+        if (checks) {
+            buf_clear(&s->previous_id);
+            buf_append_slice(&s->previous_id, resp_field_text(s->reply, "id"));
+        } else if (!slice_ieq(status, "zone")) {
             return slice_ieq(status, "removed") ? SCHEDULE_REMOVED : SCHEDULE_REFUSED;
         }
-    } while (load_zone(s));
+    } while (checks || load_zone(s));
     return SCHEDULE_UNKNOWN_ZONE;
+}
+
+uint64_t scheduler_pause_ms(const struct scheduler *s, uint64_t interval_ms, uint64_t running)
+{
+    uint64_t stored = (uint64_t)schedule_field_ms(s->reply, "schedules"), left_ms = (uint64_t)time_left_ms(s);
+    uint64_t intervals = 1 + (stored > running ? stored : running) / SCHEDULES_PER_INTERVAL;
+    uint64_t idle_ms = interval_ms * (intervals < INTERVALS_MAX ? intervals : INTERVALS_MAX);
+    return left_ms < idle_ms ? left_ms : idle_ms;
 }

@@ -18,6 +18,8 @@ struct scheduler {
     char zone[TIME_ZONE_NAME_BYTES];
     struct buf offsets; /* those of `zone` around zone_ms; empty if they are not known */
     int64_t zone_ms;
+    struct buf previous_id; /* the message whose state the script has asked for */
+    bool sends_text;        /* The user may not run EVALSHA. */
     /* The result of the latest call. */
     enum call_status status;
     slice_t reply;
@@ -54,8 +56,15 @@ bool scheduler_call_with_topics(struct scheduler *s, const slice_t *argv, uint32
 /* Returns true if the latest reply is an error that begins with `text`. */
 bool scheduler_failed_with(const struct scheduler *s, const char *text);
 
-/* Publishes an occurrence if one is due, and lowers *pause_ms to the time until the next. */
-enum schedule_tick scheduler_tick(struct scheduler *s, const char *name, uint64_t *pause_ms);
+/* Returns true if the cluster and the user have QUEUE.STATE, which skip_overlap needs. */
+bool scheduler_can_skip(struct scheduler *s);
+
+/* Publishes an occurrence if one is due. */
+enum schedule_tick scheduler_tick(struct scheduler *s, const char *name);
+
+/* Returns the time until the next tick, given SCHEDULE_RUNNING. An idle schedule waits for interval_ms, or for longer
+ * if there are many: either in its topic, or `running` in this process. */
+uint64_t scheduler_pause_ms(const struct scheduler *s, uint64_t interval_ms, uint64_t running);
 
 /* Returns a time or duration of the script's reply, or 0 if it has none. */
 int64_t schedule_field_ms(slice_t map, const char *name);

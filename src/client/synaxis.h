@@ -428,11 +428,12 @@ struct synaxis_schedule_options {
     uint32_t priority;
     const struct synaxis_header *headers;
     size_t header_count;
-    /* Called on the schedule's thread when publishing begins to fail; synaxis_error() says why. The schedule keeps
-     * trying. The callback must not stop it. */
+    /* Called on the schedule's thread when publishing begins to fail, or the cluster's clock has gone back;
+     * synaxis_error() says why. The schedule keeps trying. The callback must not stop it. */
     void (*on_failure)(void *arg);
     void *arg;
-    uint64_t reserved[8];
+    bool skip_overlap; /* Skips an occurrence while the previous message is unfinished. */
+    uint64_t reserved[7];
 };
 
 /* Defines the schedule `name`, and publishes its occurrences in the background until it is stopped or removed. Any

@@ -25,7 +25,7 @@ ON_PBFT = """
     test_pubsub test_pubsub_faults test_keyspace_events test_layouts.test_clusters_of_one_type test_layouts.test_pairs_on_the_same_nodes
     test_cli_data.test_queues_are_listed_and_purged test_clean_stop test_sick_disks test_slow_fill test_work_queue test_c_client test_c_worker
     test_import_append_only test_import_backup test_import_file test_import_follow test_full_disks test_disk_sharing
-    test_call_failover test_cli_work test_schedules test_supervisor
+    test_call_failover test_cli_work test_schedules test_schedule_clients test_supervisor
     test_library_scenarios test_library_scenarios_faults test_library_scenarios_locks test_library_scenarios_replies test_library_scenarios_workers
     test_library_scenarios_calls test_library_scenarios_jobs
     test_library_scenarios_fills test_database_usage test_greedy_database
@@ -96,6 +96,7 @@ FULL_ONLY = [
     'test_key_quotas.test_quotas_survive_restarts_and_a_restore',
     'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
+    'test_schedule_clients.test_old_and_new_libraries_share_a_schedule',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_queue_states.test_scans_of_100000_messages_and_of_long_reasons',
     'test_unwell_node',

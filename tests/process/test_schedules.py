@@ -77,7 +77,7 @@ def test_outages_changes_and_limits():
         script, due, day = Script(cluster), utc('2027-02-01 05:00'), 24 * HOUR
         script.define(due - 900 * day, 'a', '0 6 * * *')
         script.define(due + 1, 'a', '0 6 * * *', 'a restart keeps what is due')
-        assert [script.tick(now, 'a') for now in (due + 2, due - day, due + 3)] == [due, None, None]
+        assert [script.tick(now, 'a') for now in (due + 2, due - HOUR, due + 3)] == [due, None, None]
         assert script.tick(due + HOUR, 'a', [0]) is None, 'other tzdata'
         due += day
         retry(script.client.cmd, 'QUEUE.DELETE', 't')
@@ -96,6 +96,28 @@ def test_outages_changes_and_limits():
         cluster.nodes[0].start()
         cluster.wait_ready()
         assert len(schedules(cluster)) == 71
+
+
+def test_a_clock_that_goes_back_by_over_an_hour_resets_the_schedule():
+    with Cluster(1) as cluster:
+        script, due = Script(cluster), utc('2027-02-01 05:00')
+        script.define(due - 2, 'a', '0 6 * * *')
+        assert [script.tick(now, 'a') for now in (due + 720 * HOUR, due - 1, due, due)] == [due + 720 * HOUR, None, due, None]
+
+
+def test_one_call_publishes_a_thousand_schedules():
+    with Cluster(1) as cluster:
+        script, store = Script(cluster), 't:schedules{t}'
+        script.call(HOUR, 'define', 0, HOUR, '', 'UTC', 'x', 0)
+        [(_, (*header, _, stored))] = retry(script.client.cmd, 'XRANGE', store, '-', '+')
+        refused = json.dumps({**json.loads(stored), 'priority': 9})
+        retry(script.client.cmd, 'XADD', store, '*', *header, *(value for name in range(1000) for value in (name, refused if name == 5 else stored)))
+        ticks = [value for name in (*range(1000), 0, 'missing') for value in (name, 'UTC', HOUR, '[0]', '', '')]
+        for expected in 'published', 'waiting':
+            replies = script.call(2 * HOUR, 'poll', '', *ticks)
+            assert 'ERR' in str(replies.pop(5)), 'a refused occurrence stays due'
+            assert [reply[1] for reply in replies] == [expected] * 999 + ['waiting', 'removed']
+            assert retry(script.client.cmd, 'XLEN', 't') == 999
 
 
 def schedules(cluster, *words):

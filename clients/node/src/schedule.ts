@@ -1,18 +1,19 @@
 /** Recurring messages. The calendar and the stored form are in schedule.lua (docs/internals/schedules.md). */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
 
 import { type Abortable, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { hashSlot } from './connection';
-import { describe, hasCode, ignore, isTransient } from './errors';
+import { hasCode } from './errors';
 import { asBytes, asFields, asList, asNumber, asText, type Command, type Reply, type Value } from './protocol';
 import { PRIORITY_MAX } from './publish';
 import { type Kind, request } from './request';
+import { SCRIPT } from './schedule_script';
+import { Scheduler } from './scheduler';
 import { DAY, now, pause, RETRY_PAUSE } from './time';
-import { loadZone, offsetsAround } from './time_zone';
+import { zoneName } from './time_zone';
 
-const TICK_INTERVAL_MAX = 1000;
+const SCRIPT_SHA = createHash('sha1').update(SCRIPT).digest('hex');
 
 /** Give either `cron` or `every`. `signal` ends only the call that defines the schedule. */
 export interface ScheduleOptions extends Abortable {
@@ -26,6 +27,8 @@ export interface ScheduleOptions extends Abortable {
   payload?: Value;
   priority?: number;
   headers?: Readonly<Record<string, string>>;
+  /** Skips an occurrence while the previous message is unfinished. */
+  skipOverlap?: boolean;
 }
 
 /** This process's part in publishing a schedule. */
@@ -47,10 +50,10 @@ export interface ScheduleInfo {
   priority: number;
   last: Date | null;
   next: Date | null;
+  skipOverlap?: boolean;
+  /** The latest occurrence that was skipped. */
+  skipped?: Date | null;
 }
-
-let script: Buffer | undefined;
-const running = new Map<Schedule, ScheduleStore>();
 
 /** Returns the name of the topic that stores the schedules of `topic`, and has the same slot. */
 function storeOf(topic: string): string {
@@ -63,45 +66,52 @@ function storeOf(topic: string): string {
 }
 
 function definitionOf(name: string, options: ScheduleOptions): Command {
-  checkOptions(options, 'cron', 'tz', 'every', 'payload', 'priority', 'headers');
+  checkOptions(options, 'cron', 'tz', 'every', 'payload', 'priority', 'headers', 'skipOverlap');
   const { cron, tz = 'UTC', every, payload = name, priority = 0, headers = {} } = options;
   if ((cron === undefined) === (every === undefined) || (cron === undefined && tz !== 'UTC')) {
     throw new TypeError('a schedule needs either every, or cron with an optional tz');
   }
-  loadZone(tz);
   return [
     nonEmpty('the name of a schedule', name), every === undefined ? 0 : duration('every', every, 100, 366 * DAY),
-    cron ?? '', tz, payload, integer('priority', priority, 0, PRIORITY_MAX), ...Object.entries(headers).flat(),
+    cron ?? '', zoneName(tz), payload, integer('priority', priority, 0, PRIORITY_MAX),
+    ...Object.entries(headers).flat(),
   ];
 }
 
 /** The schedules of one topic. */
 export class ScheduleStore {
   private readonly store: string;
+  private mayUseSha = true;
 
-  constructor(private readonly cluster: Cluster, private readonly topic: string) {
+  constructor(readonly cluster: Cluster, readonly topic: string) {
     this.store = storeOf(topic);
   }
 
   async start(name: string, options: ScheduleOptions): Promise<Schedule> {
-    await this.callWithTopics(['define', ...definitionOf(name, options)], options.signal);
-    const stopping = new AbortController();
-    const done = this.keepPublishing(name, stopping.signal).finally(() => running.delete(schedule));
-    done.catch((error: unknown) => this.cluster.warn(`the schedule '${name}' has stopped: ${describe(error)}`));
-    const stop = (): Promise<void> => {
-      stopping.abort();
-      return done.catch(ignore);
-    };
-    const schedule: Schedule = { name, done, stop };
-    running.set(schedule, this);
-    return schedule;
+    const definition = definitionOf(name, options);
+    const { skipOverlap, signal } = options;
+    // This fails if the cluster or the user lacks QUEUE.STATE.
+    if (skipOverlap) await this.states([`${this.topic}:0:0`], signal);
+    await this.callWithTopics([skipOverlap ? 'define_without_overlap' : 'define', ...definition], signal);
+    return Scheduler.start(this, name);
+  }
+
+  /** Returns the state of each message, over all consumer groups. */
+  async states(ids: Command, signal?: AbortSignal): Promise<string[]> {
+    try {
+      const rows = await request(this.cluster, 'read', ['QUEUE.STATE', this.topic, 'ID', ...ids], { signal });
+      return asList(rows).map((row) => asText(asFields(row).state));
+    } catch (error) {
+      const lacksPartition = String(error).includes('is not a message ID'); // The topic was recreated with fewer.
+      if (lacksPartition && ids.length > 1) return (await Promise.all(ids.map((id) => this.states([id], signal)))).flat();
+      if (!hasCode(error, 'NOTOPIC') && !lacksPartition) throw error;
+      return ids.map(() => 'unknown');
+    }
   }
 
   async remove(name: string, signal?: AbortSignal): Promise<boolean> {
     const existed = (await this.call('idempotent', ['remove', name], signal)) === 1;
-    for (const [schedule, { cluster, topic }] of [...running]) {
-      if (cluster === this.cluster && topic === this.topic && schedule.name === name) await schedule.stop();
-    }
+    Scheduler.stop(this, name);
     return existed;
   }
 
@@ -115,17 +125,26 @@ export class ScheduleStore {
       priority: asNumber(fields.priority),
       last: fields.last_ms ? new Date(asNumber(fields.last_ms)) : null,
       next: fields.next_ms ? new Date(asNumber(fields.next_ms)) : null,
+      skipOverlap: fields.skip_overlap === 1,
+      skipped: fields.skipped_ms ? new Date(asNumber(fields.skipped_ms)) : null,
     }));
   }
 
-  private call(kind: Kind, operation: Command, signal?: AbortSignal): Promise<Reply> {
-    script ??= readFileSync(join(__dirname, 'schedule.lua'));
-    const command = [kind === 'read' ? 'EVAL_RO' : 'EVAL', script, 2, this.store, this.topic, ...operation];
-    return request(this.cluster, kind, command, { signal });
+  private async call(kind: Kind, operation: Command, signal?: AbortSignal): Promise<Reply> {
+    const rest = [2, this.store, this.topic, ...operation];
+    if (this.mayUseSha && operation[0] === 'poll') {
+      try {
+        return await request(this.cluster, kind, ['EVALSHA', SCRIPT_SHA, ...rest], { signal });
+      } catch (error) {
+        if (!hasCode(error, 'NOSCRIPT', 'NOPERM')) throw error;
+        this.mayUseSha = !hasCode(error, 'NOPERM'); // The user may have been granted only EVAL.
+      }
+    }
+    return request(this.cluster, kind, [kind === 'read' ? 'EVAL_RO' : 'EVAL', SCRIPT, ...rest], { signal });
   }
 
   /** Calls the script, and creates the topics if it misses one, which a script cannot do itself. */
-  private async callWithTopics(operation: Command, signal?: AbortSignal): Promise<Reply> {
+  async callWithTopics(operation: Command, signal?: AbortSignal): Promise<Reply> {
     const deadline = now() + this.cluster.timeout;
     for (let delay = 0; ; delay += RETRY_PAUSE) {
       try {
@@ -138,29 +157,6 @@ export class ScheduleStore {
         await request(this.cluster, 'read', ['QUEUE.CREATE', ...topic], { signal }).catch((error: unknown) => {
           if (!hasCode(error, 'TOPICEXISTS')) throw error;
         });
-      }
-    }
-  }
-
-  private async keepPublishing(name: string, stop: AbortSignal): Promise<void> {
-    const signals = [stop, this.cluster.closed];
-    let zone: Command = ['', 0, ''];
-    let isFailing = false;
-    for (;;) {
-      try {
-        const tick = asFields(await this.callWithTopics(['tick', name, ...zone], stop));
-        const status = asText(tick.status);
-        if (status === 'removed') return;
-        const time = asNumber(tick.now_ms);
-        if (status === 'zone') zone = [asText(tick.tz), time, { json: offsetsAround(asText(tick.tz), time) }];
-        else await pause(Math.min(asNumber(tick.next_ms) - time, TICK_INTERVAL_MAX), signals);
-        isFailing = false;
-      } catch (error) {
-        if (signals.some((signal) => signal.aborted)) return;
-        if (!isTransient(error) && !hasCode(error, 'NOTOPIC', 'FULL', 'OOM')) throw error;
-        if (!isFailing) this.cluster.warn(`the schedule '${name}' continues after an error: ${describe(error)}`);
-        isFailing = true;
-        await pause(TICK_INTERVAL_MAX, signals);
       }
     }
   }

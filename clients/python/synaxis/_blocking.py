@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from . import _cache, _schedule
+from . import _cache, _scheduler
 from ._client import BaseClient, connected
 from ._cluster import Cluster
 from ._delivery import Delivery
@@ -124,12 +124,12 @@ class Message(BaseMessage):
 class Schedule:
     """Publishes the occurrences of one schedule on a thread. Queue.schedule() returns it."""
 
-    def __init__(self, core: _schedule.Schedule) -> None:
+    def __init__(self, core: _scheduler.Schedule) -> None:
         self._core = core
         self.name = core.name
 
-    stop = blocking(_schedule.Schedule.stop)
-    wait = blocking(_schedule.Schedule.wait)
+    stop = blocking(_scheduler.Schedule.stop)
+    wait = blocking(_scheduler.Schedule.wait)
 
 
 class Queue:
@@ -162,9 +162,9 @@ class Queue:
 
     def schedule(self, name: str, payload: Value | None = None, *, json: object = OMITTED, cron: str | None = None,
                  every: Duration | None = None, tz: str = 'UTC', priority: int = 0,
-                 headers: Mapping[str, str] | None = None) -> Schedule:
+                 headers: Mapping[str, str] | None = None, skip_overlap: bool = False) -> Schedule:
         return Schedule(run(self._core.schedule(name, payload, json=json, cron=cron, every=every, tz=tz,
-                                                priority=priority, headers=headers)))
+                                                priority=priority, headers=headers, skip_overlap=skip_overlap)))
 
     schedule.__doc__ = BaseQueue.schedule.__doc__
 

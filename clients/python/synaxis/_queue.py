@@ -12,7 +12,8 @@ from ._message import DeadMessage, dead_message_from_reply
 from ._protocol import (OMITTED, Command, Value, as_dict, check_integer, decode, encode, encode_json, encode_payload,
                         random_id)
 from ._result import REPLY_HEADER
-from ._schedule import Schedule, ScheduleInfo, ScheduleStore, time_zone
+from ._schedule import ScheduleInfo, ScheduleStore, time_zone
+from ._scheduler import Schedule, stop_copies
 from ._status import Counts, ListedState, MessageState, counts_from_reply, state_from_reply
 from ._time import DAY, Duration, milliseconds, seconds
 
@@ -254,11 +255,12 @@ class BaseQueue:
 
     async def schedule(self, name: str, payload: Value | None = None, *, json: object = OMITTED,
                        cron: str | None = None, every: Duration | None = None, tz: str = 'UTC', priority: int = 0,
-                       headers: Mapping[str, str] | None = None) -> Schedule:
+                       headers: Mapping[str, str] | None = None, skip_overlap: bool = False) -> Schedule:
         """Defines a recurring message, whose payload is `name` by default, and publishes it in the background.
 
         Give either a `cron` rule of five fields, in the time zone `tz`, or the interval `every`. Messages are published
         only while a process that has called this is running, and each only once however many there are.
+        With `skip_overlap`, an occurrence is skipped while the previous message is unfinished.
         """
         if (cron is None) == (every is None) or (cron is None and tz != 'UTC'):
             raise TypeError('give either every=, or cron= with an optional tz=')
@@ -268,17 +270,21 @@ class BaseQueue:
         definition: Command = [every_ms, cron or '', tz, data, check_integer('priority', priority, 0, PRIORITY_MAX),
                                *itertools.chain.from_iterable((headers or {}).items())]
         store = ScheduleStore(self._cluster, self.topic)
+        if skip_overlap:  # This fails if the cluster or the user lacks QUEUE.STATE.
+            await store.states([f'{self.topic}:0:0'])
         try:
-            await store.call('define', name, *definition)
+            await store.call('define_without_overlap' if skip_overlap else 'define', name, *definition)
         except RefusedError as error:
             if str(error).startswith('ERR invalid schedule'):
                 raise ValueError(str(error).removeprefix('ERR ')) from None
             raise
-        return Schedule(store, name)
+        return Schedule(self._cluster, self.topic, name)
 
     async def unschedule(self, name: str) -> bool:
         """Removes a schedule, which stops it in every process, and returns whether it existed."""
-        return await ScheduleStore(self._cluster, self.topic).remove(name)
+        existed = await ScheduleStore(self._cluster, self.topic).remove(name)
+        stop_copies(self._cluster, self.topic, name)
+        return existed
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Returns the topic's schedules, including those that no process is running."""

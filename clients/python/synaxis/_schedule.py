@@ -1,11 +1,10 @@
-"""Runs recurring messages. The calendar and the stored form are in schedule.lua (docs/internals/schedules.md)."""
+"""Stores recurring messages. The calendar and the stored form are in schedule.lua (docs/internals/schedules.md)."""
 import binascii
 import contextlib
 import functools
+import hashlib
 import importlib.resources
 import itertools
-import logging
-import os
 import re
 import zoneinfo
 from dataclasses import dataclass
@@ -14,15 +13,11 @@ from typing import Any
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane
 from ._cluster import Cluster
-from ._errors import Error, StoppedError, may_pass
+from ._errors import Error
 from ._protocol import Command, Value, as_dict, decode, encode, encode_json
 from ._runtime import Stop
 from ._time import DAY, now
 
-log = logging.getLogger('synaxis')
-
-CHECK_INTERVAL = 5.0  # A schedule notices within this time that another process has changed or removed it.
-ERROR_PAUSE = 1.0
 OFFSET_DAYS = 400
 SLOTS = 16384
 
@@ -37,11 +32,18 @@ class ScheduleInfo:
     tz: str
     last: datetime | None
     next: datetime | None
+    skip_overlap: bool = False
+    skipped: datetime | None = None  # This is the latest occurrence that was skipped.
 
 
 @functools.cache
 def _script() -> bytes:
     return importlib.resources.files('synaxis').joinpath('schedule.lua').read_bytes()
+
+
+@functools.cache
+def _script_sha() -> str:
+    return hashlib.sha1(_script(), usedforsecurity=False).hexdigest()
 
 
 def _hash_tag(name: bytes) -> bytes:
@@ -87,6 +89,11 @@ def _offsets(zone: tzinfo, around_ms: int) -> list[int]:
     return result
 
 
+def zone_arguments(name: bytes, now_ms: int) -> Command:
+    """Returns the arguments that describe a time zone to the script."""
+    return [name, now_ms, encode_json(_offsets(time_zone(decode(name)), now_ms))]
+
+
 def _time(unix_ms: int | None) -> datetime | None:
     return datetime.fromtimestamp(unix_ms / 1000, timezone.utc) if unix_ms else None
 
@@ -99,19 +106,33 @@ class ScheduleStore:
         self.cluster = cluster
         self._topic = encode(topic)
         self._store = _store_name(self._topic)
+        self._may_use_sha = True
 
     async def call(self, operation: str, name: str, *arguments: Value, stop: Stop | None = None) -> Any:
         """Calls the script, and creates the topics if it misses one, which a script cannot do itself."""
         deadline = now() + self.cluster.timeout
         while True:
             try:
-                return await self._request(Kind.IDEMPOTENT, self._command('EVAL', operation, name, *arguments), stop)
+                return await self._evaluate([operation, name, *arguments], stop)
             except Error as error:
                 if error.code != 'NOTOPIC' or now() >= deadline:
                     raise
             await self._create(self._topic)
             await self._create(self._store, 'PARTITIONS', 1, 'MAXAGE', 0, 'RETENTION', 0)
             await self.cluster.runtime.sleep(RETRY_PAUSE)
+
+    async def states(self, ids: Command, stop: Stop | None = None) -> list[bytes]:
+        """Returns the state of each message, over all consumer groups."""
+        try:
+            rows = await self._request(Kind.READ, ['QUEUE.STATE', self._topic, 'ID', *ids], stop)
+        except Error as error:
+            lacks_partition = 'is not a message ID' in str(error)  # The topic was recreated with fewer partitions.
+            if lacks_partition and len(ids) > 1:
+                return [(await self.states([one], stop))[0] for one in ids]
+            if error.code != 'NOTOPIC' and not lacks_partition:
+                raise
+            return [b'unknown'] * len(ids)
+        return [as_dict(row)['state'] for row in rows]
 
     async def remove(self, name: str) -> bool:
         return bool(await self._request(Kind.ONCE, self._command('EVAL', 'remove', name)))
@@ -120,7 +141,19 @@ class ScheduleStore:
         rows = map(as_dict, await self._request(Kind.READ, self._command('EVAL_RO', 'list', '')))
         return [ScheduleInfo(decode(row['name']), row['payload'], decode(row['cron']) if row['cron'] else None,
                              row['every_ms'] / 1000 if row['every_ms'] else None, decode(row['tz']),
-                             _time(row['last_ms']), _time(row['next_ms'])) for row in rows]
+                             _time(row['last_ms']), _time(row['next_ms']), bool(row['skip_overlap']),
+                             _time(row['skipped_ms'])) for row in rows]
+
+    async def _evaluate(self, arguments: Command, stop: Stop | None) -> Any:
+        command = self._command('EVAL', *arguments)
+        if self._may_use_sha and arguments[0] == 'poll':
+            try:
+                return await self._request(Kind.IDEMPOTENT, ['EVALSHA', _script_sha(), *command[2:]], stop)
+            except Error as error:
+                if error.code not in ('NOSCRIPT', 'NOPERM'):
+                    raise
+                self._may_use_sha = error.code != 'NOPERM'  # The user may have been granted only EVAL.
+        return await self._request(Kind.IDEMPOTENT, command, stop)
 
     def _command(self, name: str, *arguments: Value) -> Command:
         return [name, _script(), 2, self._store, self._topic, *arguments]
@@ -135,69 +168,3 @@ class ScheduleStore:
     async def _request(self, kind: Kind, command: Command, stop: Stop | None = None) -> Any:
         with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
             return await channel.request(kind, command, stop=stop)
-
-
-class Schedule:
-    """Publishes the occurrences of one schedule in the background. Queue.schedule() returns it."""
-
-    def __init__(self, store: ScheduleStore, name: str) -> None:
-        self.name = name
-        self._store = store
-        self._runtime = store.cluster.runtime
-        self._pid = os.getpid()
-        self._stopped = False
-        self._woken, self._ended = self._runtime.event(), self._runtime.event()
-        self._failure: Exception | None = None
-        self._zone: Command = ['', 0, '']  # These are the arguments of the script's operation `tick`.
-        self._runtime.spawn(self._run(), 'synaxis-schedule')
-
-    async def stop(self) -> None:
-        """Stops publishing from this process. The definition stays, and other processes go on."""
-        self._stopped = True
-        self._woken.set()
-        await self._join()
-
-    async def wait(self) -> None:
-        """Waits until the schedule is stopped or removed, or raises an error that retrying cannot cure."""
-        await self._join()
-        if self._failure:
-            raise self._failure
-
-    async def _join(self) -> None:
-        while self._pid == os.getpid() and not await self._ended.wait(CHECK_INTERVAL):
-            pass
-
-    def _should_stop(self) -> bool:
-        return self._stopped or self._store.cluster.closed or self._pid != os.getpid()
-
-    async def _run(self) -> None:
-        try:
-            while not self._should_stop():
-                pause = await self._tick()
-                due = now() + pause
-                while now() < due and not self._should_stop():
-                    await self._woken.wait(min(due - now(), self._runtime.clock_interval))
-        except StoppedError:
-            pass
-        except Exception as error:
-            log.error('the schedule %r has stopped: %s', self.name, error)
-            self._failure = error
-        finally:
-            self._ended.set()
-
-    async def _tick(self) -> float:
-        """Publishes an occurrence if one is due, and returns the time until the next call."""
-        try:
-            reply = as_dict(await self._store.call('tick', self.name, *self._zone, stop=self._should_stop))
-        except Error as error:
-            if not may_pass(error):
-                raise
-            log.warning('the schedule %r continues after an error: %s', self.name, error)
-            return ERROR_PAUSE
-        if reply['status'] == b'removed':
-            raise StoppedError('the schedule was removed')
-        if reply['status'] == b'zone':
-            offsets = _offsets(time_zone(decode(reply['tz'])), reply['now_ms'])
-            self._zone = [reply['tz'], reply['now_ms'], encode_json(offsets)]
-            return 0
-        return min(float(reply['next_ms'] - reply['now_ms']) / 1000, CHECK_INTERVAL)

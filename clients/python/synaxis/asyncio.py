@@ -26,7 +26,7 @@ from ._lock import BaseLock, Renewer, acquire, election_mode, lock_mode, semapho
 from ._message import BaseMessage, message_from_reply
 from ._protocol import Command, Value
 from ._queue import BaseQueue
-from ._schedule import Schedule
+from ._scheduler import Schedule
 from ._status import ListedState, MessageState
 from ._time import Duration
 

@@ -2,7 +2,7 @@
 -- docs/internals/schedules.md describes its arguments and replies.
 local store, topic, operation, name = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
 local FORMAT, SCHEDULES_MAX, BYTES_MAX, HEADERS_MAX = 1, 1000, 256 * 1024, 62
-local MINUTE, DAY = 60000, 86400000
+local MINUTE, HOUR, DAY = 60000, 3600000, 86400000
 local floor, max = math.floor, math.max
 local time = redis.call('TIME')
 local now = time[1] * 1000 + floor(time[2] / 1000)
@@ -75,8 +75,11 @@ local function first_match_in_month(rule, from, start, days)
   for day = max(1, floor((from - start) / DAY) + 1), days do
     local midnight = start + (day - 1) * DAY
     if matches_day(rule, day, (midnight / DAY + 4) % 7) then
-      for minute = max(0, math.ceil((from - midnight) / MINUTE)), 1439 do
-        if rule.minute[minute % 60] and rule.hour[floor(minute / 60)] then return midnight + minute * MINUTE end
+      local first = max(0, math.ceil((from - midnight) / MINUTE))
+      for hour = floor(first / 60), 23 do
+        for minute = max(0, first - hour * 60), rule.hour[hour] and 59 or -1 do
+          if rule.minute[minute] then return midnight + hour * HOUR + minute * MINUTE end
+        end
       end
     end
   end
@@ -120,6 +123,7 @@ end
 -- Returns the latest occurrence that is due, by bisection. There must be one after `after`.
 local function latest_occurrence(rule, offsets, after)
   local low, high = next_occurrence(rule, offsets, after) - 1, now
+  if next_occurrence(rule, offsets, low + 1) > now then high = low + 1 end
   while high - low > 1 do
     local middle = floor((low + high) / 2)
     if next_occurrence(rule, offsets, middle) <= now then low = middle else high = middle end
@@ -162,7 +166,7 @@ local function check_definition(every_ms, cron, priority, headers)
   return reason or not first_match(rule, now) and 'the cron rule matches no date'
 end
 
-function operations.define(every_ms, cron, tz, payload, priority, ...)
+local function define(skip_overlap, every_ms, cron, tz, payload, priority, ...)
   every_ms = tonumber(every_ms)
   local reason = check_definition(every_ms, cron, priority, {...})
   if reason then return {err = 'ERR invalid schedule: ' .. reason} end
@@ -175,6 +179,7 @@ function operations.define(every_ms, cron, tz, payload, priority, ...)
     s.after_ms, s.next_ms, s.local_ms = max(s.after_ms, now), nil, s.tz == tz and s.local_ms or nil
   end
   s.every_ms, s.cron, s.tz, s.payload, s.priority, s.headers = every_ms, cron, tz, payload, tonumber(priority), {...}
+  s.skip_overlap, s.last_id = skip_overlap, skip_overlap and s.last_id
   local old_bytes = #(fields[place + 1] or '')
   fields[place], fields[place + 1] = name, cjson.encode(s)
   if #fields[place + 1] > old_bytes and (#fields / 2 - 1 > SCHEDULES_MAX or #table.concat(fields) > BYTES_MAX) then
@@ -184,49 +189,96 @@ function operations.define(every_ms, cron, tz, payload, priority, ...)
     'because STREAMS_WITH=cache separates streams from the queue nodes'}
 end
 
-local function publish(s)
+function operations.define(...) return define(nil, ...) end
+function operations.define_without_overlap(...) return define(true, ...) end
+
+local function publish(schedule_name, s)
   local command = {'QUEUE.PUBLISH', topic, s.payload}
   local function add(...)
     for _, argument in ipairs({...}) do command[#command + 1] = argument end
   end
-  add('HEADER', 'schedule', name, 'HEADER', 'scheduled_ms', s.last_ms)
+  add('HEADER', 'schedule', schedule_name, 'HEADER', 'scheduled_ms', s.last_ms)
   for i = 1, #s.headers, 2 do add('HEADER', s.headers[i], s.headers[i + 1]) end
   if s.priority > 0 then add('PRIORITY', s.priority) end
   return redis.pcall(unpack(command))
 end
 
-function operations.tick(tz, zone_ms, offsets)
-  local s = schedule
-  if not s then return {'status', 'removed'} end
+local OVER = {finished = true, dead = true, unknown = true}
+local rules, has_changes, due = {}, false, {}
+
+local function update(at, text)
+  fields[at + 1], has_changes = text, true
+end
+
+-- Advances the schedule whose name is fields[at] to the present, adds it to `due` if it has a message to publish, and
+-- returns its reply. `state` is what QUEUE.STATE has told the client about the message `id`.
+local function advance(at, tz, zone_ms, offsets, id, state)
+  if not at then return {'status', 'removed'} end
+  local s = cjson.decode(fields[at + 1])
   if tz ~= s.tz or math.abs(now - zone_ms) > DAY then return {'status', 'zone', 'tz', s.tz, 'now_ms', now} end
   offsets = cjson.decode(offsets)
-  local rule = s.every_ms > 0 and {every_ms = s.every_ms} or parse_cron(s.cron)
-  local before, next_ms, is_new = fields[place + 1], next_occurrence(rule, offsets, s.after_ms), false
+  local rule = s.every_ms > 0 and {every_ms = s.every_ms} or rules[s.cron] or parse_cron(s.cron)
+  rules[s.cron] = rule
+  local reset_ms = s.after_ms > now + HOUR and s.after_ms - now
+  if reset_ms then s.after_ms, s.local_ms, s.last_ms, s.skipped_ms, s.next_ms = now, nil, nil, nil, nil end
+  local status, next_ms = 'waiting', next_occurrence(rule, offsets, s.after_ms)
   if next_ms <= now then
+    if s.last_id and s.last_id ~= id then return {'status', 'check', 'id', s.last_id, 'now_ms', now} end
     local due_ms, local_ms = latest_occurrence(rule, offsets, s.after_ms)
     -- A client with other time zone data may have published the same local time already.
-    is_new = not local_ms or local_ms > (s.local_ms or 0)
-    if is_new then s.last_ms, s.local_ms = due_ms, local_ms end
+    if not local_ms or local_ms > (s.local_ms or 0) then
+      status = s.last_id and not OVER[state] and 'skipped' or 'published'
+      s[status == 'skipped' and 'skipped_ms' or 'last_ms'], s.local_ms = due_ms, local_ms
+    end
     s.after_ms, s.next_ms, next_ms = due_ms, nil, next_occurrence(rule, offsets, due_ms)
   end
+  local reply = {'status', status, 'id', false, 'now_ms', now, 'after_ms', s.after_ms, 'next_ms', next_ms,
+    'reset_ms', reset_ms, 'schedules', #fields / 2 - 1}
+  if status == 'published' then due[#due + 1] = {at = at, schedule = s, before = fields[at + 1], reply = reply} end
   if next_ms ~= s.next_ms then
     s.next_ms = next_ms
-    fields[place + 1] = cjson.encode(s)
-    save()
+    update(at, cjson.encode(s))
   end
+  return reply
+end
+
+-- Publishes the messages in `due`, and turns the reply of each that is refused into the error.
+local function publish_due()
   -- A script that fails keeps its writes. Saving first therefore ensures that no failure repeats an occurrence.
-  local id = is_new and publish(s)
-  if type(id) == 'table' then
-    fields[place + 1] = before
-    save()
-    return id
+  if has_changes then save() end
+  has_changes = false
+  for _, item in ipairs(due) do
+    local s = item.schedule
+    local id = publish(fields[item.at], s)
+    if type(id) == 'table' then
+      item.reply.err = id.err
+      update(item.at, item.before)
+    else
+      item.reply[4], s.last_id = id, id
+      if s.skip_overlap then update(item.at, cjson.encode(s)) end
+    end
   end
-  local status = id and 'published' or 'waiting'
-  return {'status', status, 'id', id, 'now_ms', now, 'after_ms', s.after_ms, 'next_ms', next_ms}
+  if has_changes then save() end
+end
+
+function operations.tick(...)
+  local reply = advance(schedule and place, ...)
+  publish_due()
+  return reply
+end
+
+function operations.poll(...)
+  local arguments, places, replies = {...}, {}, {}
+  for at = 3, #fields, 2 do places[fields[at]] = at end
+  for i = 1, #arguments, 6 do replies[#replies + 1] = advance(places[arguments[i]], unpack(arguments, i + 1, i + 5)) end
+  publish_due()
+  local first = due[1] and due[1].reply
+  return first and first.err and first.err:match('^NOTOPIC') and first or replies
 end
 
 function operations.remove()
   if not schedule then return 0 end
+  if header.removed_ms > now + HOUR then header.removed_ms = 0 end
   if schedule.after_ms < now + MINUTE then header.removed_ms = max(header.removed_ms, schedule.after_ms) end
   fields[2] = cjson.encode(header)
   table.remove(fields, place)
@@ -242,7 +294,8 @@ function operations.list()
     rows[#rows + 1] = {map = {
       topic = topic, name = fields[i], every_ms = s.every_ms > 0 and s.every_ms, cron = s.cron ~= '' and s.cron,
       tz = s.tz, payload = s.payload, priority = s.priority, last_ms = s.last_ms or false, next_ms = s.next_ms or false,
-      overdue_ms = max(0, now - (s.next_ms or now)),
+      overdue_ms = max(0, now - (s.next_ms or now)), skip_overlap = s.skip_overlap and 1 or 0,
+      skipped_ms = s.skipped_ms or false,
     }}
   end
   return rows

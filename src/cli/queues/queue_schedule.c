@@ -79,7 +79,8 @@ static int define(struct schedule_command *s)
                                                         .every_ms = o->every_ms,
                                                         .payload = payload,
                                                         .len = strlen(payload),
-                                                        .priority = (uint32_t)o->priority};
+                                                        .priority = (uint32_t)o->priority,
+                                                        .skip_overlap = o->skip_overlap};
     scheduler_words_define(&w, &s->scheduler, s->c->argv[1], &definition);
     uint32_t argc = w.n;
     memcpy(argv, w.v, argc * sizeof *argv);
@@ -92,6 +93,9 @@ static int define(struct schedule_command *s)
         }
         argv[argc++] = slice_of(header, len);
         argv[argc++] = slice_str(header + len + 1);
+    }
+    if (o->skip_overlap && !scheduler_can_skip(&s->scheduler)) {
+        return check_reply(s);
     }
     scheduler_call(&s->scheduler, argv, argc);
     if (scheduler_failed_with(&s->scheduler, "NOTOPIC")) {
@@ -111,6 +115,14 @@ static void show_tick(struct schedule_command *s, slice_t reply)
     if (!s->announced && !c->opt.quiet) {
         fprintf(c->err, "synaxis: queue schedule: running until interrupted; the next message is due at %s\n",
                 format_time(schedule_field_ms(reply, "next_ms"), text));
+    }
+    if (schedule_field_ms(reply, "reset_ms") > 0) {
+        fputs("synaxis: queue schedule: the cluster's clock went back; the schedule continues from the present\n",
+              c->err);
+    }
+    if (slice_ieq(resp_field_text(reply, "status"), "skipped") && !c->opt.quiet) {
+        fprintf(c->err, "synaxis: queue schedule: skipped %s, because the previous message is unfinished\n",
+                format_time(after_ms, text));
     }
     bool ahead = after_ms > schedule_field_ms(reply, "now_ms") + LATE_MS;
     if (ahead && !s->failing) {
@@ -141,8 +153,9 @@ static int tick(struct schedule_command *s)
 {
     struct cli *c = s->c;
     uint64_t pause_ms = c->opt.interval_ms;
-    switch (scheduler_tick(&s->scheduler, c->argv[1], &pause_ms)) {
+    switch (scheduler_tick(&s->scheduler, c->argv[1])) {
     case SCHEDULE_RUNNING:
+        pause_ms = scheduler_pause_ms(&s->scheduler, pause_ms, 1);
         show_tick(s, s->scheduler.reply);
         break;
     case SCHEDULE_UNAVAILABLE:

@@ -344,6 +344,14 @@ const cases = {
     const [winter, summer] = [-210 * 60_000, -150 * 60_000];
     assert.deepEqual(offsetsAround('America/St_Johns', Date.parse('2022-01-15')).slice(0, 5),
       [winter, Date.parse('2021-03-14T05:30Z'), summer, Date.parse('2021-11-07T04:30Z'), winter]);
+    const zones = client.queue('zones');
+    for (const tz of ['BST', 'Ist', 'SystemV/EST5']) await assert.rejects(zones.schedule(tz, { cron: '@daily', tz }), RangeError);
+    const other = await zones.schedule('other', { every: 100 });
+    for (const tz of ['JST', 'US/Eastern', 'Asia/Calcutta']) await (await zones.schedule(tz, { cron: '@daily', tz })).stop();
+    const stored = await zones.schedules();
+    assert.deepEqual(stored.map(({ tz }) => tz), ['UTC', 'Asia/Tokyo', 'America/New_York', 'Asia/Kolkata']);
+    await until(async () => (await zones.schedules())[0].last > stored[0].last);
+    await other.stop();
     for (const queue of given.map((topic) => client.queue(topic))) {
       await queue.schedule('daily', { cron: '0 6 * * *', tz: 'Asia/Kolkata' });
       await until(async () => (await queue.schedules())[0].next);

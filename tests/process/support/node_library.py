@@ -48,7 +48,8 @@ def build():
     with lock_file.open() as guard:
         fcntl.flock(guard, fcntl.LOCK_EX)
         _update('node_modules', [lock_file], _install)
-        _update('dist', [*PACKAGE.glob('*.json'), *PACKAGE.glob('src/*'), pathlib.Path(ROOT, 'share', 'schedule.lua')], _compile)
+        script = [PACKAGE / 'embed_script.mjs', pathlib.Path(ROOT, 'share', 'schedule.lua')]
+        _update('dist', [*PACKAGE.glob('*.json'), *PACKAGE.glob('src/*'), *script], _compile)
     return str(PACKAGE)
 
 
