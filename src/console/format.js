@@ -77,6 +77,23 @@ export function duration(ms) {
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
 }
 
+/**
+ * Formats a configured duration without rounding it.
+ * @param {number} ms
+ */
+export function exactDuration(ms) {
+  const [unit, size] = Object.entries({ d: 86400000, h: 3600000, min: 60000, s: 1000 }).find(([, one]) => ms >= one && ms % one === 0) ?? ['ms', 1];
+  return `${count(ms / size)} ${unit}`;
+}
+
+const isoOrder = new Intl.DateTimeFormat('sv-SE', { dateStyle: 'short', timeStyle: 'medium' });
+
+/**
+ * Formats a Unix time in milliseconds as the local year, month, day and time.
+ * @param {number} atMs
+ */
+export const dateTime = (atMs) => (Number.isNaN(new Date(atMs).getTime()) ? 'invalid date' : isoOrder.format(new Date(atMs)));
+
 /** @param {number} value */
 export function bytes(value) {
   // The next unit begins just below 1000, which would be formatted as "1K".

@@ -1,10 +1,10 @@
 /** The Messages tab: shows the stored messages of a partition without consuming them, and can delete one. */
-import { act, on } from './actions.js';
-import { confirmAction, sendAndNotify } from './dialogs.js';
+import { on } from './actions.js';
 import { h } from './dom.js';
-import { figure, nameOf, plural, textOf } from './format.js';
-import { emptyNote, fetchBody, fields, form, isClusterInDoubt, menuField, Pager, table, textField, whileDisconnected } from './pager.js';
-import { inPath } from './request.js';
+import { dateTime, figure, plural, textOf } from './format.js';
+import { emptyNote, fields, form, isClusterInDoubt, menuField, Pager, table, textField, whileDisconnected } from './pager.js';
+import { actionButton } from './topic_actions.js';
+import { ownerOf, readTopic } from './topic_names.js';
 import { fieldList, fieldsOf, valueCell, valueOf } from './values.js';
 
 /** @typedef {import('./types').Name} Name */
@@ -25,19 +25,21 @@ const PAGE_MESSAGES = 20;
  */
 let shown = null;
 
-/** @param {Message} message */
-const prepare = ({ message_id: id, offset, key, payload, encoding, headers, timestamp }) => ({
+/**
+ * Prepares a message for display.
+ * @param {Message} message
+ */
+export const prepare = ({ message_id: id, offset, key, payload, encoding, headers, timestamp }) => ({
   id,
   offset,
-  time: new Date(timestamp).toLocaleString('sv-SE'), // This locale has the ISO order of year, month and day.
+  time: dateTime(timestamp),
   key: key === null ? null : valueOf(key),
   headers: fieldsOf(Object.entries(headers).flat()),
   payload: Array.isArray(payload) ? fieldsOf(payload) : valueOf(encoding ? { encoding, data: payload } : payload),
 });
 
 const pager = new Pager('messages', async (/** @type {Position} */ position, isWanted) => {
-  const topic = inPath(position.topic);
-  const info = await fetchBody({ method: 'GET', path: `/topic?topic=${topic}` });
+  const info = await readTopic('/topic', position.topic);
   const partitions = /** @type {Partition[]} */ (info.partition_list);
   const number = position.partition ?? partitions.find(({ messages }) => messages > 0)?.partition ?? 0;
   const partition = partitions.find((one) => one.partition === number);
@@ -48,9 +50,9 @@ const pager = new Pager('messages', async (/** @type {Position} */ position, isW
     shown = { topic: position.topic, partitions };
     fields.partition = String(number);
   }
-  const messages = /** @type {Message[]} */ ((await fetchBody({ method: 'GET', path: `/peek?topic=${topic}&partition=${number}&offset=${offset}&count=${PAGE_MESSAGES}` })).messages);
+  const messages = /** @type {Message[]} */ ((await readTopic('/peek', position.topic, { partition: String(number), offset: String(offset), count: String(PAGE_MESSAGES) })).messages);
   const after = messages.length > 0 ? BigInt(messages[messages.length - 1].offset) + 1n : end;
-  return { content: { topic: position.topic, isQueue: info.kind === 'queue', partition, messages: messages.map(prepare) }, next: after < end ? { topic: position.topic, partition: number, offset: String(after) } : null };
+  return { content: { topic: position.topic, canDelete: info.kind === 'queue' && !ownerOf(position.topic), partition, messages: messages.map(prepare) }, next: after < end ? { topic: position.topic, partition: number, offset: String(after) } : null };
 });
 
 /**
@@ -76,38 +78,17 @@ on('peek-typed', () => {
   return pager.start({ topic: fields.topic, partition: null, offset: fields.offset || '0' });
 });
 
-/**
- * Deletes one message, if the user confirms that.
- * @param {unknown} topic
- * @param {unknown} id
- */
-export async function cancelMessage(topic, id) {
-  const sure = await confirmAction({
-    title: 'Delete this message?',
-    text: [h('span', null, nameOf(/** @type {Name} */ (id)), ' will be deleted for all consumer groups. This cannot be undone.')],
-    button: 'Delete message',
-  });
-  if (sure !== null) {
-    await sendAndNotify({ method: 'POST', path: '/cancel', body: { topic, message_ids: [id] } }, ({ cancelled }) => (cancelled ? 'Message deleted.' : 'Not deleted: it is in flight, or already gone.'));
-  }
-}
-
-on('cancel-message', async (topic, id) => {
-  await cancelMessage(topic, id);
-  pager.keepFresh(0);
-});
-
-/** @param {{topic: Name, isQueue: boolean, partition?: Partition, messages: ReturnType<typeof prepare>[]}} content */
-function messageList({ topic, isQueue, partition, messages }) {
+/** @param {{topic: Name, canDelete: boolean, partition?: Partition, messages: ReturnType<typeof prepare>[]}} content */
+function messageList({ topic, canDelete, partition, messages }) {
   if (!partition || messages.length === 0) {
     return emptyNote(partition?.messages === 0 ? 'This partition has no messages.' : `There are no messages from this offset on. The next one will have offset ${partition?.end}.`);
   }
   /** @param {Name} id */
-  const actions = (id) => (isQueue ? [h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete message ${textOf(id)}`, ...act('cancel-message', topic, id) }, 'Delete…')] : []);
+  const actions = (id) => (canDelete ? [actionButton('deleteMessage', { topic, id }, 'messages-refresh')] : []);
   const rows = messages.map(({ id, offset, time, key, headers, payload }) => [offset, time, key && valueCell(key), fieldList(headers), 'pairs' in payload ? fieldList(payload) : valueCell(payload), ...actions(id)]);
   return [
     h('dl', { class: 'figures' }, figure('stored messages', partition.messages), figure('first offset', partition.start), figure('next offset', partition.end)),
-    table('Messages', ['Offset', 'Published', 'Key', 'Headers', 'Payload', ...(isQueue ? ['Action'] : [])], rows),
+    table('Messages', ['Offset', 'Published', 'Key', 'Headers', 'Payload', ...(canDelete ? ['Action'] : [])], rows),
   ];
 }
 
@@ -127,7 +108,7 @@ export function messagePeek({ queues }) {
       'peek-typed',
       'Peek',
       textField('topic', 'Topic', { id: 'search', list: 'topics', required: true }),
-      h('datalist', { id: 'topics' }, queues?.topics.map(({ topic }) => typeof topic === 'string' && h('option', { value: topic }))),
+      h('datalist', { id: 'topics' }, queues?.topics.map(({ topic }) => typeof topic === 'string' && !ownerOf(topic) && h('option', { value: topic }))),
       partitions.length > 0 && h('span', { 'data-key': 'partition' }, menuField('partition', 'Partition', partitions)),
       h('span', { 'data-key': 'offset' }, textField('offset', 'Start at offset', { pattern: '-?[0-9]{1,18}', placeholder: '0, or -20 for the newest', title: 'A whole number' })),
     ),

@@ -1,151 +1,102 @@
-/** The Queues tab: the job queues, and each topic's depth, its consumer groups' ready messages and their dead letters. */
-import { act, on } from './actions.js';
-import { confirmAction, sendAndNotify } from './dialogs.js';
+/** The Queues tab: the job queues and a sortable table of topics, or the page of the topic that the URL names. */
+import { act, changed, on } from './actions.js';
 import { chartsOf, totalOf } from './charts.js';
-import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h } from './dom.js';
-import { count, duration, figure, levelBar, nameOf, partialCount, plural, textOf, unknown } from './format.js';
-import { views } from './event_stream.js';
-import { isLibraryStream, jobQueues } from './job_queues.js';
-import { inPath } from './request.js';
-import { isWanted, searchField } from './search.js';
 import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
+import { count, duration, figure, nameOf, partialCount, plural, textOf, unknown } from './format.js';
+import { isLibraryStream, jobQueues } from './job_queues.js';
+import { isWanted, searchField, wantedText } from './search.js';
+import { openTab } from './tabs.js';
+import { linkedTopic, topicLink } from './topic_names.js';
+import { topicPage } from './topic_page.js';
+import { topicRows } from './topic_rows.js';
 
-/** @typedef {import('./types').Topic} Topic */
+/** @typedef {import('./topic_rows.js').Row} Row */
 
-const MAX_EXPANDED_TOPICS = 8; // with more topics than this, partition tables start collapsed
+const PAGE_ROWS = 50;
+const { compare } = new Intl.Collator('en', { numeric: true });
+
+/** @type {(field: 'ready' | 'delayed' | 'oldest') => (row: Row) => number} */
+const largest = (field) => (row) => Math.max(0, ...row.groups.map((group) => group[field]));
+/** @type {(field: 'in_flight' | 'dead') => (row: Row) => number} */
+const total = (field) => (row) => row.groups.reduce((sum, group) => sum + group[field], 0);
 
 /**
- * Returns true if all messages of the topic were counted. Any group that was not reported may hold some of them, and
- * so may a node that left the topic out of its report.
- * @param {Topic} topic
+ * The numeric columns: how each value is computed, and the member of Row.exact that applies to it.
+ * @type {Record<string, [(row: Row) => number, keyof Row['exact']]>}
  */
-const isCounted = ({ reports }) => views.queues?.unseen === 0 && (!views.queues.truncated_reports || reports === views.queues.reports);
+const COLUMNS = {
+  Stored: [(row) => row.stored, 'stored'],
+  Ready: [largest('ready'), 'ready'],
+  'In flight': [total('in_flight'), 'groups'],
+  Delayed: [largest('delayed'), 'ready'],
+  Dead: [total('dead'), 'groups'],
+  'Longest wait': [largest('oldest'), 'ready'],
+  Groups: [(row) => row.groups.length, 'groups'],
+  Consumers: [(row) => row.consumers, 'consumers'],
+};
 
-/**
- * Returns true if the topic's partitions and consumer groups are complete as well.
- * @param {Topic} topic
- */
-const isComplete = (topic) => isCounted(topic) && !topic.truncated;
+const shown = { column: 'Topic', descending: false, page: 0, filter: '' };
 
-on('delete-topic', async (topic) => {
-  const name = /** @type {import('./types').Name} */ (topic);
-  const sure = await confirmAction({
-    title: 'Delete this topic?',
-    text: [h('span', null, nameOf(name), ' will be deleted with all its messages, consumer groups and dead letters. This cannot be undone.')],
-    button: 'Delete topic',
-  });
-  if (sure !== null) {
-    forgetLetters();
-    await sendAndNotify({ method: 'DELETE', path: `/topic?topic=${inPath(name)}` }, () => 'Deleted.');
+on('sort-topics', (column) => Object.assign(shown, { column, descending: column === shown.column ? !shown.descending : column !== 'Topic', page: 0 }));
+on('turn-topics', (step) => (shown.page += Number(step)));
+
+// Drawing refreshes the data, and a restricted user's event stream may be too quiet to cause it.
+setInterval(() => openTab() === 'queues' && changed(), 2000);
+
+/** @type {(row: Row, column: string) => HTMLElement} */
+function cell(row, column) {
+  const [value, exact] = [COLUMNS[column][0](row), row.exact[COLUMNS[column][1]]];
+  let text = partialCount(value, exact);
+  if (column === 'Longest wait') {
+    text = value ? `${exact ? '' : 'at least '}${duration(value * 1000)}` : exact ? '-' : unknown();
+  } else if (exact && column !== 'Stored' && (row.groups.length === 0 || (row.stream && column === 'Consumers'))) {
+    text = '-';
   }
-});
+  return h('td', { 'data-of': column, class: `n ${value === 0 ? 'zero' : column === 'Dead' ? 'bad' : ''}` }, text);
+}
 
-on('pause-group', async (topic, group) => {
-  const [from, to] = /** @type {import('./types').Name[]} */ ([topic, group]);
-  const sure = await confirmAction({
-    title: 'Pause this consumer group?',
-    text: [h('span', null, nameOf(to), ' will receive no messages from ', nameOf(from), ' until it is resumed. Messages in flight can still be acknowledged.')],
-    button: 'Pause',
-  });
-  if (sure !== null) {
-    await sendAndNotify({ method: 'POST', path: '/pause', body: { topic, consumer_group: group } }, () => 'Paused.');
+/** @param {Row} row */
+const tableRow = (row) =>
+  h('tr', { 'data-key': topicLink(row.topic) },
+    h('td', null, h('a', { href: topicLink(row.topic) }, nameOf(row.topic)), row.stream && [' ', h('span', { class: 'tag' }, 'stream')], row.groups.some(({ paused }) => paused) && [' ', h('span', { class: 'tag warn' }, 'paused')]),
+    Object.keys(COLUMNS).map((column) => cell(row, column)));
+
+/** @param {string} column */
+const heading = (column) =>
+  h('th', { class: column in COLUMNS && 'n', 'aria-sort': column === shown.column && (shown.descending ? 'descending' : 'ascending') }, h('button', { type: 'button', 'aria-label': `Sort by ${column}`, ...act('sort-topics', column) }, column));
+
+/** @param {Row[]} all */
+function topicTable(all) {
+  const [value, sign] = [COLUMNS[shown.column]?.[0], shown.descending ? -1 : 1];
+  const rows = all.filter(({ text, groups }) => isWanted([text, ...groups.map(({ group }) => textOf(group))]));
+  if (rows.length === 0) {
+    return [h('p', { class: 'hint' }, 'No listed topic matches.')];
   }
-});
-
-on('resume-group', (topic, group) => sendAndNotify({ method: 'POST', path: '/resume', body: { topic, consumer_group: group } }, () => 'Resumed.'));
-
-/**
- * Renders a topic's table of partitions, with each consumer group's ready messages and messages in flight.
- * @param {Topic} topic
- */
-function partitions({ topic, partitions: parts, groups }) {
-  const leaders = new Map(views.cluster?.groups.map(({ group, leader }) => [group, leader]));
-  const most = Math.max(...parts.map(({ depth }) => depth));
-  return h(
-    'div',
-    { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': `Partitions of ${textOf(topic)}` },
-    h(
-      'table',
-      { class: 'partitions' },
-      h('thead', null, h('tr', null, h('th', null, 'Partition'), h('th', null, 'Depth'), groups.map(({ group }) => h('th', null, nameOf(group), h('small', null, ' ready / in flight'))))),
-      h(
-        'tbody',
-        null,
-        parts.map(({ partition, group: raft, depth }) =>
-          h(
-            'tr',
-            { 'data-key': partition },
-            h('td', null, partition, h('small', { title: `group ${raft}` }, ` on ${leaders.get(raft) ?? 'an unknown node'}`)),
-            h('td', { class: 'depth' }, h('b', null, count(depth)), levelBar(depth, most)),
-            groups.map((group) => {
-              const at = group.partitions.find((one) => one.partition === partition);
-              return h('td', null, at ? `${at.ready === undefined ? 'unknown' : count(at.ready)} / ${count(at.in_flight)}` : '-');
-            }),
-          ),
-        ),
-      ),
-    ),
-  );
+  rows.sort((a, b) => sign * (value ? value(a) - value(b) : compare(a.text, b.text)) || compare(a.text, b.text));
+  const last = Math.ceil(rows.length / PAGE_ROWS) - 1;
+  Object.assign(shown, { page: shown.filter === wantedText() ? Math.max(0, Math.min(shown.page, last)) : 0, filter: wantedText() });
+  const [from, to] = [shown.page * PAGE_ROWS, Math.min(rows.length, (shown.page + 1) * PAGE_ROWS)];
+  /** @type {(label: string, step: number, end: number) => HTMLElement} */
+  const turn = (label, step, end) => h('button', { type: 'button', class: 'small', 'aria-label': `${label} topics`, 'aria-disabled': shown.page === end && 'true', ...act('turn-topics', step) }, label);
+  return [
+    last > 0 && h('p', { class: 'pager', 'data-key': 'pager' }, turn('Previous', -1, 0), turn('Next', 1, last), h('small', null, `${count(from + 1)} to ${count(to)} of ${plural(rows.length, 'topic')}`)),
+    h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Topics', 'data-key': 'table' },
+      h('table', { class: 'stack topics' }, h('thead', null, h('tr', null, ['Topic', ...Object.keys(COLUMNS)].map(heading))), h('tbody', null, rows.slice(from, to).map(tableRow)))),
+  ];
 }
 
 /**
- * Renders one consumer group of a topic.
- * @param {Topic} topic
- * @param {import('./types').ConsumerGroup} group
- */
-function consumers(topic, { group, ready = 0, delayed = 0, paused = 0, oldest_ready_seconds: ages = [], in_flight: flying, dead, members }) {
-  const complete = isComplete(topic);
-  const allReady = complete && topic.ready_reports === topic.reports;
-  const oldest = Math.max(0, ...ages);
-  const toggle = paused ? 'Resume' : 'Pause';
-  return h(
-    'li',
-    { 'data-key': textOf(group) },
-    h('div', { class: 'group' }, h('strong', null, nameOf(group)), paused > 0 && h('span', { class: 'tag warn' }, 'paused'),
-      h('span', null, 'ready ', h('b', null, partialCount(ready, allReady)), oldest > 0 && `, oldest ${allReady ? '' : 'at least '}${duration(oldest * 1000)}`),
-      h('span', null, 'delayed ', h('b', null, partialCount(delayed, allReady))),
-      h('span', null, 'in flight ', h('b', null, partialCount(flying, complete))), h('span', null, 'dead letters ', h('b', { class: dead ? 'bad' : '' }, partialCount(dead, complete))),
-      dead > 0 && h('button', { type: 'button', class: 'small', ...act('letters', topic.topic, group) }, 'Read dead letters'),
-      !topic.stream && h('button', { type: 'button', class: 'small', 'data-key': 'pause', 'aria-label': `${toggle} ${textOf(group)} in ${textOf(topic.topic)}`, ...act(paused ? 'resume-group' : 'pause-group', topic.topic, group) }, toggle, !paused && '…')),
-    h('p', { class: 'hint' }, members.length ? ['Consumers: ', members.map((member, place) => [place > 0 && ', ', nameOf(member)])] : complete ? 'No consumers.' : ['Consumers: ', unknown()]),
-    deadLetters(topic.topic, group, complete),
-  );
-}
-
-/**
- * Renders a topic. It can be deleted only while all its partitions are reported.
- * @param {Topic} topic
- */
-function card(topic) {
-  const [counted, complete] = [isCounted(topic), isComplete(topic)];
-  const [stored, exact] = [topic.messages + (topic.held ?? 0), counted && topic.held_reports === topic.reports];
-  const messages = exact || stored > 0 ? [h('b', null, partialCount(stored, exact)), stored === 1 ? ' message' : ' messages'] : ['messages: ', unknown()];
-  const noGroups = complete ? 'No consumer group has read from it.' : ['Consumer groups: ', unknown()];
-  const open = topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS;
-  return h(
-    'section',
-    { class: 'card topic', 'data-key': textOf(topic.topic) },
-    h('header', null, h('h3', null, nameOf(topic.topic)), h('span', null, messages),
-      h('button', { type: 'button', class: 'small', 'aria-label': `Peek at ${textOf(topic.topic)}`, ...act('peek', topic.topic) }, 'Peek'),
-      counted && h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete ${textOf(topic.topic)}`, ...act('delete-topic', topic.topic) }, 'Delete…')),
-    topic.groups.length ? h('ul', { class: 'groups' }, topic.groups.map((group) => consumers(topic, group))) : h('p', { class: 'hint' }, noGroups),
-    topic.partitions.length
-      ? h('details', { open }, h('summary', null, plural(topic.partitions.length, 'partition'), !complete && ' reported; there may be more'), partitions(topic))
-      : h('p', { class: 'hint' }, 'Partitions: ', unknown()),
-  );
-}
-
-/**
- * Renders the topics and streams, except for BullMQ's streams of events.
+ * Renders the topics and streams, except for those that libraries keep for themselves.
  * @param {import('./types').Views} now
  */
 function topics({ queues: view, jobs }) {
   if (!view) {
     return [absent('queues', 'the queues')];
   }
-  const listed = view.topics.filter(({ topic, groups }) => groups.length || !isLibraryStream(jobs, topic));
-  if (!listed.length && !view.more) {
+  const { rows, truncated } = topicRows(view);
+  const listed = rows.filter(({ topic, groups }) => groups.length || !isLibraryStream(jobs, topic));
+  if (!listed.length && !truncated) {
     return [
       view.unseen > 0 ? unseenAll('Topics', view.unseen) : empty('No topics', 'Publishing a message creates its topic. Publish on any node, and consume on another:', ['QUEUE.PUBLISH mail "to berlin" KEY ann', 'QUEUE.CONSUME mail GROUP senders CONSUMER s1 BLOCK 5000 SHARED'], [
         ['Publish a message here', 'recipe', 'publish'],
@@ -155,13 +106,13 @@ function topics({ queues: view, jobs }) {
   }
   // These totals come from the metrics, so they also cover the topics that are not listed.
   const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => totalOf('queues', title));
-  /** @param {import('./charts.js').Total} total */
-  const shown = ({ value, complete }) => partialCount(value, complete && !view.unseen);
+  /** @param {import('./charts.js').Total} sum */
+  const text = ({ value, complete }) => partialCount(value, complete && !view.unseen);
   return [
-    h('dl', { class: 'figures' }, figure('topics', partialCount(listed.length + view.more, !view.unseen)), figure('messages waiting', shown(waiting)), figure('in flight', shown(flying)), figure('dead letters', shown(dead), dead.value ? 'bad' : '')),
-    ...unseenGroups(view.unseen),
-    h('div', { class: 'cards' }, listed.filter(({ topic, groups: readers }) => isWanted([topic, ...readers.map(({ group }) => group)].map(textOf))).map(card)),
-    ...(view.more ? [h('p', { class: 'hint' }, `${count(view.more)} smaller topics are not shown. GET /topics lists all.`)] : []),
+    h('dl', { class: 'figures' }, figure('topics', partialCount(listed.length, !view.unseen && !truncated)), figure('messages waiting', text(waiting)), figure('in flight', text(flying)), figure('dead letters', text(dead), dead.value ? 'bad' : '')),
+    unseenGroups(view.unseen),
+    topicTable(listed),
+    truncated && h('p', { class: 'hint' }, 'Some topics are not listed. ', wantedText() ? h('a', { href: topicLink(wantedText()) }, 'Open ', nameOf(wantedText())) : 'To open one, search for its whole name.'),
     h('h2', null, 'Recent activity'),
     chartsOf('queues', ['Message rates', 'Ready messages', 'Failed deliveries']),
   ];
@@ -172,7 +123,11 @@ function topics({ queues: view, jobs }) {
  * @param {import('./types').Views} now
  */
 export function queues(now) {
-  const search = searchField('a queue, topic or consumer group', (now.queues?.topics.length ?? 0) + (now.jobs?.queues.length ?? 0));
+  const topic = linkedTopic();
+  if (topic) {
+    return topicPage(topic);
+  }
+  const search = searchField('a queue, topic or consumer group', now.queues?.truncated_reports ? Infinity : (now.queues?.topics.length ?? 0) + (now.jobs?.queues.length ?? 0));
   const jobs = jobQueues(now.jobs);
   return [...(search instanceof Node ? [search] : []), ...jobs, h('section', { id: 'topics-and-streams', 'data-key': 'topics', 'aria-label': 'Topics and streams' }, jobs.length > 0 && h('h2', null, 'Topics and streams'), topics(now))];
 }

@@ -13,7 +13,7 @@ const names = /** @type {Tab[]} */ (Object.keys(TABS));
  * @returns {Tab}
  */
 export function openTab() {
-  const name = /** @type {Tab} */ (location.hash.slice(1));
+  const name = /** @type {Tab} */ (location.hash.slice(1).split('/')[0]);
   return names.includes(name) ? name : 'cluster';
 }
 

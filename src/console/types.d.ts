@@ -131,6 +131,24 @@ export interface QueuesView {
   unseen: number;
 }
 
+/** The reply of GET /topics/counts, which share/openapi.json describes. */
+export type TopicCounts = {
+  reports?: { db: number; topics: [topic: Name, stream: boolean, stored: number, exact: boolean, consumers: number, ...groups: [Name, ...number[]][]][] }[];
+  unseen: number;
+  truncated?: number;
+  partial?: number;
+};
+
+/** A consumer group at one partition. Older cluster versions omit the limits, and those before 10 the readiness too. */
+export type GroupPosition = { group: Name; next: string; paused?: boolean; limited?: boolean } & Record<'ready' | 'available' | 'in_flight' | 'delayed' | 'dead' | 'oldest_ready_ms' | 'concurrency' | 'rate' | 'rate_ms' | 'burst', number>;
+
+/** The reply of GET /topic. */
+export type TopicInfo = Record<'messages' | 'max_deliver' | 'visibility_ms' | 'retention_bytes' | 'max_age_ms' | 'backoff_ms' | 'backoff_max_ms', number> & {
+  kind: 'queue' | 'stream';
+  ordered: 'key' | 'none';
+  partition_list: { partition: number; group: number; end: string; messages: number; groups: GroupPosition[] }[];
+};
+
 export interface CacheNode {
   node: string;
   hits: number;

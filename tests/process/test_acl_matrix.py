@@ -42,7 +42,7 @@ REDIS_ADMIN_CATEGORIES = {'admin', 'dangerous', 'slow', 'fast', 'connection'}
 
 OPEN_ROUTES = {'/livez', '/readyz', '/servez', '/metrics', '/health', '/', '/docs', '/docs/{page}', '/console/{file}'}
 NAMELESS_ROUTES = {'/consensus/state', '/raft/state', '/cluster', '/stats', '/events', '/locks', '/locks/graph',
-                   '/topics', '/session', '/sessions', '/session/{session}', '/connections'}
+                   '/topics', '/session', '/sessions', '/session/{session}', '/connections', '/topics/counts'}
 CONSUMER_ROUTES = {'/consume', '/ack', '/nack', '/extend'}
 ADMIN_ROUTES = {'/lock/force', '/connections'}
 READING_POSTS = {'/read'}

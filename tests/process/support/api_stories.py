@@ -12,6 +12,7 @@ def story(door, other):
                  '/events'):
         ask('GET', path)
     ask('GET', '/connections')
+    ask('GET', '/topics/counts')
     ask('GET', '/docs')
     ask('GET', '/docs/http.md', template='/docs/{page}')
     ask('GET', '/console/console.css', template='/console/{file}')

@@ -1,5 +1,6 @@
 /* Implements GET /events, which streams the console's data as server-sent events (HTML standard, section 9.2). A client
- * of this stream is called a watcher. GET /connections is a watcher that is sent a single view as a plain response.
+ * of this stream is called a watcher. GET /connections and /topics/counts are watchers that are sent a single view as a
+ * plain response.
  *
  * The data consists of views, which are JSON documents about the cluster's state, and of traced protocol events. Both
  * are built once for all watchers (console_views.h and protocol_trace.h in base_node/observability). This file sends
@@ -160,17 +161,20 @@ static void put_head(struct node *n, const struct door_slot *s, struct buf *b)
 }
 
 /* Sends the watcher its view as a whole response and ends it, unless the nodes' parts are still awaited. */
-static void respond_once(struct node *n, struct watcher *w)
+static void respond_once(struct node *n, struct watcher *w, struct user_view *round)
 {
-    const struct buf *json = &n->views.shown[__builtin_ctz(w->views)];
-    if ((n->views.pending & w->views) != 0 || json->len == 0) {
+    slice_t json =
+        (n->views.pending & w->views) == 0 ? view_for(n, w, (uint32_t)__builtin_ctz(w->views), round) : SLICE_NONE;
+    if (json.len == 0) {
         return;
     }
     struct buf b = {0};
     struct door_slot *slot = conn_slot(w->conn, w->slot);
     slot->http_close = true;
-    struct http_answer a = {.status = 200, .type = HTTP_JSON, .extra = "Cache-Control: no-store\r\n", .body = *json};
+    struct http_answer a = {.status = 200, .type = HTTP_JSON, .extra = "Cache-Control: no-store\r\n"};
+    buf_append_slice(&a.body, json);
     http_write(n, slot, &a, &b);
+    buf_fini(&a.body);
     conn_bytes(n, w->conn, buf_slice(&b));
     buf_fini(&b);
     watcher_end(n, w->conn);
@@ -184,7 +188,7 @@ static void watcher_send(struct node *n, struct watcher *w, struct user_view *ro
         return;
     }
     if (w->once) {
-        respond_once(n, w);
+        respond_once(n, w, round);
         return;
     }
     struct buf b = {0};
@@ -326,11 +330,12 @@ static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32
     return views & (access_may(n, c, "INFO", NULL) && access_reads_all(c) ? UINT32_MAX : ~VIEW_PROTOCOL_BIT);
 }
 
-/* Returns the views to stream. A request without ?views gets all views that its user may see, except the connections.
+/* Returns the views to stream. A request without ?views gets all views that its user may see, except two large ones.
  * If none is allowed, or a view that was requested by name is forbidden, refuses the request and returns 0. */
 static uint32_t views_for(struct http_call *h, uint32_t wanted)
 {
-    uint32_t requested = wanted == UINT32_MAX ? all_views() & ~bit_of(slice_str(CONNECTIONS_VIEW.name)) : wanted;
+    uint32_t large = bit_of(slice_str(CONNECTIONS_VIEW.name)) | bit_of(SLICE_LIT("topics"));
+    uint32_t requested = wanted == UINT32_MAX ? all_views() & ~large : wanted;
     uint32_t views = allowed_views(h->n, h->conn, requested);
     if (views != 0 && (views == requested || wanted == UINT32_MAX)) {
         return views;
@@ -400,8 +405,14 @@ static void http_connections(struct http_call *h)
     watch(h, bit_of(slice_str(CONNECTIONS_VIEW.name)), true);
 }
 
+static void http_topic_counts(struct http_call *h)
+{
+    watch(h, bit_of(SLICE_LIT("topics")), true);
+}
+
 static const struct route ROUTES[] = {
     {"/connections", METHOD_GET, .fn = http_connections},
     {"/events", METHOD_GET, .fn = http_events},
+    {"/topics/counts", METHOD_GET, .fn = http_topic_counts},
 };
 const struct route_table http_events_routes = ROUTE_TABLE(ROUTES);

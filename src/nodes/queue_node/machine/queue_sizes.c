@@ -80,11 +80,23 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 
 /* --- sums */
 
+/* Recognizes the store of a topic's schedules, whose only message waits for nobody (docs/internals/schedules.md). */
+static bool is_schedule_store(const struct partition *p)
+{
+    if (p->topic->config.partitions != 1 || part_depth(p) != 1) {
+        return false;
+    }
+    slice_t name = database_name(topic_name(p->topic)), suffix = SLICE_LIT(":schedules");
+    return memmem(name.ptr, name.len, suffix.ptr, suffix.len) != NULL &&
+           (memchr(name.ptr, '{', name.len) != NULL || memchr(name.ptr, '}', name.len) != NULL);
+}
+
 /* Returns the number of messages that the slowest consumer group could receive now. Without a consumer group, the
  * messages of a topic wait for the first one, whereas a stream is a log that nobody has to read. */
 static uint64_t backlog_of(const struct partition *p)
 {
-    uint64_t backlog = p->n_positions == 0 && !p->topic->config.stream ? newcomer_count_ready(p) : 0;
+    uint64_t backlog =
+        p->n_positions == 0 && !p->topic->config.stream && !is_schedule_store(p) ? newcomer_count_ready(p) : 0;
     list_each (it, (struct list *)&p->positions_all) {
         uint64_t ready = position_count_ready(CONTAINER_OF(it, struct position, all));
         backlog = ready > backlog ? ready : backlog;
@@ -291,6 +303,21 @@ uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_
 uint32_t queue_sm_readiest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
 {
     return first_of_heap(sm, true, max, out);
+}
+
+bool queue_sm_list_sizes(const struct queue_sm *sm, bool streams, uint32_t max, struct topic_sizes *out,
+                         uint32_t *count)
+{
+    enum { EXAMINED_MAX = 50000 };
+    uint32_t i = 0;
+    for (; i < sm->sizes.n && i < EXAMINED_MAX && max > 0; i++) {
+        const struct topic *t = sm->sizes.heap[i];
+        if (t->config.stream == streams) {
+            out[(*count)++] = sizes_of(t);
+            max--;
+        }
+    }
+    return i == sm->sizes.n;
 }
 
 static bool count_held(const struct partition *p, uint64_t *budget, uint64_t *held)

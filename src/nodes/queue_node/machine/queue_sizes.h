@@ -7,6 +7,11 @@
 /* Works like queue_sm_largest(), but `messages` counts those that are ready for the slowest consumer group. */
 uint32_t queue_sm_readiest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out);
 
+/* Appends up to `max` streams, or other topics, to out[*count], roughly the largest first. Returns false if there may
+ * be more. It examines a bounded number of them. */
+bool queue_sm_list_sizes(const struct queue_sm *sm, bool streams, uint32_t max, struct topic_sizes *out,
+                         uint32_t *count);
+
 /* Adds to *held the stored messages that a topic's depth leaves out, because every consumer group has taken them. It
  * subtracts its steps from *budget. If that is too small, it adds a lower bound and returns false. */
 bool queue_sm_count_held(const struct queue_sm *sm, uint64_t topic, uint64_t *budget, uint64_t *held);
