@@ -95,7 +95,7 @@ function failure(reason) {
 }
 
 /** @type {(at: Position, item: Item) => HTMLElement} */
-function message({ topic, group }, { message_id: id, state, deliveries, consumer, remaining_ms: remaining, reason, died, body }) {
+function card({ topic, group }, { message_id: id, state, deliveries, consumer, remaining_ms: remaining, reason, died, body }) {
   /** @type {[string, import('./types').Child][]} */
   const facts = [
     [state === 'in_flight' ? 'Times out' : 'Due', typeof remaining === 'number' && `${dateTime(messages.readAt + remaining)}, in ${duration(remaining)}`],
@@ -133,6 +133,6 @@ export function messageList(topic, chosen, hasStates) {
       h('div', { class: 'choice', role: 'group', 'aria-label': 'State' }, states.map((state) => h('button', { type: 'button', 'aria-pressed': String(state === open), ...act('show-state', state) }, STATES[state]))),
       hasStates && form('find-message', 'Find', textField('message', 'Message ID', { placeholder: 'topic:partition:offset' }))),
     h('div', { class: 'bar' }, messages.buttons('messages'), open === 'dead' && Boolean(chosen?.dead) && h('span', { class: 'buttons' }, ['redriveAll', 'discardAll'].map((action) => actionButton(action, { topic, group })))),
-    messages.body('the messages', (items) => (items.length ? h('ul', { class: 'messages' }, items.map((item) => message(at, item))) : emptyNote(nothing))),
+    messages.body('the messages', (items) => (items.length ? h('ul', { class: 'messages' }, items.map((item) => card(at, item))) : emptyNote(nothing))),
   ];
 }

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { load, nodes, open, redis, test, until, later } from './browser.mjs';
 
-const TABS = ['cluster', 'locks', 'queues', 'cache', 'protocol', 'charts', 'browser', 'messages', 'connections'];
+const long = 'a-very-long-name-without-any-break-'.repeat(6);
+const TABS = ['cluster', 'locks', 'queues', `queues/${long}`, 'cache', 'protocol', 'charts', 'browser', 'messages', 'connections'];
 const axe = load.resolve('axe-core/axe.min.js');
 
 const violations = [];
@@ -15,7 +16,6 @@ async function check(page, where) {
 
 async function fill() {
   const [node] = nodes;
-  const long = 'a-very-long-name-without-any-break-'.repeat(6);
   await redis(node, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', '600000');
   await redis(node, 'LOCK.ACQUIRE', long, 'SHARED', 'OWNER', long, 'TTL', '600000');
   later(node, 'LOCK.ACQUIRE', 'report', 'EXCLUSIVE', 'OWNER', 'bob', 'WAIT', '600000');
@@ -30,7 +30,7 @@ async function fill() {
 
 const show = async (page, tab) => {
   await page.evaluate((name) => (location.hash = name), tab);
-  await page.locator(`#panel[data-tab=${tab}] > *`).first().waitFor();
+  await page.locator(tab.includes('/') ? '.messages > li' : `#panel[data-tab=${tab}] > *`).first().waitFor();
 };
 
 async function fits(page, width) {

@@ -3,6 +3,7 @@
  * also tests the try-it box and its copy button.
  */
 import assert from 'node:assert/strict';
+import { expectRows, range, store } from './browse_helpers.mjs';
 import { nodes, open, redis, test, until } from './browser.mjs';
 
 const [one, two] = nodes;
@@ -34,7 +35,7 @@ async function redrive() {
   const message = await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000');
   await redis(one, 'QUEUE.NACK', 'mail', 'GROUP', 'senders', message.split('\n').at(-1), 'FATAL', 'REASON', 'no such address');
   await page.getByRole('tab', { name: 'Queues' }).click();
-  await panel.getByRole('button', { name: 'Read dead letters' }).click();
+  await page.getByRole('link', { name: 'mail', exact: true }).click();
   await panel.getByText('no such address').waitFor();
   await panel.getByRole('button', { name: 'Redrive' }).click();
   assert.match(await dialog.innerText(), /All dead letters of senders in mail will be delivered again/);
@@ -54,7 +55,8 @@ async function confirm(name, confirming) {
 
 async function control() {
   const group = ['jobs', 'GROUP', 'workers'];
-  const card = panel.locator('.topic', { hasText: 'workers' });
+  const card = panel.locator('.topic');
+  const expectCounts = (...counts) => expectRows(page, 'Consumer groups', counts, ([row]) => row?.slice(1, 5).map(Number));
   await redis(one, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', '1');
   await redis(one, 'QUEUE.PUBLISH', 'jobs', 'tomorrow', 'DELAY', '86400000');
   for (const payload of ['a', 'b', 'c', 'd']) {
@@ -62,31 +64,38 @@ async function control() {
     const message = await redis(one, 'QUEUE.CONSUME', ...group, 'CONSUMER', 'w', 'BLOCK', '0');
     await redis(one, 'QUEUE.NACK', ...group, message.split('\n').at(-1), 'FATAL');
   }
-  for (const text of ['dead letters 4', '5 messages', 'delayed 1', 'ready 0']) {
-    await card.getByText(text, { exact: true }).waitFor();
-  }
+  await expectRows(page, 'Topics', ['jobs', '5', '0', '0', '1', '4'], ([row]) => row?.slice(0, 6));
+  await page.getByRole('link', { name: 'jobs', exact: true }).click();
   await confirm('Pause workers', 'Pause');
   await card.getByText('paused', { exact: true }).waitFor();
   await card.getByRole('button', { name: 'Resume workers' }).click();
   await card.getByRole('button', { name: 'Pause workers' }).waitFor();
-  await card.getByRole('button', { name: 'Read dead letters' }).click();
-  await card.getByRole('button', { name: 'Next page' }).click();
-  await card.getByText('There are no more dead letters.').waitFor();
-  await card.getByRole('button', { name: 'First page' }).click();
-  await card.getByText('trace: of-d').waitFor();
+  await card.getByText('of-d').waitFor();
   await confirm('Discard jobs:0:4', 'Discard');
-  await card.getByText('trace: of-d').waitFor({ state: 'detached' });
+  await card.getByText('of-d').waitFor({ state: 'detached' });
   await card.getByRole('button', { name: 'Retry jobs:0:2' }).click();
-  await card.getByText('ready 1, oldest').waitFor();
+  await expectCounts(1, 0, 1, 2);
   await confirm('Delete message jobs:0:1', 'Delete message');
-  await card.getByText('dead letters 1').waitFor();
+  await expectCounts(1, 0, 1, 1);
   await confirm('Discard all', 'Discard');
   await page.getByText('1 dead letter discarded.').waitFor();
   await card.getByRole('button', { name: 'Peek' }).click();
   await confirm('Delete message jobs:0:0', 'Delete message');
   await panel.getByText('tomorrow').waitFor({ state: 'detached' });
   await page.getByRole('tab', { name: 'Queues' }).click();
-  await card.getByText('1 message', { exact: true }).waitFor();
+  await expectRows(page, 'Topics', '1', ([row]) => row?.[1]);
+}
+
+async function deadLetterPages() {
+  await store(one, [['QUEUE.CREATE', 'doomed', 'PARTITIONS', 1, 'MAXDELIVER', 1, 'VISIBILITY', 100], ['QUEUE.PUBLISHBATCH', 'doomed', 21, ...range(21, String)]]);
+  await until('21 dead letters', async () => {
+    await redis(one, 'QUEUE.CONSUME', 'doomed', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', '21');
+    return /dead\n21/.test(await redis(one, 'QUEUE.LAG', 'doomed', 'GROUP', 'g'));
+  });
+  await page.getByRole('link', { name: 'doomed', exact: true }).click();
+  await until('a full page', async () => (await page.locator('.messages > li').count()) === 20);
+  await panel.getByRole('button', { name: 'Next messages' }).click();
+  await until('the last page', async () => (await page.locator('.messages > li').count()) === 1);
 }
 
 async function remove() {
@@ -123,6 +132,7 @@ await test(async () => {
   await redrive();
   await remove();
   await control();
+  await deadLetterPages();
   await tryIt();
   assert.deepEqual(errors, []);
 });

@@ -125,10 +125,14 @@ async function peek() {
   const state = async () => [await redis(two, 'QUEUE.LIST'), await redis(two, 'QUEUE.INFO', 'mail'), await redis(two, 'QUEUE.GROUPS', 'mail')];
   const before = await state();
   await page.getByRole('tab', { name: 'Queues' }).click();
-  await press(page, 'Peek at 0x62ff005c');
+  await page.getByRole('link', { name: '0x62ff005c', exact: true }).click();
+  await page.locator('.messages > li').waitFor();
+  await press(page, 'Peek');
   await expectRows(page, 'Messages', ['of the binary topic'], column(4));
   await page.getByRole('tab', { name: 'Queues' }).click();
-  await press(page, 'Peek at {db#15}mail');
+  await page.getByRole('link', { name: '{db#15}mail', exact: true }).click();
+  await page.locator('.messages > li').waitFor();
+  await press(page, 'Peek');
   await expectRows(page, 'Messages', ['of database 15'], column(4));
   await enter(page, 'Topic', 'mail');
   await expectRows(page, 'Messages', [['ann', 'letter 0'], ['ann', BINARY_SHOWN]], (rows) => rows.slice(0, 2).map((row) => [row[2], row[4]]));

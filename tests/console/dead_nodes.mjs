@@ -19,6 +19,7 @@ await test(async () => {
   await fault('restart');
   await page.locator('.sentence.good').waitFor();
   await page.locator('#tab-queues').click();
+  await page.getByRole('link', { name: 'mail', exact: true }).click();
   await page.getByRole('button', { name: 'Delete mail' }).waitFor();
   assert.deepEqual(errors.filter((error) => !/blocked by CORS policy/.test(error)), []); // A node that has just started knows no origins.
 });

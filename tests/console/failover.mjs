@@ -26,6 +26,7 @@ async function publishAndDelete() {
   await box.getByText('"message_id"').waitFor();
   await page.keyboard.press('Escape');
   await page.locator('#tab-queues').click();
+  await page.getByRole('link', { name: 'mail', exact: true }).click();
   await page.getByRole('button', { name: 'Delete mail' }).click();
   await page.getByRole('button', { name: 'Delete topic' }).click();
   await page.getByText('No topics').waitFor();

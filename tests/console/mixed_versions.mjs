@@ -12,6 +12,7 @@ await test(async () => {
   const [upgraded, older] = await versions();
   assert.notEqual(upgraded, older);
   await page.locator('#tab-queues').click();
-  await page.locator('.topic', { hasText: '60 messages' }).getByRole('button', { name: 'Delete mail' }).waitFor();
+  await page.locator('.topics tr', { hasText: /mail(at least )?60/ }).getByRole('link').click();
+  await page.getByRole('button', { name: 'Delete mail' }).waitFor();
   assert.deepEqual(errors, []);
 });

@@ -58,17 +58,20 @@ async function queues() {
     await redis(two, 'QUEUE.PUBLISH', NAMES.topic, payload, 'KEY', NAMES.key);
   }
   const topic = panel.locator('.topic');
-  await topic.getByText('3 messages').waitFor();
+  await expectRows(page, 'Topics', '3', ([row]) => row?.[1]);
+  await shows(NAMES.topic);
+  await panel.locator('.topics a').click();
   const message = await redis(one, 'QUEUE.CONSUME', NAMES.topic, 'GROUP', NAMES.group, 'CONSUMER', NAMES.consumer, 'BLOCK', '5000');
-  await topic.getByText('in flight 1').waitFor();
-  await topic.getByText('ready 2').waitFor();
+  await expectRows(page, 'Consumer groups', ['2', '1'], ([row]) => row?.slice(1, 3));
+  await shows(NAMES.consumer);
+  await topic.getByText('6 partitions').click();
   const busy = topic.locator('tbody tr', { hasText: '2 / 1' }); // the partition that the key maps to
   await busy.waitFor();
   assert.equal(await busy.count(), 1);
   await redis(one, 'QUEUE.NACK', NAMES.topic, 'GROUP', NAMES.group, message.split('\n').at(-1), 'FATAL', 'REASON', NAMES.reason);
-  await topic.getByText('dead letters 1').waitFor();
-  await topic.getByRole('button', { name: 'Read dead letters' }).click();
-  await shows(NAMES.topic, NAMES.group, NAMES.consumer, NAMES.payload, NAMES.reason, NAMES.key);
+  await topic.getByRole('button', { name: 'Dead', exact: true }).click();
+  await shows(NAMES.topic, NAMES.group, NAMES.reason, NAMES.payload, NAMES.key);
+  await tab('Queues');
 }
 
 /** Waits until the figure with this title shows `text`. */

@@ -30,8 +30,9 @@ function work() {
       clients[0]('QUEUE.PUBLISH', pick(['mail', 'invoices']), `order-${turn}`, 'KEY', `customer-${turn % 9}`);
     }
   }, 40);
-  consume(one, 'mail', 'senders', 's1', 100);
-  consume(two, 'mail', 'senders', 's2', 250);
+  consume(one, 'mail', 'senders', 'python:mailer@web-1/4127/a', 100);
+  consume(one, 'mail', 'senders', 'python:mailer@web-1/4127/b', 250);
+  consume(two, 'mail', 'senders', 'node:mailer@web-2/981/a', 250);
   consume(three, 'invoices', 'accounting', 'a1', 450);
 }
 
@@ -77,7 +78,24 @@ async function fillJobs() {
   ]);
 }
 
+/** Creates a limit, two schedules of which one is overdue, and some quiet topics. */
+async function fillTopics() {
+  const hour = Math.floor(Date.now() / 3600000) * 3600000;
+  const schedule = (rule, payload, next) => JSON.stringify({ ...rule, tz: 'Europe/Berlin', payload, last_ms: next - 3600000, next_ms: next });
+  await store(one, [
+    ['QUEUE.LIMIT', 'mail', 'GROUP', 'senders', 'CONCURRENCY', 4, 'RATE', 600, 60000],
+    ['QUEUE.CREATE', 'mail:schedules{mail}', 'PARTITIONS', 1],
+    ...range(340, (number) => ['QUEUE.PUBLISH', 'reminders', number, 'DELAY', 86400000]),
+    ...range(1250, (number) => ['QUEUE.PUBLISH', 'exports', number]),
+    ...range(75, (number) => ['XADD', 'audit', '*', 'order', number]),
+  ]);
+  await store(one, ['reminders', 'exports'].map((topic) => ['QUEUE.SEEK', topic, 'GROUP', 'workers', 'BEGIN']));
+  await redis(one, 'QUEUE.PAUSE', 'exports', 'GROUP', 'workers');
+  await redis(one, 'XADD', 'mail:schedules{mail}', '*', '', '{"format":1}', 'digest', schedule({ cron: '0 * * * *', skip_overlap: true }, 'send digests', hour + 3600000), 'bounces', schedule({ every_ms: 3600000 }, 'check bounces', hour - 7200000));
+}
+
 async function fill() {
+  await fillTopics();
   await fillJobs();
   await redis(one, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'worker-3', 'TTL', '900000');
   await redis(one, 'LOCK.ACQUIRE', 'prices', 'EXCLUSIVE', 'OWNER', 'importer', 'TTL', '600000');
@@ -88,9 +106,10 @@ async function fill() {
   later(one, 'LOCK.ACQUIRE', 'warehouse', 'EXCLUSIVE', 'OWNER', 'stocktaking', 'WAIT', '600000');
   await until('a queue', async () => /worker-1/.test(await redis(one, 'LOCK.WAITGRAPH')));
   later(three, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'worker-2', 'WAIT', '600000');
-  for (const [address, reason] of [['to nowhere', 'no such address'], ['to ann@example', 'mailbox full']]) {
-    await redis(one, 'QUEUE.PUBLISH', 'mail', address);
-    const message = await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 's1', 'BLOCK', '5000', 'SHARED');
+  const trace = '\n    at resolve (shop/smtp.py:88)\n    at send_receipt (shop/mailer.py:31)';
+  for (const [address, reason] of [['{"to": "ann@example", "order": 1042}', `LookupError: no such address${trace}`], ['{"to": "bob@example.com", "order": 1057}', 'mailbox full']]) {
+    await redis(one, 'QUEUE.PUBLISH', 'mail', address, 'HEADER', 'template', 'receipt');
+    const message = await redis(one, 'QUEUE.CONSUME', 'mail', 'GROUP', 'senders', 'CONSUMER', 'python:mailer@web-1/4127/a', 'BLOCK', '5000', 'SHARED');
     await redis(one, 'QUEUE.NACK', 'mail', 'GROUP', 'senders', message.split('\n').at(-1), 'FATAL', 'REASON', reason);
   }
 }
@@ -113,9 +132,7 @@ async function wide(colorScheme, tabs) {
       await page.getByText('Hits and misses').waitFor();
     }
     if (tab === 'Queues') {
-      await page.setViewportSize({ width: 1180, height: 1130 });
-      await page.getByRole('button', { name: 'Read dead letters' }).first().click();
-      await page.getByText('no such address').waitFor();
+      await page.setViewportSize({ width: 1180, height: 1060 });
     }
     if (tab === 'Protocol') {
       await page.getByRole('button', { name: 'Pause' }).click();
@@ -131,6 +148,13 @@ async function wide(colorScheme, tabs) {
   }
 }
 
+async function topicPage(name, options) {
+  const { page, context } = await open(one, { hash: '#queues/mail', ...options });
+  await Promise.all(['no such address', 'overdue by', 'PID 981'].map((text) => page.getByText(text).waitFor()));
+  await picture(page, name);
+  await context.close();
+}
+
 async function phone() {
   const { page } = await open(one, { hash: '#locks', viewport: { width: 360, height: 720 }, deviceScaleFactor: 1 });
   await page.locator('svg.waits').waitFor();
@@ -144,5 +168,7 @@ await test(async () => {
   await fill();
   work();
   await Promise.all([wide('light', ['Cluster', 'Cache', 'Queues']), wide('dark', ['Locks', 'Charts', 'Protocol'])]);
+  await topicPage('topic-dark', { colorScheme: 'dark', viewport: { width: 1180, height: 1130 } });
+  await topicPage('phone-topic', { viewport: { width: 360, height: 720 } });
   await phone();
 });

@@ -34,6 +34,7 @@ const read = (page) =>
       dangers: all('#panel button.danger').length,
       boxes: all('#panel svg.ring .node').map((box) => box.classList[1]),
       nodes: table('Nodes'),
+      topics: table('Topics'),
       groups: table('Groups'),
       caches: table('Cached copies by node'),
     };
@@ -69,9 +70,9 @@ const COMPLETE = {
     allMatch(groups.map(([, leader]) => leader), /^n\d$/);
   },
   locks: ({ figures, dangers }) => assert.deepEqual([figures, dangers], [{ held: String(LOCKS), waiting: '0' }, LOCKS]),
-  queues({ figures, text, dangers }) {
-    assert.deepEqual([figures, dangers], [{ topics: '1', 'messages waiting': String(MESSAGES), 'in flight': '0', 'dead letters': '0' }, 1]);
-    assert.match(text, new RegExp(`mail${MESSAGES} messages`));
+  queues({ figures, topics, dangers }) {
+    assert.deepEqual([figures, dangers], [{ topics: '1', 'messages waiting': String(MESSAGES), 'in flight': '0', 'dead letters': '0' }, 0]);
+    assert.deepEqual(topics[0].slice(0, 3), ['mail', String(MESSAGES), '-']);
   },
   charts: ({ stats }) => assert.equal(stats['Groups without a leader'], '0'),
 };
@@ -89,7 +90,7 @@ const PARTIAL = {
     assert.deepEqual([others, dangers], [{ topics: 'at least 1', 'in flight': 'unknown', 'dead letters': 'unknown' }, 0]);
     assert.match(waiting, /^at least [1-9]/);
     assert.doesNotMatch(text, /No queues of BullMQ/);
-    assert.match(text, /mailat least [1-9]\d* messages/);
+    assert.match(text, /mailat least [1-9]\d*(unknown){7}/);
   },
   charts({ stats }) {
     assert(Object.keys(stats).length > 0);
@@ -109,7 +110,7 @@ const NOTHING = {
     assert.equal(dangers, 0);
   },
   queues({ figures, text, dangers }) {
-    assert.match(text, /mailmessages: unknownPeekConsumer groups: unknownPartitions: unknown|The state of the queues is unknown/);
+    assert.match(text, /mail(unknown){8}|The state of the queues is unknown/);
     allMatch(Object.values(figures), /^unknown$|^at least 1$/);
     assert.equal(dangers, 0);
   },

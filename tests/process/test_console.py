@@ -48,11 +48,13 @@ def test_switching_between_hosts():
 
 
 class UpgradingCluster(Cluster):
-    """A cluster of the last release whose first node has been upgraded."""
+    """A cluster of an earlier release whose first node has been upgraded."""
+
+    release = 'a027c02'
 
     def start(self):
         for node in self.all:
-            node.start(released('a027c02'))
+            node.start(released(self.release))
         self.wait_ready()
         wait_raised(self)
         self.all[0].terminate()
@@ -67,13 +69,29 @@ def test_gateways_are_counted():
     browse('gateways.mjs', cluster_class=ProxiedGatewayCluster, env={'GATEWAY_SECRET': 'n' * 32, 'GATEWAY_SECRET_OLD': 'o' * 32})
 
 
-def test_the_use_of_databases():
-    @contextlib.contextmanager
-    def raised_cluster(count, **options):
-        with Cluster(count, **options) as cluster:
-            wait_raised(cluster)
-            yield cluster
+@contextlib.contextmanager
+def raised_cluster(count, **options):
+    with Cluster(count, **options) as cluster:
+        wait_raised(cluster)
+        yield cluster
 
+
+def test_the_page_of_a_topic():
+    browse('topics.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
+
+
+def test_a_thousand_topics():
+    browse('topics_many.mjs', raised_cluster, sharded=True)
+
+
+def test_a_topic_at_version_10():
+    class FromVersion10(UpgradingCluster):
+        release = '0f1b047'
+
+    browse('topics_version_10.mjs', FromVersion10)
+
+
+def test_the_use_of_databases():
     needs_one_program('it does not measure databases', since=11)
     browse('database_usage.mjs', raised_cluster, env={'REQUIREPASS': 'secret'})
 

@@ -71,6 +71,20 @@ def test_key_patterns_apply_to_each_command():
         assert door.request('GET', '/connections', headers=ann)[0] == 200
 
 
+def test_topic_counts_are_confined_and_bounded():
+    needs_one_program('it lacks this route', since=11)
+    with one_node() as (door, client):
+        client.cmd('EVAL', "for i = 1, 1000 do redis.call('XADD', KEYS[1] .. i, '*', 'a', 1) end", 1, '{s}' + 'x' * 1000)
+        client.cmd('QUEUE.CREATE', '{db#3}own')
+        client.cmd('ACL', 'SETUSER', 'ann', 'on', '>pw', '+queue.list', 'db=3')
+        ann = {'Authorization': 'Basic ' + base64.b64encode(b'ann:pw').decode()}
+        counts = door.request('GET', '/topics/counts', headers=ann)[1]
+        assert [report['topics'] for report in counts['reports']] == [[['{db#3}own', False, 0, True, 0]]], counts
+        assert (counts['truncated'], counts['partial']) == (1, 0), counts
+        client.cmd('ACL', 'SETUSER', 'ann', '-queue.list')
+        assert door.request('GET', '/topics/counts', headers=ann)[0] == 403
+
+
 def test_connections_beyond_the_limit_are_counted():
     with one_node() as (door, _), contextlib.ExitStack() as stack:
         for _ in range(420):
