@@ -35,7 +35,7 @@ struct topics_writer {
     struct buf *b;
     uint32_t scan_budget; /* how much of SCAN_MAX is left */
     uint64_t held_budget;
-    const struct queue_sm *sm;
+    struct queue_sm *sm;
     uint64_t topic;
     uint32_t group; /* the consensus group whose partitions are being visited */
     /* The number of elements written to the current JSON array. */
@@ -149,8 +149,12 @@ static struct topic_totals measure_topic(struct topics_writer *s, uint64_t id)
     s->count = s->n_rows = 0;
     for (uint32_t i = 0; i < s->n->opt.groups; i++) {
         struct topic_sizes here;
-        s->sm = views_reports_group(s->n, &s->n->groups[i]) ? queue_machine(&s->n->groups[i])->sm : NULL;
-        if (s->sm != NULL && queue_sm_sizes(s->sm, id, &here)) {
+        if (!views_reports_group(s->n, &s->n->groups[i])) {
+            continue;
+        }
+        s->sm = queue_machine(&s->n->groups[i])->sm;
+        queue_sm_measure(s->sm); /* Otherwise the stored messages would lag behind the ready ones. */
+        if (queue_sm_sizes(s->sm, id, &here)) {
             sum.messages += here.messages;
             queue_sm_topic(s->sm, id, &config, NULL, NULL);
             sum.is_exact &= queue_sm_count_held(s->sm, id, &s->held_budget, &sum.held);
