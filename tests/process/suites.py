@@ -3,7 +3,7 @@ import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
-    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does test_key_quotas
+    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does test_key_quotas test_draining
     test_slowlog test_transaction_commands test_queue_reassignment test_queue_compaction test_acl_databases test_queue_databases
     test_limits_failover
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops
@@ -105,6 +105,13 @@ FULL_ONLY = [
     'test_archive_marks.test_healthy_groups_are_archived_while_another_has_no_leader',
     'test_archive_copy',
     'test_full_disks',
+    'test_draining.test_bullmq_starts_after_a_neighbour_has_written',
+    'test_draining.test_bullmq_starts_beyond_the_reserve_for_scripts',
+    'test_draining.test_laravel_drains_without_an_allowance_for_results',
+    'test_draining.test_celery_loses_no_task_when_keys_are_full',
+    'test_draining.test_celery_loses_no_task_when_the_disk_is_full',
+    'test_draining.test_records_of_tasks_have_a_bound',
+    'test_draining.test_the_log_reports_a_recovery',
     'test_disk_sharing.test_an_unconsumed_topic_stops_only_its_database',
     'test_disk_sharing.test_growing_keys_stop_only_their_database',
     'test_disk_sharing.test_bullmq_drains_a_database_that_is_over_its_quota',

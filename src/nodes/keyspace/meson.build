@@ -59,6 +59,7 @@ service_files += files(
   'engine/ceiling.c',
   'engine/collection.c',
   'engine/disk_admission.c',
+  'engine/draining.c',
   'engine/execute.c',
   'engine/execute_batch.c',
   'engine/find_command.c',

@@ -11,7 +11,7 @@
 #include "utils/settings/quotas.h"
 
 enum { REPEAT_MS = 400, VALID_MS = 3000, STARTUP_MS = 1000, STEP_DIVISOR = 256, STEP_BYTES_MIN = 1024 };
-enum { DRAIN_DIVISOR = 32, DRAIN_BYTES_MIN = 64 * 1024 };
+enum { DRAIN_DIVISOR = 32, DRAIN_BYTES_MIN = 64 * 1024, LOG_INTERVAL_MS = 5000 };
 
 struct level_report {
     struct tenant_levels levels;
@@ -23,6 +23,10 @@ struct node_levels {
     struct level_report sent, received[NODE_PEERS_MAX]; /* `received` is indexed like node.peers. */
     uint64_t step_bytes; /* The node is measured again when tenant_table.unmeasured_bytes reaches this. */
     uint64_t full_queue_bytes[DATABASES]; /* what a database's queues used when they became full, or 0 */
+    struct logged_state {
+        bool is_refused;
+        uint64_t quiet_until_ms;
+    } logged[RESOURCE_COUNT][DATABASES];
 };
 
 struct level_proposal {
@@ -171,6 +175,23 @@ static void propose(struct node *n, struct node_group *g, bool may_lower)
     }
 }
 
+/* A database at its limit changes state all the time, so each line is followed by a pause. */
+static void log_changes(struct node *n, uint32_t db)
+{
+    for (enum tenant_resource resource = 0; resource < RESOURCE_COUNT; resource++) {
+        const struct tenant_usage *u = &n->tenants.of[resource][db];
+        struct logged_state *last = &node_levels(n)->logged[resource][db];
+        if (u->is_refused != last->is_refused && n->now_ms >= last->quiet_until_ms) {
+            *last = (struct logged_state){u->is_refused, n->now_ms + LOG_INTERVAL_MS};
+            node_log(n, u->is_refused ? LOG_WARN : LOG_INFO, ABOUT(DATABASE_FULL),
+                     "database %u %s (%s): it uses %llu bytes on this node%s", db,
+                     u->is_refused ? "is full" : "has room again", tenant_resource_name(resource),
+                     (unsigned long long)u->used,
+                     u->is_refused && u->quota != 0 && u->quota <= u->limit ? ", and has reached its quota" : "");
+        }
+    }
+}
+
 void levels_update(struct node *n)
 {
     const struct quotas *quotas;
@@ -193,6 +214,7 @@ void levels_update(struct node *n)
         *queues = is_enforced ? recorded.queues[db] >= LEVEL_FULL : *queues;
         n->tenants.of[RESOURCE_LOCKS][db].is_refused = recorded.locks[db] >= LEVEL_FULL;
         n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] != LEVEL_AMPLE;
+        log_changes(n, db);
     }
 }
 

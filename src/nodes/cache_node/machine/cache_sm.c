@@ -480,8 +480,9 @@ uint64_t cache_sm_digest(const struct cache_sm *m)
 {
     uint64_t h = hash_u64(m->history ^ hash_u64(sm_cells_sum(m)));
     for (uint32_t i = 0; i < DATABASES; i++) {
-        h += (m->flushed_index[i] + m->drain_limits[ALLOWANCE_RESULTS][i] + m->drain_limits[ALLOWANCE_CLEANUP][i]) * (2 * i + 1);
+        h += m->flushed_index[i] * (2 * i + 1);
     }
+    h += sm_allowances_digest(m);
     h = hash_u64(h ^ m->graves.sum ^ hash_u64(m->graves.forgotten));
     for (uint32_t i = 0; i < m->n_holders; i++) {
         h = hash_u64(h ^ m->holders[i] ^ (uint64_t)m->holder_lease_ms[i] << 32);

@@ -4,21 +4,32 @@
 #define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_DRAINING_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
+#include "nodes/tenants/tenant_rule.h"
 
-enum allowance {
-    ALLOWANCE_RESULTS, /* for transactions that acknowledge messages while memory is full */
-    ALLOWANCE_CLEANUP, /* for scripts that delete jobs while the disk's level is LEVEL_EXHAUSTED */
-    ALLOWANCE_COUNT,
+/* Each class of writes has an allowance, which begins where that of the previous class has run out. */
+enum drain_class {
+    DRAIN_NONE,
+    DRAIN_WORK,      /* takes a job, or stores its result */
+    DRAIN_UPKEEP,    /* renews a lease, or deletes jobs */
+    DRAIN_ESSENTIAL, /* Refusing it would lose a job or end a worker. */
 };
 
-/* Returns true if the allowance has room for `bytes` more, which one that has not begun always has for 0. */
-bool cache_sm_allowance_admits(const struct cache_sm *m, enum allowance kind, uint32_t database, uint64_t bytes);
+/* A database has the allowances for keys, and then those for the disk. */
+enum { ALLOWANCE_COUNT = 2 * DRAIN_ESSENTIAL };
 
-/* Begins the allowance if necessary, and deducts `message_bytes`, which do not count as the memory of keys. */
-void cache_sm_use_allowance(struct cache_sm *m, enum allowance kind, uint32_t database, uint64_t message_bytes);
+/* Returns true if the allowance of this class, or of a lower one, has room. The resource is keys or disk. */
+bool cache_sm_use_allowance(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
+                            enum drain_class class, uint64_t bytes);
 
-/* Ends the allowance of a database that has room again. */
-void cache_sm_end_allowance(struct cache_sm *m, enum allowance kind, uint32_t database);
+/* Deducts messages, which do not count as the memory of keys, from the disk's allowances that have begun. */
+void cache_sm_deduct_messages(struct cache_sm *m, uint32_t database, uint64_t bytes);
+
+/* Ends the allowances above `class`, for whose writes the database has room again. */
+void cache_sm_end_allowances(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
+                             enum drain_class class);
+
+/* Returns the allowances' share of the digest, which is 0 if none has begun. */
+uint64_t sm_allowances_digest(const struct cache_sm *m);
 
 /* These write the allowances to a snapshot, and load one record. The latter returns false if it is malformed. */
 void sm_allowances_save(struct cache_sm *m);

@@ -125,7 +125,7 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
             if (!has_room(m, database, old_cost, new_cost, flags)) {
                 return STORE_NO_MEMORY;
             }
-            m->drain_limits[ALLOWANCE_RESULTS][database] = 0;
+            m->drain_limits[0][database] = 0; /* The next use of this first allowance ends the others. */
         }
     }
     bool created = !is_present(m, c, m->now_ms) || c->type != item->type;

@@ -142,17 +142,20 @@ bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64
     return cache_sm_bound_is_provisional(m) || cache_sm_expiry_makes_room(m, bytes);
 }
 
-bool cache_sm_may_drain(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+bool cache_sm_is_near_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
-    bool is_near_limit = cache_sm_quota_excess(m, database, bytes) <= quota_of(m, database) / DRAIN_DIVISOR &&
-                         (shortage(m, bytes) <= node_limit(m) / DRAIN_DIVISOR || bound_admits(m, database, bytes));
-    return m->cluster_version >= FEATURE_TENANTS &&
-           (is_near_limit || cache_sm_allowance_admits(m, ALLOWANCE_RESULTS, database, bytes));
+    return cache_sm_quota_excess(m, database, bytes) <= quota_of(m, database) / DRAIN_DIVISOR &&
+           (shortage(m, bytes) <= node_limit(m) / DRAIN_DIVISOR || bound_admits(m, database, bytes));
+}
+
+bool cache_sm_group_has_script_reserve(const struct cache_sm *m)
+{
+    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
 }
 
 bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database)
 {
-    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES &&
+    return cache_sm_group_has_script_reserve(m) &&
            cache_sm_quota_excess(m, database, 0) <=
                quota_of(m, database) / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
 }

@@ -3,19 +3,17 @@
 
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/machine/cache_sm_draining.h"
 #include "nodes/doors/door.h"
+#include "nodes/keyspace/engine/draining.h"
 #include "nodes/keyspace/engine/space_need.h"
-#include "nodes/keyspace/engine/stream_key.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
 static const char *const PUBLISHES[] = {"QUEUE.PUBLISH", "XADD", NULL};
-static const char *const MOVES[] = {"LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", NULL};
 static const char *const OPTIONAL_STORES[] = {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
 
 static bool may_grow(const struct command *cmd)
 {
-    return (cmd->traits & TRAIT_GROWS || command_is_among(cmd, PUBLISHES)) && !command_is_among(cmd, MOVES);
+    return (cmd->traits & TRAIT_GROWS || command_is_among(cmd, PUBLISHES)) && !command_moves_element(cmd);
 }
 
 /* If `x` is NULL, a command that may be a renewal counts as one. */
@@ -55,7 +53,9 @@ bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
 bool disk_admits_command(struct command_context *c)
 {
     uint32_t db = find_refused(c->run, c->cmd, c->argv, c->argc, 0, 0);
-    return db == DATABASES || disk_refuse(c->run, db, c->reply);
+    return db == DATABASES ||
+           drain_admits(c->run, RESOURCE_DISK, db, drain_class_of_command(c->cmd, c->argv, c->argc), 0) ||
+           disk_refuse(c->run, db, c->reply);
 }
 
 /* Returns true if the text has the name of a growing command other than `except` in quotes. */
@@ -73,28 +73,15 @@ static bool names_growing_command(const struct execution *x, slice_t text, const
     return false;
 }
 
-/* Returns true if a script's first write deletes or marks a job, or pauses a queue. A worker instead begins by moving a
- * job or by deleting its lock, which is a string, and must not use up the allowance for clean-ups. */
-static bool begins_cleanup(const struct command_context *c)
-{
-    static const char *const FIRST_WRITES[] = {"DEL", "UNLINK", "LSET", "RENAME", NULL};
-    struct cache_item item = {0};
-    struct store_position position;
-    if (command_is_among(c->cmd, FIRST_WRITES)) {
-        cache_sm_read(cache_machine(c->run->g), c->argv[1], c->now_ms, &item, &position);
-    }
-    return item.exists && item.type != 0;
-}
-
 /* Decides on a script's first write to an exhausted database. One that would be refused halfway must not begin. */
 static bool may_begin_exhausted(const struct command_context *c, slice_t script, uint32_t db, uint32_t *cleaning)
 {
-    const struct execution *x = c->run;
+    struct execution *x = c->run;
     bool renews = command_space_need(x, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
     if (x->current.disk_refused != 0) {
         return false;
     }
-    if ((renews || begins_cleanup(c)) && cache_sm_allowance_admits(cache_machine(x->g), ALLOWANCE_CLEANUP, db, 0)) {
+    if (drain_admits(x, RESOURCE_DISK, db, drain_class_of_script(c, script), 0)) {
         *cleaning = 1u << db;
         return true;
     }
@@ -106,7 +93,7 @@ void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_l
     (void)n;
     for (uint32_t db = 0; db < DATABASES; db++) {
         if (levels->disk[db] != LEVEL_EXHAUSTED) {
-            cache_sm_end_allowance(cache_machine(g), ALLOWANCE_CLEANUP, db);
+            cache_sm_end_allowances(cache_machine(g), RESOURCE_DISK, db, DRAIN_WORK);
         }
     }
 }
@@ -119,7 +106,7 @@ bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *clean
         return true;
     }
     bool has_begun = u->disk_granted || u->changed;
-    uint32_t draining = has_begun || command_is_bookkeeping(c) ? UINT32_MAX : 0;
+    uint32_t draining = has_begun || drain_class_of_script(c, script) != DRAIN_NONE ? UINT32_MAX : 0;
     uint32_t named = c->argc > 1 && c->db == 0 ? database_of(c->argv[1]) : c->db;
     bool may_run = has_begun || recorded_levels(x->g)->disk[named] != LEVEL_EXHAUSTED ||
                    may_begin_exhausted(c, script, named, cleaning);
@@ -129,7 +116,7 @@ bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *clean
         for (uint32_t i = 0; i < c->argc && command_is_among(c->cmd, PUBLISHES); i++) {
             message_bytes += c->argv[i].len;
         }
-        cache_sm_use_allowance(cache_machine(x->g), ALLOWANCE_CLEANUP, named, message_bytes);
+        cache_sm_deduct_messages(cache_machine(x->g), named, message_bytes);
     }
     if (db == DATABASES) {
         u->disk_granted = true;
@@ -140,22 +127,10 @@ bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *clean
     return disk_refuse(x, db, c->reply);
 }
 
-/* Returns a bit for each database in which the current transaction is that of a consumer. */
-static uint32_t find_draining(const struct execution *x)
-{
-    uint32_t draining = unit_records_popped_job(x->current.unit) ? UINT32_MAX : unit_drained_databases(x);
-    struct reader steps = reader_of(x->current.unit->steps);
-    for (struct step s; step_next(&steps, &s);) {
-        if (s.kind == STEP_COMMAND && (slice_ieq(s.few[0], "XACK") || slice_ieq(s.few[0], "XACKDEL"))) {
-            draining |= 1u << database_of(s.few[1]);
-        }
-    }
-    return draining;
-}
-
 bool disk_admits_transaction(struct execution *x, struct buf *out)
 {
-    uint32_t draining = find_draining(x), db = DATABASES;
+    uint32_t draining = drain_acknowledged_databases(x), db = DATABASES;
+    enum drain_class class = drain_class_of_transaction(x);
     struct reader steps = reader_of(x->current.unit->steps);
     for (struct step s; db == DATABASES && step_next(&steps, &s);) {
         const struct command *cmd = s.kind == STEP_COMMAND ? execution_find_command(x, s.few[0]) : NULL;
@@ -165,6 +140,7 @@ bool disk_admits_transaction(struct execution *x, struct buf *out)
             struct step_arguments args;
             step_arguments_init(&args, &s);
             db = find_refused(x, cmd, args.argv, s.argc, draining, 0);
+            db = db != DATABASES && drain_admits(x, RESOURCE_DISK, db, class, 0) ? DATABASES : db;
             step_arguments_fini(&args);
         }
     }
@@ -176,7 +152,8 @@ bool disk_refuses_early(struct call *c)
 {
     struct node *n = c->n;
     uint32_t db = c->argc > 1 && c->cmd->names[0].first == 1 ? database_of(c->argv[1]) : DATABASES;
-    if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL || !grows(NULL, c->cmd, c->argv, c->argc)) {
+    if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL || !grows(NULL, c->cmd, c->argv, c->argc) ||
+        drain_class_of_command(c->cmd, c->argv, c->argc) != DRAIN_NONE) {
         return false;
     }
     bool is_key = c->cmd->names[0].kind == NAME_KEY; /* The partitions of a topic may be in any group. */

@@ -3,11 +3,10 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/machine/cache_sm_draining.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/keyspace/engine/disk_admission.h"
-#include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/keyspace/engine/draining.h"
 
 #include <string.h>
 
@@ -25,7 +24,7 @@ static bool store_has_room(struct execution *x, uint32_t database, uint64_t byte
     if (x->entry != NULL) {
         bool has_room = cache_sm_has_room(store, database, bytes, flags);
         if (has_room && bytes > 0) {
-            cache_sm_end_allowance(store, ALLOWANCE_RESULTS, database);
+            cache_sm_end_allowances(store, RESOURCE_KEYS, database, DRAIN_NONE);
         }
         return has_room;
     }
@@ -51,7 +50,18 @@ static bool has_room(struct execution *x, uint32_t database, uint64_t bytes)
  * all such scripts. */
 static bool has_reserve(struct execution *x, uint32_t database)
 {
-    return cache_sm_has_script_reserve(cache_machine(x->g), database) || has_room(x, database, 1);
+    bool has_reserve = cache_sm_has_script_reserve(cache_machine(x->g), database);
+    if (has_reserve && x->entry != NULL) { /* What scripts add must not use up the later allowances. */
+        cache_sm_end_allowances(cache_machine(x->g), RESOURCE_KEYS, database, DRAIN_WORK);
+    }
+    return has_reserve || has_room(x, database, 1);
+}
+
+/* A quota can be lowered by more than the reserve for scripts. The allowances then take its place. */
+static bool has_script_allowance(struct execution *x, uint32_t database, enum drain_class class)
+{
+    return !x->current.expects_memory && cache_sm_group_has_script_reserve(cache_machine(x->g)) &&
+           drain_admits(x, RESOURCE_KEYS, database, class != DRAIN_NONE ? class : DRAIN_WORK, 0);
 }
 
 /* A unit that will run again has not been refused yet. */
@@ -74,16 +84,20 @@ static bool refuse(struct command_context *c, uint32_t database, uint64_t bytes)
     return false;
 }
 
-/* Admits a transaction that acknowledges messages, so that workers can store their results in a full database. */
-static bool admits_draining(struct execution *x, uint32_t database, uint64_t bytes)
+/* Admits a consumer's transaction, or else its command `c`, to a full database. */
+static bool admits_draining(struct execution *x, const struct command_context *c, uint32_t database, uint64_t bytes)
 {
-    bool admitted = x->entry != NULL && !x->current.expects_memory && x->current.unit->flags & UNIT_TRANSACTION &&
-                    cache_sm_may_drain(cache_machine(x->g), database, bytes) &&
-                    unit_drained_databases(x) >> database & 1;
-    if (admitted) {
-        cache_sm_use_allowance(cache_machine(x->g), ALLOWANCE_RESULTS, database, 0);
-        x->current.memory_granted = true;
+    if (x->entry == NULL || x->current.expects_memory || x->version < FEATURE_TENANTS) {
+        return false;
     }
+    enum drain_class class = DRAIN_NONE;
+    if (c == NULL || x->current.unit->flags & UNIT_TRANSACTION) {
+        class = drain_acknowledged_databases(x) >> database & 1 ? DRAIN_WORK : drain_class_of_transaction(x);
+    } else if (!c->in_script) {
+        class = drain_class_of_command(c->cmd, c->argv, c->argc);
+    }
+    bool admitted = drain_admits(x, RESOURCE_KEYS, database, class, bytes);
+    x->current.memory_granted |= admitted;
     return admitted;
 }
 
@@ -97,9 +111,10 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
     x->current.admitted_databases = (uint16_t)databases;
     for (; databases != 0; databases &= databases - 1) {
         uint32_t database = (uint32_t)__builtin_ctz(databases);
-        bool admitted = growth.databases >> database & 1
-                            ? has_room(x, database, growth.bytes) || admits_draining(x, database, growth.bytes)
-                            : !x->limits->runs_to_end || has_reserve(x, database);
+        bool admitted =
+            growth.databases >> database & 1
+                ? has_room(x, database, growth.bytes) || admits_draining(x, NULL, database, growth.bytes)
+                : !x->limits->runs_to_end || has_reserve(x, database) || has_script_allowance(x, database, DRAIN_WORK);
         if (!admitted) {
             note_refusal(x, database, growth.bytes);
             return false;
@@ -108,7 +123,8 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
     return true;
 }
 
-static bool admits_script(struct command_context *c, bool needs_room)
+/* `c` is the first write of the script with this text, or the command that runs it. */
+static bool admits_script(struct command_context *c, slice_t script, bool needs_room)
 {
     struct execution *x = c->run;
     if (x->current.changed || x->current.memory_granted || !x->limits->runs_to_end) {
@@ -117,13 +133,20 @@ static bool admits_script(struct command_context *c, bool needs_room)
     uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->db);
     uint64_t bytes = x->current.unit->steps.len + SCRIPT_ROOM_BYTES;
     bool admitted = needs_room ? has_room(x, database, bytes) : has_reserve(x, database);
+    if (!admitted && !x->current.expects_memory) {
+        enum drain_class class = c->in_script ? drain_class_of_script(c, script) : DRAIN_NONE;
+        admitted = needs_room
+                       ? class != DRAIN_NONE && (has_reserve(x, database) || has_script_allowance(x, database, class))
+                       : has_script_allowance(x, database, class);
+        x->current.memory_granted = admitted;
+    }
     x->current.admitted_databases |= (uint16_t)(admitted << database);
     return admitted || refuse(c, database, bytes);
 }
 
 bool memory_admits_script(struct command_context *c, bool allows_oom)
 {
-    bool admitted = admits_script(c, !allows_oom);
+    bool admitted = admits_script(c, SLICE_NONE, !allows_oom);
     c->run->current.memory_granted |= admitted;
     return admitted;
 }
@@ -137,12 +160,12 @@ static bool needs_memory(const struct command_context *c)
 }
 
 /* As in Redis, a command such as DEL counts as the first write even if it finds nothing to do, and PUBLISH does not. */
-bool memory_admits_call(struct command_context *c)
+bool memory_admits_call(struct command_context *c, slice_t script)
 {
     if (strcmp(c->cmd->group, "pubsub") == 0) {
         return true;
     }
-    bool grows = needs_memory(c), admitted = admits_script(c, grows);
+    bool grows = needs_memory(c), admitted = admits_script(c, script, grows);
     c->run->current.memory_granted |= admitted && !grows;
     return admitted;
 }
@@ -170,7 +193,7 @@ bool memory_may_exceed(struct command_context *c, uint32_t database, uint64_t by
     bool allowed = command_limits(c)->runs_to_end &&
                    (u->changed || u->memory_granted
                         ? may_finish(c, database)
-                        : has_room(c->run, database, bytes) || admits_draining(c->run, database, bytes));
+                        : has_room(c->run, database, bytes) || admits_draining(c->run, c, database, bytes));
     return allowed ? command_charge(c, bytes * HELD_BYTE_WORK) : refuse(c, database, bytes);
 }
 
@@ -194,5 +217,6 @@ bool memory_needs_leader(const struct command_context *c, slice_t name)
 {
     const struct tenant_usage *usage = &c->run->n->tenants.of[RESOURCE_KEYS][database_of(name)];
     return c->run->version >= FEATURE_TENANTS && c->cmd->traits & TRAIT_GROWS &&
-           (usage->is_refused || (usage->quota != 0 && !c->run->g->hosted));
+           (usage->is_refused || c->run->n->disk_sharing.refused >> database_of(name) & 1 ||
+            (usage->quota != 0 && !c->run->g->hosted));
 }

@@ -23,14 +23,14 @@ struct transaction_growth {
 /* Returns true if a transaction may begin. */
 bool memory_admits_transaction(struct execution *x, struct transaction_growth growth);
 
-/* With write-back, returns true if a write may lack memory, so that the key's owner must not acknowledge it. */
+/* With write-back, returns true if a write may lack room, so that the key's owner must not acknowledge it. */
 bool memory_needs_leader(const struct command_context *c, slice_t name);
 
 /* Returns true if a script that has a "#!lua" line and may write can begin. Otherwise the reply has an error. */
 bool memory_admits_script(struct command_context *c, bool allows_oom);
 
-/* Returns true if a script may call this write command. Otherwise the reply has an error. */
-bool memory_admits_call(struct command_context *c);
+/* Returns true if the script with this text may call this write command. Otherwise the reply has an error. */
+bool memory_admits_call(struct command_context *c, slice_t script);
 
 /* Returns the store_flags with which a unit of cluster version 8 may exceed the memory limit. */
 unsigned memory_slack(const struct execution *x);

@@ -328,7 +328,7 @@ static void execute_call(struct invocation *v, struct command_context *c)
     }
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (!disk_is_short(c->run) || disk_admits_call(c, v->text, &v->cleaning)) &&
-        (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c))) {
+        (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c, v->text))) {
         (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
         v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
         if (c->run->n->layout.n_classes > 0) {

@@ -41,6 +41,12 @@ bool command_is_among(const struct command *cmd, const char *const *names)
     return *names != NULL;
 }
 
+bool command_moves_element(const struct command *cmd)
+{
+    static const char *const MOVES[] = {"LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", NULL};
+    return command_is_among(cmd, MOVES);
+}
+
 static struct cache_item item_of(const struct execution *x, slice_t key)
 {
     struct cache_item item;

@@ -1,5 +1,5 @@
 /* Judges whether a full disk can accept a command, a transaction or a script (docs/internals/disk.md, "Full disk").
- * A script is judged by a dry run. The first four functions also decide the results of entries (disk_admission.h), so
+ * A script is judged by a dry run. The first five functions also decide the results of entries (disk_admission.h), so
  * changing them needs a cluster version. */
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
 #define SYN_NODES_KEYSPACE_ENGINE_SPACE_NEED_H
@@ -23,6 +23,9 @@ struct dry_run {
 
 /* Returns true if the command's name is in a list that ends with NULL. */
 bool command_is_among(const struct command *cmd, const char *const *names);
+
+/* Returns true for LMOVE and its relatives. */
+bool command_moves_element(const struct command *cmd);
 
 /* Classifies a command with a valid arity by its first four arguments. If `x` is NULL, it assumes the best state. */
 enum space_need command_space_need(const struct execution *x, const struct command *cmd, const slice_t *argv,

@@ -6,6 +6,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/keyspace/engine/draining.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/memory_admission.h"
 #include "nodes/keyspace/engine/scripting.h"
@@ -30,6 +31,14 @@ static bool is_full(const struct node_group *g, uint32_t database, uint64_t byte
     return !cache_sm_room_is_coming(store, database, bytes);
 }
 
+/* Returns true if the transaction may turn out to be a consumer's. With topics, an acknowledgement can still follow. */
+static bool may_drain(const struct call *c)
+{
+    uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->conn->db);
+    return c->n->cluster_version >= FEATURE_TENANTS && (c->n->tenants.of[RESOURCE_QUEUES][database].used > 0 ||
+                                                        drain_class_of_step(c->cmd, c->argv, c->argc) != DRAIN_NONE);
+}
+
 bool predict_out_of_memory(struct call *c, bool *is_behind)
 {
     if (!c->n->doors->use_engine || !(c->cmd->traits & TRAIT_GROWS) || c->cmd->names[0].kind != NAME_KEY) {
@@ -49,7 +58,7 @@ bool predict_out_of_memory(struct call *c, bool *is_behind)
     for (uint32_t database = 0; database < POLICY_OF_CLUSTER && full; database++) {
         full = eviction_policy_of(c->n, database) <= POLICY_NOEVICTION;
     }
-    return full;
+    return full && !may_drain(c);
 }
 
 bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t script)

@@ -1,10 +1,12 @@
 /* Builds the errors for a database whose topics may not grow. Replicas name only the database and the resource. The
- * client's node adds the largest topic, which depends on the user and on local measurements. */
+ * client's node adds the largest topic and the quota, which depend on the user and on local measurements. */
 #include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/server/quota_settings.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/service_calls.h"
+#include "utils/settings/quotas.h"
 
 bool topic_budget_error(struct buf *b, uint8_t code, slice_t topic)
 {
@@ -46,40 +48,60 @@ void topic_limit_error(const struct node *n, struct buf *b, slice_t which, const
     }
 }
 
-/* A gateway has no topics, and takes the name from the members' last reports. */
-static slice_t largest_topic(struct node *n, uint32_t database, bool by_disk)
+/* Returns the limit, the quota and the largest topic. A gateway takes them from the members' last reports. */
+static struct usage_row usage_of(struct node *n, uint32_t db, enum tenant_resource resource, bool has_topics)
 {
     if (n->as_gateway == NULL) {
-        return services_largest_topic(n, database, by_disk);
+        const struct quotas *quotas;
+        services_quotas(n, &quotas);
+        return (struct usage_row){.limit = n->tenants.of[resource][db].limit,
+                                  .quota = quotas->bytes[resource][db],
+                                  .largest_topic = has_topics ? services_largest_topic(n, db, resource == RESOURCE_DISK)
+                                                              : SLICE_NONE};
     }
     struct usage_row rows[USAGE_ROWS] = {0};
     cluster_usage_merge_reports(n, rows);
-    return rows[database * RESOURCE_COUNT + (by_disk ? RESOURCE_DISK : RESOURCE_QUEUES)].largest_topic;
+    return rows[db * RESOURCE_COUNT + resource];
+}
+
+/* Parses the suffix of tenant_put_refusal(). Returns what follows it, or an empty slice if the error has none. */
+static slice_t parse_refusal(slice_t error, uint32_t *db, enum tenant_resource *resource)
+{
+    slice_t suffix = text_after(error, " (database "), name = text_after(suffix, ", "), rest = text_after(name, ")");
+    for (*resource = 0; rest.len > 0 && *resource < RESOURCE_COUNT; ++*resource) {
+        if (slice_ieq(slice_of(name.ptr, name.len - rest.len - strlen(")")), tenant_resource_name(*resource)) &&
+            database_number(slice_of(suffix.ptr, suffix.len - name.len - strlen(", ")), db)) {
+            return rest;
+        }
+    }
+    return SLICE_NONE;
 }
 
 slice_t queue_explain_refusal(struct node *n, const struct conn *c, slice_t error, struct buf *out)
 {
-    slice_t suffix = text_after(error, " (database ");
-    bool by_disk = text_after(suffix, ", disk)").len > 0;
-    slice_t rest = text_after(suffix, by_disk ? ", disk)" : ", queues)");
-    uint32_t db;
+    uint32_t db = 0;
+    enum tenant_resource resource;
+    slice_t rest = parse_refusal(error, &db, &resource);
     /* A script can return any text, so the client must have access to the database that it names. */
     if (rest.len == 0 || rest.ptr[0] == ';' ||
-        !database_number(slice_of(suffix.ptr, suffix.ptr[1] == ',' ? 1 : 2), &db) ||
         (db != c->db && access_is_confined(c) && !(access_databases(n, c, "QUEUE.INFO") >> db & 1))) {
         return error;
     }
-    n->tenants.of[by_disk ? RESOURCE_DISK : RESOURCE_QUEUES][db].refusals++;
-    slice_t stored = largest_topic(n, db, by_disk), name = stored.len > 0 ? database_name(stored) : stored;
-    if (name.len == 0 || !access_may_in(n, c, db, "QUEUE.INFO", &name)) {
-        return error;
-    }
+    bool has_topics = resource == RESOURCE_QUEUES || resource == RESOURCE_DISK;
+    n->tenants.of[resource][db].refusals += has_topics;
+    struct usage_row usage = usage_of(n, db, resource, has_topics);
+    slice_t name = usage.largest_topic.len > 0 ? database_name(usage.largest_topic) : SLICE_NONE;
     buf_append(out, error.ptr, error.len - rest.len);
-    buf_append_str(out, "; its largest topic is '");
-    for (int i = 0; i < shown_length(name); i++) {
-        buf_put_u8(out, name.ptr[i] < ' ' ? '?' : name.ptr[i]);
+    if (name.len > 0 && access_may_in(n, c, db, "QUEUE.INFO", &name)) {
+        buf_append_str(out, "; its largest topic is '");
+        for (int i = 0; i < shown_length(name); i++) {
+            buf_put_u8(out, name.ptr[i] < ' ' ? '?' : name.ptr[i]);
+        }
+        buf_put_u8(out, '\'');
     }
-    buf_put_u8(out, '\'');
+    if (usage.quota != 0 && usage.quota <= usage.limit) {
+        buf_printf(out, "; its limit is the quota %s", quota_name(resource * DATABASES + db).text);
+    }
     buf_append_slice(out, rest);
     return buf_slice(out);
 }
