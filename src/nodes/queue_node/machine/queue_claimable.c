@@ -93,7 +93,7 @@ static struct queue_offer position_offer(const struct queue_sm *sm, const struct
 static struct queue_offer part_offer(const struct queue_sm *sm, const struct topic *t, const struct queue_claim *c,
                                      uint32_t i, bool is_watch)
 {
-    static const struct queue_offer ANSWERED = {1, 1};
+    static const struct queue_offer NOTHING = {0}, ANSWERED = {1, 1};
     struct claim_part part = {le32_get(c->parts.ptr + (size_t)i * 12), le64_get(c->parts.ptr + (size_t)i * 12 + 4)};
     const struct partition *p = t != NULL ? topic_part(t, part.partition) : NULL;
     const struct position *pos = p != NULL ? position_find(sm, p, c->group) : NULL;
@@ -104,7 +104,7 @@ static struct queue_offer part_offer(const struct queue_sm *sm, const struct top
     const struct consumer *owner = pos->owner;
     bool other = part.generation > 0 && owner != NULL && !slice_eq(consumer_name(owner), c->consumer);
     bool is_withheld = lacks_room(sm, pos) && !(is_watch && limiter_is_overdue(pos->limiter, p));
-    struct queue_offer offer = is_withheld ? (struct queue_offer){0} : position_offer(sm, pos, c->no_ack);
+    struct queue_offer offer = is_withheld ? NOTHING : position_offer(sm, pos, c->no_ack);
     bool takes_over = (part.generation != pos->generation || other) && !(is_watch && pos->generation == 0);
     return offer.level == 0 && !t->config.stream && takes_over ? ANSWERED : offer;
 }
