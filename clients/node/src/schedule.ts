@@ -103,7 +103,9 @@ export class ScheduleStore {
       return asList(rows).map((row) => asText(asFields(row).state));
     } catch (error) {
       const lacksPartition = String(error).includes('is not a message ID'); // The topic was recreated with fewer.
-      if (lacksPartition && ids.length > 1) return (await Promise.all(ids.map((id) => this.states([id], signal)))).flat();
+      if (lacksPartition && ids.length > 1) {
+        return (await Promise.all(ids.map((id) => this.states([id], signal)))).flat();
+      }
       if (!hasCode(error, 'NOTOPIC') && !lacksPartition) throw error;
       return ids.map(() => 'unknown');
     }
