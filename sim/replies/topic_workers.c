@@ -275,6 +275,9 @@ void act_wait_for_slot(struct topic_model *t, uint32_t group)
     /* Each takes effect in one step, so the model can apply it before the deliveries that it allows. */
     static topic_action *const RELEASES[] = {settle_one, settle_one, act_postpone, act_force_cancel, act_limit};
     struct episode *e = t->episode;
+    if (t->groups[group].limits.concurrency == 0) {
+        act_limit(t, group);
+    }
     act_consume(t, group);
     if (t->is_split || !topic_is_full(t, group)) {
         return;
