@@ -45,7 +45,7 @@ NAMELESS_ROUTES = {'/consensus/state', '/raft/state', '/cluster', '/stats', '/ev
                    '/topics', '/session', '/sessions', '/session/{session}', '/connections', '/topics/counts'}
 CONSUMER_ROUTES = {'/consume', '/ack', '/nack', '/extend'}
 ADMIN_ROUTES = {'/lock/force', '/connections'}
-READING_POSTS = {'/read'}
+READING_POSTS = {'/read', '/state'}
 
 PASSWORD = '#' + hashlib.sha256(b'pw').hexdigest()  # This hash is quick to check.
 ENV = {**CALM, 'REQUEST_TIMEOUT': '30000'}
