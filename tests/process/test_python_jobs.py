@@ -5,7 +5,7 @@ import pickle
 import queue
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, released, wait_for, wait_raised
+from harness import Cluster, needs_one_program, released, wait_for, wait_raised
 from python_client_help import LONG, PATIENCE, addresses, in_background, one_node, raises, synaxis, working
 from support.gateways import behind_gateways
 
@@ -22,6 +22,7 @@ def test_new_topics_are_limited_and_called_through_a_gateway():
             assert (await mail.state(await mail.publish('hello'))).state == 'ready'
             assert await client.queue('render').call(json={'order': 7}, timeout=PATIENCE) == {'order': 7}
 
+    needs_one_program('limits and calls need cluster version 11')
     with behind_gateways(1) as (_, gateway):
         for database in 0, 3:
             url = f'redis://{addresses(gateway)}/{database}'
@@ -101,6 +102,7 @@ def test_a_failure_names_its_frames_and_its_process():
 
 
 def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
+    needs_one_program('the test chooses its own release')
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].start(released('0f1b047'))
         cluster.wait_ready()
