@@ -2,7 +2,7 @@
 import contextlib
 
 from c_client import addresses, fault, faulty_cluster, leader_first
-from harness import wait_for
+from harness import needs_one_program, wait_for
 from scenarios.drivers import LONG, Driver
 
 PAIRS = ('python', 'node'), ('asyncio', 'node'), ('node', 'python'), ('node', 'asyncio')
@@ -39,6 +39,7 @@ class Pair:
 
 
 def survive(kind: str) -> None:
+    needs_one_program('jobs need cluster version 11', since=11)
     with faulty_cluster() as cluster, contextlib.ExitStack() as stack:
         drivers = {api: stack.enter_context(Driver(api)) for api in dict(PAIRS)}
         cluster.settle_leaders()

@@ -1,5 +1,5 @@
 """All four client APIs limit, alter and pause a topic, and look up, postpone and cancel its messages."""
-from harness import wait_for
+from harness import needs_one_program, wait_for
 from scenarios.drivers import LONG
 from scenarios.stage import GROUP, on_every_api
 
@@ -18,6 +18,8 @@ def wait_for_state(stage, message, state):
 
 
 def test_limits_and_pauses_hold_messages_back():
+    needs_one_program('jobs need cluster version 11', since=11)
+
     @on_every_api
     def scenario(stage):
         stage.create('a', 'b', 'c', 'd', max_deliveries=1)
@@ -64,6 +66,8 @@ def test_a_deployment_changes_the_options_of_its_topic():
 
 
 def test_a_message_is_followed_through_its_states():
+    needs_one_program('jobs need cluster version 11', since=11)
+
     @on_every_api
     def scenario(stage):
         postponed, retried, dead, done = stage.create('postponed', 'retried', 'dead', 'done', max_deliveries=2)
@@ -86,6 +90,8 @@ def test_a_message_is_followed_through_its_states():
 
 
 def test_postponing_uses_up_no_delivery():
+    needs_one_program('jobs need cluster version 11', since=11)
+
     @on_every_api
     def scenario(stage):
         message, = stage.create('job', max_deliveries=1)
@@ -99,6 +105,8 @@ def test_postponing_uses_up_no_delivery():
 
 
 def test_a_running_job_is_cancelled():
+    needs_one_program('jobs need cluster version 11', since=11)
+
     @on_every_api
     def scenario(stage):
         message, _ = stage.create('cancelled', 'next')

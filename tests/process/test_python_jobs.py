@@ -15,6 +15,8 @@ def echo(message):
 
 
 def test_new_topics_are_limited_and_called_through_a_gateway():
+    needs_one_program('jobs need cluster version 11', since=11)
+
     async def use(url):
         async with synaxis.asyncio.connect(url) as client:
             mail = client.queue('mail')
@@ -22,7 +24,6 @@ def test_new_topics_are_limited_and_called_through_a_gateway():
             assert (await mail.state(await mail.publish('hello'))).state == 'ready'
             assert await client.queue('render').call(json={'order': 7}, timeout=PATIENCE) == {'order': 7}
 
-    needs_one_program('limits and calls need cluster version 11')
     with behind_gateways(1) as (_, gateway):
         for database in 0, 3:
             url = f'redis://{addresses(gateway)}/{database}'
@@ -31,6 +32,7 @@ def test_new_topics_are_limited_and_called_through_a_gateway():
 
 
 def test_over_a_thousand_calls_wait_on_one_connection():
+    needs_one_program('jobs need cluster version 11', since=11)
     count = 1100
 
     async def double(message):
@@ -59,6 +61,7 @@ def test_over_a_thousand_calls_wait_on_one_connection():
 
 
 def test_threads_and_a_forked_child_call_and_leave_no_results():
+    needs_one_program('jobs need cluster version 11', since=11)
     with one_node() as (_, client), working(jobs := client.queue('jobs'), echo, concurrency=4), ThreadPoolExecutor(8) as pool:
         assert list(pool.map(lambda number: jobs.call(json=number, timeout=PATIENCE), range(100))) == list(range(100))
         key, = client.command('KEYS', '*')
@@ -76,6 +79,7 @@ def test_threads_and_a_forked_child_call_and_leave_no_results():
 
 
 def test_a_failure_names_its_frames_and_its_process():
+    needs_one_program('jobs need cluster version 11', since=11)
     seen = queue.SimpleQueue()
 
     def find_town():
@@ -102,7 +106,7 @@ def test_a_failure_names_its_frames_and_its_process():
 
 
 def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
-    needs_one_program('the test chooses its own release')
+    needs_one_program('jobs need cluster version 11', since=11)
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].start(released('0f1b047'))
         cluster.wait_ready()
