@@ -191,11 +191,13 @@ static void test_i17_names_have_an_end(void **state)
         struct map *names = &lock_machine(&o->node->groups[g])->resources;
         counts[g] = names->count;
         names->count = LIMIT_LOCKS_PER_GROUP;
+        lock_machine(&o->node->groups[g])->budget.resources[0] += LIMIT_LOCKS_PER_GROUP;
     }
     const char *full = one_ask(o, 1, "LOCK.ACQUIRE b EXCLUSIVE TTL 60000");
     assert_begins(full, "-LIMIT ");
     for (uint32_t g = 0; g < 2; g++) {
         lock_machine(&o->node->groups[g])->resources.count = counts[g];
+        lock_machine(&o->node->groups[g])->budget.resources[0] -= LIMIT_LOCKS_PER_GROUP;
     }
     o->node->opt.sim_checks = checks;
     assert_int_equal(refused(o, REFUSED_LIMIT), 1);
