@@ -25,7 +25,12 @@ const STATES = { ready: 'Ready', delayed: 'Delayed', blocked: 'Blocked', in_flig
 const peek = async (topic, partition, offset, count) => /** @type {Message[]} */ ((await readTopic('/peek', topic, { partition: String(partition), offset, count: String(count) })).messages);
 
 /** @type {(at: Position, ids: Name[]) => Promise<Status[]>} */
-const statesOf = async ({ topic, group }, ids) => (ids.length ? /** @type {Status[]} */ ((await fetchBody(topicRequest('POST', '/state', topic, { consumer_group: group, message_ids: ids }))).messages) : []);
+async function statesOf({ topic, group }, ids) {
+  // The body of a POST cannot hold binary names, so those need a request for each message.
+  const isBatch = ids.length > 1 && typeof topic === 'string' && typeof group !== 'object';
+  const replies = isBatch ? [fetchBody(topicRequest('POST', '/state', topic, { consumer_group: group, message_ids: ids }))] : ids.map((id) => readTopic('/state', topic, { group, id }));
+  return (await Promise.all(replies)).flatMap((reply) => /** @type {Status[]} */ (reply.messages));
+}
 
 /** @type {(topic: Name, status: Status) => Promise<Item>} */
 async function withBody(topic, status) {
