@@ -13,7 +13,7 @@ from harness import CALM, ROOT, SLOW, Cluster, Skip, needs_one_program, needs_ra
 from python_client_help import addresses, synaxis
 from support import node_library
 from test_cli_work import Process, background
-from test_schedules import HOUR, schedules
+from test_schedules import HOUR, Script, schedules
 
 KINDS = 'cli', 'python', 'node'
 PYTHON = """
@@ -134,6 +134,15 @@ def test_a_schedule_ends_without_the_others_of_its_topic() -> None:
                 removed.wait()
                 wait_for_more(say, 't', 4)
                 kept.stop()
+
+
+def test_node_follows_an_abbreviation_that_an_old_copy_has_stored() -> None:
+    with Cluster(1, CALM) as cluster:
+        script = Script(cluster)
+        with running(cluster, 'node', 't') as runner:
+            script.call(0, 'define', 'beat', 0, '@daily', 'PST', 'x', 0)
+            wait_for('the next poll', lambda: schedules(cluster)[0]['next_ms'] or runner.child.poll() is not None)
+            assert runner.child.poll() is None, runner.text()
 
 
 def released_clients(folder: str) -> str:

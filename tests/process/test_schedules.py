@@ -72,6 +72,20 @@ def test_the_calendar():
         assert 'other' not in output(cluster, 'queue', 'list')
 
 
+def test_another_name_for_the_zone_keeps_an_overdue_occurrence() -> None:
+    start, due = utc('2027-01-05 00:00'), utc('2027-01-05 05:00')
+    late = due + 3 * HOUR
+    with Cluster(1) as cluster:
+        script = Script(cluster)
+        for zone, offsets, expected in ('CET', BERLIN, due), ('UTC', [0], None):
+            script.call(start, 'define', zone, 0, '0 6 * * *', zone, 'x', 0)
+            script.call(start, 'tick', zone, zone, start, json.dumps(offsets))
+            for published in expected, None:
+                script.define(late, zone, '0 6 * * *')
+                assert [script.tick(late, zone), script.tick(late, zone)] == [published, None], zone
+                script.call(late, 'define', zone, 0, '0 6 * * *', zone, 'x', 0)
+
+
 def test_outages_changes_and_limits():
     with Cluster(1) as cluster:
         script, due, day = Script(cluster), utc('2027-02-01 05:00'), 24 * HOUR

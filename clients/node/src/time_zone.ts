@@ -41,9 +41,9 @@ export function zoneName(name: string): string {
   return CURRENT_NAMES[canonical] ?? canonical;
 }
 
-/** Returns a function that gives the zone's offset at a Unix time. */
+/** Returns a function that gives the zone's offset at a Unix time. A client of 0.8.0 may have stored any name. */
 function loadZone(name: string): (time: number) => number {
-  const format = new Intl.DateTimeFormat('en-US', { timeZone: zoneName(name), timeZoneName: 'longOffset' });
+  const format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
   return (time) => {
     const [, sign = '+', hours = 0, minutes = 0] = /GMT(.)(\d+):(\d+)/.exec(format.format(time)) ?? [];
     return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes)) * 60_000;

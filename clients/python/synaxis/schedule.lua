@@ -176,6 +176,8 @@ local function define(skip_overlap, every_ms, cron, tz, payload, priority, ...)
   -- A schedule may be created again at a node whose clock is slightly behind its last occurrence.
   local s = schedule or {after_ms = header.removed_ms < now + MINUTE and header.removed_ms or 0}
   if s.every_ms ~= every_ms or s.cron ~= cron or s.tz ~= tz then
+    -- The new zone may be another name for the old one. Only advance() has the offsets that show this.
+    s.owed_ms = s.every_ms == every_ms and s.cron == cron and (s.next_ms or s.owed_ms) or nil
     s.after_ms, s.next_ms, s.local_ms = max(s.after_ms, now), nil, s.tz == tz and s.local_ms or nil
   end
   s.every_ms, s.cron, s.tz, s.payload, s.priority, s.headers = every_ms, cron, tz, payload, tonumber(priority), {...}
@@ -219,6 +221,12 @@ local function advance(at, tz, zone_ms, offsets, id, state)
   offsets = cjson.decode(offsets)
   local rule = s.every_ms > 0 and {every_ms = s.every_ms} or rules[s.cron] or parse_cron(s.cron)
   rules[s.cron] = rule
+  if s.owed_ms then
+    -- A client of 0.8.0 may have published meanwhile.
+    local is_owed = s.owed_ms > (s.last_ms or 0) and next_occurrence(rule, offsets, s.owed_ms - 1) == s.owed_ms
+    if is_owed then s.after_ms = math.min(s.after_ms, s.owed_ms - 1) end
+    s.owed_ms, s.next_ms = nil, nil
+  end
   local reset_ms = s.after_ms > now + HOUR and s.after_ms - now
   if reset_ms then s.after_ms, s.local_ms, s.last_ms, s.skipped_ms, s.next_ms = now, nil, nil, nil, nil end
   local status, next_ms = 'waiting', next_occurrence(rule, offsets, s.after_ms)
