@@ -120,10 +120,11 @@ static bool begin_delivery(struct consumer *c, const char *receipt)
     if (d.visibility_ms >= VISIBILITY_MS_MIN) {
         /* A long command can hold up the reply, so the delivery may be as old as the request. The topic's timeout
          * may also have been lowered since it was read. */
-        uint64_t third_ms = d.visibility_ms / 3;
-        uint64_t earliest_ms = d.extended_ms + (third_ms < FIRST_EXTEND_MS ? third_ms : FIRST_EXTEND_MS);
-        d.extend_at_ms = w->options.visibility_ms != 0 && c->asked_ms + third_ms > earliest_ms ? c->asked_ms + third_ms
-                                                                                               : earliest_ms;
+        uint64_t interval_ms = extension_interval_ms(d.visibility_ms);
+        uint64_t earliest_ms = d.extended_ms + (interval_ms < FIRST_EXTEND_MS ? interval_ms : FIRST_EXTEND_MS);
+        d.extend_at_ms = w->options.visibility_ms != 0 && c->asked_ms + interval_ms > earliest_ms
+                             ? c->asked_ms + interval_ms
+                             : earliest_ms;
     } else { /* The first extension is due at once. */
         d.visibility_ms = d.visibility_ms == 0 ? FALLBACK_VISIBILITY_MS : VISIBILITY_MS_MIN;
     }

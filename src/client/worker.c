@@ -61,7 +61,7 @@ static enum synaxis_status send_briefly(struct connection *connection, const str
     return connection_request(connection, REQUEST_READ, limit_ms, command->v, command->n, &reply);
 }
 
-/* Extends the consumer's delivery if a third of its visibility timeout has passed. */
+/* Extends the consumer's delivery if that is due. */
 static void extend_if_due(struct consumer *c, struct connection *connection)
 {
     struct worker *w = c->worker;
@@ -77,7 +77,8 @@ static void extend_if_due(struct consumer *c, struct connection *connection)
     pthread_mutex_lock(&w->mutex);
     if (strcmp(d.receipt, c->delivery.receipt) == 0) {
         c->delivery.extended_ms = status == SYNAXIS_OK ? sent_ms : d.extended_ms;
-        c->delivery.extend_at_ms = status == SYNAXIS_OK ? sent_ms + d.visibility_ms / 3 : d.extend_at_ms;
+        c->delivery.extend_at_ms =
+            status == SYNAXIS_OK ? sent_ms + extension_interval_ms(d.visibility_ms) : d.extend_at_ms;
         c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
     }
     pthread_mutex_unlock(&w->mutex);

@@ -113,4 +113,11 @@ void last_delivery_note_failure(struct consumer *c);
 enum synaxis_status consumer_commit(struct consumer *c, size_t count, const struct synaxis_statement *commands,
                                     const struct words *acknowledgement, struct synaxis_reply **replies);
 
+/* Returns the time between extensions. It is bounded, because only an extension shows that a message was cancelled. */
+static inline uint64_t extension_interval_ms(uint64_t visibility_ms)
+{
+    enum { INTERVAL_MAX_MS = 10000 };
+    return visibility_ms / 3 < INTERVAL_MAX_MS ? visibility_ms / 3 : INTERVAL_MAX_MS;
+}
+
 #endif

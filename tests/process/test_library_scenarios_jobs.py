@@ -1,9 +1,9 @@
 """All four client APIs limit, alter and pause a topic, and look up, postpone and cancel its messages."""
-from harness import needs_one_program, wait_for
+from harness import CALM, Cluster, needs_one_program, released, wait_for, wait_raised
 from scenarios.drivers import LONG
-from scenarios.stage import GROUP, on_every_api
+from scenarios.stage import GROUP, on_every_api, play
 
-VISIBILITY = 24_000  # A worker notices a cancellation within a third of this.
+VISIBILITY = 3_600_000  # A worker notices a cancellation within 10 s all the same.
 COUNTS = 'ready', 'delayed', 'in_flight', 'dead', 'paused', 'concurrency', 'rate', 'per'
 
 
@@ -121,3 +121,19 @@ def test_a_running_job_is_cancelled():
         worker.handler('next', 1).end()
         stage.wait_for_messages()
         worker.stop()
+
+
+def test_an_old_cluster_is_named_as_the_reason_for_a_refusal():
+    needs_one_program('jobs need cluster version 11', since=11)
+
+    def scenario(stage):
+        message, = stage.create('job')
+        for function, options in ('limit', {'rate': 1}), ('state', {'id': message}), ('cancel', {'ids': [message], 'force': 1}):
+            refusal, = stage.begin(function, topic=stage.name, **options).result('ERR')
+            assert 'cluster version 11' in refusal, refusal
+
+    with Cluster(1, CALM, start=False) as cluster:
+        cluster.nodes[0].start(released('0f1b047'))
+        cluster.wait_ready()
+        wait_raised(cluster)
+        play(scenario, cluster.nodes[0])

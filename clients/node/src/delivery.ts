@@ -15,6 +15,7 @@ import { at, type Cancel, now, RETRY_PAUSE } from './time';
 
 const FALLBACK_VISIBILITY = 30_000;
 const FIRST_EXTEND_DELAY = 500; // how long a handler runs before a delivery of unknown age is extended
+const EXTEND_INTERVAL_MAX = 10_000; // Only an extension shows that a message was cancelled.
 const EXTEND_TIMEOUT = 3000;
 
 /** What the deliveries of one QUEUE.CONSUME have in common. */
@@ -83,8 +84,8 @@ export class Delivery<T> implements Message<T> {
     const { askedAt, receivedAt, visibility } = terms;
     this.#expiresAt = receivedAt + this.#visibility;
     // A long command can hold up the reply, so the delivery may be as old as the request.
-    const third = (visibility ?? 0) / 3;
-    this.#extendAt(Math.max(askedAt + third, receivedAt + Math.min(third, FIRST_EXTEND_DELAY)));
+    const interval = Math.min((visibility ?? 0) / 3, EXTEND_INTERVAL_MAX);
+    this.#extendAt(Math.max(askedAt + interval, receivedAt + Math.min(interval, FIRST_EXTEND_DELAY)));
   }
 
   get visibility(): number {
@@ -238,14 +239,14 @@ export class Delivery<T> implements Message<T> {
     if (this.#isReported || this.signal.aborted) return;
     const { group, onError } = this.#terms;
     const sentAt = now();
-    const third = this.#visibility / 3;
+    const interval = Math.min(this.#visibility / 3, EXTEND_INTERVAL_MAX);
     this.#cancelExtension?.();
-    this.#extensionDueAt = sentAt + third;
+    this.#extensionDueAt = sentAt + interval;
     const command = group.command('QUEUE.EXTEND', this.#receipt, this.#visibility);
     try {
-      await request(group.cluster, 'read', command, { ...UPKEEP, timeout: Math.min(third, EXTEND_TIMEOUT) });
+      await request(group.cluster, 'read', command, { ...UPKEEP, timeout: Math.min(interval, EXTEND_TIMEOUT) });
       this.#expiresAt = Math.max(this.#expiresAt, sentAt + this.#visibility);
-      this.#extendAt(sentAt + third);
+      this.#extendAt(sentAt + interval);
     } catch (error) {
       if (!hasCode(error, 'STALERECEIPT', 'NOTOPIC', 'NOGROUP')) {
         onError(error);

@@ -199,7 +199,7 @@ export class Queue {
 
   /**
    * Deletes messages for all consumer groups, and returns how many. Those in flight need `force`. Their handlers'
-   * signals are then aborted within a third of the visibility timeout, and their commits fail.
+   * signals are then aborted within 10 s, or a third of a short visibility timeout, and their commits fail.
    */
   async cancel(ids: string | readonly string[], options: Abortable & { force?: boolean } = {}): Promise<number> {
     checkOptions(options, 'force');

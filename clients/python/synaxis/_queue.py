@@ -223,8 +223,8 @@ class BaseQueue:
     async def cancel(self, *ids: str, force: bool = False) -> int:
         """Deletes messages for all consumer groups, and returns how many. Without `force`, it skips those in flight.
 
-        A cancelled handler can no longer commit. At its next extension, which is within a third of the visibility
-        timeout, Message.lost becomes true and its asyncio task is cancelled.
+        A cancelled handler can no longer commit. At its next extension, which is within 10 s or a third of a short
+        visibility timeout, Message.lost becomes true and its asyncio task is cancelled.
         """
         command = ['QUEUE.CANCEL', self.topic, *(['FORCE'] if force else [])]
         return sum(await self._send_parts(Kind.ONCE, ([*command, *part] for _, part in _split(ids))))

@@ -33,6 +33,7 @@ ABANDONED_MAX = 64  # the most handlers that may run beyond `concurrency` becaus
 BLOCK_TIME = 20.0
 JOIN_INTERVAL = 3.0  # how often a busy consumer confirms its membership
 LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
+EXTEND_INTERVAL_MAX = 10.0  # Only an extension shows that a message was cancelled.
 EXTEND_TIMEOUT = 3.0  # how long one extension may hold up the others
 FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
 VISIBILITY_MIN = 0.1
@@ -241,11 +242,11 @@ class Worker:
                 self._start_consumer(1)
 
     async def _extend(self, delivery: Delivery) -> None:
-        sent_at, third = now(), delivery.visibility / 3
+        sent_at, interval = now(), min(delivery.visibility / 3, EXTEND_INTERVAL_MAX)
         command = self.command('QUEUE.EXTEND', delivery.receipt, milliseconds(delivery.visibility))
         try:
-            await request(self.cluster, Kind.READ, command, timeout=min(third, EXTEND_TIMEOUT), lane=Lane.URGENT)
-            delivery.expires_at, delivery.extend_at = sent_at + delivery.visibility, sent_at + third
+            await request(self.cluster, Kind.READ, command, timeout=min(interval, EXTEND_TIMEOUT), lane=Lane.URGENT)
+            delivery.expires_at, delivery.extend_at = sent_at + delivery.visibility, sent_at + interval
         except Error as error:
             delivery.extend_at = now()
             # The receipt is also stale if the handler has just finished. If it has not, its consumer logs the loss.
@@ -363,7 +364,7 @@ class _Consumer:
         # topic's timeout may also have been lowered since it was read.
         extend_at = received_at + (min(visibility / 3, FIRST_EXTEND_DELAY) if known else 0)
         if worker.given_visibility:
-            extend_at = max(extend_at, asked_at + visibility / 3)
+            extend_at = max(extend_at, asked_at + min(visibility / 3, EXTEND_INTERVAL_MAX))
         deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
                                extend_at, fields['deliveries']) for fields in messages]
         worker.isolation.admit(deliveries, limit)
