@@ -9,7 +9,7 @@ serves_lists() { [ "$(redis-cli -p "$1" LLEN absent)" = 0 ]; }
 
 # sx_client_port [leader|follower]: prints the client port of the node that leads database 0, or that of the next node.
 # The default is BENCH_NODE.
-# shellcheck disable=SC2120 # Only speed_cloud.sh passes the argument.
+# shellcheck disable=SC2120 # Only the profiles of speed.sh pass the argument.
 sx_client_port() {
     local n
     n=$(redis-cli -p "${sx_resp[1]}" --json CACHE.STATE any | python3 -c 'import json, sys; print(json.load(sys.stdin)["home"][1:])') || return
@@ -28,6 +28,17 @@ sx_start_settled() {
     wait_until 30 "the cluster to serve lists" serves_lists "${sx_resp[1]}"
     wait_until 30 "the cluster to settle" sx_is_balanced
     sleep 4 # The first leaders hand over to the preferred ones after 3 s.
+}
+
+# Starts an empty cluster, and makes its first leaders hand over to the preferred ones at once.
+sx_start_balanced() {
+    local n
+    sx_start
+    wait_until 30 "the cluster to serve lists" serves_lists "${sx_resp[1]}"
+    for n in 1 2 3; do
+        redis-cli -p "${sx_resp[n]}" CLUSTER.REBALANCE >/dev/null
+    done
+    wait_until 30 "the cluster to settle" sx_is_balanced
 }
 
 # Starts an empty Redis and an empty cluster, and fills system_port and system_pids for "redis" and "synaxis".
@@ -68,6 +79,10 @@ need_library() {
     celery) bench_install python3-celery python3-redis ;;
     sidekiq) bench_install ruby-sidekiq ;;
     esac
+}
+
+build_node_library() {
+    PYTHONPATH=tests/process python3 -c 'from support import node_library; node_library.build()' || die "cannot build clients/node"
 }
 
 # Sets $command to the program of a library, with the environment that points it at a system: program_of LIBRARY SYSTEM

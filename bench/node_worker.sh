@@ -23,7 +23,7 @@ bench_need_synaxis
 bench_begin
 bench_redis
 need_library bullmq
-PYTHONPATH=tests/process python3 -c 'from support import node_library; node_library.build()' || die "cannot build clients/node"
+build_node_library
 rm -f "$raw"
 both_start
 for round in $(seq "$rounds"); do

@@ -2,6 +2,7 @@
 # Measures the tables of docs/performance.md: three durable nodes against Valkey, Redis, etcd and NATS on this machine.
 #
 #   bench/speed.sh                            5 alternating rounds with 1 s for each measurement, about 7 minutes
+#   bench/speed.sh --profile libraries        3 rounds of 2 s with the Python and Node.js libraries, about 8 minutes
 #   bench/speed.sh --profile cloud            3 rounds with a slow disk and network, about 6 minutes
 #   bench/speed.sh --profile cpu              5 rounds of CPU time per operation, about 1 minute
 #   bench/speed.sh --rounds 3 --seconds 5
@@ -16,6 +17,8 @@
 #   pipeline-{exists,ttl,type,xreadgroup,xclaim,script-load}
 # The profile "cpu" measures the leader and the followers apart, with all clients at the leader. Its rows are
 #   set-1, set-16, bullmq, locks, queue
+# The profile "libraries" has the disk and network of "cloud". Its rows are
+#   {lock-free,lock-contended,jobs-1,jobs-50,cache-set,cache-hit}-{python,asyncio,node}
 #
 # BENCH_ROWS     a regular expression that selects rows
 # BENCH_NODE     where the clients of keys and BullMQ connect: leader (default) or follower. The clients of locks and
@@ -24,6 +27,11 @@
 # SYNAXIS        the program to measure (default: build-release/synaxis)
 # BEFORE         another build of Synaxis, which gets columns of its own
 # REDIS_SERVER   the only Redis or Valkey to compare with. By default both run, and each row shows the better one
+#
+# The profile "libraries" runs one Redis, and has these variables instead of BENCH_NODE, BENCH_KEYS and BEFORE:
+# BENCH_PATHS    some of direct,gateway,redis,driver (default: all). The last is the Redis driver's SET on Synaxis
+# BENCH_CLIENTS  a folder to use instead of clients/, in which the Node.js library has been built
+# BENCH_AMEND    with "yes", the selected rows replace those of the last run, and the tables show all rows
 #
 # The tables go to stdout, and the raw results to bench/results/speed-PROFILE.jsonl.
 set -u
@@ -40,9 +48,9 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-declare -A default_rounds=([local]=5 [cloud]=3 [cpu]=5)
-[[ $profile =~ ^(local|cloud|cpu)$ ]] || die "--profile must be local, cloud or cpu"
-bench_times --rounds "${default_rounds[$profile]}" --seconds 1 "${times[@]}"
+declare -A default_rounds=([local]=5 [cloud]=3 [cpu]=5 [libraries]=3) default_seconds=([libraries]=2)
+[[ $profile =~ ^(local|cloud|cpu|libraries)$ ]] || die "--profile must be local, cloud, cpu or libraries"
+bench_times --rounds "${default_rounds[$profile]}" --seconds "${default_seconds[$profile]:-1}" "${times[@]}"
 raw=$results/speed-$profile.jsonl
 client=$bin
 
@@ -52,11 +60,21 @@ run_round() {
     [ -z "${BEFORE:-}" ] || round_synaxis before "$BEFORE"
 }
 
+run_rounds() {
+    for round in $(seq "$rounds"); do
+        say "round $round of $rounds, after $SECONDS s"
+        run_round
+    done
+}
+
 # A profile sets $rows, $keys and $bullmq_jobs, and defines prepare_profile, probe, round_peers and
-# round_synaxis NAME PROGRAM. In place of the last two, it may replace run_round.
+# round_synaxis NAME PROGRAM. In place of the last two, it may replace run_round or run_rounds.
 rows=() keys='' bullmq_jobs=''
 # shellcheck source=/dev/null
-. "bench/speed_$profile.sh"
+case "$profile" in
+libraries) . bench/libraries/profile.sh ;;
+*) . "bench/speed_$profile.sh" ;;
+esac
 
 # The functions below measure the system called $name. For the Redis protocol, it is "server" in system_port and system_pids.
 # The clients of that system wait with WAITAOF for $waitaof replicas, unless it is 0.
@@ -141,11 +159,8 @@ done
 bench_need_synaxis
 bench_begin
 prepare
-rm -f "$raw"
+[[ $profile = libraries && ${BENCH_AMEND:-} = yes ]] || rm -f "$raw"
 probe
-for round in $(seq "$rounds"); do
-    say "round $round of $rounds, after $SECONDS s"
-    run_round
-done
+run_rounds
 probe
 python3 bench/speed_table.py --profile "$profile" --node "${BENCH_NODE:-leader}" --seconds "$seconds" "$raw" "${chosen[@]}"

@@ -52,12 +52,7 @@ start_own_cluster() {
     local name=$1 bin=$2 work=$work/$1 n
     systems+=("$name")
     mkdir "$work"
-    sx_start
-    wait_until 30 "the cluster to serve lists" serves_lists "${sx_resp[1]}"
-    for n in 1 2 3; do
-        redis-cli -p "${sx_resp[n]}" CLUSTER.REBALANCE >/dev/null
-    done
-    wait_until 30 "the cluster to settle" sx_is_balanced
+    sx_start_balanced
     redis-cli -p "${sx_resp[1]}" QUEUE.CREATE work PARTITIONS 1 >/dev/null
     read -r n _ < <(sx_leader) || die "group 0 has no leader"
     port_of[$name]=${sx_resp[n]} pids_of[$name]=$(join "${sx_pid[n]}" "${sx_pid[n % 3 + 1]}" "${sx_pid[(n + 1) % 3 + 1]}")

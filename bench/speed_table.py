@@ -89,6 +89,19 @@ CPU_TITLES = {
     'locks': 'lock pair',
     'queue': 'publish, consume and acknowledgement',
 }
+LANGUAGES = {'python': 'Python', 'asyncio': 'asyncio', 'node': 'Node.js'}
+# Each load has a title, and the libraries that it is compared with in Python and in Node.js.
+LIBRARY_LOADS = {
+    'lock-free': ('free lock, one caller', 'redis-py', 'redis-semaphore'),
+    'lock-contended': ('contended lock, 50 callers', 'redis-py', 'redis-semaphore'),
+    'jobs-1': ('job, concurrency 1', 'Celery', 'BullMQ'),
+    'jobs-50': ('job, concurrency 50', 'Celery', 'BullMQ'),
+    'cache-set': ('cache write, 50 callers', 'redis-py', 'ioredis'),
+    'cache-hit': ('cache hit, one caller', 'redis-py', 'ioredis'),
+}
+LIBRARY_ROWS = {f'{load}-{language}': [title, name, node_peer if language == 'node' else python_peer]
+                for load, (title, python_peer, node_peer) in LIBRARY_LOADS.items() for language, name in LANGUAGES.items()}
+LIBRARY_PATHS = {'Synaxis': 'direct', 'gateway': 'gateway'}
 LATENCY_TITLES = {
     'latency-hget': 'HGET',
     'latency-zrange': 'ZRANGE of 10 members',
@@ -202,10 +215,35 @@ class Report:
                       for key, title in TAILS.get(name, {}).items()]
         return table
 
+    def ratio(self, system: str, peer: str, load: str, figure: Figure) -> str:
+        """Returns the ratio of two medians, or nothing unless both were measured."""
+        if (system, load) not in self.entries or (peer, load) not in self.entries:
+            return ''
+        return f'{self.median(system, load, figure) / self.median(peer, load, figure):.2f}'
+
+    def libraries(self, title: str, figure: Figure, peer: str, names: list[str]) -> list[list[str]]:
+        table = [[title, 'library', 'compared with', 'on Synaxis' if peer == 'driver' else f'on {peer}']]
+        for path in LIBRARY_PATHS.values():
+            table[0] += [path, 'ratio']
+        for name in names:
+            cells = {system: self.cell(system, name, figure) for system in (peer, *LIBRARY_PATHS) if (system, name) in self.entries}
+            table.append([*LIBRARY_ROWS[name], cells.get(peer, '')])
+            for system in LIBRARY_PATHS:
+                table[-1] += [cells.get(system, ''), self.ratio(system, peer, name, figure)]
+        return table
+
+    def library_summary(self, peer: str) -> list[list[str]]:
+        """Returns the table of the README."""
+        table = [['relative throughput (through a gateway)', 'compared with', *LANGUAGES.values()]]
+        for load, (title, *peers) in LIBRARY_LOADS.items():
+            ratios = [[self.ratio(system, peer, f'{load}-{language}', RATE) for system in LIBRARY_PATHS] for language in LANGUAGES]
+            table.append([title, ', '.join(peers), *(f'{direct} ({gateway})' for direct, gateway in ratios)])
+        return table
+
     def describe_machine(self) -> str:
         def range_ms(load: str, name: str) -> str:
             times = sorted(self.values('machine', load, lambda result: float(result[name]['p50'])))
-            return ' to '.join(dict.fromkeys(f'{us / 1000:.2f}' for us in times))
+            return ' to '.join(dict.fromkeys(f'{us / 1000:.2f}' for us in (times[0], times[-1])))
 
         model = re.search(r'^model name\s*: (.*)', Path('/proc/cpuinfo').read_text(encoding='utf-8'), re.M)
         memory_gib = os.sysconf('SC_PHYS_PAGES') * os.sysconf('SC_PAGE_SIZE') / 2**30
@@ -224,26 +262,47 @@ def print_table(table: list[list[str]]) -> None:
     print()
 
 
+def print_libraries(report: Report) -> None:
+    """Prints the tables of the libraries profile, with every row that the raw results have."""
+    peer = next((system for system, _ in report.entries if re.match(REDIS, system)), 'Redis')
+    names = [name for name in LIBRARY_ROWS if any(load == name for _, load in report.entries)]
+    if all((system, name) in report.entries for system in (peer, *LIBRARY_PATHS) for name in LIBRARY_ROWS):
+        print_table(report.library_summary(peer))
+    print_table(report.libraries('operations per second', RATE, peer, names))
+    print_table(report.libraries('client CPU per operation, µs', field('client_cpu_us_per_message'), peer, names))
+    if writes := [name for name in names if ('driver', name) in report.entries]:
+        print_table(report.libraries('operations per second on the same cluster', RATE, 'driver', writes))
+
+
+def span(values: list[int]) -> str:
+    return ' to '.join(map(str, sorted({min(values), max(values)})))
+
+
 def main() -> None:
     profiles = {'local': LOCAL_ROWS, 'cloud': CLOUD_ROWS}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--profile', required=True, choices=[*profiles, 'cpu'])
+    parser.add_argument('--profile', required=True, choices=[*profiles, 'cpu', 'libraries'])
     parser.add_argument('--node', required=True, help='where the clients of keys connected')
     parser.add_argument('--seconds', required=True, help='the length of one measurement')
     parser.add_argument('file', type=Path)
-    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *CPU_TITLES, *LATENCY_TITLES])
+    parser.add_argument('rows', nargs='+', choices=[*(LOCAL_ROWS | CLOUD_ROWS), *CPU_TITLES, *LATENCY_TITLES, *LIBRARY_ROWS])
     args = parser.parse_args()
     entries = read_entries(args.file)
     report = Report(entries)
     if args.profile == 'cpu':
         print_table(report.cpu_times(args.rows))
+    elif args.profile == 'libraries':
+        print_libraries(report)
     elif rows := [profiles[args.profile][name] for name in args.rows if name not in LATENCY_TITLES]:
         print_table(report.comparisons(rows))
     if names := [name for name in args.rows if name in LATENCY_TITLES]:
         print_table(report.latencies(names))
-    rounds = max(len(found) for (system, _), found in report.entries.items() if system == 'Synaxis')
-    print(f'Figures are medians of {rounds} rounds of {args.seconds} s. In parentheses is the range of the rounds as a share of the median.')
-    if args.profile != 'cpu':
+    own = [found for (system, _), found in report.entries.items() if system in LIBRARY_PATHS]
+    rounds, seconds = str(max(map(len, own))), args.seconds
+    if args.profile == 'libraries':  # An amended run can have rows of different lengths.
+        rounds, seconds = span([len(found) for found in own]), span([found[0]['seconds'] for found in own])
+    print(f'Figures are medians of {rounds} rounds of {seconds} s. In parentheses is the range of the rounds as a share of the median.')
+    if args.profile in profiles:
         print(f'For rates, clients of keys and BullMQ connected to the {args.node}, and those of locks and queues to all nodes.')
     print(report.describe_machine())
     print(f'The hypervisor stole {stolen_share(entries):.1%} of the CPU time.')
