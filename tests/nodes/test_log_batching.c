@@ -5,6 +5,7 @@
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -83,12 +84,65 @@ static void test_a_follower_waits_briefly_for_a_quick_write_before_it_applies(vo
     assert_int_equal(apply_delay_ms(1100), 0);
 }
 
+/* Sends `before`, the value that `field` has in `reply`, and `after`. Returns the leader's log writes for that. */
+static uint64_t writes_for(struct four *f, int node, const char *before, const char *reply, const char *field,
+                           const char *after)
+{
+    const struct node *leader = four_node(f, (int)four_node(f, 0)->groups[0].leader - 1);
+    char value[128], line[512];
+    const char *at = strstr(reply, field);
+    assert_true(at != NULL && sscanf(at, "%*s %*s %127s", value) == 1);
+    snprintf(line, sizeof line, "%s %s%s", before, value, after);
+    uint64_t writes = leader->log_seq;
+    four_send(f, node, 0, line);
+    four_run(f, 20);
+    return leader->log_seq - writes;
+}
+
+static void test_a_handover_takes_one_flush(void **state)
+{
+    (void)state;
+    for (int follows = 0; follows < 2; follows++) {
+        int leader;
+        struct four *f = start(2000, &leader);
+        int node = (leader + follows) % FOUR;
+        const char *grant = four_ask(f, node, 0, "LOCK.ACQUIRE r EXCLUSIVE IDEM a");
+        four_send(f, node, 1, "LOCK.ACQUIRE r EXCLUSIVE IDEM b WAIT 5000");
+        four_run(f, 20);
+        assert_int_equal(writes_for(f, node, "LOCK.RELEASE r", grant, "lock_id", " IDEM c"), 1);
+        assert_non_null(strstr(four_take(f, node, 1), "lock_id"));
+        four_stop(f);
+    }
+}
+
+#define CONSUME "QUEUE.CONSUME jobs GROUP g CONSUMER c BLOCK 5000 SHARED"
+
+static void test_an_acknowledgement_shares_a_flush_with_the_next_delivery(void **state)
+{
+    (void)state;
+    for (int follows = 0; follows < 2; follows++) {
+        int leader;
+        struct four *f = start(2000, &leader);
+        int node = (leader + follows) % FOUR;
+        four_ask(f, node, 0, "QUEUE.PUBLISH jobs first");
+        four_ask(f, node, 0, "QUEUE.PUBLISH jobs second");
+        const char *delivery = four_ask(f, node, 0, CONSUME);
+        four_run(f, 20);
+        assert_int_equal(writes_for(f, node, "QUEUE.ACK jobs GROUP g", delivery, "receipt", "\r\n" CONSUME), 1);
+        const char *replies = four_take(f, node, 0);
+        assert_true(strncmp(replies, ":1\r\n", 4) == 0 && strstr(replies, "receipt") != NULL);
+        four_stop(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_wait_for_a_quick_disk),
         cmocka_unit_test(test_entries_do_not_wait_for_a_slow_disk),
         cmocka_unit_test(test_a_follower_waits_briefly_for_a_quick_write_before_it_applies),
+        cmocka_unit_test(test_a_handover_takes_one_flush),
+        cmocka_unit_test(test_an_acknowledgement_shares_a_flush_with_the_next_delivery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
