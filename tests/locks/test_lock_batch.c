@@ -106,6 +106,29 @@ static void a_repeated_batch_has_the_same_replies_and_no_effect(void **state)
     world_fini(&w);
 }
 
+static void an_idem_id_takes_effect_once_within_and_across_batches(void **state)
+{
+    (void)state;
+    struct world w;
+    slice_t replies[3];
+    world_init(&w, 0, CLUSTER_VERSION_NEWEST);
+    uint64_t token = w.index + 1;
+    struct lock_op take = acquire("a", LOCK_SHARED), give = release(token);
+    take.user = give.user = 1;
+    take.idem = give.idem = SLICE_LIT("take");
+    assert_true(apply(&w, 1, (struct lock_op[]){take, take, give}, 3, replies));
+    assert_true(token_of(replies[0]) == token && slice_eq(replies[0], replies[1]));
+    assert_begins(replies[2], "-IDEMREUSED");
+    world_reincarnate(&w, 7, 99);
+    give.idem = SLICE_LIT("give");
+    assert_true(apply(&w, 2, (struct lock_op[]){give, give, take}, 3, replies));
+    assert_begins(replies[0], ":1\r\n");
+    assert_begins(replies[1], ":1\r\n");
+    assert_begins(replies[2], "-STALE");
+    assert_int_equal(world_lock_id(&w, "r", "a"), 0);
+    world_fini(&w);
+}
+
 static void a_waiter_is_granted_before_the_next_operation(void **state)
 {
     (void)state;
@@ -139,7 +162,7 @@ static void an_operation_that_needs_its_own_request_is_refused(void **state)
     ops[4] = (struct lock_op){.kind = LOCK_OP_BATCH, .items = SLICE_LIT("\x01")};
     ops[5].owner = SLICE_NONE;
     ops[6].req = (struct request_id){8, 8}; /* The ID is ignored, so no other node's request gets a reply. */
-    world_init(&w, 1, CLUSTER_VERSION_NEWEST);
+    world_init(&w, 1, FEATURE_BATCHED_IDS - 1);
     assert_true(apply(&w, 1, ops, COUNT, replies));
     for (int i = 0; i < COUNT - 1; i++) {
         assert_begins(replies[i], "-ERR this operation is not valid in a batch");
@@ -165,6 +188,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tokens_increase_within_and_after_an_entry),
         cmocka_unit_test(a_repeated_batch_has_the_same_replies_and_no_effect),
+        cmocka_unit_test(an_idem_id_takes_effect_once_within_and_across_batches),
         cmocka_unit_test(a_waiter_is_granted_before_the_next_operation),
         cmocka_unit_test(an_operation_that_needs_its_own_request_is_refused),
         cmocka_unit_test(a_batch_is_ignored_before_its_cluster_version),

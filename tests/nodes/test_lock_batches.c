@@ -36,7 +36,8 @@ static void a_pipeline_fills_one_entry_after_another(struct four *f, int node)
     enum { COUNT = LOCK_BATCH_OPS_MAX + 2 };
     char line[64];
     for (int i = 0; i < COUNT; i++) {
-        snprintf(line, sizeof line, "LOCK.ACQUIRE p%d.%d EXCLUSIVE", node, i);
+        snprintf(line, sizeof line, "LOCK.ACQUIRE p%d.%d EXCLUSIVE %s i%d.%d", node, i, i % 2 ? "IDEM" : "META", node,
+                 i);
         four_send(f, node, 0, line);
     }
     four_run(f, 200);
@@ -56,7 +57,7 @@ static void a_request_does_not_overtake_a_batch(struct four *f, int node)
 {
     char line[64];
     for (int i = 0; i < 3; i++) {
-        snprintf(line, sizeof line, "LOCK.ACQUIRE o%d EXCLUSIVE %s id%d", node, i == 2 ? "IDEM" : "META", node);
+        snprintf(line, sizeof line, "LOCK.ACQUIRE o%d EXCLUSIVE %s 0123456789abcdef", node, i == 2 ? "KEY" : "META");
         four_send(f, node, 0, line);
     }
     four_run(f, 200);
@@ -78,6 +79,30 @@ static void only_the_grant_of_a_closed_connection_is_released(struct four *f, in
     assert_int_equal(stats(f).held_shared, before.held_shared + 1);
 }
 
+static void a_grant_with_an_idem_id_outlives_its_connection(struct four *f)
+{
+    four_send(f, 0, 3, "LOCK.ACQUIRE kept EXCLUSIVE IDEM kept\r\nLOCK.ACQUIRE other SHARED");
+    four_close(f, 0, 3);
+    four_run(f, 200);
+    uint64_t grants = stats(f).grants;
+    assert_non_null(strstr(four_ask(f, 1, 0, "LOCK.ACQUIRE kept EXCLUSIVE IDEM kept"), "token\r\n"));
+    assert_int_equal(stats(f).grants, grants);
+}
+
+static void a_batched_repeat_takes_over_a_wait(struct four *f)
+{
+    four_ask(f, 0, 0, "LOCK.ACQUIRE busy EXCLUSIVE TTL 1000");
+    four_send(f, 0, 0, "LOCK.ACQUIRE busy EXCLUSIVE IDEM waits WAIT 5000");
+    four_run(f, 100);
+    four_send(f, 1, 0, "LOCK.ACQUIRE other SHARED");
+    four_send(f, 1, 2, "LOCK.ACQUIRE busy EXCLUSIVE IDEM waits");
+    four_run(f, 100);
+    assert_non_null(strstr(four_take(f, 0, 0), "-UNBLOCKED"));
+    assert_string_equal(four_take(f, 1, 2), "");
+    four_run(f, 3000);
+    assert_non_null(strstr(four_take(f, 1, 2), "token\r\n"));
+}
+
 static void at_the_leader_and_at_followers(void **state)
 {
     (void)state;
@@ -89,6 +114,8 @@ static void at_the_leader_and_at_followers(void **state)
             a_request_does_not_overtake_a_batch(f, node);
             only_the_grant_of_a_closed_connection_is_released(f, node);
         }
+        a_grant_with_an_idem_id_outlives_its_connection(f);
+        a_batched_repeat_takes_over_a_wait(f);
         four_stop(f);
     }
 }
@@ -182,34 +209,43 @@ static void a_low_disk_accepts_a_batch_of_releases(void **state)
     four_stop(f);
 }
 
+static uint32_t needed_version;
+
 static void stay_below_batches(int node, struct node_options *options)
 {
     (void)node;
-    options->version_max = FEATURE_ENGINE - 1;
+    options->version_max = needed_version - 1;
 }
 
 /* Replicas would ignore a batch in an entry of the older version, and its clients would time out. */
-static void a_batch_waits_until_the_leader_has_its_cluster_version(void **state)
+static void check_batch_waits_for(uint32_t version, const char *commands)
 {
-    (void)state;
+    needed_version = version;
     struct four *f = four_start_raft_with(stay_below_batches);
     four_run(f, 1000);
     int leader = leader_of(f), follower = (leader + 1) % FOUR;
     for (int node = 0; node < FOUR; node++) {
-        four_node(f, node)->opt.version_max = FEATURE_ENGINE;
+        four_node(f, node)->opt.version_max = needed_version;
     }
-    four_node(f, follower)->cluster_version = FEATURE_ENGINE;
-    four_send(f, follower, 0, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
+    four_node(f, follower)->cluster_version = needed_version;
+    four_send(f, follower, 0, commands);
     four_run(f, 100);
     assert_string_equal(four_take(f, follower, 0), "");
     assert_int_equal(stats(f).refused_malformed, 0);
-    four_node(f, leader)->cluster_version = FEATURE_ENGINE;
+    four_node(f, leader)->cluster_version = needed_version;
     four_run(f, 200);
     const char *grants = four_take(f, follower, 0);
     uint64_t first = next_token(&grants);
     assert_int_equal(next_token(&grants), first);
     assert_int_equal(stats(f).grants, 2);
     four_stop(f);
+}
+
+static void a_batch_waits_until_the_leader_has_its_cluster_version(void **state)
+{
+    (void)state;
+    check_batch_waits_for(FEATURE_ENGINE, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE");
+    check_batch_waits_for(FEATURE_BATCHED_IDS, "LOCK.ACQUIRE a EXCLUSIVE\r\nLOCK.ACQUIRE b EXCLUSIVE IDEM b");
 }
 
 static void set_waves_of_three(int node, struct node_options *options)

@@ -26,7 +26,7 @@ struct recipient {
     conn_id_t conn;
     uint64_t slot;
     enum metric_operation operation;
-    bool acquires;
+    bool may_orphan; /* The operation is an ACQUIRE without an IDEM id, so no retry could obtain its grant. */
 };
 
 struct open_lock_batch {
@@ -81,9 +81,26 @@ static void reply_to(struct node *n, const struct request *r, const struct recip
     metrics_request(&n->metrics, METRIC_REQUEST_WRITE, to->operation, reply, n->now_ms - r->began_ms);
     if (conn != NULL) {
         conn_reply(n, conn, to->slot, reply);
-    } else if (to->acquires) {
+    } else if (to->may_orphan) {
         orphaned_grant_release_reply(n, r->group, reply);
     }
+}
+
+static struct request *request_for(struct node *n, uint32_t group, struct lock_op *op, const struct recipient *to,
+                                   uint32_t count);
+
+/* Gives operation `index` of the batch in `r` a request of its own. */
+static void resubmit(struct node *n, const struct request *r, uint32_t index, const struct recipient *to)
+{
+    struct lock_op op;
+    slice_t resource;
+    bool decoded = lock_op_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &op, NULL, 0);
+    struct reader items = lock_batch_reader(op.items);
+    for (uint32_t i = 0; decoded && i <= index; i++) {
+        decoded = lock_batch_next(&items, &op, &resource);
+    }
+    syn_assert(decoded);
+    request_submit(n, request_for(n, r->group, &op, to, 1));
 }
 
 /* An error of the whole request, such as a timeout, is the reply to each of its operations. */
@@ -95,21 +112,36 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
     uint32_t count = has_list ? reader_u32(&replies) : sent->count;
     syn_assert(count == sent->count);
     for (uint32_t i = 0; i < sent->count; i++) {
-        reply_to(n, r, &sent->recipients[i], has_list ? reader_bytes(&replies) : a.bytes);
+        const struct recipient *to = &sent->recipients[i];
+        slice_t reply = has_list ? reader_bytes(&replies) : a.bytes;
+        if (!has_list || !slice_eq(reply, LOCK_BATCH_RESUBMIT)) {
+            reply_to(n, r, to, reply);
+        } else if (conn_find(n, to->conn) != NULL) {
+            resubmit(n, r, i, to);
+        }
     }
     list_remove(&sent->link);
     free(sent);
     batcher_of(n)->has_changed = true;
 }
 
-static struct sent_lock_batch *copy_recipients(struct node *n, const struct open_lock_batch *b)
+/* Returns a new request for a batch of `count` operations, or for a single operation. */
+static struct request *request_for(struct node *n, uint32_t group, struct lock_op *op, const struct recipient *to,
+                                   uint32_t count)
 {
-    size_t bytes = b->count * sizeof *b->recipients;
+    size_t bytes = count * sizeof *to;
     struct sent_lock_batch *sent = xmalloc(sizeof *sent + bytes);
-    sent->count = b->count;
-    memcpy(sent->recipients, b->recipients, bytes);
+    sent->count = count;
+    memcpy(sent->recipients, to, bytes);
     list_push_back(&batcher_of(n)->sent, &sent->link);
-    return sent;
+    struct request *r = request_new(n, group, REQUEST_WRITE, false, done_batch);
+    r->arg = (uintptr_t)sent;
+    r->items = count - 1; /* The request's own work covers the first operation. */
+    op->req = request_id_of(n, r);
+    op->low = request_low(n, group, false);
+    buf_put_u8(&r->payload, SERVICE_LOCKS);
+    lock_op_encode(&r->payload, op);
+    return r;
 }
 
 /* Submits a batch that is not empty. A single operation is sent as itself, which is cheaper for the replicas. */
@@ -122,13 +154,7 @@ static void submit_batch(struct node *n, struct open_lock_batch *b)
         bool decoded = lock_batch_next(&first, &op, &resource);
         syn_assert(decoded);
     }
-    struct request *r = request_new(n, b->group, REQUEST_WRITE, false, done_batch);
-    r->arg = (uintptr_t)copy_recipients(n, b);
-    r->items = b->count - 1; /* The request's own work covers the first operation. */
-    op.req = request_id_of(n, r);
-    op.low = request_low(n, b->group, false);
-    buf_put_u8(&r->payload, SERVICE_LOCKS);
-    lock_op_encode(&r->payload, &op);
+    struct request *r = request_for(n, b->group, &op, b->recipients, b->count);
     buf_clear(&b->items);
     b->count = 0;
     list_remove(&b->link);
@@ -139,7 +165,8 @@ static void submit_batch(struct node *n, struct open_lock_batch *b)
  * dropped if its client disconnects. */
 bool batcher_accepts(const struct call *c, uint32_t group, const struct lock_op *op)
 {
-    return c->transaction == NULL && c->n->cluster_version >= FEATURE_ENGINE && lock_batch_allows(op, group) &&
+    return c->transaction == NULL && c->n->cluster_version >= FEATURE_ENGINE &&
+           lock_batch_allows(op, group, c->n->cluster_version) &&
            group_reachable_leader(c->n, &c->n->groups[group]) != 0;
 }
 
@@ -168,10 +195,11 @@ void batcher_add(struct call *c, uint32_t group, const struct lock_op *op)
         list_push_back(&batcher->open, &b->link);
     }
     lock_batch_add(&b->items, op);
-    *array_push(b->recipients, b->count, b->cap) = (struct recipient){.conn = c->conn->id,
-                                                                      .slot = c->slot,
-                                                                      .operation = command_operation(c->cmd),
-                                                                      .acquires = op->kind == LOCK_OP_ACQUIRE};
+    *array_push(b->recipients, b->count, b->cap) =
+        (struct recipient){.conn = c->conn->id,
+                           .slot = c->slot,
+                           .operation = command_operation(c->cmd),
+                           .may_orphan = op->kind == LOCK_OP_ACQUIRE && op->idem.len == 0};
     c->later = true;
 }
 

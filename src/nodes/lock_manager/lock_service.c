@@ -342,14 +342,15 @@ static bool has_permits(slice_t payload)
 }
 
 /* A sender may learn of a new cluster version before the leader does. It must then retry, because replicas ignore a
- * batch or a request with PERMITS in an entry of an older version. */
+ * batch or a request with PERMITS in an entry of an older version, and refuse the IDEM ids of a batch. */
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *status)
 {
     *status = FORWARD_NOT_READY;
     uint32_t version = cluster_version_of(n, g);
     return (version < FEATURE_ENGINE && kind_of(a->payload) == LOCK_OP_BATCH) ||
-           (version < FEATURE_SEMAPHORES && has_permits(a->payload));
+           (version < FEATURE_SEMAPHORES && has_permits(a->payload)) ||
+           (version < FEATURE_BATCHED_IDS && lock_batch_has_ids(batch_items(a->payload)));
 }
 
 static struct reply_format reply_format(bool is_query, slice_t payload)

@@ -295,6 +295,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
     if (o.key.len == 0 && batcher_accepts(c, group, &op)) {
         /* The operation has no request of its own, but uses up a request number, which makes its default owner unique. */
         op.owner = default_owner(c, &o, c->n->next_seq++, &locks_of_node(c->n)->owner);
+        op.user = op.idem.len > 0 ? access_id_user(c) : 0;
         batcher_add(c, group, &op);
         return;
     }
@@ -394,6 +395,7 @@ static void change_held(struct call *c, enum lock_op_kind kind, uint32_t options
     }
     uint32_t group = lock_home(c->n, c->argv[1]);
     if (key.len == 0 && batcher_accepts(c, group, &op)) {
+        op.user = op.idem.len > 0 ? access_id_user(c) : 0;
         batcher_add(c, group, &op);
     } else {
         submit(c, own_request(c, group, op.wait_ms > 0), &op, key);

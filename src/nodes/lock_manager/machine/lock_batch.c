@@ -4,11 +4,23 @@
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 
-bool lock_batch_allows(const struct lock_op *op, uint32_t group)
+bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluster_version)
 {
     bool kind = op->kind == LOCK_OP_ACQUIRE || op->kind == LOCK_OP_RELEASE || op->kind == LOCK_OP_RENEW;
-    return kind && op->n == 1 && op->wait_ms == 0 && op->idem.len == 0 && op->key.len == 0 && op->permits == 0 &&
-           (op->session == 0 || group == 0);
+    return kind && op->n == 1 && op->wait_ms == 0 && op->key.len == 0 && op->permits == 0 &&
+           (op->session == 0 || group == 0) && (op->idem.len == 0 || cluster_version >= FEATURE_BATCHED_IDS);
+}
+
+bool lock_batch_has_ids(slice_t items)
+{
+    struct lock_op op;
+    slice_t resource;
+    for (struct reader r = lock_batch_reader(items); reader_left(&r) > 0 && lock_batch_next(&r, &op, &resource);) {
+        if (op.idem.len > 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 uint32_t lock_batch_count(slice_t items)
@@ -47,15 +59,21 @@ static void apply_next(struct lock_sm *sm, struct reader *r)
 {
     struct lock_op op;
     slice_t resource;
-    if (!lock_batch_next(r, &op, &resource) || !lock_batch_allows(&op, sm->opt.group)) {
+    if (!lock_batch_next(r, &op, &resource) || !lock_batch_allows(&op, sm->opt.group, sm->cluster_version)) {
         sm->stats.refused_malformed++;
         resp_error(&sm->batch_replies, "ERR", "this operation is not valid in a batch: nothing was done");
         return;
     }
     op.req = (struct request_id){0}; /* Duplicates are detected by the request ID of the batch. */
-    sm->answers = &sm->batch_replies;
-    lock_dispatch(sm, &op);
-    sm->answers = NULL;
+    if (op.idem.len == 0) {
+        sm->answers = &sm->batch_replies;
+        lock_dispatch(sm, &op);
+        sm->answers = NULL;
+    } else if (sm->waiting_idems.count > 0 && waiter_find_idem(sm, op_idem(&op)) != NULL) {
+        buf_append_slice(&sm->batch_replies, LOCK_BATCH_RESUBMIT);
+    } else {
+        lock_run_step(sm, &op, &sm->batch_replies);
+    }
     regrant_all(sm);
     lock_pack_some(sm);
 }

@@ -11,10 +11,19 @@
 /* With this many operations, a batch's result is about as large as that of the largest LOCK.ACQUIREALL. */
 enum { LOCK_BATCH_OPS_MAX = 64 };
 
+/* From this cluster version on, the operations of a batch may have IDEM ids. */
+enum { FEATURE_BATCHED_IDS = 11 };
+
+/* The reply to an operation that was skipped because a waiter has its IDEM id. Taking over that wait needs a request
+ * ID, so the sender submits the operation again, alone. */
+#define LOCK_BATCH_RESUBMIT SLICE_LIT("+RESUBMIT\r\n")
+
 /* Returns true if `op` may be part of a batch for `group`. It must name one resource, and must not need a request ID of
- * its own. WAIT, IDEM and KEY need one, and so does a session that the group may not know yet. PERMITS is excluded
- * because the items are not checked against the cluster version. */
-bool lock_batch_allows(const struct lock_op *op, uint32_t group);
+ * its own. WAIT and KEY need one, and so does a session that the group may not know yet. PERMITS is excluded too. */
+bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluster_version);
+
+/* Returns true if an operation in `items`, which may be empty, has an IDEM id. */
+bool lock_batch_has_ids(slice_t items);
 
 /* Returns the number of operations in `items`, which may be empty. */
 uint32_t lock_batch_count(slice_t items);

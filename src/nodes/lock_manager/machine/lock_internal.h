@@ -274,6 +274,9 @@ bool lock_budget_refuses_session(struct lock_sm *sm, const struct lock_op *op);
 bool lock_count_reserve_admits(const struct lock_sm *sm, const struct lock_op *op);
 /* lock_batch.c */
 void lock_op_batch(struct lock_sm *sm, const struct lock_op *batch);
+/* Executes one operation of a transaction or batch, and appends its reply. If its IDEM id has been used before, appends
+ * the reply to a repeat instead, or an error if the id belonged to a different request. */
+void lock_run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers);
 /* lock_pack.c */
 static inline uint64_t packed_due_ms(const struct packed *p) { return p->granted_ms + p->renewed_ms + p->ttl_ms; }
 static inline bool is_packed(const struct snap_item *x) { return x->priv[0] != 0; } /* x: the `all` of a resource */

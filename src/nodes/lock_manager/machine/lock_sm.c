@@ -147,8 +147,8 @@ void reply_end(struct lock_sm *sm, struct request_id req, struct idem_key idem, 
     r->code = code;
     r->reply_len = o->replies.len - r->reply_off;
     slice_t reply = lock_out_reply(o, r);
-    /* The reply to an operation of a batch is hashed and remembered as part of the batch's result. */
-    if (req.origin != 0 || sm->answers != &sm->batch_replies) {
+    /* The reply to an operation of a batch is hashed and remembered as part of the batch's result, unless it has an IDEM id. */
+    if (req.origin != 0 || idem.id.len > 0 || sm->answers != &sm->batch_replies) {
         sm->digest = hash_u64(sm->digest ^ hash_bytes((uint64_t)code, reply));
         if (code != LOCK_NEED_ATTACH) {
             lock_remember(sm, req, idem, code, reply);

@@ -40,9 +40,7 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
            (s->op.key.len == 0 || lock_op_verify(&s->op));
 }
 
-/* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the reply to a
- * repeat instead, or an error if the id belonged to a different request. */
-static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers)
+void lock_run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers)
 {
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
     /* Each step may add an idempotency id (IDEM) to a table of limited size, so old ids are evicted before every
@@ -157,7 +155,7 @@ void lock_sm_apply_steps(struct lock_sm *sm, uint64_t index, uint64_t term, uint
         } else if (s.query) {
             lock_sm_query(sm, sm->time_ms, &s.q, answers);
         } else {
-            run_step(sm, &s.op, answers);
+            lock_run_step(sm, &s.op, answers);
         }
         le32_put(answers->ptr + at - 4, (uint32_t)(answers->len - at));
     }
