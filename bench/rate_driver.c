@@ -40,7 +40,7 @@ struct request {
     size_t length, operations, operation_bytes, replies, number_count;
     struct {
         size_t end;
-        bool is_random;
+        char placeholder;
     } numbers[NUMBERS_MAX];
 };
 
@@ -65,7 +65,7 @@ static struct {
     struct request requests[REQUESTS_MAX], waiter;
     uint32_t request_count;
     char sha[SHA_DIGITS + 1];
-    uint64_t random;
+    uint64_t random, unique;
     struct lane *idle[CONNECTIONS_MAX];
     uint32_t idle_count;
     uint64_t from_us, end_us, begun, finished;
@@ -115,9 +115,9 @@ static void append_argument(struct request *r, const char *text, size_t n)
         append_header(r, '$', n);
         memcpy(extend(r, n), text, n);
     }
-    if (text[n - 1] == '#' || text[n - 1] == '%') {
+    if (text[n - 1] == '#' || text[n - 1] == '%' || text[n - 1] == '!') {
         r->numbers[r->number_count].end = r->length;
-        r->numbers[r->number_count++].is_random = text[n - 1] == '#';
+        r->numbers[r->number_count++].placeholder = text[n - 1];
     }
     memcpy(extend(r, 2), "\r\n", 2);
 }
@@ -174,9 +174,9 @@ static uint32_t random_below(uint32_t bound)
 }
 
 /* Writes `number` into the digits that precede `end`. */
-static void put_number(char *end, uint32_t number)
+static void put_number(char *end, int digits, uint64_t number)
 {
-    for (int digit = 0; digit < NUMBER_DIGITS; digit++, number /= 10) {
+    for (int digit = 0; digit < digits; digit++, number /= 10) {
         *--end = (char)('0' + number % 10);
     }
 }
@@ -186,8 +186,13 @@ static void send_request(struct connection *c, struct request *r)
 {
     for (size_t i = 0; i < r->operations; i++) {
         for (size_t k = 0; k < r->number_count; k++) {
-            put_number(r->bytes + i * r->operation_bytes + r->numbers[k].end,
-                       r->numbers[k].is_random ? random_below(options.keys) : c->lane->number);
+            char *end = r->bytes + i * r->operation_bytes + r->numbers[k].end;
+            if (r->numbers[k].placeholder == '!') {
+                put_number(end, 2 * NUMBER_DIGITS, load.unique++);
+            } else {
+                put_number(end, NUMBER_DIGITS,
+                           r->numbers[k].placeholder == '#' ? random_below(options.keys) : c->lane->number);
+            }
         }
     }
     if (send(c->fd, r->bytes, r->length, MSG_NOSIGNAL) != (ssize_t)r->length) {
@@ -196,7 +201,7 @@ static void send_request(struct connection *c, struct request *r)
     c->due += r->replies;
 }
 
-/* Sends a request whose text ends with "^". It is encoded each time, because the length of the field varies. */
+/* Sends a request whose text contains "^". It is encoded each time, because the length of the field varies. */
 static void send_with_field(struct connection *c, const char *text)
 {
     static struct request r;
@@ -204,7 +209,8 @@ static void send_with_field(struct connection *c, const char *text)
     if (c->field[0] == '\0') {
         die("a reply has no field %s", options.mode->field);
     }
-    snprintf(filled, sizeof filled, "%.*s%s", (int)strlen(text) - 1, text, c->field);
+    int before = (int)strcspn(text, "^");
+    snprintf(filled, sizeof filled, "%.*s%s%s", before, text, c->field, text + before + 1);
     c->field[0] = '\0';
     r.length = r.replies = r.number_count = 0;
     encode(&r, filled, 1);
@@ -437,7 +443,8 @@ int main(int argc, char **argv)
         load_script(options.ports[i]);
     }
     encode_requests();
-    load.random = now_us(); /* A measured run must not repeat the keys of its warm-up. */
+    load.random = now_us();       /* A measured run must not repeat the keys of its warm-up. */
+    load.unique = now_us() * 100; /* No earlier run has used a hundred numbers per microsecond. */
     hist_init(&load.latencies);
     int epoll = epoll_create1(EPOLL_CLOEXEC);
     open_lanes(epoll);

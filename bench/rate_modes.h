@@ -9,7 +9,8 @@ enum { REQUESTS_MAX = 6 };
 
 /* A request is one or more commands, separated by semicolons, whose arguments are separated by spaces. Eight # at the
  * end of an argument stand for a random number below the option -keys, and eight % for the number of the connection.
- * "*" stands for a value of -bytes bytes, and "@" for the SHA1 digest of the script that the driver loads. */
+ * Sixteen ! stand for a number that is never used again. "*" stands for a value of -bytes bytes, and "@" for the SHA1
+ * digest of the script that the driver loads. */
 struct mode {
     const char *name;
     /* An operation sends these requests one after the other, each when the previous one has been answered. */
@@ -42,8 +43,13 @@ static const struct mode modes[] = {
     {"multi", .requests = {"MULTI;SET key:0000######## *;SET key:0000######## *;EXEC"}},
     {"lock", .requests = {"SET lock:%%%%%%%% 1 NX PX 30000", "DEL lock:%%%%%%%%"}},
     {"native-lock",
-     .requests = {"LOCK.ACQUIRE lock:%%%%%%%% EXCLUSIVE OWNER %%%%%%%% TTL 30000", "LOCK.RELEASE lock:%%%%%%%% ^"},
+     .requests = {"LOCK.ACQUIRE lock:%%%%%%%% EXCLUSIVE OWNER bench:!!!!!!!!!!!!!!!! TTL 30000 IDEM !!!!!!!!!!!!!!!!",
+                  "LOCK.RELEASE lock:%%%%%%%% ^ IDEM !!!!!!!!!!!!!!!!"},
      .field = "lock_id"},
+    {"acquire", .requests = {"SET lock:!!!!!!!!!!!!!!!! 1 NX PX 30000"}},
+    {"native-acquire",
+     .requests =
+         {"LOCK.ACQUIRE lock:!!!!!!!!!!!!!!!! EXCLUSIVE OWNER bench:!!!!!!!!!!!!!!!! TTL 30000 IDEM !!!!!!!!!!!!!!!!"}},
     {"native-queue",
      .requests = {"QUEUE.PUBLISH work *", "QUEUE.CONSUME work GROUP workers CONSUMER %%%%%%%% SHARED BLOCK 5000",
                   "QUEUE.ACK work GROUP workers ^"},

@@ -20,21 +20,22 @@ static void commands_are_well_formed(void **state)
         const char *reason;
         size_t used;
         static const struct resp_limits limits = {.args_max = 64, .bulk_bytes_max = 65536, .inline_bytes_max = 4096, .command_bytes_max = 1 << 20};
-        wire_init(&w, redis, 86400000, "00ff");
+        wire_init(&w, redis, 86400000, "00ff", 0xa0);
         resp_parser_init(&p, &limits);
         size_t n = wire_acquire(&w, out, 12, 3456789);
         assert_true(n <= sizeof out);
         assert_int_equal(resp_parse(&p, slice_of(out, n), &used, &reason), RESP_OK);
         assert_int_equal(used, n);
-        assert_int_equal(p.argc, redis ? 6 : 5);
+        assert_int_equal(p.argc, redis ? 6 : 9);
         assert_true(slice_eq(p.argv[1], SLICE_LIT("b00ff:0000012:3456789")));
-        assert_true(slice_eq(p.argv[p.argc - 1], SLICE_LIT("86400000")));
+        assert_true(slice_eq(p.argv[redis ? 5 : 4], SLICE_LIT("86400000")));
+        assert_true(redis || slice_eq(p.argv[8], SLICE_LIT("00000000000000a1")));
         for (size_t id_len = 1; id_len <= WIRE_ID_MAX; id_len++) {
             n = wire_release(&w, out, 12, 3456789, slice_of("123456789012345678901234", id_len));
             assert_true(n <= sizeof out);
             assert_int_equal(resp_parse(&p, slice_of(out, n), &used, &reason), RESP_OK);
             assert_int_equal(used, n);
-            assert_int_equal(p.argc, redis ? 2 : 3);
+            assert_int_equal(p.argc, redis ? 2 : 5);
         }
         resp_parser_fini(&p);
     }
@@ -46,8 +47,8 @@ static void answers_are_told_apart(void **state)
     struct bench_wire w, r;
     size_t used;
     slice_t what;
-    wire_init(&w, false, 1000, "0000");
-    wire_init(&r, true, 1000, "0000");
+    wire_init(&w, false, 1000, "0000", 0);
+    wire_init(&r, true, 1000, "0000", 0);
     slice_t grant = SLICE_LIT("*4\r\n$8\r\nresource\r\n$1\r\nx\r\n$7\r\nlock_id\r\n:4711\r\n"), text = SLICE_LIT("*2\r\n$7\r\nlock_id\r\n$4\r\n4711\r\n");
     assert_int_equal(wire_reply(&w, grant, true, &used, &what), WIRE_DONE);
     assert_true(slice_eq(what, SLICE_LIT("4711")) && used == grant.len);

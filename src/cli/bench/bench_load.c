@@ -205,8 +205,10 @@ bool bench_load_run(const struct bench_plan *plan, struct bench_result *out, cha
     hist_init(&out->release);
     hist_init(&out->pair);
     random_id(id);
+    /* Held locks measure memory, which must not include the replies that are remembered for IDEM ids. */
+    uint64_t first_id = plan->hold > 0 ? 0 : strtoull(id, NULL, 16) / 2 + 1;
     id[4] = '\0';
-    wire_init(&l.wire, plan->redis, plan->ttl_ms, id);
+    wire_init(&l.wire, plan->redis, plan->ttl_ms, id, first_id);
     l.lanes = xcalloc(n_lanes, sizeof *l.lanes);
     bool ok = bench_loop_open(&l.loop, r->connections, n_lanes, r->pipeline, why, why_size);
     if (ok) {

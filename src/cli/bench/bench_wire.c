@@ -9,14 +9,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-void wire_init(struct bench_wire *w, bool redis, uint64_t ttl_ms, const char run[5])
+void wire_init(struct bench_wire *w, bool redis, uint64_t ttl_ms, const char run[5], uint64_t first_id)
 {
     char ttl[24];
     int ttl_len = snprintf(ttl, sizeof ttl, "%" PRIu64, ttl_ms);
-    *w = (struct bench_wire){.redis = redis};
+    *w = (struct bench_wire){.redis = redis, .next_id = redis ? 0 : first_id};
     memcpy(w->run, run, 5);
-    const char *head = redis ? "*6\r\n$3\r\nSET\r\n$21\r\n" : "*5\r\n$12\r\nLOCK.ACQUIRE\r\n$21\r\n";
-    const char *release = redis ? "*2\r\n$3\r\nDEL\r\n$21\r\n" : "*3\r\n$12\r\nLOCK.RELEASE\r\n$21\r\n";
+    const char *head = redis ? "*6\r\n$3\r\nSET\r\n$21\r\n" : first_id != 0 ? "*9\r\n$12\r\nLOCK.ACQUIRE\r\n$21\r\n" : "*5\r\n$12\r\nLOCK.ACQUIRE\r\n$21\r\n";
+    const char *release = redis ? "*2\r\n$3\r\nDEL\r\n$21\r\n" : first_id != 0 ? "*5\r\n$12\r\nLOCK.RELEASE\r\n$21\r\n" : "*3\r\n$12\r\nLOCK.RELEASE\r\n$21\r\n";
     const char *tail = redis ? "\r\n$1\r\n1\r\n$2\r\nNX\r\n$2\r\nPX" : "\r\n$9\r\nEXCLUSIVE\r\n$3\r\nTTL";
     w->acquire_head_len = (uint32_t)snprintf(w->acquire_head, sizeof w->acquire_head, "%s", head);
     w->acquire_tail_len = (uint32_t)snprintf(w->acquire_tail, sizeof w->acquire_tail, "%s\r\n$%d\r\n%s\r\n", tail, ttl_len, ttl);
@@ -43,16 +43,35 @@ static size_t put_name(const struct bench_wire *w, uint8_t *out, uint32_t lane, 
     return WIRE_NAME_BYTES;
 }
 
-size_t wire_acquire(const struct bench_wire *w, uint8_t *out, uint32_t lane, uint32_t round)
+/* Writes `option`, which ends with the header of its value, and a new ID as that value. Returns the number of bytes. */
+static size_t put_id(struct bench_wire *w, uint8_t *out, slice_t option)
+{
+    if (w->next_id == 0) {
+        return 0;
+    }
+    size_t n = option.len;
+    memcpy(out, option.ptr, n);
+    for (int shift = 60; shift >= 0; shift -= 4) {
+        out[n++] = (uint8_t)"0123456789abcdef"[w->next_id >> shift & 15];
+    }
+    w->next_id++;
+    out[n++] = '\r';
+    out[n++] = '\n';
+    return n;
+}
+
+size_t wire_acquire(struct bench_wire *w, uint8_t *out, uint32_t lane, uint32_t round)
 {
     size_t n = w->acquire_head_len;
     memcpy(out, w->acquire_head, n);
     n += put_name(w, out + n, lane, round);
     memcpy(out + n, w->acquire_tail, w->acquire_tail_len);
-    return n + w->acquire_tail_len;
+    n += w->acquire_tail_len;
+    n += put_id(w, out + n, SLICE_LIT("$5\r\nOWNER\r\n$16\r\n"));
+    return n + put_id(w, out + n, SLICE_LIT("$4\r\nIDEM\r\n$16\r\n"));
 }
 
-size_t wire_release(const struct bench_wire *w, uint8_t *out, uint32_t lane, uint32_t round, slice_t lock_id)
+size_t wire_release(struct bench_wire *w, uint8_t *out, uint32_t lane, uint32_t round, slice_t lock_id)
 {
     size_t n = w->release_head_len;
     memcpy(out, w->release_head, n);
@@ -73,7 +92,7 @@ size_t wire_release(const struct bench_wire *w, uint8_t *out, uint32_t lane, uin
         out[n++] = '\r';
         out[n++] = '\n';
     }
-    return n;
+    return n + put_id(w, out + n, SLICE_LIT("$4\r\nIDEM\r\n$16\r\n"));
 }
 
 /* The digits of the value after the key lock_id, as an integer or a bulk string. */
