@@ -153,6 +153,7 @@ service_files += files(
   'doors/connections/conn_output.c',
   'doors/connections/conn_replies.c',
   'doors/connections/drain.c',
+  'doors/connections/hello_routes.c',
   'doors/connections/input_gate.c',
   'doors/connections/killed_users.c',
   'doors/connections/long_args.c',

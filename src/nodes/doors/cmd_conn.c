@@ -3,6 +3,7 @@
 #include "nodes/access/accounts.h"
 #include "communication/resp_fields.h"
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/connections/hello_routes.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
@@ -122,6 +123,7 @@ static void handle_hello(struct call *c)
         i = 2;
     }
     const slice_t *login = NULL, *name = NULL;
+    bool wants_routes = false;
     while (i < c->argc) {
         if (slice_ieq(c->argv[i], "AUTH") && i + 2 < c->argc) {
             login = &c->argv[i + 1];
@@ -129,6 +131,9 @@ static void handle_hello(struct call *c)
         } else if (slice_ieq(c->argv[i], "SETNAME") && i + 1 < c->argc) {
             name = &c->argv[i + 1];
             i += 2;
+        } else if (slice_ieq(c->argv[i], "ROUTES") && !c->conn->sentinel_only) {
+            wants_routes = true;
+            i++;
         } else {
             call_error(c, "ERR", "Syntax error in HELLO option '%.*s'", shown_length(c->argv[i]),
                        (const char *)c->argv[i].ptr);
@@ -156,14 +161,14 @@ static void handle_hello(struct call *c)
         return;
     }
     c->conn->proto = proto;
-    hello_reply(c);
+    (wants_routes ? hello_routes_reply : hello_reply)(c);
 }
 
 static const struct command ROWS[] = {
     {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
     {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection.",
-     "[protover [AUTH username password] [SETNAME clientname]]", "0.1.0", NO_NAMES},
+    {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection. With ROUTES, it returns the Raft groups of the database and those that this node leads.",
+     "[protover [AUTH username password] [SETNAME clientname] [ROUTES]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},
     {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_quit, "connection", "Closes the connection.", "", "0.1.0", NO_NAMES},
     {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Resets the connection to its initial state.", "", "0.1.0", NO_NAMES},

@@ -53,6 +53,7 @@ service_files += files(
   'commands/streams/stream_write.c',
   'commands/strings/bitfield.c',
   'commands/strings/bitmaps.c',
+  'commands/strings/since_option.c',
   'commands/strings/string_replace.c',
   'commands/strings/strings.c',
   'engine/arguments.c',

@@ -9,7 +9,7 @@ from pausing_relay import start
 from resp import encode, text
 from scenarios.drivers import PATIENCE
 
-ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1')
+ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1', b'*2\r\n:0\r\n$')  # The last is a write that SINCE has refused.
 
 
 def read_line(stream):
@@ -118,7 +118,7 @@ class Relay:
                 elif name == 'MULTI' or queued is not None:
                     names, queued = [], [*(queued or []), name]
                 else:
-                    names = [name]
+                    names = ['DEL' if name == 'DELEX' else name]
                 yield command, names
 
     def _forward_requests(self, client):

@@ -2,6 +2,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/commands/command_tables.h"
 #include "nodes/keyspace/commands/keys/expire.h"
+#include "nodes/keyspace/commands/strings/since_option.h"
+#include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine/string_value.h"
 #include "nodes/keyspace/routing/route_command.h"
 
@@ -16,7 +18,7 @@ struct set_options {
     slice_t compared; /* the argument of IFEQ or IFNE */
     struct expiry_option expiry;
     bool returns_old, returns_count;
-    uint32_t fence_arg, fill_arg; /* the indexes of the options FENCE and FILL, or 0 */
+    uint32_t fence_arg, fill_arg, since_arg; /* the indexes of the options FENCE, FILL and SINCE, or 0 */
     uint64_t fence_token, fill_token;
 };
 
@@ -100,10 +102,15 @@ static bool parse_set_options(struct command_context *c, struct set_options *o)
             i += 2;
         } else if (slice_ieq(c->argv[i], "FILL") && o->fill_arg == 0) {
             o->fill_arg = i++;
+        } else if (since_is_at(c, i) && o->since_arg == 0) {
+            o->since_arg = i++;
         } else if ((!parse_condition(c, &i, o) && !expiry_option_parse(c, &i, &o->expiry)) ||
                    o->expiry.kind == EXPIRY_PERSIST) {
             return command_syntax_error(c);
         }
+    }
+    if (o->since_arg != 0 && (o->condition != ALWAYS || o->returns_old || o->fill_arg != 0)) {
+        return command_error(c, "ERR", "syntax error: SINCE excludes other conditions, GET and FILL");
     }
     return (o->fill_arg == 0 || parse_fill(c, o)) && (o->fence_arg == 0 || parse_fence(c, o));
 }
@@ -204,8 +211,14 @@ static void set_key(struct command_context *c, struct set_options *o)
 static void set_command(struct command_context *c)
 {
     struct set_options o = {.value_arg = 2};
-    if (parse_set_options(c, &o)) {
+    if (!parse_set_options(c, &o)) {
+        return;
+    }
+    if (o.since_arg == 0) {
         set_key(c, &o);
+    } else if (since_holds(c, c->argv[o.since_arg + 1])) {
+        set_key(c, &o);
+        since_reply_done(c);
     }
 }
 
@@ -354,12 +367,25 @@ static void delete_if(struct command_context *c, const struct set_options *o)
     }
 }
 
+static void delete_since(struct command_context *c, slice_t mark)
+{
+    /* The reply would claim that the key is gone, although another group may have a stream of that name. */
+    if (c->run->n->layout.streams_apart) {
+        command_error(c, "ERR", "syntax error: DELEX has no SINCE where streams are stored apart, use WATCH and DEL");
+    } else if (since_holds(c, mark)) {
+        delete_if(c, &(struct set_options){0});
+        since_reply_done(c);
+    }
+}
+
 static void delex_command(struct command_context *c)
 {
     struct set_options o = {0};
     uint32_t i = 2;
     if (c->argc > 4) {
         command_arity_error(c);
+    } else if (since_is_at(c, i)) {
+        delete_since(c, c->argv[i + 1]);
     } else if (c->argc > 2 && (!parse_condition(c, &i, &o) || o.condition < IF_EQUAL)) {
         command_syntax_error(c);
     } else {
@@ -372,8 +398,9 @@ static void delifeq_command(struct command_context *c)
     delete_if(c, &(struct set_options){.condition = IF_EQUAL, .compared = c->argv[2]});
 }
 
-/* With the option GET the reply may be large. A cached copy knows neither the leases to fill nor the floors of fencing
- * tokens, so it cannot decide on FILL or FENCE. An argument that only looks like one of these options does no harm. */
+/* With the option GET the reply may be large. A cached copy knows neither the leases to fill, the floors of fencing
+ * tokens nor the log, so it cannot decide on FILL, FENCE or SINCE. An argument that only looks like one of these
+ * options does no harm. */
 static void handle_set(struct call *c)
 {
     struct engine_call e = engine_call_of(c);
@@ -382,11 +409,19 @@ static void handle_set(struct call *c)
     for (uint32_t i = 3; i < c->argc; i++) {
         e.always_writes &= condition_named(c->argv[i]) == ALWAYS;
         returns_old |= slice_ieq(c->argv[i], "GET");
-        e.skip_line |= slice_ieq(c->argv[i], "FILL") || (c->n->opt.cache_back && slice_ieq(c->argv[i], "FENCE"));
+        e.skip_line |= slice_ieq(c->argv[i], "FILL") || slice_ieq(c->argv[i], "SINCE") ||
+                       (c->n->opt.cache_back && slice_ieq(c->argv[i], "FENCE"));
     }
     if (!returns_old || c->transaction != NULL || call_admit_big_reply(c)) {
         engine_submit(c, &e);
     }
+}
+
+static void handle_delex(struct call *c)
+{
+    struct engine_call e = engine_call_of(c);
+    e.skip_line = c->argc > 2 && slice_ieq(c->argv[2], "SINCE");
+    engine_submit(c, &e);
 }
 
 #define SETS (KEY_WRITE | CMD_LONG_ARG)
@@ -394,7 +429,8 @@ static void handle_set(struct call *c)
 
 static const struct command ROWS[] = {
     {"SET", -3, SETS, handle_set, "string", "Sets a key to a string, always or under a condition.",
-     "key value [NX | XX | IFEQ value | IFNE value] [GET] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT "
+     "key value [NX | XX | IFEQ value | IFNE value | SINCE mark] [GET] [EX seconds | PX milliseconds | EXAT "
+     "unix-seconds | PXAT "
      "unix-milliseconds | KEEPTTL] [FENCE resource token] [FILL token]",
      "0.3.0",
      NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1},
@@ -424,8 +460,9 @@ static const struct command ROWS[] = {
      TRAIT_GROWS | TRAIT_CONDITIONAL, .cluster_version = FEATURE_REDIS_7_4},
     {"DELIFEQ", 3, KEY_WRITE | CMD_FAST, engine_handle, "string", "The same as DELEX with IFEQ.", "key value", "0.7.0",
      ONE_KEY, delifeq_command, TRAIT_CACHED | TRAIT_FREES, .cluster_version = FEATURE_REDIS_7_4},
-    {"DELEX", -2, KEY_WRITE | CMD_FAST, engine_handle, "generic",
-     "Deletes a key, optionally only if its value equals, or differs from, a given one.",
-     "key [IFEQ value | IFNE value]", "0.3.0", ONE_KEY, delex_command, TRAIT_CACHED | TRAIT_FREES},
+    {"DELEX", -2, KEY_WRITE | CMD_FAST, handle_delex, "generic",
+     "Deletes a key, optionally only if its value equals, or differs from, a given one, or if it is unchanged since a "
+     "mark.",
+     "key [IFEQ value | IFNE value | SINCE mark]", "0.3.0", ONE_KEY, delex_command, TRAIT_CACHED | TRAIT_FREES},
 };
 const struct command_table string_replace_rows = COMMAND_TABLE(ROWS);

@@ -1,0 +1,19 @@
+/* The option SINCE of SET and DELEX, which refuses a write if its key has changed after a mark. A mark is a position in
+ * a group's log, and every such write replies with a new one (docs/internals/libraries.md, "Writing a key"). */
+#ifndef SYN_NODES_KEYSPACE_COMMANDS_STRINGS_SINCE_OPTION_H
+#define SYN_NODES_KEYSPACE_COMMANDS_STRINGS_SINCE_OPTION_H
+
+#include "nodes/keyspace/engine/engine.h"
+
+enum { FEATURE_SINCE = 11 };
+
+/* Returns true if argv[i] is SINCE, a mark follows it, and the cluster version has the option. */
+bool since_is_at(const struct command_context *c, uint32_t i);
+
+/* Returns true if the key argv[1] has not changed after the mark. Otherwise it completes the command's reply. */
+bool since_holds(struct command_context *c, slice_t mark);
+
+/* Replaces the reply of a write for which since_holds() was true, unless that reply is an error. */
+void since_reply_done(struct command_context *c);
+
+#endif
