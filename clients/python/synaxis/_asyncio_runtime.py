@@ -2,11 +2,13 @@
 import asyncio
 import collections
 import contextlib
+import contextvars
+import math
 import socket
 from collections.abc import Awaitable, Callable
 
 from ._errors import UnavailableError
-from ._runtime import Event, Runtime, Work
+from ._runtime import Event, Runtime, Step, Ticker, Work
 from ._time import DAY, TICK, now
 
 TURNS = 16
@@ -103,6 +105,32 @@ class _Turn(_Event):
         self._turns.remove(self)
 
 
+class _LoopTicker(Ticker):
+    """Uses a timer, which unlike a task may be left behind when its event loop is closed."""
+
+    def __init__(self, step: Step) -> None:
+        self._step = step
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._due_at = math.inf
+
+    def call_within(self, delay: float) -> None:
+        loop = asyncio.get_running_loop()
+        if loop is not self._loop:  # A call may have been due in the previous event loop.
+            self._loop, self._due_at, delay = loop, math.inf, 0
+        if (due_at := loop.time() + delay) < self._due_at:
+            if self._timer:
+                self._timer.cancel()
+            self._due_at, self._timer = due_at, loop.call_at(due_at, self._call, context=contextvars.Context())
+
+    def _call(self) -> None:
+        self._due_at, self._timer, delay = math.inf, None, TICK
+        try:
+            delay = self._step()
+        finally:  # The application may resume the event loop after Ctrl-C.
+            self.call_within(delay)
+
+
 class AsyncioRuntime(Runtime):
     """Uses the running event loop."""
     is_blocking = False
@@ -114,6 +142,9 @@ class AsyncioRuntime(Runtime):
 
     def event(self) -> Event:
         return _Event()
+
+    def ticker(self, step: Step, name: str) -> Ticker:
+        return _LoopTicker(step)
 
     async def sleep(self, duration: float) -> None:
         await asyncio.sleep(duration)

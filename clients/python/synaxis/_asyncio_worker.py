@@ -12,7 +12,6 @@ from typing import Any
 from ._asyncio_runtime import AsyncioRuntime, keep_alive, paced_tasks
 from ._delivery import Delivery
 from ._errors import StoppedError
-from ._renewal_batch import COLLECT_TIME
 from ._runtime import Work
 from ._time import now
 from ._worker import Worker
@@ -76,8 +75,8 @@ class AsyncioWorker(Worker):
         task.worker = self
         keep_alive(task)
 
-    async def dispatch(self, work: Work, name: str) -> None:
-        self.spawn(work, name)
+    def spawn_or_run(self, work: Callable[[], Work], name: str) -> None:
+        self.spawn(work(), name)
 
     def cancel(self) -> None:
         # asyncio.run() cancels the tasks while the exception that has ended the event loop propagates. If a job has
@@ -157,10 +156,8 @@ class AsyncioWorker(Worker):
         """Waits for the acknowledgements, commits, extensions and lock renewals that are due."""
         runtime = self.cluster.runtime
         assert isinstance(runtime, AsyncioRuntime)
-        for pause in (0, COLLECT_TIME) if self.cluster.held_locks else (0,):
-            await asyncio.sleep(pause)
-            for _ in range(WAKE_UP_TURNS):
-                await asyncio.sleep(0)
+        for _ in range(WAKE_UP_TURNS):
+            await asyncio.sleep(0)
         deadline, due = now() + CATCH_UP_MAX, self._settling() | runtime.urgent_requests()
         while due and now() < deadline and not self.is_cancelled:
             await asyncio.sleep(CATCH_UP_INTERVAL)

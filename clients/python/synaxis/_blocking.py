@@ -28,7 +28,7 @@ from ._worker import Worker
 
 
 class Lock(BaseLock):
-    """A held lock, which Client.lock() returns. A thread renews it four times per TTL until it is released or lost.
+    """A held lock, which Client.lock() returns. It is renewed four times per TTL until it is released or lost.
 
     Any thread may query or release it. Leaving its `with` block releases it.
     """
@@ -49,8 +49,7 @@ class Lock(BaseLock):
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        with self._leaving(kind):
-            self.release()
+        run(self._leave(kind))
 
 
 def _lock(cluster: Cluster, name: str, mode: Command, ttl: Duration, wait: Duration | None, owner: str | None,

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ._cluster import Cluster, Node
-from ._connection import Connection, LinkError, OnStall, ResourceError, TlsError, checked
+from ._connection import Connection, LinkError, OnReply, OnStall, ResourceError, TlsError, checked
 from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, encode
 from ._runtime import Stop
@@ -28,6 +28,7 @@ class Kind(enum.Enum):
     GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
     BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
     PIPELINE = enum.auto()  # Its commands are like READ. It returns their replies, including lasting errors.
+    SERIES = enum.auto()  # It is like ONCE for its last command. Only `on_reply` sees the replies to the others.
     TRANSACTION = enum.auto()  # Its commands run in MULTI and include an acknowledgement, so it can be resent.
 
 
@@ -49,10 +50,10 @@ class Channel:
         self._connection: Connection | None = None
 
     async def request(self, kind: Kind, *commands: Command, timeout: float | None = None,
-                      stop: Stop | None = None) -> Any:
+                      stop: Stop | None = None, on_reply: OnReply | None = None) -> Any:
         """Returns the reply to a request. It keeps trying for `timeout` seconds, by default those of the client."""
         deadline = now() + (self.cluster.timeout if timeout is None else timeout)
-        attempts = _Request(self, kind, commands, deadline, stop)
+        attempts = _Request(self, kind, commands, deadline, stop, on_reply)
         if self._lane is Lane.WAITING:
             return await attempts.run()
         async with self.cluster.runtime.turn(self._lane is Lane.URGENT, deadline):
@@ -91,7 +92,8 @@ class _Request:
     """The attempts to execute one command or transaction."""
 
     def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], deadline: float,
-                 stop: Stop | None) -> None:
+                 stop: Stop | None, on_reply: OnReply | None) -> None:
+        self._on_reply = on_reply
         self._channel = channel
         self._cluster = channel.cluster
         self._kind = kind
@@ -130,8 +132,10 @@ class _Request:
             return checked(results[0])
         connection = await self._connect()
         self._sent = True
-        if self._kind is Kind.PIPELINE:
-            replies = await connection.pipeline(self._commands, self._on_stall)
+        if self._kind in (Kind.PIPELINE, Kind.SERIES):
+            replies = await connection.pipeline(self._commands, self._on_stall, self._on_reply)
+            if self._kind is Kind.SERIES:
+                return checked(replies[-1])
             checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
             return replies
         reply = await connection.call(self._commands[0], self._on_stall)
@@ -213,7 +217,7 @@ class _Request:
             self._cluster.suspect(self._node, self._began)
 
     def _may_retry(self, error: Error) -> bool:
-        if self._is_unsettled(error) and self._kind in (Kind.ONCE, Kind.GUARDED):
+        if self._is_unsettled(error) and self._kind in (Kind.ONCE, Kind.GUARDED, Kind.SERIES):
             return False
         return isinstance(error, TRANSIENT) and now() + RETRY_PAUSE < self._deadline
 

@@ -24,6 +24,7 @@ from ._time import Duration, now, seconds
 
 if TYPE_CHECKING:
     from ._call import Inbox
+    from ._lock import Keeper
 
 log = logging.getLogger('synaxis')
 
@@ -141,6 +142,7 @@ class Cluster:
         self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]
         self.current = self.nodes[0]
         self.held_locks: set[object] = set()
+        self.keepers: dict[int, 'Keeper'] = {}  # by process
         self.inboxes: dict[str, 'Inbox'] = {}  # by topic
         self.closed = False
         self._next_warning = -math.inf
@@ -188,7 +190,7 @@ class Cluster:
 
     def reset_after_fork(self) -> None:
         """Forgets the parent's connections and calls, and the mutexes that its other threads may have held."""
-        self.inboxes = {}
+        self.inboxes, self.keepers = {}, {}
         self._mutex = threading.Lock()
         for node in self.nodes:
             node.reset_after_fork()

@@ -22,6 +22,7 @@ from ._tls_files import TlsFiles
 # This is called every TICK while a socket makes no progress, with the time at which the wait began. It ends the wait by
 # raising an exception.
 OnStall: TypeAlias = Callable[[float], None]
+OnReply: TypeAlias = Callable[[int, Any], None]  # This gets each command's index and reply as that arrives.
 
 CONNECT_TIMEOUT = 1.0
 CHUNK_BYTES = 1 << 16
@@ -147,13 +148,19 @@ class Connection:
         """Returns the reply to a command, or raises its error."""
         return checked((await self.pipeline([command], on_stall))[0])
 
-    async def pipeline(self, commands: Sequence[Sequence[bytes]], on_stall: OnStall) -> list[Any]:
+    async def pipeline(self, commands: Sequence[Sequence[bytes]], on_stall: OnStall,
+                       on_reply: OnReply | None = None) -> list[Any]:
         """Returns the replies to commands, including error replies. Any other failure closes the connection."""
         with self._in_use(on_stall):
             for data in _pack(commands):
                 await self._stream.send(data)
             try:
-                return [await self._read_reply() for _ in commands]
+                replies = []
+                for index in range(len(commands)):
+                    replies.append(await self._read_reply())
+                    if on_reply:
+                        on_reply(index, replies[-1])
+                return replies
             except ValueError as error:
                 raise ConnectionError('the reply is not RESP: is this a Synaxis RESP port?') from error
 

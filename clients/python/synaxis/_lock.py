@@ -3,22 +3,26 @@
 The server starts a TTL no earlier than the request was sent. A lock is therefore safe for one TTL after its last
 confirmed renewal was sent. The loss is read from the clock, because the renewal may be waiting for a reply.
 """
+import collections
 import contextlib
+import contextvars
+import functools
 import inspect
 import logging
 import math
 import os
 import threading
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Any
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
-from ._protocol import Command, Value, as_dict, check_integer, encode, random_id, unique_name
-from ._renewal_batch import renew_in_batch
-from ._runtime import Stop
+from ._protocol import Command, Value, check_integer, encode, random_id, unique_name
+from ._renewal_batch import batches, tag_slot
+from ._runtime import Runtime, Stop
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
@@ -27,6 +31,9 @@ log = logging.getLogger('synaxis')
 RENEW_AFTER = 1 / 4
 RENEWAL_TIMEOUT = 1 / 3
 LOST_AFTER = 4 / 5
+RENEW_EARLY = 1 / 16  # A renewal is brought forward by up to this much, to share the pipeline of others.
+REORDER_AFTER = 1 / 8  # A renewal that may be waiting behind another Raft group's is then sent in another order.
+BATCH_WAIT = 1 / 200  # A pipeline waits this long for the previous one, to spare a thread and a connection.
 
 GIVE_BACK_TIMEOUT = 5.0
 WITHDRAWAL_WAITS = (0.5, 1.0, 2.0, 4.0)
@@ -35,7 +42,7 @@ _NOT_RENEWED = 'no renewal was confirmed in time'
 
 
 def lock_mode(shared: bool) -> Command:
-    return ['SHARED' if shared else 'EXCLUSIVE']
+    return [b'SHARED' if shared else b'EXCLUSIVE']
 
 
 def semaphore_mode(permits: int) -> Command:
@@ -61,18 +68,12 @@ class Grant:
     ttl: float
     confirmed_at: float
 
-    async def renew(self, timeout: float, stop: Stop | None) -> float:
-        """Restarts the TTL, and returns when the request was sent. A renewal is safe to repeat without an IDEM id."""
-        sent_at = now()
-        command: Command = ['LOCK.RENEW', self.name, self.id, 'TTL', milliseconds(self.ttl)]
-        if self.cluster.runtime.is_blocking or b'{' in encode(self.name):  # A hash tag may select another Raft group.
-            await request(self.cluster, Kind.READ, command, timeout=timeout, stop=stop, lane=Lane.URGENT)
-        else:
-            await renew_in_batch(self.cluster, command, timeout, stop)
-        return sent_at
+    def renewal(self) -> Command:
+        """Returns the command that restarts the TTL. It is safe to repeat without an IDEM id."""
+        return ['LOCK.RENEW', self.name, self.id, 'TTL', milliseconds(self.ttl)]
 
     async def release(self, timeout: float | None = None) -> None:
-        command: Command = ['LOCK.RELEASE', self.name, self.id, 'IDEM', random_id()]
+        command: Command = [b'LOCK.RELEASE', self.name, self.id, b'IDEM', random_id()]
         await request(self.cluster, Kind.IDEMPOTENT, command, timeout=timeout, lane=Lane.URGENT)
 
     async def give_back(self) -> None:
@@ -91,8 +92,8 @@ class _Acquisition:
         self._ttl = ttl
         self._stop = stop
         # ONCE forbids reentrant grants. They share one TTL, so a renewal could shorten what another holder counts on.
-        owner_option: Command = ['OWNER', encode(owner), 'ONCE'] if owner else ['OWNER', unique_name()]
-        self._command: Command = ['LOCK.ACQUIRE', encode(name), *mode, *owner_option, 'TTL', milliseconds(ttl)]
+        owner_option: Command = [b'OWNER', encode(owner), b'ONCE'] if owner else [b'OWNER', unique_name()]
+        self._command: Command = [b'LOCK.ACQUIRE', encode(name), *mode, *owner_option, b'TTL', milliseconds(ttl)]
         self._wait_until = now() + wait
         self._deadline = self._wait_until + cluster.timeout
 
@@ -127,7 +128,7 @@ class _Acquisition:
         while unsettled is None or now() < self._deadline:
             try:
                 lane, options = (Lane.WAITING, self._wait_option()) if may_wait else (Lane.ORDINARY, [])
-                reply = await self._send(lane, ['IDEM', idem, *options], self._deadline - now(), self._stop)
+                reply = await self._send(lane, [b'IDEM', idem, *options], self._deadline - now(), self._stop)
                 return self._grant(reply, first_sent_at)
             except LockLostError:
                 return None
@@ -151,16 +152,16 @@ class _Acquisition:
     def _wait_option(self) -> Command:
         left = self._wait_until - now()
         if left == math.inf:
-            return ['WAIT', 'FOREVER']
-        return ['WAIT', milliseconds(left)] if left > 0 else []
+            return [b'WAIT', b'FOREVER']
+        return [b'WAIT', milliseconds(left)] if left > 0 else []
 
     async def _send(self, lane: Lane, options: Command, timeout: float, stop: Stop | None) -> Any:
         with contextlib.closing(Channel(self._cluster, lane)) as channel:
             return await channel.request(Kind.ONCE, [*self._command, *options], timeout=timeout, stop=stop)
 
     def _grant(self, reply: Any, sent_at: float) -> Grant:
-        fields = as_dict(reply)
-        return Grant(self._cluster, self._name, fields['lock_id'], fields['token'], self._ttl, sent_at)
+        fields = dict(zip(reply[::2], reply[1::2]))
+        return Grant(self._cluster, self._name, fields[b'lock_id'], fields[b'token'], self._ttl, sent_at)
 
     async def _withdraw(self, idem: str) -> None:
         """Repeats an interrupted request to learn whether it was granted, and then releases the lock.
@@ -187,7 +188,10 @@ class _Acquisition:
             while now() > grant.confirmed_at + grant.ttl * RENEW_AFTER:
                 if now() >= deadline:
                     raise UnavailableError('renewals take more than a quarter of the TTL: choose a longer one')
-                grant.confirmed_at = await grant.renew(deadline - now(), self._stop)
+                sent_at = now()
+                await request(self._cluster, Kind.READ, grant.renewal(), timeout=deadline - sent_at, stop=self._stop,
+                              lane=Lane.URGENT)
+                grant.confirmed_at = sent_at
         except LockLostError:
             return False
         except GeneratorExit:
@@ -210,25 +214,30 @@ async def acquire(cluster: Cluster, name: str, mode: Command, ttl: Duration, wai
 
 
 class Renewer:
-    """Renews a grant four times per TTL until it is released or lost."""
+    """The state of a held lock, which its client's Keeper renews four times per TTL until it is released or lost."""
 
     def __init__(self, grant: Grant) -> None:
-        self._grant = grant
+        self.grant = grant
+        self.slot = tag_slot(encode(grant.name))
+        self.attempts = 0  # the renewals since the last confirmed one
+        self.renew_at = grant.confirmed_at + grant.ttl * RENEW_AFTER
         self._runtime = grant.cluster.runtime
         self._pid = os.getpid()
+        self._keeper = Keeper.of(grant.cluster, self._pid)
         self._ended = self._runtime.event()  # This wakes those who wait for `lost`. They notice an expiry by themselves.
-        self._mutex = threading.RLock()  # It guards the fields below and the grant's `confirmed_at`.
+        self._mutex = threading.RLock()  # It guards the fields that change, and the grant's `confirmed_at`.
         self._released = False
         self._loss: Error | None = None
-        self._last_failure = Error(_NOT_RENEWED)
+        self._last_failure: Error | None = None
         self._is_orphaned = False
+        self._on_lost: tuple[Callable[[], object], contextvars.Context] | None = None
 
     def start(self, on_lost: Callable[[], object] | None) -> None:
-        self._grant.cluster.held_locks.add(self)
+        if on_lost:
+            self._on_lost = on_lost, contextvars.copy_context()
         try:
-            if on_lost:
-                self._runtime.spawn(self._notify(on_lost), 'synaxis-on-lost')
-            self._runtime.spawn(self._keep_renewing(), 'synaxis-renew')
+            self.grant.cluster.held_locks.add(self)
+            self._keeper.add(self)
         except BaseException:
             self._mark_released()  # Nobody could release the lock, so it must expire.
             raise
@@ -238,44 +247,93 @@ class Renewer:
         if self._pid != os.getpid():
             return True
         with self._mutex:
-            if now() >= self._lost_at():
-                self._lose(self._last_failure)
+            if now() >= self.lost_at():
+                self._lose(self._last_failure or Error(_NOT_RENEWED))
             return self._released or self._loss is not None
 
     def check(self) -> None:
         if not self.lost:
             return
         if self._loss:
-            raise LockLostError(f'the lock {self._grant.name!r} may be lost: {self._loss}', self._loss.code)
+            raise LockLostError(f'the lock {self.grant.name!r} may be lost: {self._loss}', self._loss.code)
         reason = 'has been released' if self._released else 'belongs to the parent process'
-        raise LockLostError(f'the lock {self._grant.name!r} {reason}')
+        raise LockLostError(f'the lock {self.grant.name!r} {reason}')
 
     async def wait_lost(self, timeout: Duration | None) -> bool:
-        return await self._wait_until(math.inf if timeout is None else now() + seconds('timeout', timeout))
+        deadline = math.inf if timeout is None else now() + seconds('timeout', timeout)
+        while not self.lost and now() < deadline:
+            await self._ended.wait(min(deadline, self.lost_at()) - now())
+        return self.lost
 
     async def release(self) -> None:
         if not self._mark_released():
             return
         if self._loss:
-            await self._runtime.clean_up(self._grant.give_back())
+            await self._runtime.clean_up(self.grant.give_back())
             self.check()
         try:
-            await self._grant.release()
+            await self.grant.release()
         except BaseException as error:
             if is_interruption(error):
-                await self._runtime.clean_up(self._grant.give_back())
+                await self._runtime.clean_up(self.grant.give_back())
             raise
 
     async def give_back(self) -> None:
         """Releases the lock for a caller that is cancelled, and so cannot wait through an outage."""
         if self._mark_released():
-            await self._runtime.clean_up(self._grant.give_back())
+            await self._runtime.clean_up(self.grant.give_back())
 
     def orphan(self, reason: str) -> None:
         """Gives up a lock that nobody will release. Any thread may call this, even from the garbage collector."""
         if not self.lost:
             self._is_orphaned = True
             self._lose(Error(reason))
+            self._keeper.has_orphans = True
+
+    def lost_at(self) -> float:
+        return self.grant.confirmed_at + self.grant.ttl * LOST_AFTER
+
+    def note_attempt(self, may_span_groups: bool) -> None:
+        """Plans the retry of a renewal that is about to be sent."""
+        with self._mutex:
+            self.attempts += 1
+            patience = REORDER_AFTER if may_span_groups and self.attempts <= 2 else RENEWAL_TIMEOUT
+            self.renew_at = now() + self.grant.ttl * patience
+
+    def note_reply(self, reply: object, sent_at: float) -> None:
+        """Records the reply to a renewal, which may be an error."""
+        with self._mutex:
+            if isinstance(reply, LockLostError):
+                self._lose(reply)
+                self.renew_at = -math.inf
+            elif isinstance(reply, Error):
+                self._last_failure = reply
+            elif not self.lost:
+                self.grant.confirmed_at = max(self.grant.confirmed_at, sent_at)
+                self.renew_at = self.grant.confirmed_at + self.grant.ttl * RENEW_AFTER
+                self.attempts, self._last_failure = 0, None
+
+    def note_end_of_attempt(self, attempt: int, failure: Error | None) -> None:
+        """Brings the retry forward, unless the renewal was confirmed or has been sent again."""
+        with self._mutex:
+            if self.attempts == attempt > 0:
+                self._last_failure = failure or self._last_failure
+                self.renew_at = min(self.renew_at, now() + min(self.grant.ttl / 20, TICK))
+
+    def end(self) -> None:
+        """Stops the renewals of a lock that is released or lost, and reports a loss once."""
+        self._keeper.remove(self)
+        self.grant.cluster.held_locks.discard(self)
+        self._ended.set()
+        with self._mutex:
+            on_lost, is_orphaned = self._on_lost, self._is_orphaned
+            self._on_lost, self._is_orphaned = None, False
+        if is_orphaned:
+            log.warning('the lock %r is released, because %s', self.grant.name, self._loss)
+            self._runtime.spawn_or_run(self.grant.give_back, 'synaxis-cleanup')
+        if on_lost and self._loss:
+            callback, context = on_lost
+            context.run(self._runtime.spawn_or_run, functools.partial(self._notify, callback), 'synaxis-on-lost')
 
     def _mark_released(self) -> bool:
         """Stops the renewals. Returns False if the lock was released before, or belongs to the parent process."""
@@ -285,55 +343,133 @@ class Renewer:
             if self.lost and self._released:  # Reading `lost` records an expiry.
                 return False
             self._released = True
-        self._end()
+        self.end()
         return True
-
-    def _end(self) -> None:
-        self._grant.cluster.held_locks.discard(self)
-        self._ended.set()
-
-    def _lost_at(self) -> float:
-        return self._grant.confirmed_at + self._grant.ttl * LOST_AFTER
 
     def _lose(self, reason: Error) -> None:
         with self._mutex:
             if not self._released and self._loss is None:
                 self._loss = reason
 
-    async def _wait_until(self, deadline: float) -> bool:
-        while not self.lost and now() < deadline:
-            await self._ended.wait(min(deadline - now(), self._lost_at() - now(), self._runtime.clock_interval))
-        return self.lost
-
-    async def _keep_renewing(self) -> None:
-        grant = self._grant
-        due = grant.confirmed_at + grant.ttl * RENEW_AFTER
-        while not await self._wait_until(due):
-            try:
-                sent_at = await grant.renew(grant.ttl * RENEWAL_TIMEOUT, lambda: self.lost)
-            except LockLostError as error:
-                self._lose(error)
-            except Error as error:
-                with self._mutex:
-                    self._last_failure = error
-                due = now() + min(grant.ttl / 20, TICK)
-            else:
-                with self._mutex:
-                    if not self.lost:
-                        grant.confirmed_at = sent_at
-                        self._last_failure = Error(_NOT_RENEWED)
-                due = sent_at + grant.ttl * RENEW_AFTER
-        self._end()
-        if self._is_orphaned:
-            log.warning('the lock %r is released, because %s', grant.name, self._loss)
-            await grant.give_back()
-
     async def _notify(self, on_lost: Callable[[], object]) -> None:
-        await self.wait_lost(None)
-        if self._loss:
-            result = on_lost()
-            if inspect.isawaitable(result) and not self._runtime.is_blocking:
-                await result
+        result = on_lost()
+        if inspect.isawaitable(result) and not self._runtime.is_blocking:
+            await result
+
+
+@dataclass
+class _Cohort:
+    """Locks whose TTLs differ by less than a factor of two. They are checked together, so renewals soon coincide."""
+    locks: set[Renewer] = field(default_factory=set)
+    check_at: float = math.inf
+    unsent: collections.deque[list[Renewer]] = field(default_factory=collections.deque)
+    send_at: float = -math.inf
+
+
+class Keeper:
+    """Renews all locks of a client in pipelines. Its ticker sends none itself, so that it reports a loss on time."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.has_orphans = False
+        self._runtime = runtime
+        self._pid = os.getpid()
+        self._ticker = runtime.ticker(self._step, 'synaxis-locks')
+        self._mutex = threading.Lock()  # It guards the table of cohorts, and their times.
+        self._cohorts: dict[int, _Cohort] = collections.defaultdict(_Cohort)
+        self._was_used = False
+
+    @staticmethod
+    def of(cluster: Cluster, pid: int) -> 'Keeper':
+        """Returns the client's keeper in the process `pid`."""
+        return cluster.keepers.get(pid) or cluster.keepers.setdefault(pid, Keeper(cluster.runtime))
+
+    def add(self, lock: Renewer) -> None:
+        with self._mutex:
+            self._cohort(lock).locks.add(lock)
+        self._was_used = True
+        self._plan(lock)
+
+    def remove(self, lock: Renewer) -> None:
+        with self._mutex:
+            self._cohort(lock).locks.discard(lock)
+
+    def _cohort(self, lock: Renewer) -> _Cohort:
+        return self._cohorts[math.frexp(lock.grant.ttl)[1]]
+
+    def _plan(self, lock: Renewer) -> None:
+        """Has the lock checked when its next renewal is due."""
+        with self._mutex:
+            cohort = self._cohort(lock)
+            cohort.check_at = min(cohort.check_at, lock.renew_at)
+        self._ticker.call_within(max(0, min(lock.renew_at - now(), self._runtime.clock_interval)))
+
+    def _step(self) -> float:
+        if self._pid != os.getpid():  # Unlike threads, greenlets and timers survive a fork.
+            return math.inf
+        if has_orphans := self.has_orphans:
+            self.has_orphans = False
+        with self._mutex:
+            cohorts = [cohort for cohort in self._cohorts.values() if cohort.locks or cohort.unsent]
+        for cohort in cohorts:
+            if has_orphans or now() >= cohort.check_at:
+                self._check(cohort)
+        delays = [min(self._send_batches(cohort), cohort.check_at - now()) for cohort in cohorts]
+        if cohorts or self._was_used:  # The ticker outlasts the gaps in a series of short locks.
+            delays.append(self._runtime.clock_interval)
+        self._was_used = False
+        return max(0, min(delays, default=math.inf))
+
+    def _check(self, cohort: _Cohort) -> None:
+        """Ends the locks that are lost, and queues the renewals that are due."""
+        with self._mutex:
+            cohort.check_at, locks = math.inf, list(cohort.locks)
+        held, due, began = [], [], now()
+        for lock in locks:
+            if lock.lost:
+                lock.end()
+                continue
+            held.append(lock)
+            if lock.renew_at <= began + lock.grant.ttl * RENEW_EARLY:
+                due.append(lock)
+        for batch in batches(due):
+            for lock in batch:
+                lock.note_attempt(may_span_groups=batch[0].slot != batch[-1].slot)
+            cohort.unsent.append(batch)
+        check_at = min((min(lock.renew_at, lock.lost_at()) for lock in held), default=math.inf)
+        with self._mutex:
+            cohort.check_at = min(cohort.check_at, check_at)
+
+    def _send_batches(self, cohort: _Cohort) -> float:
+        """Starts the pipelines whose turn it is, and returns the seconds until that of the next one."""
+        while cohort.unsent:
+            if (delay := cohort.send_at - time.monotonic()) > 0:
+                return delay
+            batch = cohort.unsent.popleft()
+            if self._runtime.is_blocking:
+                cohort.send_at = time.monotonic() + batch[0].grant.ttl * BATCH_WAIT
+            self._runtime.spawn_or_run(functools.partial(self._renew, cohort, batch), 'synaxis-renew')
+        return math.inf
+
+    async def _renew(self, cohort: _Cohort, batch: list[Renewer]) -> None:
+        sent_at, attempts = now(), [lock.attempts for lock in batch]
+        failure = None
+
+        def on_reply(index: int, reply: object) -> None:
+            batch[index].note_reply(reply, sent_at)
+            self._plan(batch[index])
+
+        try:
+            with contextlib.closing(Channel(batch[0].grant.cluster, Lane.URGENT)) as channel:
+                await channel.request(Kind.PIPELINE, *(lock.grant.renewal() for lock in batch), on_reply=on_reply,
+                                      timeout=max(lock.grant.ttl for lock in batch) * RENEWAL_TIMEOUT,
+                                      stop=lambda: all(lock.lost or not lock.attempts for lock in batch))
+        except Error as error:
+            failure = error
+        for lock, attempt in zip(batch, attempts):
+            lock.note_end_of_attempt(attempt, failure)
+        self._plan(min(batch, key=lambda lock: math.inf if lock.lost else lock.renew_at))
+        cohort.send_at = -math.inf
+        self._ticker.call_within(0)
 
 
 class BaseLock:
@@ -369,11 +505,10 @@ class BaseLock:
     def __repr__(self) -> str:
         return f'<synaxis.Lock {self.name!r} token={self.token} lost={self.lost}>'
 
-    @contextlib.contextmanager
-    def _leaving(self, kind: type[BaseException] | None) -> Iterator[None]:
-        """Gives the exception of a `with` block precedence over a failed release."""
+    async def _leave(self, kind: type[BaseException] | None) -> None:
+        """Releases the lock after a `with` block, whose exception has precedence over a failed release."""
         try:
-            yield
+            await self._renewer.release()
         except Error as error:
             if kind is None:
                 raise

@@ -1,58 +1,41 @@
-"""Pipelines the renewals that tasks send at about the same time, which costs a fraction of separate requests."""
-import weakref
-from typing import Any
+"""Divides lock renewals into pipelines, so that an unavailable Raft group costs no lock of another group.
 
-from ._channel import Kind, Lane, request
-from ._cluster import Cluster
-from ._connection import checked
-from ._errors import Error, UnavailableError
-from ._protocol import Command
-from ._runtime import Stop
-from ._time import now
+Replies arrive in order, so a renewal that waits hides the replies behind it. Names without a hash tag are all in one
+Raft group. The others are placed by their slots, of which each group has one range. Not every server reveals those
+ranges, but in order of slots, every other lock precedes an unavailable group in one of the two directions. A retry
+therefore reverses the order. It also uses several pipelines, in case several groups are unavailable.
+"""
+import binascii
+import collections
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
-COLLECT_TIME = 0.003
-COMMANDS_MAX = 128
+if TYPE_CHECKING:
+    from ._lock import Renewer
 
-
-class _Batch:
-    def __init__(self, cluster: Cluster) -> None:
-        self.commands: list[Command] = []
-        self.callers: dict[int, Stop | None] = {}  # These still wait, by the index of their command.
-        self.replies: list[Any] = []
-        self.deadline = 0.0
-        self.is_open = True
-        self.done = cluster.runtime.event()
-
-    async def send(self, cluster: Cluster) -> None:
-        await cluster.runtime.sleep(COLLECT_TIME)
-        self.is_open = False
-        try:
-            self.replies = await request(cluster, Kind.PIPELINE, *self.commands, timeout=self.deadline - now(),
-                                         stop=self._is_unwanted, lane=Lane.URGENT)
-        except Error as error:
-            self.replies = [type(error)(str(error), error.code) for _ in self.commands]
-        self.done.set()
-
-    def _is_unwanted(self) -> bool:
-        return all(stop and stop() for stop in self.callers.values())
+COMMANDS_MAX = 256
+SLOTS = 16384
+RETRY_RANGES = 16
+UNTAGGED = -1
 
 
-_latest: weakref.WeakKeyDictionary[Cluster, _Batch] = weakref.WeakKeyDictionary()
+def tag_slot(name: bytes) -> int:
+    """Returns the slot of a name's hash tag, or UNTAGGED."""
+    tag, brace, _ = name.partition(b'{')[2].partition(b'}')
+    return binascii.crc_hqx(tag, 0) % SLOTS if tag and brace else UNTAGGED
 
 
-async def renew_in_batch(cluster: Cluster, command: Command, timeout: float, stop: Stop | None) -> None:
-    """Sends a renewal together with others. All must be for one Raft group, because they wait for each other."""
-    batch = _latest.get(cluster)
-    if not (batch and batch.is_open and batch.callers and len(batch.commands) < COMMANDS_MAX):
-        batch = _latest[cluster] = _Batch(cluster)
-        cluster.runtime.spawn(batch.send(cluster), 'synaxis-renewals')
-    index = len(batch.commands)
-    batch.commands.append(command)
-    batch.callers[index] = stop
-    batch.deadline = max(batch.deadline, now() + timeout)
-    try:
-        if not await batch.done.wait(timeout):
-            raise UnavailableError('no node confirmed the renewal in time')
-    finally:
-        del batch.callers[index]
-    checked(batch.replies[index])
+def batches(locks: Iterable['Renewer']) -> Iterator[list['Renewer']]:
+    """Yields the locks of each pipeline, in the order in which they must be sent."""
+    untagged, first_attempts = [], []
+    retries: dict[tuple[int, int], list['Renewer']] = collections.defaultdict(list)
+    for lock in sorted(locks, key=lambda lock: lock.slot):
+        if lock.slot == UNTAGGED:
+            untagged.append(lock)
+        elif not lock.attempts:
+            first_attempts.append(lock)
+        else:
+            retries[lock.slot * RETRY_RANGES // SLOTS, -1 if lock.attempts % 2 else 1].append(lock)
+    for series in untagged, first_attempts, *(part[::direction] for (_, direction), part in retries.items()):
+        for start in range(0, len(series), COMMANDS_MAX):
+            yield series[start:start + COMMANDS_MAX]

@@ -7,6 +7,8 @@ import abc
 import contextlib
 import functools
 import inspect
+import logging
+import math
 import select
 import socket
 import threading
@@ -15,12 +17,13 @@ import weakref
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar
 
-from ._time import TICK
+from ._time import TICK, now
 
 _P = ParamSpec('_P')
 _T = TypeVar('_T')
 Work: TypeAlias = Coroutine[Any, Any, None]
 Stop: TypeAlias = Callable[[], bool]  # A wait ends when this returns True.
+Step: TypeAlias = Callable[[], float]  # It returns the seconds until its next call, or infinity for none.
 
 CLEANUP_WAIT = 0.5
 
@@ -37,6 +40,14 @@ class Event(abc.ABC):
         """Returns whether the flag was set within `timeout` seconds."""
 
 
+class Ticker(abc.ABC):
+    """Calls a Step in the background whenever that is due. It uses no resources while no call is."""
+
+    @abc.abstractmethod
+    def call_within(self, delay: float) -> None:
+        """Brings the next call forward if necessary. It raises RuntimeError if no thread can be started."""
+
+
 class Runtime(abc.ABC):
     """The ways in which one client waits and runs work in the background."""
     is_blocking: bool
@@ -47,6 +58,10 @@ class Runtime(abc.ABC):
     @abc.abstractmethod
     def event(self) -> Event:
         """Returns an event that is not set."""
+
+    @abc.abstractmethod
+    def ticker(self, step: Step, name: str) -> Ticker:
+        """Returns a ticker for which no call is due yet."""
 
     @abc.abstractmethod
     async def sleep(self, duration: float) -> None:
@@ -66,6 +81,18 @@ class Runtime(abc.ABC):
 
     async def wait_to_resume(self) -> None:
         """Delays a handler that has received a reply, if others have just blocked the event loop. Threads never wait."""
+
+    def spawn_or_run(self, work: Callable[[], Work], name: str) -> None:
+        """Starts work that must not be skipped. If the process cannot start a thread, the caller does it."""
+        try:
+            self.spawn(work(), name)
+        except RuntimeError:
+            if not self.is_blocking:
+                raise
+            try:
+                run(work())
+            except (Exception, SystemExit):  # A thread's failure would not have reached the caller either.
+                logging.getLogger('synaxis').exception('%s has failed', name)
 
     async def dispatch(self, work: Work, name: str) -> None:
         """Starts a task in asyncio, and runs the work inline in the blocking API."""
@@ -96,14 +123,68 @@ class Runtime(abc.ABC):
 
 
 class _BlockingEvent(Event):
+    """Unlike threading.Event, this is cheap to create, and has no mutex that Ctrl-C or a fork could leave locked."""
+
     def __init__(self) -> None:
-        self._event = threading.Event()
+        self._is_set = False
+        self._waiters: list[threading.Lock] = []
 
     def set(self) -> None:
-        self._event.set()
+        self._is_set = True
+        for waiter in self._waiters.copy():
+            try:
+                waiter.release()
+            except RuntimeError:  # It has been woken before.
+                pass
 
     async def wait(self, timeout: float) -> bool:
-        return self._event.wait(timeout)
+        waiter = threading.Lock()
+        waiter.acquire()
+        self._waiters.append(waiter)
+        try:
+            if not self._is_set and timeout > 0:
+                waiter.acquire(timeout=timeout if timeout < threading.TIMEOUT_MAX else -1)
+        finally:
+            self._waiters.remove(waiter)
+        return self._is_set
+
+
+class _ThreadTicker(Ticker):
+    def __init__(self, runtime: Runtime, step: Step, name: str) -> None:
+        self._runtime = runtime
+        self._step = step
+        self._name = name
+        self._mutex = threading.Lock()
+        self._due_at = math.inf
+        self._woken = runtime.event()
+        self._is_running = False  # The thread sets this itself, so that nobody relies on a start that then fails.
+
+    def call_within(self, delay: float) -> None:
+        with self._mutex:
+            if (due_at := now() + delay) < self._due_at:
+                self._woken.set()
+                self._due_at = due_at
+            if self._is_running:
+                return
+        self._runtime.spawn(self._run(), self._name)
+
+    async def _run(self) -> None:
+        with self._mutex:
+            if self._is_running:
+                return
+            self._is_running = True
+        while True:
+            with self._mutex:
+                self._woken = self._runtime.event()
+                if (delay := self._due_at - now()) == math.inf:
+                    self._is_running = False
+                    return
+                if delay <= 0:
+                    self._due_at = math.inf
+            if delay > 0:
+                await self._woken.wait(delay)
+            else:
+                self.call_within(self._step())
 
 
 class BlockingRuntime(Runtime):
@@ -114,6 +195,9 @@ class BlockingRuntime(Runtime):
 
     def event(self) -> Event:
         return _BlockingEvent()
+
+    def ticker(self, step: Step, name: str) -> Ticker:
+        return _ThreadTicker(self, step, name)
 
     async def sleep(self, duration: float) -> None:
         time.sleep(duration)

@@ -1,9 +1,11 @@
 """Implements Queue.work().
 
 A consumer asks for as many messages as it has idle slots, so no message waits in this process while another worker is
-idle. In the blocking API, each thread is a consumer with one slot. The caller of work() extends the deliveries.
+idle. The acknowledgements that have freed those slots travel with the request, and share its commit. The caller of
+work() extends the deliveries.
 """
 import contextlib
+import functools
 import logging
 import math
 import os
@@ -17,20 +19,22 @@ from ._cluster import Cluster
 from ._connection import checked
 from ._delivery import Delivery
 from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError, may_pass
+from ._handling import handle
 from ._isolation import Isolation
-from ._outcome import Postpone, check_result, exit_child, failure_reason, nack_options
 from ._protocol import Command, Value, as_dict, check_integer, decode, program_name, unique_name
-from ._result import encode_result, reply_address
 from ._runtime import Stop, Work
-from ._sockets import fork_guard
+from ._thread_pool import ThreadPool
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
 log = logging.getLogger('synaxis')
 
 CONCURRENCY_MAX = 1024
-SLOTS_MAX = 64  # the most tasks that share a consumer
+SLOTS_MAX = 64  # the most handlers that share a consumer
 ABANDONED_MAX = 64  # the most handlers that may run beyond `concurrency` because they ignore their time limit
 BLOCK_TIME = 20.0
+GATHER_TIME = 0.002  # how long a request may wait for further handlers to end
+# An older delivery is acknowledged alone. Its Raft group may have failed since, which would hold up the next messages.
+SHARED_ACK_AGE_MAX = 1.0
 JOIN_INTERVAL = 3.0  # how often a busy consumer confirms its membership
 LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
 EXTEND_INTERVAL_MAX = 10.0  # Only an extension shows that a message was cancelled.
@@ -84,9 +88,8 @@ class Worker:
     async def run(self) -> None:
         runtime = self.cluster.runtime
         try:
-            slots = 1 if runtime.is_blocking else SLOTS_MAX
-            for started in range(0, self._concurrency, slots):
-                self._start_consumer(min(slots, self._concurrency - started))
+            for started in range(0, self._concurrency, SLOTS_MAX):
+                self._start_consumer(min(SLOTS_MAX, self._concurrency - started))
             await self._supervise()
         except GeneratorExit:
             raise
@@ -146,9 +149,9 @@ class Worker:
         """Starts a thread or a task that is responsible for messages."""
         self.cluster.runtime.spawn(work, name)
 
-    async def dispatch(self, work: Work, name: str) -> None:
-        """Processes a delivery. A consumer with a thread of its own does that itself."""
-        await work
+    def spawn_or_run(self, work: Callable[[], Work], name: str) -> None:
+        """Is like spawn(), but the caller does the work if the process cannot start a thread."""
+        self.cluster.runtime.spawn_or_run(work, name)
 
     async def topic_options(self, channel: Channel, has_redelivery: bool) -> tuple[float | None, int]:
         """Returns the visibility timeout and the delivery limit for the messages that have just arrived.
@@ -171,6 +174,11 @@ class Worker:
         """Reports on a delivery, without delaying a cancelled worker for long."""
         timeout, stop = (LEAVE_TIMEOUT, None) if self.is_cancelled else (None, self.should_give_up)
         return await channel.request(kind, *commands, timeout=timeout, stop=stop)
+
+    async def settle(self, name: str, *arguments: Value) -> None:
+        """Sends QUEUE.ACK or QUEUE.NACK."""
+        with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
+            await self.send(channel, Kind.IDEMPOTENT, self.command(name, *arguments))
 
     async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> None:
         """Sends an entry to the Queue.call() that has published the message, if there is one.
@@ -201,7 +209,7 @@ class Worker:
         consumer = _Consumer(self, slots)
         self.consumers.add(consumer)
         try:
-            self.spawn(consumer.run(), 'synaxis-worker')
+            self.spawn(consumer.run(), 'synaxis-consumer')
         except BaseException:
             self.consumers.discard(consumer)
             raise
@@ -210,7 +218,7 @@ class Worker:
         """Maintains deliveries and memberships until only abandoned handlers remain."""
         runtime = self.cluster.runtime
         # The sets are copied, because the consumers' threads change them.
-        while self.pid == os.getpid() and any(consumer.slots for consumer in list(self.consumers)):
+        while self.pid == os.getpid() and self.consumers:
             for consumer in list(self.consumers):
                 self.should_stop()
                 for delivery in list(consumer.deliveries):
@@ -233,13 +241,11 @@ class Worker:
             await self.cluster.runtime.dispatch(self._extend(delivery), 'synaxis-extend')
 
     def _abandon(self, consumer: '_Consumer', delivery: Delivery) -> None:
-        """Moves the slot of a handler that ignores its time limit to a new consumer."""
+        """Frees the slot of a handler that ignores its time limit."""
         count = sum(other.abandoned for other in self.deliveries())
-        if (count < ABANDONED_MAX or self._is_stopping) and consumer.give_up_slot(delivery):
+        if (count < ABANDONED_MAX or self._is_stopping) and consumer.abandon(delivery):
             log.error('the handler of the message %s still runs after its time limit, and is abandoned', delivery.id)
             self.isolation.release(delivery)
-            if not self._is_stopping:
-                self._start_consumer(1)
 
     async def _extend(self, delivery: Delivery) -> None:
         sent_at, interval = now(), min(delivery.visibility / 3, EXTEND_INTERVAL_MAX)
@@ -270,58 +276,68 @@ class _Consumer:
     """A connection and a name in the consumer group, which receive the messages for some slots."""
 
     def __init__(self, worker: Worker, slots: int) -> None:
-        self.slots = slots
         self.member = _Member(unique_name(worker.program))
-        self.deliveries: set[Delivery] = set()
+        self.deliveries: dict[Delivery, _Member] = {}
+        self._slots = slots
         self._worker = worker
-        self._runtime = worker.cluster.runtime
+        self._runtime = runtime = worker.cluster.runtime
         self._channel = Channel(worker.cluster, Lane.WAITING)
-        self._mutex = threading.Lock()  # It orders the abandonment of a handler and its end.
-        self._slot_freed = self._runtime.event()
-        self._receipts: list[bytes] = []  # The next QUEUE.ACK takes these, and then sets the event.
-        self._acknowledged = self._runtime.event()
+        self._pool = ThreadPool(runtime) if runtime.is_blocking else None
+        self._mutex = threading.Lock()  # It guards the member, the deliveries and the fields below.
+        self._busy: set[Delivery] = set()  # These occupy a slot.
+        self._abandoned: set[Delivery] = set()
+        self._finished: list[Delivery] = []  # The next QUEUE.ACK takes these.
+        self._latest: set[Delivery] = set()  # These are from the latest reply, and still occupy a slot.
+        self._is_about_to_ask = False  # The consumer sends its next request as soon as a slot is idle.
+        self._is_flush_planned = False
+        self._acknowledged_at = -math.inf
+        self._changed, self._latest_ended = runtime.event(), runtime.event()
 
     async def run(self) -> None:
         worker = self._worker
         try:
             with contextlib.closing(self._channel):
                 await self._consume()
-                while self._idle_slots() < self.slots and worker.pid == os.getpid():
-                    await self._wait_for_slot()
+                if worker.pid != os.getpid():
+                    return
+                self._is_about_to_ask = False
+                await self._flush()
+                while self._has_unsettled() and worker.pid == os.getpid():
+                    await self._changed.wait(TICK)
                 await self._leave(self._channel, self.member, LEAVE_TIMEOUT)
-            while self.deliveries and not worker.should_stop():  # Abandoned handlers count until they end.
-                await self._wait_for_slot()
         finally:
+            if self._pool:
+                self._pool.resize(0)
             worker.consumers.discard(self)
 
-    def give_up_slot(self, delivery: Delivery) -> bool:
-        """Abandons a handler together with its slot. Returns False if it has just ended."""
+    def abandon(self, delivery: Delivery) -> bool:
+        """Frees the slot of a handler that still runs. Returns False if it has just ended."""
         with self._mutex:
-            if delivery in self.deliveries:
+            if delivery in self._busy:
                 delivery.abandoned = True
-                self.slots -= 1
+                self._abandoned.add(delivery)
+                self.member.deliveries.discard(delivery)
+                self._free_slot(delivery)
         return delivery.abandoned
 
-    def _idle_slots(self) -> int:
-        return self.slots - sum(not delivery.abandoned for delivery in self.deliveries)
+    def _has_unsettled(self) -> bool:
+        with self._mutex:
+            self._changed = self._runtime.event()
+            return len(self.deliveries) > len(self._abandoned)
 
-    async def _wait_for_slot(self) -> None:
-        self._slot_freed = self._runtime.event()
-        await self._slot_freed.wait(TICK)
+    def _free_slot(self, delivery: Delivery) -> None:
+        """Wakes the consumer. The caller holds the mutex."""
+        self._busy.discard(delivery)
+        self._latest.discard(delivery)
+        self._changed.set()
+        if not self._latest:
+            self._latest_ended.set()
 
     async def _consume(self) -> None:
         worker, pause = self._worker, RETRY_PAUSE
-        while self.slots and not worker.should_stop():
+        while not worker.should_stop():
             try:
-                if (count := self._idle_slots()) and worker.isolation.begin_request():
-                    try:
-                        received = await self._receive(count)
-                    finally:
-                        worker.isolation.end_request()
-                    for delivery, fields in received:
-                        await worker.dispatch(self._process(self.member, delivery, fields), 'synaxis-delivery')
-                else:
-                    await self._wait_for_slot()
+                await self._fill_slots()
                 pause = RETRY_PAUSE
             except Error as error:
                 worker.report(error)
@@ -330,7 +346,59 @@ class _Consumer:
             except Exception as error:
                 worker.fail(error)
 
-    async def _receive(self, count: int) -> list[tuple[Delivery, dict[str, Any]]]:
+    async def _fill_slots(self) -> None:
+        """Starts the handlers of one reply, or waits for a change if the consumer may not ask for messages."""
+        isolation = self._worker.isolation
+        with self._mutex:
+            self._changed = self._runtime.event()
+            abandoned = len(self._abandoned)
+            # The second bound stops a consumer whose acknowledgements get no replies.
+            count = self._slots - max(len(self._busy), len(self.deliveries) - abandoned - self._slots)
+            self._is_about_to_ask = count <= 0
+            finished = self._take_finished()
+        is_current = all(self.deliveries[delivery] is self.member for delivery in finished)
+        if count <= 0 or not is_current or not isolation.begin_request():
+            self._acknowledge_separately(finished)
+            await self._changed.wait(TICK)
+            return
+        try:
+            if self._pool:
+                self._pool.resize(self._slots + abandoned)
+            received = await self._receive(count, finished)
+        finally:
+            isolation.end_request()
+            self._acknowledge_separately(finished)  # These remain if the acknowledgement was not answered.
+        for delivery, fields in received:
+            if self._pool:
+                self._pool.submit(self._process(delivery, fields))
+            else:
+                self._worker.spawn(self._process(delivery, fields), 'synaxis-delivery')
+        if received:
+            await self._latest_ended.wait(GATHER_TIME)
+
+    async def _ask(self, consume: Command, finished: list[Delivery]) -> Any:
+        """Sends QUEUE.CONSUME behind the acknowledgement of `finished`. It empties that list when the reply arrives."""
+        worker = self._worker
+        timeout = BLOCK_TIME + worker.cluster.timeout
+        if not finished:
+            return await self._channel.request(Kind.ONCE, consume, timeout=timeout, stop=self._should_withdraw)
+
+        def on_reply(index: int, reply: object) -> None:
+            if index or not finished:
+                return
+            if isinstance(reply, TRANSIENT):
+                self._acknowledge_separately(finished.copy())
+            else:
+                if isinstance(reply, Error):
+                    worker.report(reply)
+                self._forget(finished)
+            finished.clear()
+
+        ack = worker.command('QUEUE.ACK', *(delivery.receipt for delivery in finished))
+        return await self._channel.request(Kind.SERIES, ack, consume, timeout=timeout, stop=self._should_withdraw,
+                                           on_reply=on_reply)
+
+    async def _receive(self, count: int, finished: list[Delivery]) -> list[tuple[Delivery, dict[str, Any]]]:
         """Waits for at most `count` messages, and returns the delivery and the fields of each."""
         worker, member, asked_at = self._worker, self.member, now()
         option: Command = ['VISIBILITY', milliseconds(worker.given_visibility)] if worker.given_visibility else []
@@ -338,15 +406,11 @@ class _Consumer:
                                  'BLOCK', milliseconds(BLOCK_TIME), *option, 'SHARED')
         member.join_at = math.inf
         try:
-            reply = await self._channel.request(Kind.ONCE, command, timeout=BLOCK_TIME + worker.cluster.timeout,
-                                                stop=self._should_withdraw)
+            reply = await self._ask(command, finished)
         except (UnknownOutcomeError, StoppedError) as error:
             if isinstance(error, StoppedError) and worker.should_stop():
                 raise
-            # With a new name, a delayed copy of QUEUE.LEAVE cannot take back a later message.
-            if not member.deliveries:
-                await self._leave(self._channel, member, worker.cluster.timeout, worker.should_stop)
-            self.member = _Member(unique_name(worker.program))
+            await self._replace_member()
             return []
         finally:
             if member.deliveries:
@@ -368,114 +432,111 @@ class _Consumer:
         deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
                                extend_at, fields['deliveries']) for fields in messages]
         worker.isolation.admit(deliveries, limit)
-        self.deliveries.update(deliveries)
-        member.deliveries.update(deliveries)
+        with self._mutex:
+            self.deliveries.update(dict.fromkeys(deliveries, member))
+            member.deliveries.update(deliveries)
+            self._busy.update(deliveries)
+            self._latest, self._latest_ended = set(deliveries), self._runtime.event()
+            self._is_about_to_ask = True
         return list(zip(deliveries, messages))
+
+    async def _replace_member(self) -> None:
+        """Takes a new name, so that a delayed copy of QUEUE.LEAVE cannot take back a later message."""
+        worker = self._worker
+        successor = _Member(unique_name(worker.program))
+        with self._mutex:
+            if self.member.deliveries:  # The old name leaves when the last of these is settled.
+                self.member = successor
+                return
+        await self._leave(self._channel, self.member, worker.cluster.timeout, worker.should_stop)
+        self.member = successor
 
     def _should_withdraw(self) -> bool:
         """Returns True if the wait for messages should end. QUEUE.LEAVE would also return those that are running."""
         return self._worker.should_stop() or (self._worker.isolation.is_paused and not self.member.deliveries)
 
-    async def _process(self, member: _Member, delivery: Delivery, fields: dict[str, Any]) -> None:
+    async def _process(self, delivery: Delivery, fields: dict[str, Any]) -> None:
         """Handles a delivery, and then frees its slot."""
-        worker = self._worker
+        began, has_succeeded = now(), False
         try:
-            try:
-                await self._handle(delivery, fields)
-            except Error as error:
-                worker.report(error)
-            member.deliveries.remove(delivery)
-            if member is not self.member and not member.deliveries:
-                with self._side_channel() as channel:
-                    await self._leave(channel, member, LEAVE_TIMEOUT)
+            has_succeeded = await handle(self._worker, delivery, fields)
+        except Error as error:
+            self._worker.report(error)
         except Exception as error:
-            worker.fail(error)
-        finally:
-            with self._mutex:
-                self.deliveries.remove(delivery)
-            if worker.pid == os.getpid():  # In the child of a fork, a thread that is gone may hold the mutex.
-                worker.isolation.release(delivery)
-            self._slot_freed.set()
-
-    def _side_channel(self) -> contextlib.AbstractContextManager[Channel]:
-        """Returns a channel for reports. A task cannot use the consumer's own, which may be waiting for messages."""
-        if self._runtime.is_blocking:
-            return contextlib.nullcontext(self._channel)
-        return contextlib.closing(Channel(self._worker.cluster, Lane.ORDINARY))
-
-    async def _handle(self, delivery: Delivery, fields: dict[str, Any]) -> None:
-        """Runs the handler, and reports its outcome. If the report is lost, the message is delivered again."""
-        worker = self._worker
-        if not await worker.isolation.wait_to_start(delivery, worker.should_stop):
-            await self._give_back(delivery)
-            return
-        delivery.reply_to = reply_address(worker.topic, worker.group, fields)
-        result, failure = await worker.invoke(fields, delivery)
-        delivery.is_settling = True
-        if worker.pid != os.getpid() and fork_guard.forked_by == threading.get_ident():
-            exit_child(failure)
-        await worker.park_in_child()
-        check_result(result)
-        await self._settle(delivery, result, failure)
-
-    async def _settle(self, delivery: Delivery, result: object, failure: BaseException | None) -> None:
-        worker = self._worker
-        if delivery.committed:
-            if failure is None:
-                await self._store_result(delivery, result)
-            else:
-                log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
-                await worker.answer(delivery, 'error', failure_reason(failure))
-            return
-        if delivery.stale:
-            log.warning('the message %s was cancelled or taken back while its handler ran', delivery.id,
-                        exc_info=failure if isinstance(failure, Exception) else None)
-            return
-        if delivery.is_excused:
-            await self._give_back(delivery)
-            return
-        if delivery.is_overdue and (failure is None or not worker.is_cancelled):
-            cause, failure = failure, TimeoutError('the handler exceeded its time limit')
-            failure.__cause__ = cause
-        if failure is None:
-            failure = delivery.commit_failure
-        if failure is None:
-            await self._store_result(delivery, result)
-            await self._acknowledge(delivery.receipt)
-        elif isinstance(failure, Postpone):
-            delivery.return_delay = failure.delay
-            await self._give_back(delivery)
+            self._worker.fail(error)
+        if not has_succeeded:
+            await self._conclude([delivery])
+        elif now() > began + SHARED_ACK_AGE_MAX:
+            await self._acknowledge([delivery])
         else:
-            worker.isolation.note_failure(delivery)
-            await self._report('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, delivery.number))
-            await worker.answer(delivery, 'nacked')
+            self._finish(delivery)
 
-    async def _store_result(self, delivery: Delivery, result: object) -> None:
-        if delivery.reply_to:
-            await self._worker.answer(delivery, *encode_result(result))
+    def _finish(self, delivery: Delivery) -> None:
+        """Leaves an acknowledgement to the next request. If the current one may be blocked, it plans one of its own."""
+        with self._mutex:
+            self._finished.append(delivery)
+            self._free_slot(delivery)
+            if self._is_about_to_ask or self._is_flush_planned:
+                return
+            self._is_flush_planned = True
+        self._worker.spawn_or_run(self._flush, 'synaxis-ack')
 
-    async def _give_back(self, delivery: Delivery) -> None:
-        """Returns a message to its topic without using up a delivery."""
-        await self._report('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', milliseconds(delivery.return_delay))
+    def _take_finished(self) -> list[Delivery]:
+        """Returns the deliveries that the caller, who holds the mutex, must now acknowledge."""
+        finished, self._finished = self._finished, []
+        if finished:
+            self._acknowledged_at = now()
+        return finished
 
-    async def _acknowledge(self, receipt: bytes) -> None:
-        """Sends one QUEUE.ACK for the handlers that have finished in the same turn of the event loop."""
-        receipts, done = self._receipts, self._acknowledged
-        receipts.append(receipt)
-        if len(receipts) > 1:
-            await done.wait(math.inf)
-            return
+    async def _flush(self) -> None:
+        """Acknowledges the finished deliveries, unless a request for messages is about to."""
+        if self._busy and (pause := self._acknowledged_at + GATHER_TIME - now()) > 0:
+            await self._runtime.sleep(pause)
+        with self._mutex:
+            self._is_flush_planned = False
+            finished = [] if self._is_about_to_ask else self._take_finished()
+        if finished:
+            await self._acknowledge(finished)
+
+    def _acknowledge_separately(self, deliveries: list[Delivery]) -> None:
+        """Sends QUEUE.ACK in the background. Meanwhile, the deliveries occupy their slots again."""
+        if deliveries:
+            with self._mutex:
+                self._busy.update(deliveries)
+            self._worker.spawn_or_run(functools.partial(self._acknowledge, deliveries), 'synaxis-ack')
+
+    async def _acknowledge(self, deliveries: list[Delivery]) -> None:
+        await self._worker.park_in_child()
         try:
-            if not self._runtime.is_blocking:
-                await self._runtime.sleep(0)
-            self._receipts, self._acknowledged = [], self._runtime.event()
-            await self._report('QUEUE.ACK', *receipts)
-        finally:
-            done.set()
+            await self._worker.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries))
+        except Error as error:
+            self._worker.report(error)
+        except Exception as error:
+            self._worker.fail(error)
+        await self._conclude(deliveries)
 
-    async def _report(self, name: str, *arguments: Value) -> None:
-        with self._side_channel() as channel:
-            await self._worker.send(channel, Kind.IDEMPOTENT, self._worker.command(name, *arguments))
+    async def _conclude(self, deliveries: list[Delivery]) -> None:
+        """Forgets deliveries that have been reported, after the former names that they have kept have left."""
+        await self._worker.park_in_child()
+        with self._mutex:
+            members = {self.deliveries[delivery] for delivery in deliveries}
+            for member in members:
+                member.deliveries.difference_update(deliveries)
+            unused = [member for member in members if member is not self.member and not member.deliveries]
+        try:
+            for member in unused:
+                with contextlib.closing(Channel(self._worker.cluster, Lane.ORDINARY)) as channel:
+                    await self._leave(channel, member, LEAVE_TIMEOUT)
+        finally:
+            self._forget(deliveries)
+
+    def _forget(self, deliveries: list[Delivery]) -> None:
+        with self._mutex:
+            for delivery in deliveries:
+                self._worker.isolation.release(delivery)
+                self.deliveries.pop(delivery).deliveries.discard(delivery)
+                self._abandoned.discard(delivery)
+                self._free_slot(delivery)
 
     async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
         """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""

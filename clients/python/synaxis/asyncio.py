@@ -61,7 +61,7 @@ class _Opening(Coroutine[Any, Any, _T]):
 
 
 class Lock(BaseLock):
-    """A held lock, which Client.lock() returns. A task renews it four times per TTL until it is released or lost.
+    """A held lock, which Client.lock() returns. It is renewed four times per TTL until it is released or lost.
 
     Leaving its `async with` block releases it. Without such a block, it is lost and released if the task that acquired
     it ends by cancellation, or if that task has ended and the object is dropped.
@@ -84,8 +84,7 @@ class Lock(BaseLock):
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is not asyncio.CancelledError:
-            with self._leaving(kind):
-                await self.release()
+            await self._leave(kind)
         else:
             await self._renewer.give_back()
 
