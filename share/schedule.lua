@@ -237,11 +237,14 @@ local function advance(at, tz, zone_ms, offsets, id, state)
     if not local_ms or local_ms > (s.local_ms or 0) then
       status = s.last_id and not OVER[state] and 'skipped' or 'published'
       s[status == 'skipped' and 'skipped_ms' or 'last_ms'], s.local_ms = due_ms, local_ms
+      s.skips = status == 'skipped' and (s.skips or 0) + 1 or nil
     end
     s.after_ms, s.next_ms, next_ms = due_ms, nil, next_occurrence(rule, offsets, due_ms)
   end
+  -- The client warns at the 3rd, 30th, 300th, ... skip in a row.
+  local skips = status == 'skipped' and tostring(s.skips):match('^30*$') and s.skips or false
   local reply = {'status', status, 'id', false, 'now_ms', now, 'after_ms', s.after_ms, 'next_ms', next_ms,
-    'reset_ms', reset_ms, 'schedules', #fields / 2 - 1}
+    'reset_ms', reset_ms, 'schedules', #fields / 2 - 1, 'skips', skips}
   if status == 'published' then due[#due + 1] = {at = at, schedule = s, before = fields[at + 1], reply = reply} end
   if next_ms ~= s.next_ms then
     s.next_ms = next_ms

@@ -76,7 +76,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"postpone", 0, OPT_DURATION, AT(postpone_ms), 1, UINT64_C(31) * 86400000, "TIME", "exit code 75 postpones the message by this long, and uses up no delivery"},
     {"concurrency", 0, OPT_NUMBER, AT(concurrency_limit), 0, 1000000000, "N", "messages in flight over all workers; 0 removes the limit"},
     {"rate", 0, OPT_NUMBER, AT(rate_limit), 0, 1000000000, "N", "deliveries in each period over all workers; 0 removes the limit"},
-    {"per", 0, OPT_DURATION, AT(per_ms), 1, UINT64_C(31) * 86400000, "TIME", "the period of --rate (default 1s)"},
+    {"per", 0, OPT_DURATION, AT(per_ms), 1, UINT64_C(31) * 86400000, "TIME", "the period of --rate, which requires it"},
     {"burst", 0, OPT_NUMBER, AT(burst), 1, 1000000000, "N", "deliveries that may start at once (default: those of 100ms)"},
     {"split", 0, OPT_FLAG, AT(split), 0, 0, NULL, "divide the limits among the Raft groups of the topic"},
     {"every", 0, OPT_DURATION, AT(every_ms), 100, UINT64_C(366) * 86400000, "TIME", "publish whenever the Unix time is a multiple of this interval"},

@@ -45,19 +45,22 @@ static void *run_schedule(void *arg)
         enum schedule_tick before = tick;
         connection_prepare(s->connection, REQUEST_IDEMPOTENT);
         tick = scheduler_tick(&s->scheduler, s->name);
-        bool was_reset = false;
+        const char *warning = NULL;
         if (tick == SCHEDULE_RUNNING) {
             pause_ms =
                 scheduler_pause_ms(&s->scheduler, INTERVAL_MS, __atomic_load_n(&running_count, __ATOMIC_RELAXED));
-            was_reset = schedule_field_ms(s->scheduler.reply, "reset_ms") > 0;
+            if (schedule_field_ms(s->scheduler.reply, "reset_ms") > 0) {
+                warning = "the cluster's clock went back; the schedule continues from the present";
+            } else if (schedule_field_ms(s->scheduler.reply, "skips") > 0) {
+                warning = "the schedule keeps skipping, because a consumer group has not finished its previous message";
+            }
         }
         enum synaxis_status status = tick == SCHEDULE_UNKNOWN_ZONE ? unknown_zone(s->scheduler.zone) : latest_result(s);
         status = status == SYNAXIS_OK && tick == SCHEDULE_REFUSED ? client_bad_reply("EVAL") : status;
-        if (was_reset) {
-            status =
-                client_fail(SYNAXIS_INVALID, "the cluster's clock went back; the schedule continues from the present");
+        if (warning != NULL) {
+            status = client_fail(SYNAXIS_INVALID, "%s", warning);
         }
-        if (status != SYNAXIS_OK && status != SYNAXIS_STOPPED && (tick != before || was_reset) &&
+        if (status != SYNAXIS_OK && status != SYNAXIS_STOPPED && (tick != before || warning != NULL) &&
             s->on_failure != NULL) {
             s->on_failure(s->arg);
         }

@@ -237,13 +237,14 @@ enum synaxis_status synaxis_queue_alter(struct synaxis *client, const char *topi
 /* The limits of a consumer group over all its workers (docs/jobs.md). One that is 0 stays as it is. */
 struct synaxis_limits {
     uint64_t concurrency;  /* deliveries in flight */
-    uint64_t rate, per_ms; /* deliveries that start in a period, which is one second by default */
+    uint64_t rate, per_ms; /* deliveries that start in a period, which a rate requires */
     uint64_t burst;        /* default: 100 ms' worth of the rate */
     bool split;            /* Divides the limits if the topic is in several Raft groups, instead of refusing it. */
     uint64_t reserved[8];
 };
 
-/* Limits `group` (NULL: "workers", as in the calls below). A missing topic is created with one partition. */
+/* Limits `group` (NULL: "workers", as in the calls below). A missing topic is created with one partition.
+ * NULL is refused with NOGROUP if the topic has only other groups. */
 enum synaxis_status synaxis_queue_limit(struct synaxis *client, const char *topic, const char *group,
                                         const struct synaxis_limits *limits);
 
@@ -428,8 +429,8 @@ struct synaxis_schedule_options {
     uint32_t priority;
     const struct synaxis_header *headers;
     size_t header_count;
-    /* Called on the schedule's thread when publishing begins to fail, or the cluster's clock has gone back;
-     * synaxis_error() says why. The schedule keeps trying. The callback must not stop it. */
+    /* Called on the schedule's thread when publishing begins to fail or keeps being skipped, or the cluster's clock has
+     * gone back; synaxis_error() says why. The schedule keeps trying. The callback must not stop it. */
     void (*on_failure)(void *arg);
     void *arg;
     bool skip_overlap; /* Skips an occurrence while the previous message is unfinished. */

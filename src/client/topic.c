@@ -1,6 +1,7 @@
 /* Manages topics, consumer groups, single messages and dead letters for libsynaxis (synaxis.h). */
 #include "client/client.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { IDS_PER_COMMAND = 1000 };
@@ -60,6 +61,45 @@ static enum synaxis_status query(struct synaxis *client, enum synaxis_status sta
     return status == SYNAXIS_OK ? client_query(client, REQUEST_READ, 0, w->v, w->n, reply) : status;
 }
 
+/* Returns true if `rows`, an array of maps, names the default group. Sets *has_groups unless it is empty or NULL. */
+static bool lists_default_group(const struct synaxis_reply *rows, bool *has_groups)
+{
+    for (size_t i = 0; rows != NULL && i < rows->count; i++) {
+        const struct synaxis_reply *name = synaxis_reply_field(&rows->elements[i], "group");
+        *has_groups = true;
+        if (name != NULL && name->string != NULL && strcmp(name->string, DEFAULT_GROUP) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Fails if only other groups than the default have members or positions, provided that the user may list them. */
+static enum synaxis_status check_default_group(struct synaxis *client, const char *topic)
+{
+    struct synaxis_reply *joined, *info;
+    struct words w = WORDS("QUEUE.GROUPS", topic);
+    enum synaxis_status status = query(client, SYNAXIS_OK, &w, &joined);
+    w = WORDS("QUEUE.INFO", topic);
+    status = query(client, status, &w, &info);
+    bool has_groups = false, found = lists_default_group(joined, &has_groups);
+    const struct synaxis_reply *partitions = info != NULL ? synaxis_reply_field(info, "partition_list") : NULL;
+    for (size_t i = 0; !found && partitions != NULL && i < partitions->count; i++) {
+        found = lists_default_group(synaxis_reply_field(&partitions->elements[i], "groups"), &has_groups);
+    }
+    free(joined);
+    free(info);
+    if (status != SYNAXIS_OK) {
+        return client_failed_with("NOTOPIC") || client_failed_with("NOPERM") ? SYNAXIS_OK : status;
+    }
+    if (has_groups && !found) {
+        status = client_fail(SYNAXIS_REFUSED,
+                             "NOGROUP the topic has consumer groups, but not '" DEFAULT_GROUP "': name the group");
+        snprintf(client_failure()->code, sizeof client_failure()->code, "NOGROUP");
+    }
+    return status;
+}
+
 enum synaxis_status synaxis_queue_limit(struct synaxis *client, const char *topic, const char *group,
                                         const struct synaxis_limits *limits)
 {
@@ -68,12 +108,16 @@ enum synaxis_status synaxis_queue_limit(struct synaxis *client, const char *topi
         return client_fail(SYNAXIS_INVALID,
                            "the limits need a concurrency or a rate, and per_ms and burst need a rate");
     }
+    if (limits->rate > 0 && limits->rate != SYNAXIS_NO_WAIT && limits->per_ms == 0) {
+        return client_fail(SYNAXIS_INVALID, "a rate needs per_ms");
+    }
     struct words w;
     enum synaxis_status status = begin(client, &w, "QUEUE.LIMIT", topic, group);
+    status = status == SYNAXIS_OK && group == NULL ? check_default_group(client, topic) : status;
     words_pause(&w, "CONCURRENCY", limits->concurrency);
     if (limits->rate > 0) {
         words_pause(&w, "RATE", limits->rate);
-        words_number(&w, limits->per_ms > 0 ? limits->per_ms : 1000);
+        words_number(&w, limits->per_ms);
         words_option(&w, "BURST", limits->burst);
     }
     if (limits->split) {

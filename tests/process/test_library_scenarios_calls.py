@@ -75,6 +75,16 @@ def test_a_call_ends_although_no_worker_answers():
                 break
 
 
+def test_a_timeout_names_the_last_known_state():
+    @on_every_caller
+    def scenario(stage):
+        for timeout in stage.attempts('a timeout after a check'):
+            stage.create()
+            pending = call(stage, timeout=1200 + timeout)
+            if 'last known state is ready' in ' '.join(pending.result('TIMEOUT UNKNOWN UNAVAILABLE')):
+                break
+
+
 def test_a_call_waits_for_a_handler_that_has_committed():
     @on_every_caller
     def scenario(stage):

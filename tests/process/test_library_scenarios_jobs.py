@@ -4,7 +4,7 @@ from scenarios.drivers import LONG
 from scenarios.stage import GROUP, on_every_api, play
 
 VISIBILITY = 3_600_000  # A worker notices a cancellation within 10 s all the same.
-COUNTS = 'ready', 'delayed', 'in_flight', 'dead', 'paused', 'concurrency', 'rate', 'per'
+COUNTS = 'ready', 'delayed', 'in_flight', 'dead', 'paused', 'concurrency', 'rate', 'per', 'limited'
 
 
 def counts(stage):
@@ -27,7 +27,7 @@ def test_limits_and_pauses_hold_messages_back():
         stage.queue('limit', rate=1, per=LONG, burst=2)
         worker = stage.work(concurrency=3)
         first = worker.handler('a', 1)
-        assert counts(stage) == {'ready': 3, 'in_flight': 1, 'concurrency': 1, 'rate': 1, 'per': LONG}
+        assert counts(stage) == {'ready': 3, 'in_flight': 1, 'concurrency': 1, 'rate': 1, 'per': LONG, 'limited': 1}
         first.end()
         worker.handler('b', 1).end()
         stage.wait_for_messages(ready=2)
@@ -39,11 +39,20 @@ def test_limits_and_pauses_hold_messages_back():
             handler.end()
         worker.stop()
         stage.begin('limit', topic=stage.name).result('INVALID')
+        stage.begin('limit', topic=stage.name, rate=200).result('INVALID')
 
         stage.rename()
         stage.create(partitions=6)
         stage.queue('limit', concurrency=12, split=1)
         assert counts(stage) == {'concurrency': 12}
+
+        for command, *options in ('QUEUE.SEEK', 'BEGIN'), ('QUEUE.CONSUME', 'CONSUMER', 'idle', 'SHARED'):
+            stage.rename()
+            stage.queue('create', partitions=1)
+            stage.raw.cmd(command, stage.name, 'GROUP', 'billing', *options)
+            stage.begin('limit', topic=stage.name, concurrency=1).result('NOGROUP')
+            stage.queue('limit', concurrency=1, group='workers')
+            stage.queue('limit', concurrency=2)
 
 
 def test_a_deployment_changes_the_options_of_its_topic():
@@ -128,7 +137,7 @@ def test_an_old_cluster_is_named_as_the_reason_for_a_refusal():
 
     def scenario(stage):
         message, = stage.create('job')
-        for function, options in ('limit', {'rate': 1}), ('state', {'id': message}), ('cancel', {'ids': [message], 'force': 1}):
+        for function, options in ('limit', {'rate': 1, 'per': LONG}), ('state', {'id': message}), ('cancel', {'ids': [message], 'force': 1}):
             refusal, = stage.begin(function, topic=stage.name, **options).result('ERR')
             assert 'cluster version 11' in refusal, refusal
 

@@ -105,6 +105,15 @@ def test_a_failure_names_its_frames_and_its_process():
                 jobs.call('letter', **options)
 
 
+def test_the_rules_for_limiting_and_cancelling_suffice():
+    needs_one_program('jobs need cluster version 11', since=11)
+    with one_node() as (node, admin):
+        admin.command('ACL', 'SETUSER', 'shop', 'on', 'nopass', '+@connection', '+info', '(+queue.limit ~render)', '(+queue.cancel ~render)')
+        with synaxis.connect(f'redis://shop:any@{addresses(node)}') as client:
+            client.queue('render').limit(concurrency=1)
+            assert client.queue('render').cancel(admin.queue('render').publish('job'), force=True) == 1
+
+
 def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
     needs_one_program('jobs need cluster version 11', since=11)
     with Cluster(1, start=False) as cluster:
@@ -117,7 +126,7 @@ def test_a_cluster_of_version_10_refuses_only_what_it_lacks():
             client.command('QUEUE.SEEK', 'jobs', 'GROUP', 'workers', 'BEGIN')
             jobs.create(max_deliveries=2, update=True)
             jobs.pause()
-            for use in (lambda: jobs.call('job'), lambda: jobs.limit(rate=1), lambda: jobs.state(message),
+            for use in (lambda: jobs.call('job'), lambda: jobs.limit(rate=1, per=1), lambda: jobs.state(message),
                         lambda: list(jobs.scan('dead')), lambda: jobs.cancel(message, force=True)):
                 with raises(synaxis.RefusedError, 'cluster version 11'):
                     use()

@@ -31,11 +31,14 @@ def check_limits(client):
     assert retry(client.cmd, *LIMIT, 'CONCURRENCY', 2) == client.cmd(*LIMIT, 'RATE', 1, DAY_MS, 'BURST', 5) == 'OK'
     state = lag(client, 'jobs')
     assert limits(state) == (2, 1, DAY_MS, 5) and len(state['partitions']) == 1 and not state['limited']
+    assert 'PARTITIONS is 1, not 2' in expect_error('TOPICEXISTS', client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 2)
+    assert 'MAXDELIVER is' in expect_error('TOPICEXISTS', client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'MAXDELIVER', 8)
     client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 8, *'abcdefgh')
     _, second = consume(client, 'jobs', count=8)
     assert consume(client, 'jobs') == [] and lag(client, 'jobs')['limited']
     assert len(consume(client, 'jobs', group='other', count=8)) == 8
     assert ack(client, 'jobs', [second]) == len(consume(client, 'jobs', count=8)) == 1
+    assert 'cancelled' in expect_error('STALERECEIPT', client.cmd, 'QUEUE.EXTEND', *GROUP, second['receipt'], 1000)
     client.cmd('QUEUE.SEEK', *GROUP, 'END')
     client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 8, *'abcdefgh')
     assert ack(client, 'jobs', consume(client, 'jobs', count=8)) == 2
@@ -80,6 +83,7 @@ def test_a_topic_in_several_raft_groups_needs_split():
         shares = len({as_map(row)['group'] for row in as_map(client.cmd('QUEUE.INFO', 'jobs'))['partition_list']})
         for options in (('CONCURRENCY', 100), ('CONCURRENCY', shares - 1, 'SPLIT'), ('RATE', 1, 1000, 'SPLIT')):
             assert 'PARTITIONS 1' in expect_error('ERR', client.cmd, *LIMIT, *options)
+        assert 'raise BURST' in expect_error('ERR', client.cmd, *LIMIT, 'RATE', 100, 60000, 'SPLIT')
         client.cmd(*LIMIT, 'CONCURRENCY', shares + 1, 'SPLIT')
         for _ in range(6):
             client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 3, *'abc')
@@ -109,11 +113,13 @@ def test_over_http_and_on_the_command_line():
             command = [BINARY, 'queue', verb, 'jobs', '-g', 'g', '--nodes', f'127.0.0.1:{node.resp}', *node.tls_options(), *arguments]
             return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=60).returncode
 
-        assert http.request('POST', '/limit', {**group, 'concurrency': 4, 'rate': 101}) == (200, {'updated': True})
+        assert http.request('POST', '/limit', {**group, 'concurrency': 4, 'rate': 101, 'rate_ms': 1000}) == (200, {'updated': True})
         assert limits(http.request('GET', '/group?topic=jobs&group=g')[1]) == (4, 101, 1000, 11)
-        for fields in ({}, {'concurrency': 1, 'rate_ms': 5}, {'burst': 1}, {'rate': 1, 'rate_ms': 0}):
+        for fields in ({}, {'rate': 200}, {'concurrency': 1, 'rate_ms': 5}, {'burst': 1}, {'rate': 1, 'rate_ms': 0}):
             assert node.request('POST', '/limit', {**group, **fields})[0] == 400, fields
-        assert cli('limit') == cli('limit', '--concurrency', '1', '--per', '1s') == 2
+        assert http.request('POST', '/limit', {**group, 'rate': 0})[0] == 200
+        assert cli('limit', '--rate', '0') == 0
+        assert cli('limit') == cli('limit', '--rate', '200') == cli('limit', '--concurrency', '1', '--per', '1s') == 2
         assert cli('limit', '--concurrency', '0', '--rate', '1', '--per', '1d', '--burst', '3') == 0
         assert limits(lag(client, 'jobs')) == (0, 1, DAY_MS, 3)
 

@@ -75,7 +75,8 @@ def test_an_occurrence_is_skipped_while_the_previous_message_is_unfinished() -> 
         for kind in KINDS:
             say('QUEUE.CREATE', kind, 'PARTITIONS', 32)
             say('ACL', 'SETUSER', kind, 'on', '>pw', f'~{kind}*', '+@all', '-@dangerous')
-            with running(cluster, kind, kind, skip=True, login=f'{kind}:pw@'):
+            with running(cluster, kind, kind, skip=True, login=f'{kind}:pw@') as runner:
+                wait_for('a warning', lambda runner=runner: 'skipped' in runner.text(), 60)
                 for command, *options in ['QUEUE.ACK'], ['QUEUE.NACK', 'FATAL']:
                     wait_for_skip(kind)
                     [message] = consume(say, kind)

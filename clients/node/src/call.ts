@@ -72,6 +72,8 @@ function parseJson(text: string): Outcome {
 class Call {
   readonly id = randomId();
   messageId = '';
+  /** This is from the latest check. */
+  state = '';
   /** The handler acknowledges by a commit, so its result arrives after the message has finished. */
   isCommitting = false;
   /** A delivery has failed since the last check, so the message may be dead. */
@@ -190,6 +192,7 @@ class Inbox {
       const states = asList(await this.send(command, CHECK_TIMEOUT));
       return calls.flatMap((call, index): [Call, Outcome][] => {
         const { state, reason, trace } = asMessageState(states[index]);
+        call.state = state;
         if (state === 'dead') return [[call, { code: 'DEAD', failure: { reason: reason || USED_UP, trace } }]];
         return state === 'finished' || state === 'unknown' ? [[call, NO_RESULT]] : [];
       });
@@ -221,8 +224,10 @@ export class Calls {
     const stop = new AbortController();
     const { signal } = stop;
     const unsubscribe = onAbort([options.signal], (reason) => stop.abort(reason));
-    const cancelTimer = at(deadline, () => stop.abort(
-      new JobTimeoutError('TIMEOUT', call.messageId, { reason: `none arrived within ${timeout} ms`, trace: '' })));
+    const cancelTimer = at(deadline, () => {
+      const reason = `none arrived within ${timeout} ms${call.state && `; its last known state is ${call.state}`}`;
+      stop.abort(new JobTimeoutError('TIMEOUT', call.messageId, { reason, trace: '' }));
+    });
     const inbox = this.inbox(topic);
     inbox.calls.set(call.id, call);
     try {

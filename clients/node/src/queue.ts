@@ -52,7 +52,7 @@ export interface GroupOptions extends Abortable {
 export interface LimitOptions extends GroupOptions {
   /** How many deliveries may be in flight, over all workers. */
   concurrency?: number;
-  /** How many deliveries may start in the time `per`, which is one second by default. */
+  /** How many deliveries may start in the time `per`, which is required unless this is 0. */
   rate?: number;
   per?: number;
   /** How many may start at once after an idle period. The default is 100 ms' worth. */
@@ -127,17 +127,26 @@ export class Queue {
     if (changes.length > 0) await this.#send('idempotent', ['QUEUE.ALTER', this.topic, ...changes], options);
   }
 
-  /** Limits a consumer group's deliveries over all its workers. A missing topic is created with one partition. */
+  /**
+   * Limits a consumer group's deliveries over all its workers. A missing topic is created with one partition. Without
+   * `group`, it is refused with NOGROUP if the topic has only other groups than `workers`.
+   */
   async limit(options: LimitOptions): Promise<void> {
     checkOptions(options, 'group', 'concurrency', 'rate', 'per', 'burst', 'split');
     const { concurrency, rate, per, burst, split } = options;
     if (rate === undefined && (per ?? burst) !== undefined) throw new TypeError('per and burst need rate');
     if (rate === undefined && concurrency === undefined) throw new TypeError('limit() needs concurrency or rate');
+    if (rate && (per ?? null) === null) throw new TypeError('rate needs per, its period in milliseconds');
     const command = [...this.#inGroup('QUEUE.LIMIT', options)];
     if (concurrency !== undefined) command.push('CONCURRENCY', integer('concurrency', concurrency));
     if (rate !== undefined) command.push('RATE', integer('rate', rate), duration('per', per ?? 1000, 1));
     if (burst !== undefined) command.push('BURST', integer('burst', burst, 1));
     if (split) command.push('SPLIT');
+    const names = options.group === undefined ? await this.#groupNames(options) : [];
+    if (names.length > 0 && !names.includes(DEFAULT_GROUP)) {
+      throw new RefusedError(
+        `NOGROUP the topic has the consumer group '${names[0]}', but not '${DEFAULT_GROUP}': pass group`, 'NOGROUP');
+    }
     await this.#send('idempotent', command, options);
   }
 
@@ -277,6 +286,19 @@ export class Queue {
 
   #inGroup(name: string, { group = DEFAULT_GROUP }: GroupOptions): Command {
     return [name, this.topic, 'GROUP', nonEmpty('group', group)];
+  }
+
+  /** Returns the consumer groups that have members or positions, or none if the user may not list them. */
+  async #groupNames(options: Abortable): Promise<string[]> {
+    try {
+      const joined = asList(await this.#send('read', ['QUEUE.GROUPS', this.topic], options));
+      const info = asFields(await this.#send('read', ['QUEUE.INFO', this.topic], options));
+      const positions = asList(info.partition_list).flatMap((partition) => asList(asFields(partition).groups ?? []));
+      return [...joined, ...positions].map((row) => asText(asFields(row).group));
+    } catch (error) {
+      if (hasCode(error, 'NOTOPIC', 'NOPERM')) return [];
+      throw error;
+    }
   }
 
   /** Returns true if the existing topic agrees with the options that cannot be altered. */

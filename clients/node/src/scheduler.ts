@@ -150,6 +150,10 @@ export class Scheduler {
     entry.previousId = status === 'check' ? asText(reply.id) : '';
     entry.isFailing = false;
     if (status === 'zone') entry.zone = zoneArguments(asText(reply.tz), asNumber(reply.now_ms));
+    if (reply.skips) {
+      this.store.cluster.warn(`the schedule '${entry.name}' has skipped ${asNumber(reply.skips)} occurrences in a ` +
+        'row, because a consumer group has not finished its previous message');
+    }
     if (reply.reset_ms) {
       this.store.cluster.warn(`the cluster's clock went back by ${Math.floor(asNumber(reply.reset_ms) / 1000)} s; ` +
         `the schedule '${entry.name}' continues from the present`);

@@ -32,6 +32,8 @@ export interface Counts {
   rate: number;
   per: number;
   burst: number;
+  /** A limit is reached, so more workers would not help. */
+  limited: boolean;
 }
 
 /** Converts an element of the reply to QUEUE.STATE or QUEUE.SCAN. */
@@ -62,5 +64,6 @@ export function asCounts(reply: Reply): Counts {
     rate: asNumber(fields.rate ?? 0),
     per: asNumber(fields.rate_ms ?? 0),
     burst: asNumber(fields.burst ?? 0),
+    limited: asNumber(fields.limited ?? 0) !== 0,
   };
 }

@@ -35,6 +35,7 @@ class _Call:
     group: str
     done: Event
     message_id: str = ''
+    state: str = ''  # This is from the latest check.
     is_committing: bool = False  # Its message may be finished while its handler still runs.
     was_nacked: bool = False
     # The outcome is the kind and the value of an entry, or the reader's error.
@@ -43,8 +44,9 @@ class _Call:
     def result(self) -> Any:
         """Returns the handler's result, or raises the reason why there is none."""
         if self.outcome is None:
-            raise JobTimeoutError(f'the job {self.message_id} has not returned in time, and may still run', 'TIMEOUT',
-                                  self.message_id)
+            known = self.state and f'; its last known state is {self.state}'
+            raise JobTimeoutError(f'the job {self.message_id} has not returned in time, and may still run{known}',
+                                  'TIMEOUT', self.message_id)
         if isinstance(self.outcome, Error):
             raise type(self.outcome)(f'cannot wait for the job {self.message_id}: {self.outcome}', self.outcome.code)
         kind, value = self.outcome
@@ -205,6 +207,7 @@ class Inbox:
             for start in range(0, len(calls), CHECK_COUNT_MAX):
                 part = calls[start:start + CHECK_COUNT_MAX]
                 for call, fields in zip(part, await self._states(group, part, stop)):
+                    call.state = decode(fields['state'])
                     if fields['state'] == b'dead':
                         self._finish(call, (b'dead', fields['reason'] or b'it has used up its deliveries'))
                     elif fields['state'] in (b'finished', b'unknown'):

@@ -115,20 +115,23 @@ class BaseQueue:
         await request(self._cluster, Kind.IDEMPOTENT, ['QUEUE.ALTER', self.topic, *options])
 
     async def limit(self, *, concurrency: int | None = None, rate: int | None = None, per: Duration | None = None,
-                    burst: int | None = None, split: bool = False, group: str = 'workers') -> None:
+                    burst: int | None = None, split: bool = False, group: str | None = None) -> None:
         """Limits a consumer group over all its workers. An omitted limit is kept, and 0 removes one.
 
-        A missing topic is created with one partition, so call create() first if it needs other options.
+        A missing topic is created with one partition, so call create(partitions=1, ...) first for other options.
 
         Args:
             concurrency: The most messages that are in flight at once.
-            rate: The most deliveries that start in the time `per`, by default 1 s. They are spread evenly.
+            rate: The most deliveries that start in the time `per`, which it requires. They are spread evenly.
             burst: How many may start at once after a pause. The default is what the rate allows in 0.1 s.
             split: This divides the limits evenly if the topic is in several Raft groups, which is otherwise refused.
+            group: The default is 'workers', unless the topic has only other groups, which raises the code NOGROUP.
         """
         if rate is None and (concurrency is None or per is not None or burst is not None):
-            raise TypeError('give concurrency=, or rate= with an optional per= and burst=, or both')
-        command: list[Value] = ['QUEUE.LIMIT', self.topic, 'GROUP', group]
+            raise TypeError('give concurrency=, or rate= with per= and an optional burst=, or both')
+        if rate and per is None:
+            raise TypeError('rate= needs per=, its period in seconds')
+        command: list[Value] = ['QUEUE.LIMIT', self.topic, 'GROUP', 'workers' if group is None else group]
         if concurrency is not None:
             command += ['CONCURRENCY', check_integer('concurrency', concurrency, 0, LIMIT_MAX)]
         if rate is not None:
@@ -136,7 +139,22 @@ class BaseQueue:
             command += ['RATE', check_integer('rate', rate, 0, LIMIT_MAX), milliseconds(period)]
         if burst is not None:
             command += ['BURST', check_integer('burst', burst, 1, LIMIT_MAX)]
+        if group is None and (names := await self._group_names()) and 'workers' not in names:
+            raise RefusedError(f"NOGROUP the topic has the consumer group {min(names)!r}, but not 'workers': "
+                               'give group=', 'NOGROUP')
         await request(self._cluster, Kind.IDEMPOTENT, [*command, 'SPLIT'] if split else command)
+
+    async def _group_names(self) -> set[str]:
+        """Returns the consumer groups that have members or positions, or none if the user may not list them."""
+        try:
+            rows = await request(self._cluster, Kind.READ, ['QUEUE.GROUPS', self.topic])
+            info = as_dict(await request(self._cluster, Kind.READ, ['QUEUE.INFO', self.topic]))
+        except Error as error:
+            if error.code not in ('NOTOPIC', 'NOPERM'):
+                raise
+            return set()
+        rows += [row for partition in info['partition_list'] for row in as_dict(partition).get('groups') or []]
+        return {decode(as_dict(row)['group']) for row in rows}
 
     async def pause(self, *, group: str = 'workers') -> None:
         """Stops the deliveries to an existing consumer group until resume(). Running handlers continue."""

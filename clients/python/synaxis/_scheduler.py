@@ -188,6 +188,9 @@ class _Poller:
         entry.previous_id = reply['id'] if status == b'check' else b''
         if status == b'zone':
             entry.zone = zones[reply['tz']] = zones.get(reply['tz']) or zone_arguments(reply['tz'], reply['now_ms'])
+        elif reply.get('skips'):
+            log.warning('the schedule %r has skipped %d occurrences in a row, because a consumer group has not '
+                        'finished its previous message', entry.name, reply['skips'])
         elif status == b'skipped':
             log.info('the schedule %r skips an occurrence, because its previous message is unfinished', entry.name)
         if reply.get('reset_ms'):

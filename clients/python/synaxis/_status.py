@@ -43,10 +43,12 @@ class Counts:
     rate: int
     per: float  # in seconds
     burst: int
+    limited: bool  # A limit is reached, so more workers would not help.
 
 
 def counts_from_reply(reply: list[Any]) -> Counts:
     fields = as_dict(reply)
     return Counts(fields['ready'], fields['delayed'], fields['in_flight'], fields['waiting'], fields['dead'],
                   fields['oldest_ready_ms'] / 1000, bool(fields['paused']), fields.get('concurrency', 0),
-                  fields.get('rate', 0), fields.get('rate_ms', 0) / 1000, fields.get('burst', 0))
+                  fields.get('rate', 0), fields.get('rate_ms', 0) / 1000, fields.get('burst', 0),
+                  bool(fields.get('limited')))

@@ -121,7 +121,6 @@ int cmd_queue_discard(struct cli *c)
 
 static int send_limits(struct cli *c, struct resp_client *client)
 {
-    enum { DEFAULT_PERIOD_MS = 1000 };
     const struct cli_options *o = &c->opt;
     struct words w = WORDS("QUEUE.LIMIT", c->argv[0], "GROUP", o->group);
     slice_t reply = SLICE_NONE;
@@ -132,7 +131,7 @@ static int send_limits(struct cli *c, struct resp_client *client)
     if (o->rate_limit != CLI_UNSET) {
         words_add(&w, "RATE");
         words_number(&w, o->rate_limit);
-        words_number(&w, o->per_ms > 0 ? o->per_ms : DEFAULT_PERIOD_MS);
+        words_number(&w, o->per_ms);
         words_option(&w, "BURST", o->burst);
     }
     if (o->split) {
@@ -148,6 +147,10 @@ int cmd_queue_limit(struct cli *c)
     const struct cli_options *o = &c->opt;
     if (o->rate_limit == CLI_UNSET && (o->concurrency_limit == CLI_UNSET || o->per_ms > 0 || o->burst > 0)) {
         fputs("synaxis: queue limit: give --concurrency or --rate; --per and --burst need --rate\n", c->err);
+        return CLI_USAGE;
+    }
+    if (o->rate_limit != CLI_UNSET && o->rate_limit > 0 && o->per_ms == 0) {
+        fputs("synaxis: queue limit: --rate needs --per, such as --per 1s\n", c->err);
         return CLI_USAGE;
     }
     return queue_needs_group(c) ? cli_with_client(c, send_limits) : CLI_USAGE;

@@ -298,9 +298,9 @@ static enum synaxis_status do_counts(struct call *call)
 {
     struct synaxis_reply *counts;
     enum synaxis_status status = synaxis_queue_counts(client, text(call, "topic"), text(call, "group"), &counts);
-    put_map(
-        call, counts,
-        (const char *[]){"ready", "delayed", "in_flight", "dead", "paused", "concurrency", "rate", "rate_ms", NULL});
+    put_map(call, counts,
+            (const char *[]){"ready", "delayed", "in_flight", "dead", "paused", "concurrency", "rate", "rate_ms",
+                             "limited", NULL});
     return status;
 }
 

@@ -91,8 +91,8 @@ const FUNCTIONS = {
   pause: ({ topic, ...options }) => topic.pause(options),
   resume: ({ topic, ...options }) => topic.resume(options),
   async counts({ topic, ...options }) {
-    const { ready, delayed, inFlight, dead, paused, concurrency, rate, per } = await topic.counts(options);
-    return [ready, delayed, inFlight, dead, Number(paused), concurrency, rate, per];
+    const { ready, delayed, inFlight, dead, paused, concurrency, rate, per, limited } = await topic.counts(options);
+    return [ready, delayed, inFlight, dead, Number(paused), concurrency, rate, per, Number(limited)];
   },
   async state({ topic, id, ...options }) {
     const { state, deliveries, consumer, remaining, reason } = await topic.state(id, options);

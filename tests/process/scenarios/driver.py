@@ -169,7 +169,8 @@ class Call:
 
     async def counts(self, topic):
         found = await result(topic.counts())
-        return [found.ready, found.delayed, found.in_flight, found.dead, int(found.paused), found.concurrency, found.rate, round(found.per * 1000)]
+        return [found.ready, found.delayed, found.in_flight, found.dead, int(found.paused), found.concurrency, found.rate, round(found.per * 1000),
+                int(found.limited)]
 
     async def state(self, topic, **options):
         found = await result(topic.state(**options))

@@ -90,7 +90,7 @@ static bool config_options(struct call *c, uint32_t from, struct topic_config *o
     return true;
 }
 
-enum { PART_OF_GROUP_0 = UINT32_MAX, PART_OF_KEYS = UINT32_MAX - 1 };
+enum { PART_OF_GROUP_0 = UINT32_MAX, PART_OF_KEYS = UINT32_MAX - 1, PART_OF_EXISTING = UINT32_MAX - 2 };
 
 static bool refused_by_group_0(struct multi *m, slice_t reply)
 {
@@ -110,6 +110,39 @@ static void send_change(struct multi *m, enum topic_op_kind kind)
     request_submit(m->n, r);
 }
 
+/* Replaces the TOPICEXISTS in m->out with one that names the first option that differs. `reply` answers QQ_TOPIC. */
+static void name_difference(struct multi *m, slice_t reply)
+{
+    uint32_t groups[LIMIT_PARTITIONS];
+    struct reader existing = reader_of(reply), request = reader_of(buf_slice(&m->side));
+    struct topic_row row;
+    struct topic_config wanted;
+    slice_t name = reader_bytes(&request);
+    (void)reader_u8(&request); /* This is topic_create's `maybe`. */
+    if (reader_u8(&existing) != TOPIC_DONE || !topic_get_row(&existing, &row, groups) || !topic_get_config(&request, &wanted)) {
+        return;
+    }
+    const struct topic_config *a = &row.config, *b = &wanted;
+    const struct {
+        const char *name;
+        unsigned long long actual, wanted;
+    } options[] = {{"PARTITIONS", a->partitions, b->partitions}, {"ORDERED", a->ordered, b->ordered},
+                   {"MAXDELIVER", a->max_deliver, b->max_deliver}, {"VISIBILITY", a->visibility_ms, b->visibility_ms},
+                   {"RETENTION", a->retention_bytes, b->retention_bytes}, {"MAXAGE", a->max_age_ms, b->max_age_ms},
+                   {"BACKOFF", a->backoff_ms, b->backoff_ms}, {"BACKOFFMAX", a->backoff_ms_max, b->backoff_ms_max}};
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        if (options[i].actual != options[i].wanted) {
+            buf_clear(&m->out);
+            resp_error(&m->out, "TOPICEXISTS",
+                       "topic '%.*s' exists with other options: %s is %llu, not %llu. Other PARTITIONS or ORDERED need "
+                       "another topic; QUEUE.ALTER changes the rest",
+                       (int)(name.len < LIMIT_ERROR_ECHO_BYTES ? name.len : LIMIT_ERROR_ECHO_BYTES),
+                       (const char *)name.ptr, options[i].name, options[i].actual, options[i].wanted);
+            return;
+        }
+    }
+}
+
 /* CREATE and ALTER: the topic's groups hear of it before the answer, so that what is done next finds it there. One that does not answer
  * is told by the leader of group 0 later. */
 static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
@@ -120,6 +153,14 @@ static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
     } else if (part == PART_OF_KEYS) {
         m->sees_missing = false;
         send_change(m, TOPIC_OP_CREATE);
+    } else if (part == PART_OF_EXISTING) {
+        name_difference(m, reply);
+    } else if (part == PART_OF_GROUP_0 && reply.ptr[0] == TOPIC_EXISTS) {
+        struct queue_query q = {.kind = QQ_TOPIC, .name = buf_slice(&m->name)};
+        topic_code_error(&m->out, TOPIC_EXISTS, q.name);
+        m->keep_errors = true; /* The refusal stands even if the options cannot be read. */
+        request_submit(m->n, multi_query(m, topics_group(m->n), PART_OF_EXISTING, &q));
+        return;
     }
     if (part != PART_OF_GROUP_0 || refused_by_group_0(m, reply)) {
         return;
@@ -145,7 +186,9 @@ static void end_ok(struct multi *m, struct buf *reply)
 /* Until the group of the name knows the topic, XADD would create a stream of that name there. */
 static void end_created(struct multi *m, struct buf *reply)
 {
-    if (m->stale > 0 && m->sum == 0 && !topics_exclude_streams(m->n) && cluster_uses_engine(m->n)) {
+    if (m->out.len > 0) {
+        buf_append_slice(reply, buf_slice(&m->out));
+    } else if (m->stale > 0 && m->sum == 0 && !topics_exclude_streams(m->n) && cluster_uses_engine(m->n)) {
         resp_error(reply, "UNCERTAIN", "the topic is created, but the group of its name has not confirmed it: send the command again");
     } else {
         resp_simple(reply, "OK");

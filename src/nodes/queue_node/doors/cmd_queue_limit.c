@@ -56,11 +56,14 @@ static bool check_shares(struct call *c, const struct limit_change *change, bool
     bool is_too_low = (l->concurrency > 0 && l->concurrency < shares) || (l->rate > 0 && l->burst < shares);
     /* The topic may have been replaced, as these errors advise, so they need a fresh row. */
     if ((needs_split || is_too_low) && call_topic(c, c->argv[1], WANT_FRESH) != NULL) {
+        const char *advice = !splits ? "use SPLIT with a CONCURRENCY and BURST of"
+                             : l->concurrency > 0 && l->concurrency < shares
+                                 ? "raise CONCURRENCY to"
+                                 : "raise BURST, whose default is only 100 ms' worth of the rate, to";
         call_error(c, "ERR",
                    "the topic is in %u Raft groups, which can each use only a share of a limit: create a topic with "
-                   "PARTITIONS 1 or with a {tag} in its name"
-                   ", or use SPLIT with a CONCURRENCY and BURST of at least %u",
-                   shares, shares);
+                   "PARTITIONS 1 or with a {tag} in its name, or %s at least %u",
+                   shares, advice, shares);
     }
     return !needs_split && !is_too_low;
 }

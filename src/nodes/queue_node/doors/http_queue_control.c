@@ -88,7 +88,10 @@ static void http_scan(struct http_call *h)
 static bool rate_period(struct json_in *in, const struct http_field *f, struct http_args *a)
 {
     if (json_is_given(in, "rate")) {
-        return http_duration(in, f, a);
+        uint64_t rate = 0;
+        return json_count(in, "rate", 0, GROUP_LIMIT_MAX, &rate) &&
+               (rate == 0 || json_is_given(in, f->name) || http_invalid(in, "rate needs rate_ms")) &&
+               http_duration(in, f, a);
     }
     return !(json_is_given(in, f->name) || json_is_given(in, "burst")) ||
            http_invalid(in, "rate_ms and burst need rate");
