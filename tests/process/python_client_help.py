@@ -102,9 +102,13 @@ class HeldReply:
 
 
 class Relay:
-    """Stands in for a node's RESP port until the test ends, and withholds the replies to chosen commands."""
+    """Stands in for a node's RESP port until the test ends, and withholds the replies to chosen commands.
 
-    def __init__(self, node):
+    The node refuses the options in `unknown`, as an earlier release does. `commands` records what has arrived.
+    """
+
+    def __init__(self, node, unknown=()):
+        self.commands, self._unknown = [], unknown
         self.resp, self._node, self._wanted = free_port(), node, {}
         start(self._accept, socket.create_server(('127.0.0.1', self.resp)))
 
@@ -123,7 +127,8 @@ class Relay:
             for command in read_commands(client):
                 wanted = self._wanted.get(command[0])
                 held = wanted.pop(0) if wanted else None
-                server.sendall(encode(*command))
+                self.commands.append(command)
+                server.sendall(encode(*(b'UNKNOWN' if word in self._unknown else word for word in command)))
                 reply = server.recv(65536)  # The tests keep each reply within one segment.
                 if held:
                     held.server = server.dup()

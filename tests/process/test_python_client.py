@@ -105,11 +105,12 @@ def test_unknown_outcomes_are_told_apart_from_failures():
             synaxis.connect(f'127.0.0.1:{free_port()}', timeout=0.2)
 
 
-def test_an_abandoned_write_cannot_undo_a_later_one():
+def test_an_abandoned_write_cannot_undo_a_later_one_without_since():
     with one_node() as (node, _):
-        relay = Relay(node)
+        relay = Relay(node, unknown=[b'SINCE'])
         cache = synaxis.connect(addresses(relay)).cache
         for command, write in (('SET', lambda: cache.set('key', 'old')), ('DEL', lambda: cache.delete('key'))):
+            write()  # The client learns that it needs WATCH.
             abandoned = relay.hold(command)
             abandoned.lose()
             with raises(synaxis.UnknownOutcomeError):
@@ -120,9 +121,23 @@ def test_an_abandoned_write_cannot_undo_a_later_one():
             assert cache.get('key') == b'new'
 
 
-def test_a_write_that_cannot_be_guarded_is_sent_once():
+def test_other_writers_cannot_starve_a_write():
     with one_node() as (node, admin):
         relay = Relay(node)
+        admin.cache.set('key', 'a conflict')
+        first = relay.hold('SET')
+        write = in_background(synaxis.connect(addresses(relay)).cache.set, 'key', 'mine')
+        first.wait()
+        admin.cache.set('key', 'another conflict')
+        first.deliver()
+        write.result(PATIENCE)
+        assert admin.cache.get('key') == b'mine'
+        assert [b'SINCE' in command for command in relay.commands if command[0] == b'SET'] == [True, True, False]
+
+
+def test_a_write_that_cannot_be_guarded_is_sent_once():
+    with one_node() as (node, admin):
+        relay = Relay(node, unknown=[b'SINCE'])
         watching = relay.hold('MULTI')
         write = in_background(synaxis.connect(addresses(relay)).cache.set, 'key', 'mine')
         watching.wait()
@@ -164,6 +179,7 @@ def test_a_name_server_that_hangs_does_not_prevent_failover():
         in_background(synaxis.connect, f'localhost:{node.resp},{addresses(node)}').result(PATIENCE)
 
 
+@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
 def test_the_child_of_a_fork_has_its_own_connections_and_no_locks():
     with one_node() as (_, client), client.lock('nightly', ttl=LONG) as lock:
         connection = client.command('CLIENT', 'ID')
@@ -224,6 +240,7 @@ def test_users():
                 synaxis.connect(addresses(node), user='ann', password=password)
 
 
+@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
 def test_tls():
     with Cluster(1, start=False) as cluster:
         node, pki = cluster.nodes[0], Pki(cluster.base)

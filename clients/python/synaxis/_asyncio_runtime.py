@@ -131,6 +131,19 @@ class _LoopTicker(Ticker):
             self.call_within(delay)
 
 
+class _SharedTurn:
+    """Keeps a ticket in a set while a request runs on a shared connection."""
+
+    def __init__(self, tickets: set[object]) -> None:
+        self._tickets = tickets
+
+    async def __aenter__(self) -> None:
+        self._tickets.add(self)
+
+    async def __aexit__(self, *_: object) -> None:
+        self._tickets.remove(self)
+
+
 class AsyncioRuntime(Runtime):
     """Uses the running event loop."""
     is_blocking = False
@@ -139,6 +152,7 @@ class AsyncioRuntime(Runtime):
 
     def __init__(self) -> None:
         self._ordinary, self._urgent = _Turns(), _Turns()
+        self._shared_urgent: set[object] = set()
 
     def event(self) -> Event:
         return _Event()
@@ -166,12 +180,14 @@ class AsyncioRuntime(Runtime):
         keep_alive(task)
 
     async def wait_to_resume(self) -> None:
-        if wait := paced_tasks.get(asyncio.current_task()):
+        if paced_tasks and (wait := paced_tasks.get(asyncio.current_task())):
             await wait()
 
     def urgent_requests(self) -> set[object]:
         """Returns a token for each urgent request that has its turn or waits for it."""
-        return self._urgent.tickets()
+        return self._urgent.tickets() | self._shared_urgent
 
-    def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
+    def turn(self, urgent: bool, shared: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
+        if shared:
+            return _SharedTurn(self._shared_urgent) if urgent else contextlib.nullcontext()
         return _Turn(self._urgent if urgent else self._ordinary, deadline)

@@ -1,23 +1,30 @@
 """Sends requests, with retries and failover, and decides what a failure says about the outcome."""
-import contextlib
 import enum
-import itertools
 import os
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, TypeAlias
 
 from ._cluster import Cluster, Node
-from ._connection import Connection, LinkError, OnReply, OnStall, ResourceError, TlsError, checked
-from ._errors import TRANSIENT, DeniedError, Error, StoppedError, UnavailableError, UnknownOutcomeError
+from ._connection import Connection, LinkError, ResourceError, TlsError, checked
+from ._errors import TRANSIENT, DeniedError, Error, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
+from ._pipeline import Pipeline
 from ._protocol import Command, encode
+from ._resp import CHUNK_BYTES, pack
+from ._routes import hash_tag, service_of
 from ._runtime import Stop
 from ._time import now
+
+# This receives the index and the reply of each command as it arrives. The index restarts when a request is resent.
+OnReply: TypeAlias = Callable[[int, Any], None]
 
 RETRY_PAUSE = 0.05
 # A node that has received a large command may be too busy with it to answer a health check.
 PROCESSED_BYTES_PER_SECOND = 32 << 20
 # A transaction needs copies of its value in the server.
 GUARDED_BYTES_MAX = 16 << 20
+# Tasks share a connection for each of these commands, because the server runs their repetitions concurrently.
+_SHARED_COMMANDS = frozenset({b'GET', b'SET', b'DEL', b'DELEX', b'LOCK.ACQUIRE', b'LOCK.RELEASE', b'CACHE.LEASE',
+                              b'QUEUE.PUBLISH', b'QUEUE.PUBLISHBATCH', b'QUEUE.ACK', b'QUEUE.NACK'})
 
 
 class Kind(enum.Enum):
@@ -28,126 +35,210 @@ class Kind(enum.Enum):
     GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
     BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
     PIPELINE = enum.auto()  # Its commands are like READ. It returns their replies, including lasting errors.
-    SERIES = enum.auto()  # It is like ONCE for its last command. Only `on_reply` sees the replies to the others.
+    SERIES = enum.auto()  # Its commands are like ONCE. It returns the last one's reply.
     TRANSACTION = enum.auto()  # Its commands run in MULTI and include an acknowledgement, so it can be resent.
 
 
 class Lane(enum.Enum):
     """How a request competes with the client's others for connections."""
     ORDINARY = enum.auto()
+    UNSHARED = enum.auto()  # It is ordinary, but the server would not run it beside others of a shared connection.
     URGENT = enum.auto()  # It maintains or ends a lock or a delivery, and is sent even after the client is closed.
     WAITING = enum.auto()  # It may block at the server, so it must not count towards a limit.
 
 
+_SINGLE_KINDS = (Kind.READ, Kind.IDEMPOTENT, Kind.ONCE, Kind.BATCH)
+
+
 class Channel:
-    """Keeps a connection to the client's current node for a series of requests. One caller at a time may use it."""
+    """Keeps a connection for a series of requests, while they go to one node. One caller at a time may use it."""
 
     def __init__(self, cluster: Cluster, lane: Lane) -> None:
         self.cluster = cluster
         self.pid = os.getpid()
-        self._lane = lane
-        self._node = cluster.current
-        self._connection: Connection | None = None
+        self.lane = lane
+        self.node = cluster.current
+        self.connection: Connection | None = None
 
-    async def request(self, kind: Kind, *commands: Command, timeout: float | None = None,
-                      stop: Stop | None = None, on_reply: OnReply | None = None) -> Any:
+    async def request(self, kind: Kind, *commands: Command, timeout: float | None = None, stop: Stop | None = None,
+                      on_reply: OnReply | None = None) -> Any:
         """Returns the reply to a request. It keeps trying for `timeout` seconds, by default those of the client."""
-        deadline = now() + (self.cluster.timeout if timeout is None else timeout)
-        attempts = _Request(self, kind, commands, deadline, stop, on_reply)
-        if self._lane is Lane.WAITING:
-            return await attempts.run()
-        async with self.cluster.runtime.turn(self._lane is Lane.URGENT, deadline):
-            return await attempts.run()
+        self.check_process()
+        return await _Request(self, kind, commands, timeout, stop, on_reply).start()
 
-    async def connection_to(self, node: Node, deadline: float, on_stall: OnStall) -> Connection:
-        if self._connection and not (self._node is node and self._connection.is_usable()):
-            self._connection.close()
-            self._connection = None
-        if not self._connection:
-            # Renewals need a connection even when waiters have used up the file descriptors or the node's clients.
-            reserved = 1 if self.cluster.held_locks and self._lane is not Lane.URGENT else 0
-            self._node, self._connection = node, await node.take(deadline, on_stall, reserved)
-        return self._connection
+    def check_process(self) -> None:
+        if self.pid != os.getpid():  # Unlike threads, greenlets and tasks survive a fork.
+            raise StoppedError('the request belongs to the parent process')
+
+    def reserved(self) -> int:
+        """Returns how many idle connections to leave for renewals, in case no more can be opened."""
+        return 1 if self.cluster.held_locks and self.lane is not Lane.URGENT else 0
+
+    def move_to(self, node: Node) -> Connection | None:
+        """Returns a connection to the node, unless one must be opened."""
+        if self.connection:
+            if self.node is node and self.connection.is_usable():
+                return self.connection
+            # A node renews a consumer's membership for as long as its connection is open.
+            if self.node is node or self.lane is Lane.WAITING or now() < self.node.avoided_until:
+                self.connection.close()
+            self.close()
+        self.node, self.connection = node, node.take_idle(self.reserved())
+        return self.connection
 
     def close(self) -> None:
         """Returns the connection to its pool."""
-        connection, self._connection = self._connection, None
+        connection, self.connection = self.connection, None
         if connection:
-            self._node.put(connection)
+            self.node.put(connection)
 
 
 async def request(cluster: Cluster, kind: Kind, *commands: Command, timeout: float | None = None,
                   stop: Stop | None = None, lane: Lane = Lane.ORDINARY) -> Any:
     """Sends a single request, as Channel.request() does, on any connection of the pool."""
-    if lane is not Lane.URGENT:
+    if cluster.closed and lane is not Lane.URGENT:
         cluster.check_open()
-    with contextlib.closing(Channel(cluster, lane)) as channel:
-        reply = await channel.request(kind, *commands, timeout=timeout, stop=stop)
-    if lane is not Lane.URGENT:
+    channel = Channel(cluster, lane)
+    try:
+        reply = await _Request(channel, kind, commands, timeout, stop, None).start()
+    finally:
+        channel.close()
+    if not cluster.runtime.is_blocking and lane is not Lane.URGENT:
         await cluster.runtime.wait_to_resume()
     return reply
 
 
 class _Request:
     """The attempts to execute one command or transaction."""
+    waiting_since: float
 
-    def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], deadline: float,
+    def __init__(self, channel: Channel, kind: Kind, commands: Sequence[Command], timeout: float | None,
                  stop: Stop | None, on_reply: OnReply | None) -> None:
-        self._on_reply = on_reply
         self._channel = channel
-        self._cluster = channel.cluster
+        self._cluster = cluster = channel.cluster
         self._kind = kind
-        self._commands = [[encode(argument) for argument in command] for command in commands]
-        self._size = sum(len(argument) for command in self._commands for argument in command)
+        self._commands = commands
+        self._pieces = pack(commands)
         self._stop = stop
+        self._on_reply = on_reply
         self._began = now()
-        self._deadline = deadline
-        self._node = self._cluster.current
-        self._sent = False  # The latest attempt has got as far as sending the command.
+        self._deadline = self._began + (cluster.timeout if timeout is None else timeout)
+        command = commands[-1 if kind is Kind.TRANSACTION else 0]  # A handler's commit ends with its acknowledgement.
+        self._name = encode(command[0])
+        self._service = service_of(self._name) if len(command) > 1 else None
+        self._group = cluster.group(self._service, command[1]) if self._service else None
+        self._node = cluster.current
+        self._is_shared = False
+        self.sent = False  # The latest attempt has got as far as sending the command.
         self._maybe_executed = False
         self._refusal: Error | None = None  # This explains a failure better than another node that is down.
 
-    async def run(self) -> Any:
-        for attempts in itertools.count(1):
-            self._check_stop()
+    def start(self) -> Awaitable[Any]:
+        """Returns the coroutine that executes the request."""
+        if self._cluster.runtime.is_blocking or self._channel.lane is Lane.WAITING:
+            return self._run()
+        self._is_shared = self._channel.lane is not Lane.UNSHARED and self._may_share()
+        return self._run() if self._is_shared and self._channel.lane is Lane.ORDINARY else self._run_in_turn()
+
+    @property
+    def _size(self) -> int:
+        return sum(map(len, self._pieces))
+
+    def _may_share(self) -> bool:
+        """Returns True if the request is unlikely to delay those behind it on a connection."""
+        if self._name not in _SHARED_COMMANDS or self._kind not in _SINGLE_KINDS or self._size > CHUNK_BYTES:
+            return False
+        if self._name == b'CACHE.LEASE':
+            return len(self._commands[0]) == 2  # With options, it may be a wait or a renewal.
+        if self._service != 'locks':
+            return True
+        if self._group is None and hash_tag(encode(self._commands[0][1])):
+            return False  # The tag may select another Raft group.
+        return b'\r\nWAIT\r\n' not in self._pieces[0].upper()
+
+    async def _run_in_turn(self) -> Any:
+        async with self._cluster.runtime.turn(self._channel.lane is Lane.URGENT, self._is_shared, self._deadline):
+            return await self._run()
+
+    async def _run(self) -> Any:
+        cluster, channel, attempts = self._cluster, self._channel, 0
+        while True:
+            if attempts or self._stop:
+                self._check_stop()
+            attempts += 1
+            self._node = node = cluster.leaders.get(self._group, cluster.current)
+            self.sent = False
             try:
-                return await self._attempt()
+                if self._is_shared:
+                    pipeline = Pipeline.at(node, (self._name, self._group), channel.reserved())
+                    reply = await pipeline.call(self, self._pieces[0])
+                elif self._kind in _SINGLE_KINDS:
+                    connection = channel.move_to(node) or await self._connect()
+                    self.sent = True
+                    reply, = await connection.exchange(self._pieces, 1, self.on_stall)
+                else:
+                    reply = await self._attempt_several()
+                return self._checked_batch(checked(reply)) if self._kind is Kind.BATCH else checked(reply)
             except StoppedError:
                 raise
             except Error as error:
-                self._note(error)
-                tried_all = attempts % len(self._cluster.nodes) == 0
-                if tried_all and isinstance(self._refusal, TlsError) and not self._cluster.has_connected:
-                    raise DeniedError(str(self._refusal)) from None
-                if not self._may_retry(error):
-                    raise self._outcome(error) from None
-                if tried_all or not isinstance(error, LinkError):
-                    await self._cluster.runtime.sleep(RETRY_PAUSE)
+                await self._prepare_retry(error, tried_all=attempts % len(cluster.nodes) == 0)
 
-    async def _attempt(self) -> Any:
-        self._node = self._cluster.current
+    async def _prepare_retry(self, error: Error, tried_all: bool) -> None:
+        """Returns when the next attempt may begin, or raises the request's outcome."""
+        self._note(error)
+        is_turned_away = not self.sent and isinstance(error, (DeniedError, RefusedError, ResourceError))
+        if is_turned_away and self._node is not self._cluster.current and now() < self._deadline:
+            # A leader is only a preference. The current node's connections outlast a changed password, for example.
+            self._cluster.leave(self._node, str(error))
+            return
+        if tried_all and isinstance(self._refusal, TlsError) and not self._cluster.has_connected:
+            raise DeniedError(str(self._refusal)) from None
+        if not self._may_retry(error):
+            raise self._outcome(error) from None
+        if tried_all or not isinstance(error, LinkError):
+            await self._cluster.runtime.sleep(RETRY_PAUSE)
+
+    def _checked_batch(self, results: list[Any]) -> list[Any]:
+        if errors := [result for result in results if isinstance(result, Error)]:
+            if len(errors) < len(results) or any(map(self._is_unsettled, errors)):
+                self._maybe_executed = True
+            raise errors[0]
+        return results
+
+    async def _attempt_several(self) -> Any:
+        """Makes one attempt at a request that consists of several commands."""
         if self._kind is Kind.TRANSACTION:
             return await self._transaction()
         if self._kind is Kind.GUARDED and self._size <= GUARDED_BYTES_MAX and (results := await self._try_guarded()):
-            return checked(results[0])
+            return results[0]
         connection = await self._connect()
-        self._sent = True
-        if self._kind in (Kind.PIPELINE, Kind.SERIES):
-            replies = await connection.pipeline(self._commands, self._on_stall, self._on_reply)
-            if self._kind is Kind.SERIES:
-                return checked(replies[-1])
-            checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
-            return replies
-        reply = await connection.call(self._commands[0], self._on_stall)
-        if self._kind is Kind.BATCH and (errors := [result for result in reply if isinstance(result, Error)]):
-            if len(errors) < len(reply) or any(map(self._is_unsettled, errors)):
-                self._maybe_executed = True
-            raise errors[0]
-        return reply
+        self.sent = True
+        if self._on_reply:
+            replies = await self._report_replies(connection, self._on_reply)
+        else:
+            replies = await connection.exchange(self._pieces, len(self._commands), self.on_stall)
+        if self._kind is not Kind.PIPELINE:
+            return replies[-1]
+        checked(next((reply for reply in replies if isinstance(reply, TRANSIENT)), None))
+        return replies
+
+    async def _report_replies(self, connection: Connection, on_reply: OnReply) -> list[Any]:
+        replies = []
+        try:
+            for index in range(len(self._commands)):
+                replies += await connection.exchange(() if index else self._pieces, 1, self.on_stall)
+                on_reply(index, replies[-1])
+        except BaseException:
+            connection.abort()
+            raise
+        return replies
 
     async def _connect(self) -> Connection:
-        self._sent = False
-        return await self._channel.connection_to(self._node, self._deadline, self._on_stall)
+        self.sent = False
+        channel, node = self._channel, self._node
+        channel.connection = channel.move_to(node) or await node.connect(self._deadline, self.on_stall)
+        return channel.connection
 
     async def _try_guarded(self) -> list[Any] | None:
         """Sends a write in a transaction that watches its key, and returns the reply to EXEC.
@@ -163,17 +254,18 @@ class _Request:
                 return None
             raise
 
-    async def _transaction(self, *preamble: list[bytes]) -> list[Any] | None:
+    async def _transaction(self, *preamble: Command) -> list[Any] | None:
         """Returns the reply to EXEC. The commands follow the reply to MULTI, or a refusal would let them run alone."""
         connection = await self._connect()
         is_clean = False  # The connection is neither watching nor inside MULTI.
         try:
-            replies = await connection.pipeline([*preamble, [b'MULTI']], self._on_stall)
+            replies = await connection.exchange(pack([*preamble, [b'MULTI']]), len(preamble) + 1, self.on_stall)
             is_clean = all(isinstance(reply, Error) for reply in replies)
             for reply in replies:
                 checked(reply)
-            self._sent = True
-            replies = await connection.pipeline([*self._commands, [b'EXEC']], self._on_stall)
+            self.sent = True
+            pieces = [*self._pieces[:-1], self._pieces[-1] + pack([[b'EXEC']])[0]]
+            replies = await connection.exchange(pieces, len(self._commands) + 1, self.on_stall)
             results: list[Any] | None = [checked(reply) for reply in replies][-1]
             is_clean = True
             return results
@@ -184,12 +276,11 @@ class _Request:
     def _check_stop(self) -> None:
         if self._stop and self._stop():
             raise StoppedError('the stop event was set')
-        if self._channel.pid != os.getpid():  # Unlike threads, greenlets and tasks survive a fork.
-            raise StoppedError('the request belongs to the parent process')
+        self._channel.check_process()
 
-    def _on_stall(self, since: float) -> None:
+    def on_stall(self, since: float) -> None:
         self._check_stop()
-        if self._sent:
+        if self.sent:
             since += self._size / PROCESSED_BYTES_PER_SECOND
         if self._node.failed_at > since:
             raise LinkError(f'{self._node.endpoint.address}: the node is frozen or cut off')
@@ -199,7 +290,7 @@ class _Request:
 
     def _is_unsettled(self, error: Error) -> bool:
         """Returns True if the attempt that has failed with this error may have been executed."""
-        return self._sent and isinstance(error, (LinkError, UnknownOutcomeError))
+        return self.sent and isinstance(error, (LinkError, UnknownOutcomeError))
 
     def _note(self, error: Error) -> None:
         """Records what a failed attempt says about the command and about its node."""
@@ -211,7 +302,7 @@ class _Request:
             self._refusal = error
         if isinstance(error, TlsError):
             self._cluster.warn_of_tls_refusal(error)
-        if not self._sent or isinstance(error, LinkError) or error.code in ('NOQUORUM', 'NOREPLICAS', 'SEALED'):
+        if not self.sent or isinstance(error, LinkError) or error.code in ('NOQUORUM', 'NOREPLICAS', 'SEALED'):
             self._cluster.leave(self._node, str(error))
         else:  # A node that keeps refusing is checked like one that does not reply.
             self._cluster.suspect(self._node, self._began)

@@ -11,13 +11,14 @@ import math
 import os
 import threading
 import weakref
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from typing import TYPE_CHECKING
 
 from ._connection import Connection, LinkError, OnStall
 from ._endpoint import Endpoint
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError
-from ._protocol import as_dict
+from ._protocol import Value, as_dict
+from ._routes import Routes
 from ._runtime import Runtime
 from ._sockets import Dialer
 from ._time import Duration, now, seconds
@@ -25,6 +26,7 @@ from ._time import Duration, now, seconds
 if TYPE_CHECKING:
     from ._call import Inbox
     from ._lock import Keeper
+    from ._pipeline import Pipeline
 
 log = logging.getLogger('synaxis')
 
@@ -35,6 +37,10 @@ BUSY_NODE_TIMEOUT = 3.0  # how long it may take while it accepts other connectio
 OTHER_NODE_TIMEOUT = 0.5  # how long another node may take
 RECHECK_DELAY = 0.1  # how much later than others a healthy node may learn of a new leader
 WARNING_INTERVAL = 60  # between warnings that TLS is refused
+FIRST_SURVEY_DELAY = 1.0  # A client that lives for less than this never asks which nodes lead.
+SURVEY_INTERVAL = 2.0
+SURVEY_INTERVAL_MAX = 60.0  # This applies if the client has no choice of leaders.
+AVOID_TIME = 5.0  # how long a node that has failed is not used as a leader
 
 
 class Health(enum.Enum):
@@ -43,6 +49,13 @@ class Health(enum.Enum):
     SILENT = enum.auto()
     UNREACHABLE = enum.auto()
     REFUSING = enum.auto()  # The node is alive, but has refused the login.
+
+
+def _until(deadline: float) -> OnStall:
+    def on_stall(since: float) -> None:
+        if now() >= deadline:
+            raise LinkError('no answer in time')
+    return on_stall
 
 
 class Node:
@@ -54,6 +67,8 @@ class Node:
         self.failed_at = -math.inf  # This is when a check last found a better node.
         self.connect_time = math.inf  # This is the shortest time that connecting and logging in has taken.
         self.logins = 0
+        self.avoided_until = -math.inf
+        self.pipelines: dict[Hashable, 'Pipeline'] = {}  # These accept further requests.
         self._runtime = runtime
         self._dialer = Dialer(endpoint.address, runtime)
         self._asks_role = False
@@ -63,13 +78,19 @@ class Node:
 
     async def take(self, deadline: float, on_stall: OnStall, reserved: int = 0) -> Connection:
         """Returns an idle connection, or a new one if no more than `reserved` are idle."""
+        return self.take_idle(reserved) or await self.connect(deadline, on_stall)
+
+    def take_idle(self, reserved: int) -> Connection | None:
         while connection := self._pop(reserved):
             if connection.is_usable():
                 return connection
             connection.close()
+        return None
+
+    async def connect(self, deadline: float, on_stall: OnStall) -> Connection:
         began = now()
-        connection = Connection(self.endpoint, self._dialer)
-        await connection.open(self._runtime, deadline, on_stall)
+        connection = Connection(self.endpoint, self._dialer, self._runtime)
+        await connection.open(deadline, on_stall)
         self.logins += 1
         self.connect_time = min(self.connect_time, now() - began)
         return connection
@@ -77,7 +98,7 @@ class Node:
     def put(self, connection: Connection) -> None:
         """Takes back a connection, which may be closed."""
         with self._mutex:
-            if not (self._closed or connection.is_closed) and len(self._idle) < self._runtime.idle_connections_max:
+            if not self._closed and connection.socket.fileno() >= 0 and len(self._idle) < self._runtime.idle_connections_max:
                 self._idle.append(connection)
                 return
         connection.close()
@@ -93,16 +114,28 @@ class Node:
     def reset_after_fork(self) -> None:
         self._mutex = threading.Lock()
         self.next_check = -math.inf
+        self.pipelines = {}
         self.drop_idle()
+
+    def slack(self) -> float:
+        """Returns the extra time that a slow link gets. The bound is for a login that an election has delayed."""
+        return 2 * min(self.connect_time, OTHER_NODE_TIMEOUT) if self.connect_time < math.inf else 0
+
+    async def routes(self, timeout: float, reserved: int) -> Routes | None:
+        """Asks the node which Raft groups it leads. None means that it is too old to say."""
+        deadline = now() + timeout
+        connection = await self.take(deadline, _until(deadline), reserved)
+        try:
+            return Routes(await connection.call([b'HELLO', b'2', b'ROUTES'], _until(deadline)))
+        except (RefusedError, ValueError):
+            return None
+        finally:
+            self.put(connection)
 
     async def health(self, timeout: float) -> Health:
         """Asks the node whether it can serve requests."""
         deadline = now() + timeout
-
-        def on_stall(since: float) -> None:
-            if now() >= deadline:
-                raise LinkError('no answer in time')
-
+        on_stall = _until(deadline)
         try:
             connection = await self.take(deadline, on_stall)
             try:
@@ -131,7 +164,7 @@ class Node:
 
 
 class Cluster:
-    """The state that all users of a client share. New requests go to the node `current`.
+    """The state that all users of a client share. A request goes to its Raft group's leader, or else to `current`.
 
     Nothing waits while it holds a mutex here, because a mutex from before gevent's patches would block every greenlet.
     """
@@ -141,10 +174,13 @@ class Cluster:
         self.runtime = runtime
         self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]
         self.current = self.nodes[0]
+        self.leaders: dict[int | None, Node] = {}  # by Raft group
         self.held_locks: set[object] = set()
         self.keepers: dict[int, 'Keeper'] = {}  # by process
         self.inboxes: dict[str, 'Inbox'] = {}  # by topic
         self.closed = False
+        self._routes: Routes | None = None
+        self._next_survey = now() + FIRST_SURVEY_DELAY
         self._next_warning = -math.inf
         self._mutex = threading.Lock()
         _clusters.add(self)
@@ -159,14 +195,25 @@ class Cluster:
             self._next_warning = now() + WARNING_INTERVAL
             log.warning('cannot reconnect to %s', error)
 
+    def group(self, service: str, name: Value) -> int | None:
+        """Returns the Raft group of a name, if that is known. It starts a survey of the leaders if one is due."""
+        if now() >= self._next_survey:
+            self._start_survey()
+        return self._routes.group(service, name) if self._routes else None
+
     def leave(self, node: Node, reason: str, successor: Node | None = None) -> None:
         """Moves the client from `node` to `successor` or the next node, unless another thread has already moved it."""
+        if len(self.nodes) == 1:
+            return
         with self._mutex:
-            if self.current is not node or len(self.nodes) == 1:
+            node.avoided_until = now() + AVOID_TIME
+            if self.current is node:
+                self.current = successor or self._others(node)[0]
+            elif node not in self.leaders.values():
                 return
-            self.current = successor = successor or self._others(node)[0]
+            self.leaders = {group: leader for group, leader in self.leaders.items() if leader is not node}
         node.drop_idle()
-        log.info('failing over from %s to %s: %s', node.endpoint.address, successor.endpoint.address, reason)
+        log.info('failing over from %s to %s: %s', node.endpoint.address, self.current.endpoint.address, reason)
 
     def suspect(self, node: Node, since: float) -> None:
         """Notes that a request has made no progress since that time, and starts a check of its node if one is due."""
@@ -191,6 +238,7 @@ class Cluster:
     def reset_after_fork(self) -> None:
         """Forgets the parent's connections and calls, and the mutexes that its other threads may have held."""
         self.inboxes, self.keepers = {}, {}
+        self._next_survey = now() + FIRST_SURVEY_DELAY
         self._mutex = threading.Lock()
         for node in self.nodes:
             node.reset_after_fork()
@@ -198,6 +246,41 @@ class Cluster:
     def _others(self, node: Node) -> list[Node]:
         index = self.nodes.index(node)
         return self.nodes[index + 1:] + self.nodes[:index]
+
+    def _start_survey(self) -> None:
+        with self._mutex:
+            if self.closed or now() < self._next_survey:
+                return
+            self._next_survey = now() + SURVEY_INTERVAL_MAX
+        with contextlib.suppress(RuntimeError):  # Without a thread, requests merely keep their routes.
+            self.runtime.spawn(self._survey(), 'synaxis-survey')
+
+    async def _survey(self) -> None:
+        """Asks each node which Raft groups it leads."""
+        first, interval, is_first_silent = self.current, SURVEY_INTERVAL, False
+        leaders: dict[int, Node] = {}
+        try:
+            for node in (first, *self._others(first)):
+                if self.closed:
+                    return
+                try:
+                    routes = await node.routes(OTHER_NODE_TIMEOUT + first.slack(), 1 if self.held_locks else 0)
+                except Error as error:
+                    is_first_silent |= node is first and isinstance(error, LinkError)
+                    continue
+                if node is first:
+                    self._routes = routes
+                    if not routes or routes.leads is None or len(self.nodes) == 1:
+                        interval = SURVEY_INTERVAL_MAX
+                        break
+                if routes and self._routes and routes.cluster == self._routes.cluster:
+                    leaders.update(dict.fromkeys(routes.leads or (), node))
+            with self._mutex:
+                self.leaders = {group: node for group, node in leaders.items() if now() >= node.avoided_until}
+            if is_first_silent and (successor := next(iter(self.leaders.values()), None)):
+                self.leave(first, 'the node does not answer', successor)
+        finally:
+            self._next_survey = now() + interval
 
     async def _check(self, node: Node) -> None:
         try:
@@ -208,8 +291,7 @@ class Cluster:
             node.next_check = now() + CHECK_INTERVAL
 
     async def _find_better(self, node: Node) -> Node | None:
-        # A slow link gets more time. The bound is for a login that an election has delayed.
-        slack = 2 * min(node.connect_time, OTHER_NODE_TIMEOUT) if node.connect_time < math.inf else 0
+        slack = node.slack()
         logins = node.logins
         own = await node.health(OWN_NODE_TIMEOUT + slack)
         if own is Health.SILENT and node.logins > logins + 1:  # The check has waited behind this process's other logins.

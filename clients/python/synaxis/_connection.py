@@ -8,12 +8,13 @@ import errno
 import socket
 import ssl
 import struct
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeAlias, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Any, TypeAlias
 
 from ._endpoint import Endpoint
-from ._errors import RefusedError, UnavailableError, error_from_reply
-from ._protocol import encode
+from ._errors import RefusedError, UnavailableError
+from ._protocol import Command, encode
+from ._resp import CHUNK_BYTES, Parser, pack
 from ._runtime import Runtime
 from ._sockets import Dialer
 from ._time import now
@@ -22,11 +23,8 @@ from ._tls_files import TlsFiles
 # This is called every TICK while a socket makes no progress, with the time at which the wait began. It ends the wait by
 # raising an exception.
 OnStall: TypeAlias = Callable[[float], None]
-OnReply: TypeAlias = Callable[[int, Any], None]  # This gets each command's index and reply as that arrives.
 
 CONNECT_TIMEOUT = 1.0
-CHUNK_BYTES = 1 << 16
-_T = TypeVar('_T')
 
 
 class LinkError(UnavailableError):
@@ -48,197 +46,166 @@ def checked(reply: Any) -> Any:
     return reply
 
 
-def _pack(commands: Sequence[Sequence[bytes]]) -> Iterator[bytes | bytearray]:
-    """Yields the bytes of commands, without copying large arguments."""
-    output = bytearray()
-    for command in commands:
-        output += b'*%d\r\n' % len(command)
-        for argument in command:
-            output += b'$%d\r\n' % len(argument)
-            if len(argument) > CHUNK_BYTES:
-                yield from (output, argument)
-                output = bytearray()
-            else:
-                output += argument
-            output += b'\r\n'
-    yield output
-
-
-class _Stream:
-    """Sends and receives bytes, and waits until that succeeds or `on_stall` raises."""
-
-    def __init__(self, sock: socket.socket, runtime: Runtime) -> None:
-        self.socket = sock
-        self.on_stall: OnStall | None = None
-        self._runtime = runtime
-
-    async def send(self, data: bytes | bytearray) -> None:
-        rest = memoryview(data)
-        while rest:
-            try:
-                rest = rest[self.socket.send(rest):]
-            except BlockingIOError:
-                await self._wait(writing=True)
-
-    async def receive(self) -> bytes:
-        while True:
-            await self._wait(writing=False)
-            with contextlib.suppress(BlockingIOError):
-                return self.socket.recv(CHUNK_BYTES)
-
-    async def _wait(self, writing: bool) -> None:
-        assert self.on_stall
-        began = now()
-        while not await self._runtime.wait_for_socket(self.socket, writing):
-            self.on_stall(began)
-
-
-class _TlsStream(_Stream):
+class _Tls:
     """Encrypts in memory, which works with both runtimes, and with a context from before gevent's patches."""
 
-    async def handshake(self, context: ssl.SSLContext, server_name: str) -> None:
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name)
-        await self._complete(self._tls.do_handshake)
+    def __init__(self, context: ssl.SSLContext, server_name: str) -> None:
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.session = context.wrap_bio(self.incoming, self.outgoing, server_hostname=server_name)
 
-    async def send(self, data: bytes | bytearray) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[await self._complete(lambda: self._tls.write(rest[:CHUNK_BYTES])):]
-            await super().send(self._outgoing.read())
+    def encrypt(self, data: bytes) -> bytes:
+        while data:
+            data = data[self.session.write(data):]
+        return self.outgoing.read()
 
-    async def receive(self) -> bytes:
-        return await self._complete(lambda: self._tls.read(CHUNK_BYTES))
-
-    async def _complete(self, operation: Callable[[], _T]) -> _T:
-        while True:
-            with contextlib.suppress(ssl.SSLWantReadError):
-                return operation()
-            await super().send(self._outgoing.read())
-            if not self._incoming.write(await super().receive()):
-                raise ConnectionError('the node has closed the connection')
+    def decrypt(self, data: bytes) -> bytes:
+        self.incoming.write(data)
+        records = []
+        try:
+            while self.incoming.pending:
+                if not (record := self.session.read(CHUNK_BYTES)):
+                    raise ConnectionError('the node has closed the connection')
+                records.append(record)
+        except ssl.SSLWantReadError:
+            pass
+        except OSError:
+            if not records:  # Otherwise the last replies are delivered, and the next read fails.
+                raise
+        return b''.join(records)
 
 
 class Connection:
-    """A connection that is logged in once open() has returned. One caller at a time may use it."""
+    """A connection that is logged in once open() has returned. One caller, or one Pipeline, at a time may use it."""
 
-    def __init__(self, endpoint: Endpoint, dialer: Dialer) -> None:
+    def __init__(self, endpoint: Endpoint, dialer: Dialer, runtime: Runtime) -> None:
         self._endpoint = endpoint
         self._dialer = dialer
-        self._input = bytearray()
+        self._runtime = runtime
+        self._tls: _Tls | None = None
+        self._parser = Parser()
+        self.replies = self._parser.replies  # The caller of receive() removes these.
 
-    async def open(self, runtime: Runtime, deadline: float, on_stall: OnStall) -> None:
+    async def open(self, deadline: float, on_stall: OnStall) -> None:
         endpoint = self._endpoint
         try:
-            sock, self._target = await self._dialer.dial(min(deadline, now() + CONNECT_TIMEOUT))
+            self.socket, self._target = await self._dialer.dial(min(deadline, now() + CONNECT_TIMEOUT))
         except OSError as error:
             kind = ResourceError if error.errno in (errno.EMFILE, errno.ENFILE) else LinkError
             raise kind(f'{endpoint.address}: {error}') from error
-        self._stream = _Stream(sock, runtime)
-        with self._in_use(on_stall):
+        try:
             if endpoint.tls:
-                self._stream = stream = _TlsStream(sock, runtime)
-                stream.on_stall = on_stall
                 host = endpoint.address.host
                 context = endpoint.tls.context(host) if isinstance(endpoint.tls, TlsFiles) else endpoint.tls
-                await stream.handshake(context, endpoint.server_name or host)
+                self._tls = _Tls(context, endpoint.server_name or host)
+                await self._handshake(self._tls, on_stall)
             await self._log_in(on_stall)
+        except BaseException as error:
+            self.demote()  # A cancellation may also mean that the address is silent.
+            raise self.fail(error)
 
-    async def call(self, command: Sequence[bytes], on_stall: OnStall) -> Any:
+    async def call(self, command: Command, on_stall: OnStall) -> Any:
         """Returns the reply to a command, or raises its error."""
-        return checked((await self.pipeline([command], on_stall))[0])
+        return checked((await self.exchange(pack([command]), 1, on_stall))[0])
 
-    async def pipeline(self, commands: Sequence[Sequence[bytes]], on_stall: OnStall,
-                       on_reply: OnReply | None = None) -> list[Any]:
-        """Returns the replies to commands, including error replies. Any other failure closes the connection."""
-        with self._in_use(on_stall):
-            for data in _pack(commands):
-                await self._stream.send(data)
-            try:
-                replies = []
-                for index in range(len(commands)):
-                    replies.append(await self._read_reply())
-                    if on_reply:
-                        on_reply(index, replies[-1])
-                return replies
-            except ValueError as error:
-                raise ConnectionError('the reply is not RESP: is this a Synaxis RESP port?') from error
+    async def exchange(self, pieces: Sequence[bytes], count: int, on_stall: OnStall) -> list[Any]:
+        """Sends packed commands, and returns `count` replies, including errors. Any other failure closes the socket."""
+        replies = self.replies
+        try:
+            for piece in pieces:
+                if self._tls:
+                    for start in range(0, len(piece), CHUNK_BYTES):
+                        await self._send(self._tls.encrypt(piece[start:start + CHUNK_BYTES]), on_stall)
+                elif rest := self.write(piece):
+                    await self._send(rest, on_stall)
+            while len(replies) < count:
+                await self._wait(on_stall, writing=False)
+                self.receive()
+        except BaseException as error:
+            raise self.fail(error)
+        taken = replies[:count]
+        del replies[:count]
+        return taken
 
-    @property
-    def is_closed(self) -> bool:
-        return self._stream.socket.fileno() < 0
+    def encrypt(self, data: bytes) -> bytes:
+        """Returns the bytes to pass to write()."""
+        return self._tls.encrypt(data) if self._tls else data
+
+    def write(self, data: bytes | memoryview) -> memoryview | None:
+        """Returns the bytes that the socket has not accepted without waiting, if any. It may raise OSError."""
+        try:
+            count = self.socket.send(data)
+        except BlockingIOError:
+            count = 0
+        return memoryview(data)[count:] if count < len(data) else None
+
+    def receive(self) -> None:
+        """Adds what has arrived to `replies`, without waiting. It may raise OSError."""
+        data = self._tls.decrypt(self._read()) if self._tls else self._read()
+        try:
+            self._parser.feed(data)
+        except ValueError as error:
+            raise ConnectionError('the reply is not RESP: is this a Synaxis RESP port?') from error
 
     def is_usable(self) -> bool:
         """Returns False if either side has closed the connection, so that a command's outcome would be unknown."""
         try:
-            self._stream.socket.recv(1)
+            self.socket.recv(1)
         except BlockingIOError:
-            return not self._input
+            return self._parser.is_empty()
         except OSError:
             pass
         return False
 
     def close(self) -> None:
-        self._stream.socket.close()
+        self.socket.close()
 
-    @contextlib.contextmanager
-    def _in_use(self, on_stall: OnStall) -> Iterator[None]:
-        """Turns the failures of the socket into LinkError, and closes it after any exception."""
-        self._stream.on_stall = on_stall
+    def abort(self) -> None:
+        """Resets the connection. After close(), the kernel would still deliver a request when the network recovers."""
+        with contextlib.suppress(OSError):
+            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+        self.close()
+
+    def demote(self) -> None:
+        """Makes later connections try the host's other addresses first."""
+        self._dialer.demote(self._target)
+
+    def fail(self, error: BaseException) -> BaseException:
+        """Aborts the connection after an exception. Returns that, or a LinkError if the socket has raised it."""
+        self.abort()  # A late reply would be taken for that of the next command.
+        if isinstance(error, (OSError, LinkError)):
+            self.demote()
+        # The other subclasses of SSLError mean that the connection was closed.
+        if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
+            files = self._endpoint.tls
+            note = f'; reloading failed: {files.error}' if isinstance(files, TlsFiles) and files.error else ''
+            return TlsError(f'{self._endpoint.address}: TLS: {error}{note}')
+        return LinkError(f'{self._endpoint.address}: {error}') if isinstance(error, OSError) else error
+
+    def _read(self) -> bytes:
         try:
-            yield
-        except BaseException as error:
-            # After an ordinary close, the kernel would still deliver the request when the network recovers.
-            with contextlib.suppress(OSError):
-                self._stream.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
-            self.close()  # A late reply would be taken for that of the next command.
-            if isinstance(error, (OSError, LinkError)):
-                self._dialer.demote(self._target)
-            # The other subclasses of SSLError mean that the connection was closed.
-            if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                files = self._endpoint.tls
-                note = f'; reloading failed: {files.error}' if isinstance(files, TlsFiles) and files.error else ''
-                raise TlsError(f'{self._endpoint.address}: TLS: {error}{note}') from error
-            if isinstance(error, OSError):
-                raise LinkError(f'{self._endpoint.address}: {error}') from error
-            raise
-        finally:
-            self._stream.on_stall = None
+            if data := self.socket.recv(CHUNK_BYTES):
+                return data
+        except BlockingIOError:
+            return b''
+        raise ConnectionError('the node has closed the connection')
 
-    async def _read_reply(self) -> Any:
-        searched = 0
-        while (end := self._input.find(b'\r\n', searched)) < 0:
-            searched = max(len(self._input) - 1, 0)
-            await self._receive()
-        line = self._take(end)
-        kind, rest = line[:1], line[1:]
-        if kind == b'+':
-            return rest
-        if kind == b'-':
-            return error_from_reply(rest.decode('utf-8', 'replace'))
-        if kind == b':':
-            return int(rest)
-        if kind not in (b'$', b'*'):
-            raise ValueError('unknown type of reply')
-        if (length := int(rest)) < 0:
-            return None
-        if kind == b'*':
-            return [await self._read_reply() for _ in range(length)]
-        while len(self._input) < length + 2:
-            await self._receive()
-        return self._take(length)
+    async def _send(self, data: bytes | memoryview | None, on_stall: OnStall) -> None:
+        while data and (data := self.write(data)):
+            await self._wait(on_stall, writing=True)
 
-    def _take(self, length: int) -> bytes:
-        """Removes that many bytes, and the line break after them, from the input."""
-        with memoryview(self._input) as view:
-            data = bytes(view[:length])
-        del self._input[:length + 2]
-        return data
+    async def _wait(self, on_stall: OnStall, writing: bool) -> None:
+        began = now()
+        while not await self._runtime.wait_for_socket(self.socket, writing):
+            on_stall(began)
 
-    async def _receive(self) -> None:
-        if not (data := await self._stream.receive()):
-            raise ConnectionError('the node has closed the connection')
-        self._input += data
+    async def _handshake(self, tls: _Tls, on_stall: OnStall) -> None:
+        while True:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                tls.session.do_handshake()
+                return
+            await self._send(tls.outgoing.read(), on_stall)
+            await self._wait(on_stall, writing=False)
+            tls.incoming.write(self._read())
 
     async def _log_in(self, on_stall: OnStall) -> None:
         endpoint = self._endpoint

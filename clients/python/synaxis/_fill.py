@@ -5,7 +5,7 @@ import dataclasses
 import inspect
 import logging
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from types import TracebackType
 from typing import Any
 
@@ -67,20 +67,19 @@ class Fills:
         self.outage = ''  # why the latest request found the cluster unavailable, if it did
         self.probe_at = 0.0
 
-    @contextlib.contextmanager
-    def enter(self, key: bytes) -> Iterator[tuple[_Callers, int]]:
-        """Yields the key's callers, and the number of the new one."""
+    def enter(self, key: bytes) -> tuple[_Callers, int]:
+        """Returns the key's callers, and the number of the new one, which must call leave()."""
         fresh = _Callers()
         with self.mutex:
             callers = self._by_key.setdefault(key, fresh)
             number = callers.begun = callers.begun + 1
-        try:
-            yield callers, number
-        finally:
-            with self.mutex:
-                callers.ended += 1
-                if callers.ended == callers.begun:
-                    del self._by_key[key]
+        return callers, number
+
+    def leave(self, key: bytes, callers: _Callers) -> None:
+        with self.mutex:
+            callers.ended += 1
+            if callers.ended == callers.begun:
+                del self._by_key[key]
 
 
 class FillCall:
@@ -98,10 +97,13 @@ class FillCall:
 
     async def run(self, fills: Fills) -> bytes:
         cluster = self._cluster
-        is_nested = any(load.is_running and load.key == self._key for load in _enclosing_loads.get())
         wait, deadline = 0.0, now() + cluster.timeout
-        with fills.enter(encode(self._key)) as (callers, number):
+        callers, number = fills.enter(key := encode(self._key))
+        # The server runs a connection's requests for one lease one after the other.
+        self._lane = Lane.ORDINARY if number == 1 else Lane.UNSHARED
+        try:
             while (lease := await self._ask(fills, wait)).get('value') is None:
+                is_nested = any(load.is_running and load.key == self._key for load in _enclosing_loads.get())
                 token = lease.get('token')
                 wait = min(POLL_INTERVAL, deadline - now()) if 'wait_ms' in lease and not is_nested else 0
                 with fills.mutex:
@@ -122,6 +124,8 @@ class FillCall:
                         raise load.outcome.with_traceback(load.traceback)
                     return load.outcome
                 wait, deadline = 0, now() + cluster.timeout
+        finally:
+            fills.leave(key, callers)
         value: bytes = lease['value']
         return value
 
@@ -152,13 +156,14 @@ class FillCall:
         cluster = self._cluster
         options: Command = ['WAIT', milliseconds(wait), 'FILL', self._fill_ms] if wait else []
         try:
-            lease = as_dict(await request(cluster, Kind.READ, ['CACHE.LEASE', self._key, *options],
-                                          timeout=timeout + wait, lane=Lane.WAITING if wait else Lane.ORDINARY))
+            reply = await request(cluster, Kind.READ, [b'CACHE.LEASE', self._key, *options], timeout=timeout + wait,
+                                  lane=Lane.WAITING if wait else self._lane)
         except RefusedError as error:
             # Only GET returns a value of more than 1 MiB, and it needs no space for a lease.
             if error.code not in _NO_ROOM_CODES:
                 raise
             return {'value': await request(cluster, Kind.READ, ['GET', self._key])}
+        lease = as_dict(reply)
         if LEASE_MS < (left := lease.get('wait_ms', 0)) <= SECOND_LEASE_MS:
             self._fill_ms = LATER_LEASE_MS
         elif LATER_LEASE_MS < left <= EXPIRING_MS:

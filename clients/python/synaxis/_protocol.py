@@ -3,7 +3,6 @@ import enum
 import json
 import os
 import re
-import secrets
 import socket
 import sys
 from collections.abc import Sequence
@@ -31,6 +30,10 @@ def encode(value: Value) -> bytes:
     """Returns the bytes that the server receives for an argument."""
     if isinstance(value, str):
         data = value.encode('utf-8', 'surrogateescape')
+    elif type(value) is bytes:
+        data = value
+    elif type(value) is int:
+        data = b'%d' % value
     elif isinstance(value, (bytes, bytearray, memoryview)):
         data = bytes(value)
     elif isinstance(value, (int, float)) and not isinstance(value, bool):
@@ -89,12 +92,13 @@ def decode(name: bytes) -> str:
 
 def as_dict(reply: Sequence[Any]) -> dict[str, Any]:
     """Returns a map that RESP2 has sent as alternating names and values."""
-    return dict(zip(map(decode, reply[::2]), reply[1::2]))
+    items = iter(reply)
+    return {name.decode('utf-8', 'surrogateescape'): value for name, value in zip(items, items)}
 
 
 def random_id() -> str:
     """Returns an ID by which the server recognises a repeated request."""
-    return secrets.token_hex(8)
+    return os.urandom(8).hex()
 
 
 def program_name(client_name: str | None) -> str:

@@ -76,8 +76,11 @@ class Runtime(abc.ABC):
         """Starts a thread or a task."""
 
     @abc.abstractmethod
-    def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
-        """Limits the number of short requests that use a connection at once. Urgent ones have a limit of their own."""
+    def turn(self, urgent: bool, shared: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
+        """Limits the number of short requests that use a connection at once. Urgent ones have a limit of their own.
+
+        A request on a `shared` connection never waits.
+        """
 
     async def wait_to_resume(self) -> None:
         """Delays a handler that has received a reply, if others have just blocked the event loop. Threads never wait."""
@@ -216,7 +219,7 @@ class BlockingRuntime(Runtime):
             work.close()
             raise
 
-    def turn(self, urgent: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
+    def turn(self, urgent: bool, shared: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
         return contextlib.nullcontext()  # The application's threads are the limit.
 
 
