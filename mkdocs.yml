@@ -89,5 +89,6 @@ nav:
       - tests/README.md
       - tools/README.md
       - bench/README.md
+      - bench/libraries/README.md
       - deploy/README.md
       - docker/README.md

@@ -234,7 +234,7 @@ class Report:
 
     def library_summary(self, peer: str) -> list[list[str]]:
         """Returns the table of the README."""
-        table = [['relative throughput (through a gateway)', 'compared with', *LANGUAGES.values()]]
+        table = [['relative throughput: direct (and through a gateway)', 'compared with', *LANGUAGES.values()]]
         for load, (title, *peers) in LIBRARY_LOADS.items():
             ratios = [[self.ratio(system, peer, f'{load}-{language}', RATE) for system in LIBRARY_PATHS] for language in LANGUAGES]
             table.append([title, ', '.join(peers), *(f'{direct} ({gateway})' for direct, gateway in ratios)])

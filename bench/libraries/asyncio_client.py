@@ -2,12 +2,12 @@
 import asyncio
 import functools
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 from client_common import ADDRESSES, CONCURRENCY, KEYS, LIBRARY, LOCK_TTL_S, NAME, TASK, VALUE, Run, count_job
 
-Operation = Callable[[int, int], Awaitable[object]]  # It gets its own number, and the count of the run.
+Operation = Callable[[int, int], Any]  # It gets its own number and the count of the run, and returns an awaitable.
 
 
 async def call(operation: Operation, run: Run, caller: int) -> None:

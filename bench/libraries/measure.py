@@ -114,7 +114,7 @@ class Application:
     async def warm_up(self) -> None:
         await self.run(1, count=1)
         if self.args.language == 'node' and self.args.load == 'lock-free':
-            await self.run(50, count=10_000)  # One caller would need a minute until V8 has optimised the code.
+            await self.run(50, count=10_000, seconds=3)  # One caller would need a minute until V8 has optimised the code.
         end = time.monotonic() + WARM_UP_S * (3 if self.args.language == 'node' else 1)
         while time.monotonic() < end:
             await self.run_for(WARM_UP_S / 2)
