@@ -5,7 +5,6 @@ import inspect
 import math
 import ssl
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -23,7 +22,7 @@ from ._queue import BaseQueue
 from ._runtime import BlockingRuntime, blocking, run
 from ._signals import set_on_signal
 from ._status import ListedState, MessageState
-from ._time import TICK, Duration, now, seconds
+from ._time import Duration, seconds
 from ._worker import Worker
 
 
@@ -114,10 +113,7 @@ class Message(BaseMessage):
 
     def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until `lost` is true, for at most `timeout`, and returns `lost`."""
-        deadline = math.inf if timeout is None else now() + seconds('timeout', timeout)
-        while not self.lost and (left := deadline - now()) > 0:
-            time.sleep(min(left, TICK / 2))
-        return self.lost
+        return run(self._delivery.wait_lost(math.inf if timeout is None else seconds('timeout', timeout)))
 
 
 class Schedule:

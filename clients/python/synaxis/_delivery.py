@@ -10,6 +10,7 @@ from ._channel import Channel, Kind, Lane
 from ._errors import CommitError, Error, RefusedError, UnknownOutcomeError
 from ._protocol import Command, Value, encode, transaction_command
 from ._result import ReplyAddress
+from ._runtime import BlockingEvent
 from ._time import now
 
 if TYPE_CHECKING:
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 log = logging.getLogger('synaxis')
 
 SHOWN_BYTES_MAX = 200
+CLOCK_INTERVAL = 1.0  # A wait reads the clock this often, because its timer stops while the machine is suspended.
 
 
 def _shown(value: Value) -> str:
@@ -75,6 +77,7 @@ class Delivery:
         self.extend_at = extend_at
         self.limit_at = math.inf
         self.cancel: Callable[[], object] | None = None  # This cancels the handler's task.
+        self._cancelled = BlockingEvent()
         self.stale = self.abandoned = self.committing = self.committed = False
         self.has_started = self.has_returned = self.is_settling = False
         self.has_exited = False  # A subtask of its handler has ended the event loop.
@@ -106,9 +109,19 @@ class Delivery:
 
     def __getstate__(self) -> dict[str, Any]:
         """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
-        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None}
+        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None, '_cancelled': BlockingEvent()}
+
+    async def wait_lost(self, timeout: float) -> bool:
+        """Blocks its thread until `lost` is true, for at most `timeout` seconds, and returns `lost`."""
+        deadline = now() + timeout
+        while not self.lost and now() < deadline:
+            until = min(deadline, self.limit_at, math.inf if self.committed else self.expires_at)
+            event = BlockingEvent() if self.committed else self._cancelled  # Only the time limit applies after a commit.
+            await event.wait(min(until - now(), CLOCK_INTERVAL))
+        return self.lost
 
     def signal_cancellation(self) -> None:
+        self._cancelled.set()
         cancel, self.cancel = self.cancel, None
         if cancel:
             cancel()

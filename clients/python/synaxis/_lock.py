@@ -50,7 +50,7 @@ def semaphore_mode(permits: int) -> Command:
 
 
 def election_mode(value: Value) -> Command:
-    return ['EXCLUSIVE', 'META', encode(value)]
+    return [b'EXCLUSIVE', b'META', encode(value)]
 
 
 def is_interruption(error: BaseException) -> bool:
@@ -89,27 +89,41 @@ class _Acquisition:
                  stop: Stop | None) -> None:
         self._cluster = cluster
         self._name = name
+        self._key = encode(name)
+        self._is_exclusive = mode[0] == b'EXCLUSIVE'
         self._ttl = ttl
         self._stop = stop
         # ONCE forbids reentrant grants. They share one TTL, so a renewal could shorten what another holder counts on.
         owner_option: Command = [b'OWNER', encode(owner), b'ONCE'] if owner else [b'OWNER', unique_name()]
-        self._command: Command = [b'LOCK.ACQUIRE', encode(name), *mode, *owner_option, b'TTL', milliseconds(ttl)]
+        self._command: Command = [b'LOCK.ACQUIRE', self._key, *mode, *owner_option, b'TTL', milliseconds(ttl)]
         self._wait_until = now() + wait
         self._deadline = self._wait_until + cluster.timeout
 
     async def run(self) -> Grant:
         """Returns a grant that has most of its TTL left."""
+        if self._cluster.runtime.is_blocking:
+            return await self._acquire(may_wait=True)
         # A request that waits takes a connection of its own, so tasks, which may be thousands, first try without.
-        may_wait = self._cluster.runtime.is_blocking
+        # For an exclusive lock, that is futile while another task waits for it.
+        waiters = self._cluster.lock_waiters
+        if not (self._is_exclusive and self._key in waiters) or now() >= self._wait_until:
+            try:
+                return await self._acquire(may_wait=False)
+            except LockedError:
+                if now() >= self._wait_until:
+                    raise
+        waiters[self._key] = waiters.get(self._key, 0) + 1
+        try:
+            return await self._acquire(may_wait=True)
+        finally:
+            if others := waiters.pop(self._key) - 1:
+                waiters[self._key] = others
+
+    async def _acquire(self, may_wait: bool) -> Grant:
         while now() < self._deadline:
             idem = random_id()
             try:
                 grant = await self._request(idem, may_wait)
-            except LockedError:
-                if may_wait or now() >= self._wait_until:
-                    raise
-                may_wait = True
-                continue
             except BaseException as error:
                 if is_interruption(error):
                     await self._cluster.runtime.clean_up(self._withdraw(idem))
@@ -446,7 +460,7 @@ class Keeper:
                 return delay
             batch = cohort.unsent.popleft()
             if self._runtime.is_blocking:
-                cohort.send_at = time.monotonic() + batch[0].grant.ttl * BATCH_WAIT
+                cohort.send_at = time.monotonic() + min(batch[0].grant.ttl * BATCH_WAIT, TICK)
             self._runtime.spawn_or_run(functools.partial(self._renew, cohort, batch), 'synaxis-renew')
         return math.inf
 

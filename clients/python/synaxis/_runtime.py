@@ -125,7 +125,7 @@ class Runtime(abc.ABC):
             await done.wait(CLEANUP_WAIT)
 
 
-class _BlockingEvent(Event):
+class BlockingEvent(Event):
     """Unlike threading.Event, this is cheap to create, and has no mutex that Ctrl-C or a fork could leave locked."""
 
     def __init__(self) -> None:
@@ -197,7 +197,7 @@ class BlockingRuntime(Runtime):
     clock_interval = TICK
 
     def event(self) -> Event:
-        return _BlockingEvent()
+        return BlockingEvent()
 
     def ticker(self, step: Step, name: str) -> Ticker:
         return _ThreadTicker(self, step, name)
