@@ -123,6 +123,7 @@ FULL_ONLY = [
     'test_gateway_relay.test_clients_notice_neither_a_broken_link_nor_its_repair',
     'test_slow_member_link',
     'test_python_asyncio.test_a_thousand_locks_are_renewed_without_a_thread_or_a_connection_each',
+    'test_python_sharing.test_a_thousand_locks_share_a_thread_and_survive_a_failover',
     'test_queue_compaction.test_compaction_frees_a_full_disk_without_using_up_its_reserve',
     'test_gateway_job_queues',
     'test_import_backup_jobs',
