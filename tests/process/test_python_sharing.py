@@ -48,10 +48,12 @@ def test_an_unavailable_raft_group_costs_only_its_own_locks():
         groups = ask(cluster.all[0], 'HELLO', 3, 'ROUTES')['locks']
         first, middle, _ = (wait_for('a leader', lambda: [node for node in cluster.all if group in ask(node, 'HELLO', 3, 'ROUTES')['leads']])[0]
                             for group in groups)
-        client, notices = synaxis.connect(addresses(first)), []
-        locks = {client.lock(f'{{{n}}}', ttl=TTL, on_lost=notices.append) for n in range(200)}
-        before, doomed, behind = ({lock for lock in locks if lock._renewer.slot * 3 // 16384 == third} for third in range(3))
-        before.add(client.lock('untagged', ttl=TTL, on_lost=notices.append))
+        client, uninformed, notices = synaxis.connect(addresses(first)), synaxis.connect(addresses(first)), []
+        uninformed._cluster.group = lambda *_: None  # An older server does not reveal the routes.
+        wait_for('the routes', lambda: client._cluster.group('locks', 'any') is not None)
+        locks = {(client, uninformed)[n % 2].lock(f'{{{n}}}', ttl=TTL, on_lost=notices.append) for n in range(300)}
+        before, doomed, behind = ({lock for lock in locks if client._cluster.group('locks', lock.name) == group} for group in groups)
+        before.add(uninformed.lock('untagged', ttl=TTL, on_lost=notices.append))
         middle.freeze()
         clock.return_value = 250
         wait_for_renewals(before, 250)

@@ -21,7 +21,7 @@ from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
 from ._protocol import Command, Value, check_integer, encode, random_id, unique_name
-from ._renewal_batch import batches, tag_slot
+from ._renewal_batch import batches
 from ._runtime import Runtime, Stop
 from ._time import DAY, TICK, Duration, milliseconds, now, seconds
 
@@ -34,6 +34,7 @@ LOST_AFTER = 4 / 5
 RENEW_EARLY = 1 / 16  # A renewal is brought forward by up to this much, to share the pipeline of others.
 REORDER_AFTER = 1 / 8  # A renewal that may be waiting behind another Raft group's is then sent in another order.
 BATCH_WAIT = 1 / 200  # A pipeline waits this long for the previous one, to spare a thread and a connection.
+QUEUE_WAIT = 1 / 20  # It waits this long for all previous ones together.
 
 GIVE_BACK_TIMEOUT = 5.0
 WITHDRAWAL_WAITS = (0.5, 1.0, 2.0, 4.0)
@@ -232,7 +233,6 @@ class Renewer:
 
     def __init__(self, grant: Grant) -> None:
         self.grant = grant
-        self.slot = tag_slot(encode(grant.name))
         self.attempts = 0  # the renewals since the last confirmed one
         self.renew_at = grant.confirmed_at + grant.ttl * RENEW_AFTER
         self._runtime = grant.cluster.runtime
@@ -376,7 +376,8 @@ class _Cohort:
     """Locks whose TTLs differ by less than a factor of two. They are checked together, so renewals soon coincide."""
     locks: set[Renewer] = field(default_factory=set)
     check_at: float = math.inf
-    unsent: collections.deque[list[Renewer]] = field(default_factory=collections.deque)
+    # Each of these pipelines has the latest time for sending it.
+    unsent: collections.deque[tuple[list[Renewer], float]] = field(default_factory=collections.deque)
     send_at: float = -math.inf
 
 
@@ -445,10 +446,10 @@ class Keeper:
             held.append(lock)
             if lock.renew_at <= began + lock.grant.ttl * RENEW_EARLY:
                 due.append(lock)
-        for batch in batches(due):
+        for batch, may_span_groups in batches(due):
             for lock in batch:
-                lock.note_attempt(may_span_groups=batch[0].slot != batch[-1].slot)
-            cohort.unsent.append(batch)
+                lock.note_attempt(may_span_groups)
+            cohort.unsent.append((batch, time.monotonic() + batch[0].grant.ttl * QUEUE_WAIT))
         check_at = min((min(lock.renew_at, lock.lost_at()) for lock in held), default=math.inf)
         with self._mutex:
             cohort.check_at = min(cohort.check_at, check_at)
@@ -456,9 +457,10 @@ class Keeper:
     def _send_batches(self, cohort: _Cohort) -> float:
         """Starts the pipelines whose turn it is, and returns the seconds until that of the next one."""
         while cohort.unsent:
-            if (delay := cohort.send_at - time.monotonic()) > 0:
+            batch, latest = cohort.unsent[0]
+            if (delay := min(cohort.send_at, latest) - time.monotonic()) > 0:
                 return delay
-            batch = cohort.unsent.popleft()
+            cohort.unsent.popleft()
             if self._runtime.is_blocking:
                 cohort.send_at = time.monotonic() + min(batch[0].grant.ttl * BATCH_WAIT, TICK)
             self._runtime.spawn_or_run(functools.partial(self._renew, cohort, batch), 'synaxis-renew')

@@ -176,6 +176,13 @@ class _ThreadTicker(Ticker):
             if self._is_running:
                 return
             self._is_running = True
+        try:
+            await self._call_while_due()
+        except BaseException:
+            self._is_running = False  # The next caller starts another thread.
+            raise
+
+    async def _call_while_due(self) -> None:
         while True:
             with self._mutex:
                 self._woken = self._runtime.event()
