@@ -113,6 +113,10 @@ static void *keep(void *arg)
             k->client.at = (asked + 1) % k->client.n_endpoints;
         }
         next_ms = renewed(k, &r);
+        uint64_t now = now_ms();
+        if (k->opt.choose_node != NULL && r.outcome == RENEWAL_CONFIRMED && next_ms > now) {
+            k->opt.choose_node(k->opt.choose_arg, &k->client, next_ms - now);
+        }
     }
     return NULL;
 }

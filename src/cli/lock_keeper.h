@@ -27,6 +27,9 @@ struct lock_keeper_options {
     /* If not NULL, the keeper's thread calls this after each renewal, until the lock is lost. It must not block. */
     void (*on_renewed)(void *arg, uint64_t expires_ms);
     void *renewed_arg;
+    /* If not NULL, the keeper's thread calls this between renewals. It may take limit_ms to move the client to a better node. */
+    void (*choose_node)(void *arg, struct resp_client *client, uint64_t limit_ms);
+    void *choose_arg;
 };
 
 /* Takes over the connected client *take_client (emptied). The lock is believed in until granted_ms + ttl_ms and no longer, whatever the network

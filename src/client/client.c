@@ -8,6 +8,7 @@
 #include "utils/limits.h"
 #include "utils/mutant.h"
 
+#include <openssl/ssl.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -167,9 +168,8 @@ struct connection *connection_take(struct synaxis *client)
     pthread_mutex_lock(&client->mutex);
     struct connection *c = client->n_idle > 0 ? client->idle[--client->n_idle] : NULL;
     pthread_mutex_unlock(&client->mutex);
-    if (c == NULL && (c = malloc(sizeof *c)) != NULL) {
+    if (c == NULL && (c = calloc(1, sizeof *c)) != NULL) {
         c->client = client;
-        c->taken_at = 0;
         resp_client_init(&c->resp, client->endpoints, client->n_endpoints, client->login);
         c->resp.persistent = true;
     }
@@ -183,6 +183,8 @@ void connection_return(struct connection *c)
     }
     struct synaxis *client = c->client;
     c->resp.stop = NULL;
+    c->route = (struct route){0};
+    c->is_unused = true;
     resp_client_trim(&c->resp);
     pthread_mutex_lock(&client->mutex);
     bool kept = client->n_idle < CLIENT_IDLE_MAX;
@@ -195,34 +197,121 @@ void connection_return(struct connection *c)
     }
 }
 
+/* Removes a spare socket to that address from the pool. The caller holds the mutex. */
+static bool take_spare(struct synaxis *client, uint32_t address, struct channel *wire)
+{
+    for (uint32_t i = client->n_spares; i-- > 0;) {
+        if (client->spares[i].address == address) {
+            *wire = client->spares[i].wire;
+            client->spares[i] = client->spares[--client->n_spares];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Stops using a node as a leader. The caller holds the mutex. */
+static void avoid_node(struct synaxis *client, uint32_t address)
+{
+    routes_avoid(&client->routes, address);
+    for (struct channel wire; take_spare(client, address, &wire);) {
+        channel_close(&wire);
+    }
+}
+
 /* If the connection has failed over, and is the first to leave the client's node, the others follow it. */
-static void share_failover(struct connection *c)
+static void share_failover(struct connection *c, struct resp_client *resp)
 {
     struct synaxis *client = c->client;
     pthread_mutex_lock(&client->mutex);
-    client->has_replied |= c->resp.has_replied;
-    if (client->preferred == c->taken_at) {
-        client->preferred = c->resp.at;
+    resp->has_replied = client->has_replied |= resp->has_replied;
+    if (resp->at != c->taken_at) {
+        avoid_node(client, c->taken_at);
+        client->preferred = client->preferred == c->taken_at ? resp->at : client->preferred;
     }
     pthread_mutex_unlock(&client->mutex);
-    c->taken_at = c->resp.at;
+    c->taken_at = resp->at;
 }
 
-/* Moves the connection to the node that the client uses now, so that one failover serves all connections. It also
- * discards a connection that the node has closed while it was idle, on which a request would have an unknown outcome.
- */
-void connection_prepare(struct connection *c, enum request_kind kind)
+/* Gives `resp` another socket, which may be closed. Its old one is kept only if its user has sent nothing on it,
+ * because a node renews the memberships of a consumer's connection for as long as that is open. */
+static void replace_socket(struct connection *c, struct resp_client *resp, uint32_t address, struct channel wire)
 {
-    struct pollfd p = {.fd = c->resp.wire.fd, .events = POLLIN};
-    share_failover(c); /* The thread that renews a lock may have moved it. */
-    pthread_mutex_lock(&c->client->mutex);
-    c->taken_at = c->client->preferred;
-    c->resp.has_replied = c->client->has_replied;
-    pthread_mutex_unlock(&c->client->mutex);
-    if (c->resp.at != c->taken_at || (p.fd >= 0 && poll(&p, 1, 0) > 0)) {
-        resp_client_close(&c->resp);
-        c->resp.at = c->taken_at;
+    struct synaxis *client = c->client;
+    pthread_mutex_lock(&client->mutex);
+    if (c->is_unused && resp->wire.fd >= 0 && client->n_spares < CLIENT_IDLE_MAX &&
+        now_ms() >= client->routes.avoided_until_ms[resp->at]) {
+        client->spares[client->n_spares++] = (struct spare_socket){resp->wire, resp->at};
+        resp->wire = (struct channel){.fd = -1};
     }
+    pthread_mutex_unlock(&client->mutex);
+    resp_client_close(resp);
+    resp->wire = wire;
+    resp->at = c->taken_at = address;
+}
+
+/* Connects to one address of `model` and logs in. On failure, the result is closed. */
+static struct channel open_socket(const struct resp_client *model, uint32_t address, uint64_t limit_ms)
+{
+    struct resp_client single;
+    slice_t refusal;
+    resp_client_init(&single, &model->endpoints[address], 1, model->login);
+    single.stop = model->stop;
+    resp_pipeline(&single, now_ms() + limit_ms, SLICE_NONE, 0, NULL, NULL, &refusal);
+    struct channel wire = single.wire;
+    single.wire = (struct channel){.fd = -1};
+    resp_client_fini(&single);
+    return wire;
+}
+
+bool connection_follow_leader(struct connection *c, struct resp_client *resp, uint64_t limit_ms)
+{
+    struct synaxis *client = c->client;
+    struct channel wire = {.fd = -1};
+    uint32_t leader = resp->at;
+    share_failover(c, resp);
+    pthread_mutex_lock(&client->mutex);
+    bool known = routes_find_leader(client, c->route, &leader);
+    bool connects = leader != resp->at && !take_spare(client, leader, &wire);
+    pthread_mutex_unlock(&client->mutex);
+    if (connects && (wire = open_socket(resp, leader, limit_ms < ROUTE_PROBE_MS ? limit_ms : ROUTE_PROBE_MS)).fd < 0) {
+        pthread_mutex_lock(&client->mutex);
+        avoid_node(client, leader);
+        pthread_mutex_unlock(&client->mutex);
+        return false;
+    }
+    if (leader != resp->at) {
+        replace_socket(c, resp, leader, wire);
+    }
+    return known;
+}
+
+/* Moves the connection to the node that the client uses now, so that one failover serves all connections. */
+static void follow_client(struct connection *c)
+{
+    struct channel wire = {.fd = -1};
+    pthread_mutex_lock(&c->client->mutex);
+    uint32_t address = c->client->preferred;
+    if (address != c->resp.at) {
+        take_spare(c->client, address, &wire);
+    }
+    pthread_mutex_unlock(&c->client->mutex);
+    if (address != c->resp.at) {
+        replace_socket(c, &c->resp, address, wire);
+    }
+}
+
+void connection_prepare(struct connection *c, enum request_kind kind, uint64_t limit_ms)
+{
+    if (!connection_follow_leader(c, &c->resp, limit_ms / 2)) {
+        follow_client(c);
+    }
+    /* On a connection that the node has closed while it was idle, a request would have an unknown outcome. */
+    struct pollfd p = {.fd = c->resp.wire.fd, .events = POLLIN};
+    if (p.fd >= 0 && poll(&p, 1, 0) > 0) {
+        resp_client_close(&c->resp);
+    }
+    c->is_unused = false;
     c->resp.at_most_once = kind == REQUEST_ONCE && !MUTANT("CLIENT_REPEAT");
 }
 
@@ -239,15 +328,17 @@ enum synaxis_status connection_request(struct connection *c, enum request_kind k
     if (resp_client_is_stopped(&c->resp)) {
         return client_fail(SYNAXIS_STOPPED, "the stop flag was set");
     }
-    connection_prepare(c, kind);
-    enum call_status status = resp_call(&c->resp, now_ms() + limit_ms, argv, argc, reply);
+    uint64_t deadline_ms = now_ms() + limit_ms;
+    route_of_command(argv, argc, &c->route);
+    connection_prepare(c, kind, limit_ms);
+    enum call_status status = resp_call(&c->resp, deadline_ms, argv, argc, reply);
     return connection_finish(c, kind, status, *reply);
 }
 
 enum synaxis_status connection_finish(struct connection *c, enum request_kind kind, enum call_status status,
                                       slice_t reply)
 {
-    share_failover(c);
+    share_failover(c, &c->resp);
     if (status == CALL_OK && !resp_is_error(reply)) {
         return SYNAXIS_OK;
     }
@@ -308,6 +399,7 @@ static enum synaxis_status configure_tls(struct synaxis *client, const char *nod
     if (o->tls || files.ca != NULL || files.cert != NULL || files.server_name != NULL ||
         strstr(nodes, "rediss://") != NULL) {
         struct buf error = {0};
+        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* A survey may still run when the program exits. */
         client->tls = tls_context_new(TLS_ROLE_DIAL, &files, &error);
         if (client->tls == NULL) {
             status = client_fail(SYNAXIS_INVALID, "%.*s", (int)error.len, (const char *)error.ptr);
@@ -377,6 +469,7 @@ static struct synaxis *client_new(void)
     if (client != NULL) {
         client->pid = getpid();
         client->references = 1;
+        client->routes.survey_at_ms = now_ms() + ROUTE_FIRST_SURVEY_MS;
         pthread_mutex_init(&client->mutex, NULL);
         pthread_cond_init(&client->load_ended, NULL);
         list_init(&client->fill_calls);
@@ -445,6 +538,10 @@ void synaxis_close(struct synaxis *client)
     pthread_mutex_unlock(&client->mutex);
     if (!last) {
         return;
+    }
+    routes_fini(&client->routes);
+    while (client->n_spares > 0) {
+        channel_close(&client->spares[--client->n_spares].wire);
     }
     while (client->n_idle > 0) {
         connection_free(client->idle[--client->n_idle]);

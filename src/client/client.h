@@ -3,6 +3,7 @@
 #define SYN_CLIENT_CLIENT_H
 
 #include "cli/resp_client.h"
+#include "client/routes.h"
 #include "client/synaxis.h"
 #include "client/words.h"
 #include "communication/resp.h"
@@ -12,6 +13,17 @@
 
 enum { CLIENT_IDLE_MAX = 64, VISIBILITY_MS_MIN = 100 };
 #define DEFAULT_GROUP "workers"
+
+/* An open socket that no connection of the pool uses, because that has gone to another group's leader. */
+struct spare_socket {
+    struct channel wire;
+    uint32_t address;
+};
+
+/* A position in a group's log, as the option SINCE takes it. It is empty before the first write. */
+struct write_mark {
+    char text[32];
+};
 
 struct synaxis {
     /* These do not change after synaxis_connect. */
@@ -28,9 +40,14 @@ struct synaxis {
     uint32_t preferred;    /* the index of the address that the latest failover went to */
     struct connection *idle[CLIENT_IDLE_MAX];
     uint32_t n_idle;
-    struct list fill_calls;    /* the running calls of synaxis_cache_get_or_fill() */
-    uint64_t fill_calls_begun; /* This numbers those calls. */
-    uint64_t fill_probe_at_ms; /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
+    struct spare_socket spares[CLIENT_IDLE_MAX];
+    uint32_t n_spares;
+    struct routes routes;
+    struct write_mark marks[ROUTE_GROUPS_MAX];
+    uint64_t watches_until_ms[2]; /* Until then SET and DEL, respectively, use WATCH because SINCE was refused. */
+    struct list fill_calls;       /* the running calls of synaxis_cache_get_or_fill() */
+    uint64_t fill_calls_begun;    /* This numbers those calls. */
+    uint64_t fill_probe_at_ms;    /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
     pthread_cond_t load_ended;
 };
 
@@ -38,7 +55,9 @@ struct synaxis {
 struct connection {
     struct synaxis *client;
     struct resp_client resp;
-    uint32_t taken_at; /* resp.at when it was last compared with the client's `preferred` */
+    uint32_t taken_at;  /* resp.at when it was last chosen; a difference means a failover */
+    struct route route; /* that of the latest command with arguments, which a MULTI therefore follows */
+    bool is_unused;     /* It has sent nothing since it was taken from the pool. */
 };
 
 /* What may be done with a request whose reply is lost. */
@@ -100,9 +119,13 @@ enum synaxis_status connection_request(struct connection *c, enum request_kind k
                                        const slice_t *argv, uint32_t argc, slice_t *reply);
 
 /* These are the steps of connection_request before and after resp_call, for code that uses c->resp itself. */
-void connection_prepare(struct connection *c, enum request_kind kind);
+void connection_prepare(struct connection *c, enum request_kind kind, uint64_t limit_ms);
 enum synaxis_status connection_finish(struct connection *c, enum request_kind kind, enum call_status status,
                                       slice_t reply);
+
+/* Moves `resp`, which is c->resp or has taken it over, to the leader for c->route. Returns false, and leaves it as it
+ * is, if no leader is known or can be reached within limit_ms. */
+bool connection_follow_leader(struct connection *c, struct resp_client *resp, uint64_t limit_ms);
 
 /* Records why a request has failed, and returns its status. `error` is its error reply, or empty if it has none. */
 enum synaxis_status connection_explain(const struct connection *c, enum request_kind kind, slice_t error);

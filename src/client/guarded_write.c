@@ -1,12 +1,15 @@
 /* Writes a key at most once (client.h).
  *
  * SET and DEL have no IDEM id, so they are not resent after a lost reply. A node that was cut off may still execute the
- * abandoned attempt, and so undo a later write. The write is therefore a transaction that watches the key: once any
- * other write has changed the key, it can no longer commit. */
+ * abandoned attempt, and so undo a later write. The write therefore has the option SINCE: once any other write has
+ * changed the key, it can no longer take effect. Where SINCE is refused, a transaction watches the key instead. */
 #include "client/client.h"
 
 /* A transaction needs copies of its value, here and in the server. */
 enum { GUARDED_BYTES_MAX = 16 * 1024 * 1024 };
+
+/* After a refusal of SINCE, the client tries it again this much later, in case the cluster has been upgraded. */
+enum { WATCH_MS = 60000 };
 
 /* The result of one attempt. */
 struct attempt {
@@ -56,6 +59,13 @@ static void commit(struct attempt *a, const struct words *w, uint64_t deadline_m
     }
 }
 
+/* After a conflict with a concurrent write, the guard is dropped, because a key with many writers could starve it. */
+static enum synaxis_status write_unguarded(struct connection *c, const struct words *w, uint64_t deadline_ms)
+{
+    slice_t reply;
+    return connection_request(c, REQUEST_ONCE, time_until(deadline_ms), w->v, w->n, &reply);
+}
+
 static enum synaxis_status write_once(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     slice_t watch[] = {SLICE_LIT("WATCH"), w->v[1]}, reply;
@@ -66,26 +76,79 @@ static enum synaxis_status write_once(struct connection *c, const struct words *
     } else if (client_failed_with("NOPERM")) {
         a.state = ATTEMPT_UNGUARDABLE;
     }
-    /* After a conflict the write goes without a guard, because a key with many writers could starve a transaction. */
-    return a.state == ATTEMPT_UNGUARDABLE
-               ? connection_request(c, REQUEST_ONCE, time_until(deadline_ms), w->v, w->n, &reply)
-               : a.status;
+    return a.state == ATTEMPT_UNGUARDABLE ? write_unguarded(c, w, deadline_ms) : a.status;
 }
 
-enum synaxis_status client_write_key(struct synaxis *client, const struct words *w)
+static enum synaxis_status write_watched(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     if (w->n > 2 && w->v[2].len > GUARDED_BYTES_MAX) {
-        return client_request(client, REQUEST_ONCE, w->v, w->n);
+        return write_unguarded(c, w, deadline_ms);
     }
-    struct connection *c = connection_take(client);
-    if (c == NULL) {
-        return client_out_of_memory();
-    }
-    uint64_t deadline_ms = now_ms() + client->timeout_ms;
     enum synaxis_status status;
     do {
         status = write_once(c, w, deadline_ms);
     } while (status == SYNAXIS_UNAVAILABLE && pause_before_retry(deadline_ms));
+    return status;
+}
+
+/* Sends the write with SINCE. On SYNAXIS_OK, *mark is the new mark, and *done is false after a conflict. */
+static enum synaxis_status write_since(struct connection *c, struct words w, uint64_t deadline_ms,
+                                       struct write_mark *mark, bool *done)
+{
+    slice_t reply;
+    w.v[0] = w.n == 2 ? SLICE_LIT("DELEX") : w.v[0];
+    words_text_option(&w, "SINCE", mark->text[0] != '\0' ? mark->text : "0");
+    enum synaxis_status status = connection_request(c, REQUEST_ONCE, time_until(deadline_ms), w.v, w.n, &reply);
+    if (status != SYNAXIS_OK) {
+        return status;
+    }
+    struct reader r = reader_of(reply);
+    struct resp_value array, outcome, text;
+    if (!resp_next(&r, &array) || !resp_next(&r, &outcome) || outcome.type != RT_INT || !resp_next(&r, &text) ||
+        text.type != RT_BULK || text.str.len >= sizeof mark->text) {
+        return client_bad_reply("a write");
+    }
+    memcpy(mark->text, text.str.ptr, text.str.len);
+    mark->text[text.str.len] = '\0';
+    *done = outcome.num != 0;
+    return SYNAXIS_OK;
+}
+
+static enum synaxis_status write_key(struct connection *c, const struct words *w, uint64_t deadline_ms)
+{
+    struct synaxis *client = c->client;
+    bool deletes = w->n == 2, done = false;
+    route_of_command(w->v, w->n, &c->route);
+    pthread_mutex_lock(&client->mutex);
+    struct write_mark *shared = &client->marks[routes_group(&client->routes, c->route)], mark = *shared;
+    bool watches = now_ms() < client->watches_until_ms[deletes];
+    pthread_mutex_unlock(&client->mutex);
+    if (watches) {
+        return write_watched(c, w, deadline_ms);
+    }
+    enum synaxis_status status = write_since(c, *w, deadline_ms, &mark, &done);
+    if (status == SYNAXIS_OK && !done) {
+        status = write_since(c, *w, deadline_ms, &mark, &done);
+    }
+    watches = (status == SYNAXIS_REFUSED && strstr(synaxis_error(), "ERR syntax error") != NULL) ||
+              (status == SYNAXIS_DENIED && deletes && client_failed_with("NOPERM"));
+    pthread_mutex_lock(&client->mutex);
+    if (watches) {
+        client->watches_until_ms[deletes] = now_ms() + WATCH_MS;
+    } else if (status == SYNAXIS_OK) {
+        *shared = mark;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    if (watches) {
+        return write_watched(c, w, deadline_ms);
+    }
+    return status == SYNAXIS_OK && !done ? write_unguarded(c, w, deadline_ms) : status;
+}
+
+enum synaxis_status client_write_key(struct synaxis *client, const struct words *w)
+{
+    struct connection *c = connection_take(client);
+    enum synaxis_status status = c != NULL ? write_key(c, w, now_ms() + client->timeout_ms) : client_out_of_memory();
     connection_return(c);
     return status;
 }

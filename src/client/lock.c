@@ -207,10 +207,19 @@ static void *notify(void *arg)
     return NULL;
 }
 
+static void follow_leader(void *connection, struct resp_client *resp, uint64_t limit_ms)
+{
+    connection_follow_leader(connection, resp, limit_ms);
+}
+
 static bool start_threads(struct synaxis_lock *lock)
 {
-    struct lock_keeper_options o = {
-        .resource = lock->name, .lock_id = lock->id, .ttl_ms = lock->ttl_ms, .granted_ms = lock->granted_ms};
+    struct lock_keeper_options o = {.resource = lock->name,
+                                    .lock_id = lock->id,
+                                    .ttl_ms = lock->ttl_ms,
+                                    .granted_ms = lock->granted_ms,
+                                    .choose_node = follow_leader,
+                                    .choose_arg = lock->connection};
     lock->keeper = lock_keeper_start(&lock->connection->resp, &o);
     if (lock->keeper == NULL || lock->on_lost == NULL) {
         return lock->keeper != NULL;

@@ -43,7 +43,7 @@ static void *run_schedule(void *arg)
     for (enum schedule_tick tick = SCHEDULE_RUNNING; tick != SCHEDULE_REMOVED && !resp_client_is_stopped(resp);) {
         uint64_t pause_ms = INTERVAL_MS;
         enum schedule_tick before = tick;
-        connection_prepare(s->connection, REQUEST_IDEMPOTENT);
+        connection_prepare(s->connection, REQUEST_IDEMPOTENT, s->scheduler.timeout_ms);
         tick = scheduler_tick(&s->scheduler, s->name);
         const char *warning = NULL;
         if (tick == SCHEDULE_RUNNING) {
@@ -84,7 +84,7 @@ static enum synaxis_status start(struct synaxis_schedule *s, const struct synaxi
         argv[argc++] = slice_str(o->headers[i].name);
         argv[argc++] = slice_str(o->headers[i].value);
     }
-    connection_prepare(s->connection, REQUEST_IDEMPOTENT);
+    connection_prepare(s->connection, REQUEST_IDEMPOTENT, s->scheduler.timeout_ms);
     if (!o->skip_overlap || scheduler_can_skip(&s->scheduler)) {
         scheduler_call_with_topics(&s->scheduler, argv, argc);
     }

@@ -70,6 +70,7 @@ class Relay:
         self.port, self._node = listener.getsockname()[1], node
         self._requests, self._replies, self._log, self._open = {}, {}, [], threading.Event()
         self._open.set()
+        self.before_request = lambda name: None  # A scenario may replace this, to act before each command is passed on.
         self._disconnecting = threading.Lock()
         start(self._accept, listener)
 
@@ -113,6 +114,7 @@ class Relay:
             while command := read_command(stream):
                 name = command[0].decode().upper()
                 self._log.append((name, command[1:]))
+                self.before_request(name)
                 if name in ('EXEC', 'DISCARD'):
                     names, queued = queued or [], None
                 elif name == 'MULTI' or queued is not None:
