@@ -116,8 +116,9 @@ static void note_layout(struct synaxis *client, slice_t reply)
     }
 }
 
-/* Replaces the claims of a node, and returns true if it leads any group. */
-static bool note_claims(struct routes *r, uint32_t address, slice_t reply)
+/* Replaces the claims of a node, and returns true if it leads any group. A claim of the client's own address
+ * stands, because two addresses may lead to one node. */
+static bool note_claims(struct routes *r, uint32_t address, uint32_t own, slice_t reply)
 {
     struct group_list leads;
     slice_t cluster;
@@ -127,7 +128,8 @@ static bool note_claims(struct routes *r, uint32_t address, slice_t reply)
         return false;
     }
     for (uint32_t i = 0; i < leads.count; i++) {
-        r->leaders[leads.groups[i]] = (uint8_t)(address + 1);
+        uint8_t *leader = &r->leaders[leads.groups[i]];
+        *leader = *leader == own + 1 ? *leader : (uint8_t)(address + 1);
     }
     return leads.count > 0;
 }
@@ -151,7 +153,7 @@ static void *survey(void *arg)
             note_layout(client, buf_slice(&reply));
         }
         /* While all requests go to leaders, none of them would notice that the client's own node has failed. */
-        if (note_claims(r, address, buf_slice(&reply)) && !own_answered && client->preferred == own) {
+        if (note_claims(r, address, own, buf_slice(&reply)) && !own_answered && client->preferred == own) {
             client->preferred = address;
         }
         buf_fini(&reply);

@@ -90,6 +90,7 @@ struct synaxis_options {
 
 /* Connects to the first node that answers, and logs in. `nodes` is "host[:port],host[:port],...", where the port is
  * 7379 by default; NULL stands for $SYNAXIS_NODES. List every node, because only those listed are used.
+ * While the client is in use, a thread of the library finds the leaders among them, which then get its commands.
  * In the form "redis://[user]:password@n1,n2,n3[/database]", the login is percent-decoded and applies to all nodes. */
 enum synaxis_status synaxis_connect(const char *nodes, const struct synaxis_options *options, struct synaxis **client);
 

@@ -267,7 +267,7 @@ def test_a_frozen_node_drops_the_request_of_a_client_that_has_left():
 
 def test_an_abandoned_attempt_does_not_undo_a_later_write():
     with single_node() as (node, client):
-        for command, call in (b'SET', 'set k old'), (b'DEL', 'delete k'):
+        for command, call in (b'SET', 'set k old'), (b'DELEX', 'delete k'):
             with DelayingRelay(node.resp, command) as relay, Driver(relay, node) as app:
                 app.expect('UNKNOWN', call)
                 app.ok('set k new')

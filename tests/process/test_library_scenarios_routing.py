@@ -59,7 +59,7 @@ def test_each_group_gets_its_commands_at_its_leader():
         relays = connect(stage, cluster.all)
         tags = {leader_of(stage, tag): tag for tag in (f'{{{number}}}' for number in range(40))}
         actions = {'SET': lambda: stage.begin('set', key=stage.name, value='v').status('OK UNKNOWN'),
-                   'GET': lambda: stage.begin('get', key=stage.name).status('OK NOT_FOUND'),
+                   'DELEX': lambda: stage.begin('delete', key=stage.name).status('OK UNKNOWN'),
                    'LOCK.RELEASE': lambda: stage.lock().granted().release(),
                    'QUEUE.PUBLISH': lambda: stage.publish('m')}
 
@@ -148,11 +148,11 @@ def stays_at(first, other, has_decided):
         for _ in stage.attempts('that the client stays'):
             relays = Relay(first), Relay(other)
             stage.connect(addresses(*relays))
-            wait_for('surveys', lambda relays=relays: stage.begin('get', key='k').status('OK NOT_FOUND') and
-                     (has_decided(*relays) or relays[1].sent('GET')), 60)
+            wait_for('surveys', lambda relays=relays: stage.lock().granted().release() or
+                     has_decided(*relays) or relays[1].sent('LOCK.ACQUIRE'), 60)
             for _ in range(20):
                 stage.lock().granted().release()
-            if not relays[1].sent('GET') + relays[1].sent('LOCK.ACQUIRE'):
+            if not relays[1].sent('LOCK.ACQUIRE'):
                 break
     return scenario
 
@@ -165,8 +165,17 @@ def test_a_client_stays_at_its_gateway():
 
 def test_the_leader_of_another_cluster_attracts_no_client():
     needs_routes()
-    with steady_node() as (own, _), steady_node() as (foreign, _):
-        play(stays_at(own, foreign, lambda _, other: surveys(other)), own, connect=False)
+    with Cluster(3) as cluster, steady_node() as (foreign, _):
+        wait_raised(cluster)
+        cluster.settle_leaders()
+        follower = leader_first(cluster)[-1]
+        play(stays_at(follower, foreign, lambda _, other: surveys(other)), follower, connect=False)
+
+
+def test_a_client_keeps_to_the_first_address_of_a_leader():
+    needs_routes()
+    with steady_node() as (node, _):
+        play(stays_at(node, node, lambda _, other: surveys(other)), node, connect=False)
 
 
 def test_a_write_is_one_command():

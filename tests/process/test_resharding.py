@@ -14,6 +14,7 @@ from support.layouts import typed
 from test_import_follow import AT_ONCE, Follower
 from test_replay import Standby
 from test_schedules import HOUR, SCRIPT as SCHEDULE
+from test_since_and_routes import check_key_routes
 
 TAGS = ['{b}', '{f}', '{c}', '{g}', '{d}', '{a}']  # Their slots lie in all four quarters.
 SECRET = {'GATEWAY_SECRET': 'the secret of the gateways in this test'}
@@ -185,6 +186,8 @@ def test_a_sharded_cluster_is_resharded_twice_and_rescued():
         third.start()
         third.wait_placed()
         data.check(third.nodes[1], 12)
+        with third.nodes[0].client(3) as client:
+            check_key_routes(client)
 
         third.nodes[2].terminate()
         assert inspect(third.nodes[2].data)['groups_of_cluster'] == 12
