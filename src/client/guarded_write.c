@@ -1,8 +1,8 @@
 /* Writes a key at most once (client.h).
  *
- * SET and DEL have no IDEM id, so they are not resent after a lost reply. A node that was cut off may still execute the
- * abandoned attempt, and so undo a later write. The write therefore has the option SINCE: once any other write has
- * changed the key, it can no longer take effect. Where SINCE is refused, a transaction watches the key instead. */
+ * A node that was cut off may still execute an abandoned attempt, and so undo a later write. With the option SINCE, an
+ * attempt has no effect once any other write has changed the key, so it can also be resent. Where SINCE is refused, the
+ * write is a transaction that watches the key, and is not resent. */
 #include "client/client.h"
 
 /* A transaction needs copies of its value, here and in the server. */
@@ -98,7 +98,7 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
     slice_t reply;
     w.v[0] = w.n == 2 ? SLICE_LIT("DELEX") : w.v[0];
     words_text_option(&w, "SINCE", mark->text[0] != '\0' ? mark->text : "0");
-    enum synaxis_status status = connection_request(c, REQUEST_ONCE, time_until(deadline_ms), w.v, w.n, &reply);
+    enum synaxis_status status = connection_request(c, REQUEST_IDEMPOTENT, time_until(deadline_ms), w.v, w.n, &reply);
     if (status != SYNAXIS_OK) {
         return status;
     }
@@ -111,6 +111,11 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
     memcpy(mark->text, text.str.ptr, text.str.len);
     mark->text[text.str.len] = '\0';
     *done = outcome.num != 0;
+    if (!*done && c->resp.maybe_executed) {
+        return client_fail(
+            SYNAXIS_UNKNOWN,
+            "the request may or may not have been executed: its reply was lost, and the key has changed");
+    }
     return SYNAXIS_OK;
 }
 

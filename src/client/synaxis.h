@@ -178,7 +178,7 @@ struct synaxis_set_options {
     uint64_t reserved[8];
 };
 
-/* Stores `len` bytes under `key`. The write takes effect at most once, so a lost reply gives SYNAXIS_UNKNOWN. */
+/* Stores `len` bytes under `key`. The write takes effect at most once, so a lost reply may give SYNAXIS_UNKNOWN. */
 enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, const void *value, size_t len,
                                       const struct synaxis_set_options *options);
 

@@ -269,7 +269,7 @@ def test_an_abandoned_attempt_does_not_undo_a_later_write():
     with single_node() as (node, client):
         for command, call in (b'SET', 'set k old'), (b'DELEX', 'delete k'):
             with DelayingRelay(node.resp, command) as relay, Driver(relay, node) as app:
-                app.expect('UNKNOWN', call)
+                assert app.status(call) in ('OK', 'UNKNOWN')
                 app.ok('set k new')
                 relay.deliver()
                 assert client.cmd('GET', 'k') == 'new'
@@ -294,6 +294,7 @@ def test_users():
         # This user may not send the usual health check, and must fail over all the same.
         with PausingRelay(node.resp, [b'ann:k']) as relay:
             app.ok(f'connect {addresses(relay, node)} user=ann password=secret')
+            app.expect('NOT_FOUND', 'get ann:k')
             app.ok('set ann:k v')
         assert client.cmd('GET', 'ann:k') == 'v'
         for call in 'get bob:k', 'set bob:k v', 'lock ann:job', 'work ann:mail':

@@ -24,7 +24,7 @@ def test_a_late_set_or_delete_does_not_undo_a_later_write():
     def scenario(stage):
         for command, function, options in ('SET', 'set', {'value': 'late'}), ('DEL', 'delete', {}):
             request = stage.relay.hold_request(command)
-            stage.begin(function, key=stage.name, **options).result('UNKNOWN')
+            stage.begin(function, key=stage.name, **options).status('OK UNKNOWN')
             stage.call('set', key=stage.name, value=f'after {function}')
             request.deliver()
             assert stage.raw.cmd('GET', stage.name) == f'after {function}'

@@ -197,6 +197,18 @@ def test_a_write_is_one_command():
         assert ['SINCE' in arguments for arguments in stage.relay.sent('SET')] == [True] * 12
 
 
+def test_a_write_that_never_arrived_is_resent():
+    needs_one_program('SINCE needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        request = stage.relay.hold_request('SET')
+        stage.call('set', key=stage.name, value='token')
+        assert stage.raw.cmd('GETDEL', stage.name) == 'token'
+        request.deliver()
+        assert not stage.raw.cmd('EXISTS', stage.name)
+
+
 def test_a_rival_cannot_starve_a_write():
     needs_one_program('SINCE needs cluster version 11', since=11)
 
@@ -214,7 +226,7 @@ def late_writes_are_void(stage):
         stage.call(function, key=stage.name, **options)
         assert stage.raw.cmd('GET', stage.name) == options.get('value')
         request = stage.relay.hold_request(command)
-        stage.begin(function, key=stage.name, **options).result('UNKNOWN')
+        stage.begin(function, key=stage.name, **options).status('OK UNKNOWN')
         stage.raw.cmd('SET', stage.name, 'of a rival')
         request.deliver()
         assert stage.raw.cmd('GET', stage.name) == 'of a rival'

@@ -38,7 +38,7 @@ class Cache:
         """Stores `value` for `ttl`, by default without limit.
 
         With `fence`, it raises LockLostError if that lock is lost, or if a later holder has written the key.
-        The write takes effect at most once, so a lost reply raises UnknownOutcomeError.
+        The write takes effect at most once, so a lost reply may raise UnknownOutcomeError.
         """
         await self._write(b'SET', b'SET', [encode(key), encode(value), *_ttl_option(ttl), *fence_option(fence)])
 
@@ -76,7 +76,8 @@ class Cache:
         mark = self._marks.get(group, b'0')
         for _ in range(CONDITIONAL_ATTEMPTS):
             try:
-                is_done, mark = await channel.request(Kind.ONCE, [*command, b'SINCE', mark], timeout=deadline - now())
+                is_done, mark = await channel.request(Kind.MARKED, [*command, b'SINCE', mark],
+                                                      timeout=deadline - now())
             except (DeniedError, RefusedError) as error:
                 if not (str(error).startswith('ERR syntax error') or (command[0] == b'DELEX' and error.code == 'NOPERM')):
                     raise

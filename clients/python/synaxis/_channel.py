@@ -32,6 +32,7 @@ class Kind(enum.Enum):
     READ = enum.auto()  # It is resent, and whether it was executed does not matter.
     IDEMPOTENT = enum.auto()  # It is resent.
     ONCE = enum.auto()  # It is not resent.
+    MARKED = enum.auto()  # It is resent. It has the option SINCE, which lets only one attempt take effect.
     GUARDED = enum.auto()  # It is not resent. It writes the key that is its first argument, which WATCH guards.
     BATCH = enum.auto()  # It is resent, also if its reply is an array with a transient error.
     PIPELINE = enum.auto()  # Its commands are like READ. It returns their replies, including lasting errors.
@@ -47,7 +48,7 @@ class Lane(enum.Enum):
     WAITING = enum.auto()  # It may block at the server, so it must not count towards a limit.
 
 
-_SINGLE_KINDS = (Kind.READ, Kind.IDEMPOTENT, Kind.ONCE, Kind.BATCH)
+_SINGLE_KINDS = (Kind.READ, Kind.IDEMPOTENT, Kind.ONCE, Kind.MARKED, Kind.BATCH)
 
 
 class Channel:
@@ -178,6 +179,8 @@ class _Request:
                     reply, = await connection.exchange(self._pieces, 1, self.on_stall)
                 else:
                     reply = await self._attempt_several()
+                if self._maybe_executed and self._kind is Kind.MARKED and not checked(reply)[0]:
+                    raise RefusedError('its reply was lost, and the key has changed')
                 return self._checked_batch(checked(reply)) if self._kind is Kind.BATCH else checked(reply)
             except StoppedError:
                 raise
