@@ -63,6 +63,18 @@ def test_a_worker_fetches_and_acknowledges_in_batches():
     run_cases('batches')
 
 
+def test_a_worker_acknowledges_and_fetches_in_one_write():
+    run_cases('sharedWrite')
+
+
+def test_a_lock_that_is_known_to_be_contended_takes_one_request():
+    run_cases('contended')
+
+
+def test_publishes_stay_in_order_when_they_move_to_the_leader():
+    run_cases('orderAcrossLeaders')
+
+
 def test_every_abnormal_end_of_a_handler_is_a_failed_delivery():
     run_cases('badHandlers')
 

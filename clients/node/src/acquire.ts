@@ -3,7 +3,7 @@ import { type Abortable, checkFunction, duration, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { hasCode, LockedError, LockLostError, UnavailableError, UnknownOutcomeError } from './errors';
 import { Grant, Lock } from './lock';
-import { asFields, asNumber, asText, type Command, randomId, type Reply, uniqueName } from './protocol';
+import { asNumber, asText, type Command, field, randomId, type Reply, uniqueName } from './protocol';
 import { request } from './request';
 import { DAY, now, onAbort, pause, RETRY_PAUSE } from './time';
 
@@ -27,10 +27,11 @@ const GIVE_BACK_ATTEMPTS = [500, 1000, 1500];
 /** Acquires a lock. `mode` holds the arguments of LOCK.ACQUIRE that follow the name. */
 export async function acquire(cluster: Cluster, name: string, mode: Command, options: AcquireOptions): Promise<Lock> {
   if (options.onLost !== undefined) checkFunction('onLost', options.onLost);
-  const stop = new AbortController();
-  const acquisition = new Acquisition(cluster, nonEmpty('the name of a lock', name), mode, options, stop.signal);
-  const unsubscribe = onAbort([options.signal, cluster.closed], (reason) => stop.abort(reason));
-  const granted = acquisition.run().finally(unsubscribe);
+  const stop = options.signal && new AbortController();
+  const signal = stop?.signal ?? cluster.closed;
+  const acquisition = new Acquisition(cluster, nonEmpty('the name of a lock', name), mode, options, signal);
+  const unsubscribe = stop && onAbort([options.signal, cluster.closed], (reason) => stop.abort(reason));
+  const granted = unsubscribe ? acquisition.run().finally(unsubscribe) : acquisition.run();
   cluster.finishBeforeClose(granted);
   return new Lock(await granted, options.onLost);
 }
@@ -40,8 +41,11 @@ class Acquisition {
   private readonly command: Command;
   private readonly waitUntil: number;
   private readonly deadline: number;
-  /** The first request does not wait, so that a free lock needs no connection of its own. */
-  private mustWait = false;
+  /**
+   * The first request does not wait, so that a free lock needs no connection of its own. It is skipped if another call
+   * of this client is waiting for the lock.
+   */
+  private mustWait: boolean;
 
   constructor(
     private readonly cluster: Cluster, private readonly name: string, mode: Command,
@@ -52,6 +56,7 @@ class Acquisition {
     this.command = ['LOCK.ACQUIRE', name, ...mode, 'OWNER', ...(owner ? [owner, 'ONCE'] : [uniqueName()])];
     this.waitUntil = now() + (wait === Infinity ? wait : duration('wait', wait, 0, DAY));
     this.deadline = this.waitUntil + cluster.timeout;
+    this.mustWait = wait > 0 && cluster.lockWaiters.has(name);
   }
 
   /** Returns a grant that has most of its TTL left. */
@@ -94,17 +99,24 @@ class Acquisition {
   }
 
   private send(command: Command): Promise<Reply> {
-    const { cluster, signal } = this;
+    const { cluster, name, signal } = this;
     const timeout = Math.min(this.deadline - now(), this.mustWait ? Infinity : cluster.timeout);
     if (!this.mustWait) return request(cluster, 'once', command, { timeout, signal });
     const left = Math.ceil(this.waitUntil - now());
     const wait = left > 0 ? ['WAIT', left === Infinity ? 'FOREVER' : left] : [];
-    return request(cluster, 'once', [...command, ...wait], { lane: 'waiting', timeout, signal });
+    const count = (change: number): void => {
+      const waiters = (cluster.lockWaiters.get(name) ?? 0) + change;
+      if (waiters > 0) cluster.lockWaiters.set(name, waiters);
+      else cluster.lockWaiters.delete(name);
+    };
+    count(1);
+    return request(cluster, 'once', [...command, ...wait], { lane: 'waiting', timeout, signal })
+      .finally(() => count(-1));
   }
 
   private grantOf(reply: Reply, sentAt: number): Grant {
-    const fields = asFields(reply);
-    return new Grant(this.cluster, this.name, asText(fields.lock_id), asNumber(fields.token), this.ttl, sentAt);
+    const id = asText(field(reply, 'lock_id'));
+    return new Grant(this.cluster, this.name, id, asNumber(field(reply, 'token')), this.ttl, sentAt);
   }
 
   /**

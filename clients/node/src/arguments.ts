@@ -10,9 +10,10 @@ export function checkOptions<T extends Abortable>(options: T, ...names: (keyof T
   if (typeof options !== 'object' || options === null || Array.isArray(options) || options instanceof AbortSignal) {
     throw new TypeError('the options must be a plain object');
   }
-  const known = [...names, 'signal'];
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the options are ${known.join(', ')}`);
+  for (const name of Object.keys(options)) {
+    if (name === 'signal' || names.includes(name as keyof T)) continue;
+    throw new TypeError(`unknown option '${name}': the options are ${[...names, 'signal'].join(', ')}`);
+  }
   if (options.signal !== undefined && typeof options.signal?.throwIfAborted !== 'function') {
     throw new TypeError('signal must be an AbortSignal');
   }

@@ -1,15 +1,11 @@
 /** Reads, writes and fills keys. */
 import { type Abortable, checkFunction, checkOptions, duration } from './arguments';
 import type { Cluster } from './cluster';
-import { hasCode } from './errors';
 import { type Callers, FillCall } from './fill';
 import { fenceOption, type Lock } from './lock';
-import { asBytes, asList, checked, type Command, encode, type Value } from './protocol';
-import { exchange, request, type RequestOptions, transact } from './request';
-import { now } from './time';
-
-// A transaction needs copies of its value in the server.
-const GUARDED_BYTES_MAX = 16 << 20;
+import { asBytes, type Command, encode, type Value } from './protocol';
+import { request } from './request';
+import { Writer } from './writer';
 
 export interface FillOptions extends Abortable {
   /** How long the value is kept. The default is no limit. */
@@ -30,11 +26,13 @@ function ttlOption(ttl: number | undefined): Command {
 /** The keys of a cluster. */
 export class Cache {
   readonly #cluster: Cluster;
+  readonly #writer: Writer;
   readonly #callers = new Map<string, Callers>();
 
   /** @internal */
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
+    this.#writer = new Writer(cluster);
   }
 
   /** Returns the value of `key`, or null if it does not exist. */
@@ -47,13 +45,14 @@ export class Cache {
   /** Stores a value, at most once. After a lost reply, it rejects with UnknownOutcomeError. */
   async set(key: string, value: Value, options: SetOptions = {}): Promise<void> {
     checkOptions(options, 'ttl', 'fence');
-    await this.#write(['SET', key, value, ...ttlOption(options.ttl), ...fenceOption(options.fence)], options);
+    const command = ['SET', key, value, ...ttlOption(options.ttl), ...fenceOption(options.fence)];
+    await this.#writer.write(command.map(encode), options.signal);
   }
 
   /** Deletes `key`, at most once. A fill that is under way is then not stored. */
   async delete(key: string, options: Abortable = {}): Promise<void> {
     checkOptions(options);
-    await this.#write(['DEL', key], options);
+    await this.#writer.write(['DEL', encode(key)], options.signal);
   }
 
   /**
@@ -78,27 +77,5 @@ export class Cache {
     } finally {
       if (++callers.ended === callers.begun) this.#callers.delete(key);
     }
-  }
-
-  /**
-   * Sends a write in a transaction that watches its key, so that an attempt that was abandoned at a failed node cannot
-   * undo a later write. It is sent alone if the user may not use transactions, or if other writers could starve one.
-   */
-  async #write(command: Command, { signal }: Abortable): Promise<void> {
-    const encoded = command.map(encode);
-    const deadline = now() + this.#cluster.timeout;
-    const options: RequestOptions = { lane: 'exclusive', signal };
-    if (encoded.every((argument) => Buffer.byteLength(argument) <= GUARDED_BYTES_MAX)) {
-      const isDone = await exchange(this.#cluster, 'once', options, async (link) => {
-        const replies = await transact(link, [encoded], encoded[1]).catch((error: unknown) => {
-          if (hasCode(error, 'NOPERM', 'EXECABORT')) return null;
-          throw error;
-        });
-        asList(replies ?? []).forEach(checked);
-        return replies !== null;
-      });
-      if (isDone) return;
-    }
-    await request(this.#cluster, 'once', encoded, { ...options, timeout: deadline - now() });
   }
 }

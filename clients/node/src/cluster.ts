@@ -4,13 +4,13 @@
  * A node that is frozen, or cut off from its peers, looks like a healthy node at which a command blocks. While a
  * request waits, the client therefore checks the node, and leaves only if another gives a better answer.
  */
-import { once } from 'node:events';
-
 import type { Endpoint } from './endpoint';
-import { ignore, StoppedError } from './errors';
+import { StoppedError } from './errors';
 import { Limiter } from './limiter';
 import { Node, POOL_SIZE } from './node';
-import { keepAlive, now, pause } from './time';
+import { Registry } from './registry';
+import { Router } from './router';
+import { keepAlive, now, onAbort, pause } from './time';
 
 const CHECK_INTERVAL = 200; // how long a request waits before its node is checked, and between checks
 const OWN_NODE_TIMEOUT = 700; // how long that node may take to answer
@@ -25,12 +25,15 @@ export interface Logger {
 
 export class Cluster {
   readonly nodes: Node[];
-  /** New requests go to this node. */
+  /** New requests go to this node, unless the router knows their leader. */
   current: Node;
+  readonly router: Router = new Router(this);
   readonly exclusiveLane = new Limiter(POOL_SIZE);
+  /** This counts the calls that wait at the server for each lock. */
+  readonly lockWaiters = new Map<string, number>();
   private readonly closing = new AbortController();
   readonly closed: AbortSignal = this.closing.signal;
-  private readonly unfinished = new Set<Promise<unknown>>();
+  private readonly unfinished = new Registry<Promise<unknown>>();
   private nextWarning = -Infinity;
 
   constructor(
@@ -38,7 +41,8 @@ export class Cluster {
   ) {
     this.nodes = endpoints.map((endpoint) => new Node(endpoint, this.closed));
     this.current = this.nodes[0] as Node;
-    void keepAlive(once(this.closed, 'abort'));
+    // This subscription also saves each request from adding a listener to the signal.
+    void keepAlive(new Promise((resolve) => onAbort([this.closed], resolve)));
   }
 
   get hasConnected(): boolean {
@@ -62,18 +66,19 @@ export class Cluster {
 
   /** Makes close() wait for the promise, which must settle soon after `closed` is aborted. Its failure is ignored. */
   finishBeforeClose(promise: Promise<unknown>): void {
-    const task = promise.catch(ignore).finally(() => this.unfinished.delete(task));
-    this.unfinished.add(task);
+    const forget = this.unfinished.add(promise);
+    promise.then(forget, forget);
   }
 
   async close(): Promise<void> {
     this.closing.abort(new StoppedError('the client is closed'));
     for (const node of this.nodes) node.retireConnections();
-    while (this.unfinished.size > 0) await keepAlive(Promise.all(this.unfinished));
+    while (!this.unfinished.isEmpty) await keepAlive(Promise.allSettled(this.unfinished));
   }
 
   /** Moves the client from `node` to `successor`, unless another request has already moved it. */
   leave(node: Node, successor = this.others(node)[0]): void {
+    if (this.router.avoid(node)) node.retireConnections();
     if (this.current !== node || !successor) return;
     this.current = successor;
     node.retireConnections();

@@ -23,7 +23,7 @@ const LOGIN_TIMEOUT = 5000;
 const KEEPALIVE_DELAY = 5000;
 
 /** Returns the hash slot of a key or topic. */
-export function hashSlot(name: string): number | null {
+export function hashSlot(name: Argument): number | null {
   return new Command('get', [name]).getSlot();
 }
 
@@ -94,23 +94,33 @@ export class Connection {
     this.ready.catch(ignore);
   }
 
+  get isClosed(): boolean {
+    return this.closed.signal.aborted;
+  }
+
   /** Returns the replies to commands, including error replies. The connection must be ready. */
-  async send(commands: readonly Argument[][]): Promise<Reply[]> {
+  send(commands: readonly Argument[][]): Promise<Reply[]> {
     const { redis, stream } = this;
     if (!redis || !stream) throw new Error('the connection is not ready');
     if (!stream.writableCorked) { // Concurrent requests share one write.
       stream.cork();
       process.nextTick(() => stream.uncork());
     }
-    const onError = (error: unknown): Reply => {
-      if (error instanceof Error && error.name === 'ReplyError') return converted(error);
-      throw this.close(error);
-    };
     this.unanswered++;
-    const replies = await Promise.all(commands.map(([name, ...rest]) =>
-      (redis.sendCommand(new Command(String(name), rest)) as Promise<unknown>).then(converted, onError)));
-    this.unanswered--;
-    return replies;
+    return new Promise((resolve, reject) => {
+      const replies: Reply[] = [];
+      const onReply = (reply: unknown): void => {
+        if (replies.push(converted(reply)) < commands.length) return;
+        this.unanswered--;
+        resolve(replies);
+      };
+      const onError = (error: unknown): void =>
+        (error instanceof Error && error.name === 'ReplyError' ? onReply(error) : reject(this.close(error)));
+      for (const command of commands) {
+        const reply = redis.sendCommand(new Command(String(command[0]), command.slice(1))) as Promise<unknown>;
+        reply.then(onReply, onError).catch(reject);
+      }
+    });
   }
 
   addUser(): void {

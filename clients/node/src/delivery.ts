@@ -7,7 +7,7 @@ import { formatFailure } from './failure';
 import type { Group } from './group';
 import { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 import {
-  applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, type Fields, type Reply,
+  applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, field, type Reply,
 } from './protocol';
 import { exchange, request, transact, UPKEEP } from './request';
 import { Caller, withoutReplyHeader } from './result';
@@ -57,8 +57,9 @@ export class Delivery<T> implements Message<T> {
   readonly #terms: Terms;
   readonly #receipt: string;
   readonly #visibility: number;
-  readonly #cancelled = new AbortController();
   readonly #caller: Caller | undefined;
+  /** Most handlers never use the signal, which is slow to create. */
+  #controller: AbortController | undefined;
   #result: unknown;
   #expiresAt: number;
   #extensionDueAt = Infinity;
@@ -70,16 +71,17 @@ export class Delivery<T> implements Message<T> {
   #cancelLimit: Cancel | undefined;
 
   /** The delivery is extended from now on, so the caller must call process() or handBack(). */
-  constructor(fields: Fields, terms: Terms) {
-    this.id = asText(fields.id);
-    this.key = fields.key ? asText(fields.key) : null;
-    this.payload = asBytes(fields.payload);
-    const headers = asHeaders(fields.headers);
+  constructor(reply: Reply, terms: Terms) {
+    this.id = asText(field(reply, 'id'));
+    const key = field(reply, 'key');
+    this.key = key ? asText(key) : null;
+    this.payload = asBytes(field(reply, 'payload'));
+    const headers = asHeaders(field(reply, 'headers'));
     this.headers = withoutReplyHeader(headers);
     this.#caller = Caller.from(headers, terms.group);
-    this.deliveries = asNumber(fields.deliveries);
+    this.deliveries = asNumber(field(reply, 'deliveries'));
     this.#terms = terms;
-    this.#receipt = asText(fields.receipt);
+    this.#receipt = asText(field(reply, 'receipt'));
     this.#visibility = terms.visibility ?? FALLBACK_VISIBILITY;
     const { askedAt, receivedAt, visibility } = terms;
     this.#expiresAt = receivedAt + this.#visibility;
@@ -93,12 +95,17 @@ export class Delivery<T> implements Message<T> {
   }
 
   get lost(): boolean {
-    return this.signal.aborted || now() >= this.#expiresAt;
+    return this.isCancelled || now() >= this.#expiresAt;
   }
 
   get signal(): AbortSignal {
     this.#checkLimit();
-    return this.#cancelled.signal;
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  get isCancelled(): boolean {
+    this.#checkLimit();
+    return this.#controller?.signal.aborted ?? false;
   }
 
   json(): T {
@@ -136,6 +143,10 @@ export class Delivery<T> implements Message<T> {
     if (time >= this.#extensionDueAt) void this.#extend();
   }
 
+  #cancel(reason: unknown): void {
+    (this.#controller ??= new AbortController()).abort(reason);
+  }
+
   async #finish(report: Promise<void>): Promise<void> {
     await report.catch(this.#terms.onError);
     this.#isReported = true;
@@ -162,7 +173,7 @@ export class Delivery<T> implements Message<T> {
     if (this.#isHandled || now() < this.#limitAt) return undefined;
     const error = new Error(`the handler exceeded its time limit of ${this.#terms.timeLimit} ms`);
     error.name = 'TimeoutError';
-    this.#cancelled.abort(error);
+    this.#cancel(error);
     return { error };
   }
 
@@ -189,7 +200,7 @@ export class Delivery<T> implements Message<T> {
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
     if (!failure) {
-      if (this.#caller && !this.signal.aborted) await this.#caller.sendResult(this.#result);
+      if (this.#caller && !this.isCancelled) await this.#caller.sendResult(this.#result);
       return isCommitted ? undefined : group.acknowledge(this.#receipt, onAckSent);
     }
     const [mode, reason] = rejection(failure.error);
@@ -206,13 +217,14 @@ export class Delivery<T> implements Message<T> {
     const [unknown] = Object.keys(others);
     if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
     const commands = (given as Command[]).map(applicationCommand);
-    const all = [...commands, group.command('QUEUE.ACK', this.#receipt).map(encode)];
-    if (this.#caller && !this.signal.aborted) await this.#caller.send('committing');
-    if (this.signal.aborted) {
+    const ack = group.command('QUEUE.ACK', this.#receipt).map(encode);
+    const all = [...commands, ack];
+    if (this.#caller && !this.isCancelled) await this.#caller.send('committing');
+    if (this.isCancelled) {
       throw new RefusedError(`nothing was committed: ${describe(this.signal.reason)}`, 'STALERECEIPT');
     }
     const options = { lane: 'exclusive', outlivesClient: true } as const;
-    const replies = asList(await exchange(group.cluster, 'idempotent', options, (link) => transact(link, all))
+    const replies = asList(await exchange(group.cluster, 'idempotent', ack, options, (link) => transact(link, all))
       .catch((error: unknown) => {
         throw withNamingAdvice(error, group.topic, commands);
       }));
@@ -236,7 +248,7 @@ export class Delivery<T> implements Message<T> {
   }
 
   async #extend(): Promise<void> {
-    if (this.#isReported || this.signal.aborted) return;
+    if (this.#isReported || this.isCancelled) return;
     const { group, onError } = this.#terms;
     const sentAt = now();
     const interval = Math.min(this.#visibility / 3, EXTEND_INTERVAL_MAX);
@@ -254,7 +266,7 @@ export class Delivery<T> implements Message<T> {
         return;
       }
       await this.#commit; // The receipt is also stale after the handler's own commit.
-      if (!this.#isHandled && !this.#isReported) this.#cancelled.abort(error);
+      if (!this.#isHandled && !this.#isReported) this.#cancel(error);
     }
   }
 }

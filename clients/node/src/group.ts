@@ -1,9 +1,9 @@
 /** The commands that a worker sends for its consumer group. */
 import type { Cluster } from './cluster';
-import { describe, ignore, RefusedError } from './errors';
-import { TURN_TIME } from './pacing';
-import { asFields, asNumber, checked, type Command, encode } from './protocol';
-import { exchange, request, UPKEEP } from './request';
+import { describe, hasCode, ignore, RefusedError } from './errors';
+import { trackUpkeep, TURN_TIME } from './pacing';
+import { asFields, asNumber, type Command, encode } from './protocol';
+import { exchange, type Link, onlyReply, request, UPKEEP } from './request';
 import { now } from './time';
 
 export const DEFAULT_GROUP = 'workers';
@@ -16,13 +16,28 @@ const REASON_LENGTH_MAX = 4096;
 
 type Receipts = Map<string, () => void>;
 
+/** Acknowledgements that are not sent yet. */
+interface Batch {
+  receipts: Receipts;
+  dueAt: number;
+  confirmed: Promise<void>;
+  settle: (outcome: Promise<void>) => void;
+}
+
 export class Group {
-  private batch: { receipts: Receipts; dueAt: number; send: () => void; confirmed: Promise<void> } | undefined;
+  private batch: Batch | undefined;
   private visibility: number | undefined;
   private maxDeliveries = FALLBACK_MAX_DELIVERIES;
   private infoReadAt = -Infinity;
 
-  constructor(readonly cluster: Cluster, readonly topic: string, readonly name: string) {}
+  /** `onBatch` is called when a batch of acknowledgements begins. An immediate that it sets runs before it is sent. */
+  constructor(
+    readonly cluster: Cluster, readonly topic: string, readonly name: string, private readonly onBatch: () => void,
+  ) {}
+
+  get unsentAcknowledgements(): number {
+    return this.batch?.receipts.size ?? 0;
+  }
 
   command(name: string, ...rest: Command): Command {
     return [name, this.topic, 'GROUP', this.name, ...rest];
@@ -45,16 +60,18 @@ export class Group {
    * called whenever that command is written to a connection.
    */
   acknowledge(receipt: string, onSent: () => void): Promise<void> {
-    if (!this.batch || this.batch.receipts.size === ACK_BATCH_MAX) {
-      const receipts: Receipts = new Map();
-      let send: () => void = ignore;
-      const confirmed = new Promise<void>((resolve) => setImmediate((send = resolve)))
-        .then(() => this.sendBatch(receipts));
-      this.batch = { receipts, dueAt: now() + TURN_TIME, send, confirmed };
-    }
-    if (now() >= this.batch.dueAt) this.batch.send(); // Handlers are blocking this turn.
-    this.batch.receipts.set(receipt, onSent);
-    return this.batch.confirmed;
+    const { receipts, dueAt, confirmed } = (this.batch ??= this.beginBatch());
+    receipts.set(receipt, onSent);
+    // A batch is overdue if handlers are blocking this turn.
+    if (receipts.size === ACK_BATCH_MAX || now() >= dueAt) this.sendAcknowledgements();
+    return confirmed;
+  }
+
+  /** Sends the waiting acknowledgements. With a `link`, they are written at once, ahead of its next command. */
+  sendAcknowledgements(link?: Link): void {
+    const { batch } = this;
+    this.batch = undefined;
+    batch?.settle(this.sendBatch(batch.receipts, link));
   }
 
   /** Reports a failed delivery. `mode` holds the options of QUEUE.NACK. */
@@ -81,14 +98,32 @@ export class Group {
     this.infoReadAt = now();
   }
 
-  private async sendBatch(receipts: Receipts): Promise<void> {
-    this.batch = undefined;
+  private beginBatch(): Batch {
+    let settle: Batch['settle'] = ignore;
+    const confirmed = new Promise<void>((resolve) => (settle = resolve));
+    const batch: Batch = { receipts: new Map(), dueAt: now() + TURN_TIME, confirmed, settle };
+    this.onBatch();
+    setImmediate(() => this.batch === batch && this.sendAcknowledgements());
+    return batch;
+  }
+
+  private async sendBatch(receipts: Receipts, borrowed: Link | undefined): Promise<void> {
     const command = this.command('QUEUE.ACK', ...receipts.keys()).map(encode);
-    const count = await exchange(this.cluster, 'read', UPKEEP, async (link) => {
+    const attempt = async (link: Link): Promise<number> => {
       const replies = link.send([command]);
       for (const onSent of receipts.values()) onSent();
-      return asNumber(checked((await replies)[0]));
-    });
-    if (count < receipts.size) this.warn(new RefusedError(`${receipts.size - count} receipts were stale`));
+      return asNumber(onlyReply(await replies));
+    };
+    const sendAlone = (): Promise<number> => exchange(this.cluster, 'read', command, UPKEEP, attempt);
+    try {
+      const count = await (borrowed ? trackUpkeep(attempt(borrowed)) : sendAlone());
+      if (count < receipts.size) this.warn(new RefusedError(`${receipts.size - count} receipts were stale`));
+    } catch (error) {
+      if (!borrowed || hasCode(error, 'STALERECEIPT')) throw error;
+      // A worker that stops abandons its link. Stale receipts are then expected, as the first attempt may have arrived.
+      await sendAlone().catch((failure: unknown) => {
+        if (!hasCode(failure, 'STALERECEIPT')) throw failure;
+      });
+    }
   }
 }

@@ -43,7 +43,7 @@ export class Grant {
 
   async release(timeout?: number): Promise<void> {
     const command = ['LOCK.RELEASE', this.name, this.id, 'IDEM', randomId()];
-    await request(this.cluster, 'idempotent', command, { ...UPKEEP, timeout });
+    await request(this.cluster, 'idempotent', command, timeout ? { ...UPKEEP, timeout } : UPKEEP);
   }
 }
 
@@ -54,7 +54,9 @@ export class Lock {
   readonly token: number;
   readonly #grant: Grant;
   readonly #onLost: ((lock: Lock) => unknown) | undefined;
-  readonly #ended = new AbortController();
+  /** A signal and an error cost more than the rest of a short hold, so they are created only on demand. */
+  #controller: AbortController | undefined;
+  #ending: { text: string; code?: string } | undefined;
   #released = false;
   #lastFailure = NOT_RENEWED;
   #cancelAlarm: Cancel | undefined;
@@ -66,14 +68,14 @@ export class Lock {
     this.#grant = grant;
     this.#onLost = onLost;
     grant.cluster.current.prepareUpkeep();
-    this.#setAlarm();
-    void this.#keepRenewing();
+    this.#cancelAlarm = at(grant.renewAt, () => void this.#keepRenewing());
   }
 
   /** This is aborted with a LockLostError when `lost` becomes true. */
   get signal(): AbortSignal {
-    if (now() >= this.#grant.lostAt) this.#lose(this.#lastFailure);
-    return this.#ended.signal;
+    this.#controller ??= new AbortController();
+    if (this.lost) this.#abort();
+    return this.#controller.signal;
   }
 
   /**
@@ -83,12 +85,13 @@ export class Lock {
    * renewal was sent. The last fifth is the holder's time to stop.
    */
   get lost(): boolean {
-    return this.signal.aborted;
+    if (now() >= this.#grant.lostAt) this.#lose(this.#lastFailure);
+    return this.#ending !== undefined;
   }
 
   /** Throws LockLostError, with the reason, if `lost` is true. */
   check(): void {
-    this.signal.throwIfAborted();
+    if (this.lost) this.signal.throwIfAborted();
   }
 
   /**
@@ -103,18 +106,24 @@ export class Lock {
       await keepAlive(this.#grant.release(LOST_RELEASE_TIMEOUT)).catch(ignore);
       this.check();
     }
-    this.#end(new LockLostError(`the lock '${this.name}' has been released`));
+    this.#end('has been released');
     await keepAlive(this.#grant.release());
   }
 
-  #end(reason: LockLostError): void {
+  #end(text: string, code?: string): void {
     this.#cancelAlarm?.();
-    this.#ended.abort(reason);
+    this.#ending = { text, code };
+    this.#abort();
+  }
+
+  #abort(): void {
+    if (!this.#ending || !this.#controller || this.#controller.signal.aborted) return;
+    this.#controller.abort(new LockLostError(`the lock '${this.name}' ${this.#ending.text}`, this.#ending.code));
   }
 
   #lose(reason: string, code?: string): void {
-    if (this.#ended.signal.aborted) return;
-    this.#end(new LockLostError(`the lock '${this.name}' may be lost: ${reason}`, code));
+    if (this.#ending) return;
+    this.#end(`may be lost: ${reason}`, code);
     Promise.resolve(this).then(this.#onLost).catch((error: unknown) => {
       this.#grant.cluster.warn(`onLost of the lock '${this.name}' failed: ${describe(error)}`);
     });
@@ -127,9 +136,8 @@ export class Lock {
 
   async #keepRenewing(): Promise<void> {
     const grant = this.#grant;
+    this.#setAlarm();
     while (!this.lost) {
-      await pause(Math.max(grant.renewAt - now(), Math.min(grant.ttl / 20, RETRY_PAUSE)), [this.signal]);
-      if (this.lost) return;
       try {
         const sentAt = await grant.renew(grant.ttl * RENEWAL_TIMEOUT, this.signal);
         if (this.lost) return;
@@ -140,6 +148,7 @@ export class Lock {
         this.#lastFailure = describe(error);
         if (error instanceof LockLostError) this.#lose(error.message, error.code);
       }
+      await pause(Math.max(grant.renewAt - now(), Math.min(grant.ttl / 20, RETRY_PAUSE)), [this.signal]);
     }
   }
 }

@@ -3,7 +3,7 @@ import { Connection, giveUpAfter } from './connection';
 import type { Endpoint } from './endpoint';
 import { DeniedError, DescriptorError, hasCode, isTransient, LinkError, RefusedError } from './errors';
 import { Limiter } from './limiter';
-import { asFields, asText, checked } from './protocol';
+import { asFields, asText, checked, type Reply } from './protocol';
 import { Resolver } from './resolver';
 import { watch } from './time';
 
@@ -11,12 +11,13 @@ import { watch } from './time';
  * The connection that a request uses. Replies arrive in order, so only requests that never block may share one.
  *
  * - `shared`: one connection for the application's requests.
+ * - `writes`: one for writes of keys, so that reads do not wait for their flushes.
  * - `upkeep`: one for renewals, releases and acknowledgements, which must not queue behind those.
- * - `health`: one for health checks.
+ * - `health`: one for health checks and the router's surveys.
  * - `exclusive`: a connection of its own for a short time, as for a transaction. Their number is limited.
  * - `waiting`: a connection of its own for a command that blocks.
  */
-export type Lane = 'shared' | 'upkeep' | 'health' | 'exclusive' | 'waiting';
+export type Lane = 'shared' | 'writes' | 'upkeep' | 'health' | 'exclusive' | 'waiting';
 
 /** A node that is `refusing` is alive, but has refused the login. */
 export type Health = 'ready' | 'not-ready' | 'silent' | 'unreachable' | 'refusing';
@@ -73,9 +74,28 @@ export class Node {
     this.put('upkeep', this.take('upkeep'));
   }
 
+  closeIdle(): void {
+    for (const connection of this.idle.splice(0)) connection.retire();
+  }
+
   retireConnections(): void {
-    for (const connection of [...this.idle.splice(0), ...this.lanes.values()]) connection.retire();
+    this.closeIdle();
+    for (const connection of this.lanes.values()) connection.retire();
     this.lanes.clear();
+  }
+
+  /** Returns the reply to HELLO ROUTES, which may be an error. */
+  async routes(timeout: number): Promise<Reply> {
+    const connection = this.take('health');
+    try {
+      const replies = connection.ready.then(() => connection.send([['HELLO', '2', 'ROUTES']]));
+      return (await watch(replies, [this.closed], giveUpAfter(timeout)))[0] ?? null;
+    } catch (error) {
+      connection.retire();
+      throw error;
+    } finally {
+      this.put('health', connection);
+    }
   }
 
   /** Asks the node whether it can serve requests. It never rejects. */
@@ -87,7 +107,7 @@ export class Node {
       if (error instanceof DescriptorError) return 'unreachable';
       // ERR means that the node has too many clients, which does not affect those that are connected.
       if (!(error instanceof LinkError)) return isTransient(error) && !hasCode(error, 'ERR') ? 'not-ready' : 'refusing';
-      if (connection.isRetired) return 'unreachable';
+      if (connection.isClosed) return 'unreachable';
       connection.retire();
       return 'silent';
     } finally {

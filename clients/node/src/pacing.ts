@@ -2,6 +2,7 @@
  * Starts handlers one by one, so that acknowledgements and renewals go out between those that block the event loop.
  * The state is shared by all clients, as the event loop is.
  */
+import { Registry } from './registry';
 import { at, keepAlive, nextTurn, now, pause } from './time';
 
 /** Handlers may block one turn of the event loop for this long before upkeep goes first. */
@@ -12,14 +13,15 @@ const LONG_TURN = 50;
 const UPKEEP_WAIT_MAX = 500;
 
 const waiting: (() => void)[] = [];
-const upkeep = new Set<Promise<unknown>>();
+const upkeep = new Registry<Promise<unknown>>();
 let isStarting = false;
 let resuming: { began: number; last: Promise<void> } | undefined;
 
 /** Registers an acknowledgement or a renewal that is under way. */
 export function trackUpkeep<T>(request: Promise<T>): Promise<T> {
-  upkeep.add(request);
-  return request.finally(() => upkeep.delete(request));
+  const forget = upkeep.add(request);
+  request.then(forget, forget);
+  return request;
 }
 
 /** Waits until the caller may start a handler. */

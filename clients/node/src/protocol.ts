@@ -19,6 +19,7 @@ export type Reply = Buffer | number | bigint | null | SynaxisError | Reply[];
 export type Argument = string | Buffer;
 export type Fields = Partial<Record<string, Reply>>;
 
+const HOST = hostname().slice(0, 63);
 const ARGUMENT_BYTES_MAX = 512 << 20;
 // These commands would affect the later users of a pooled connection.
 const STATEFUL_COMMANDS = new Set([
@@ -79,6 +80,19 @@ export function asFields(reply?: Reply): Fields {
   return fields;
 }
 
+/** Returns one value of such a map. Unlike asFields(), it decodes no names, so `name` must be ASCII. */
+export function field(reply: Reply, name: string): Reply | undefined {
+  const list = asList(reply);
+  for (let i = 0; i < list.length; i += 2) {
+    const bytes = asBytes(list[i]);
+    if (bytes.length !== name.length) continue;
+    let same = 0;
+    while (same < name.length && bytes[same] === name.charCodeAt(same)) same++;
+    if (same === name.length) return list[i + 1];
+  }
+  return undefined;
+}
+
 /** Returns an ID by which the server recognises a repeated request. */
 export function randomId(): string {
   const uuid = randomUUID();
@@ -87,7 +101,7 @@ export function randomId(): string {
 
 /** Returns a new name for an owner or a consumer, which shows an operator the host and the process. */
 export function uniqueName(prefix = ''): string {
-  return `node:${prefix}${hostname().slice(0, 63)}/${process.pid}/${randomId()}`;
+  return `node:${prefix}${HOST}/${process.pid}/${randomId()}`;
 }
 
 /** Returns a new name for a consumer, which also shows the client's name, or else that of the program. */
@@ -98,5 +112,6 @@ export function consumerName(clientName: string | undefined): string {
 
 /** Returns the headers of a message. */
 export function asHeaders(reply: Reply | undefined): Record<string, string> {
+  if (asList(reply).length === 0) return {};
   return Object.fromEntries(Object.entries(asFields(reply)).map(([name, value]) => [name, asText(value)]));
 }

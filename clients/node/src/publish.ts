@@ -89,10 +89,11 @@ export async function publishBatch(
     throw new RangeError(`a payload has at most ${PAYLOAD_BYTES_MAX} bytes`);
   }
   const ids: string[] = [];
+  const route = ['QUEUE.PUBLISHBATCH', topic];
   for (const part of split(encoded)) {
-    const command = ['QUEUE.PUBLISHBATCH', topic, part.length, ...part, 'ID', `${id}/${ids.length}`, ...rest];
+    const command = [...route, part.length, ...part, 'ID', `${id}/${ids.length}`, ...rest];
     try {
-      ids.push(...await exchange(cluster, 'idempotent', { signal }, (link) => sendPart(link, command)));
+      ids.push(...await exchange(cluster, 'idempotent', route, { signal }, (link) => sendPart(link, command)));
     } catch (error) {
       if (ids.length === 0 || signal?.aborted || !(error instanceof SynaxisError)) throw error;
       throw new UnknownOutcomeError(`only ${ids.length} messages are known to be stored: ${error.message}`, error.code);

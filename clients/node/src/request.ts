@@ -51,25 +51,23 @@ export interface Link {
 
 /** Returns the reply to a command, or throws its error. */
 export async function request(cluster: Cluster, kind: Kind, command: Command, options: RequestOptions): Promise<Reply> {
-  const commands = [command.map(encode)];
-  return exchange(cluster, kind, options, async (link) => checked((await link.send(commands))[0]));
+  const encoded = command.map(encode);
+  return await exchange(cluster, kind, encoded, options, (link) => link.send([encoded]).then(onlyReply));
 }
 
-/** Runs a request that needs more than one command or reply. `attempt` is called again for each retry. */
-export async function exchange<T>(
-  cluster: Cluster, kind: Kind, options: RequestOptions, attempt: (link: Link) => Promise<T>,
+/** Returns the reply to a single command, or throws its error. */
+export const onlyReply = (replies: Reply[]): Reply => checked(replies[0]);
+
+/**
+ * Runs a request that needs more than one command or reply. `attempt` is called again for each retry. `route` is the
+ * command, or its name and first argument, by which the node is chosen.
+ */
+export function exchange<T>(
+  cluster: Cluster, kind: Kind, route: readonly Argument[], options: RequestOptions,
+  attempt: (link: Link) => Promise<T>,
 ): Promise<T> {
-  const attempts = new Attempts(cluster, kind, options);
-  if (options.lane === 'upkeep') return trackUpkeep(attempts.run(attempt));
-  if ((options.lane ?? 'shared') === 'shared') return attempts.run(attempt).finally(turnToResume);
-  if (options.lane !== 'exclusive') return attempts.run(attempt);
-  const { admitted, leave } = cluster.exclusiveLane.enter();
-  try {
-    await attempts.waitForTurn(admitted);
-    return await attempts.run(attempt);
-  } finally {
-    leave();
-  }
+  const result = new Attempts(cluster, kind, route, options).run(attempt);
+  return options.lane === 'upkeep' ? trackUpkeep(result) : result;
 }
 
 /** Runs commands in a transaction on the `exclusive` lane. Returns their replies, or null if `watched` has changed. */
@@ -92,53 +90,78 @@ class Attempts {
   private readonly signals: Signals;
   /** The latest attempt has got as far as sending the command. */
   private sent = false;
+  private isConnecting = false;
   private maybeExecuted = false;
   /** This explains a failure better than another node that is down. */
   private refusal: SynaxisError | undefined;
 
   constructor(
-    private readonly cluster: Cluster, private readonly kind: Kind, private readonly options: RequestOptions,
+    private readonly cluster: Cluster, private readonly kind: Kind, private readonly route: readonly Argument[],
+    private readonly options: RequestOptions,
   ) {
     this.deadline = this.began + (options.timeout ?? cluster.timeout);
     this.signals = [options.signal, options.outlivesClient ? undefined : cluster.closed];
   }
 
-  async waitForTurn(admitted: Promise<void>): Promise<void> {
+  private async waitForTurn(admitted: Promise<void>): Promise<void> {
     const late = new AbortController();
     const cancel = at(this.deadline, () => late.abort(new UnavailableError('no connection became free in time')));
     await watch(admitted, [...this.signals, late.signal]).finally(cancel);
   }
 
   async run<T>(attempt: (link: Link) => Promise<T>): Promise<T> {
-    const { cluster } = this;
-    for (let count = 1; ; count++) {
-      const node = cluster.current;
-      try {
-        return await this.tryAt(node, attempt);
-      } catch (error) {
-        this.options.signal?.throwIfAborted();
-        if (!(error instanceof SynaxisError)) throw error;
-        this.note(node, error);
-        const triedAll = count % cluster.nodes.length === 0;
-        if (triedAll && this.refusal instanceof TlsError && !cluster.hasConnected) {
-          throw new DeniedError(this.refusal.message);
+    const { router, exclusiveLane } = this.cluster;
+    const { lane = 'shared' } = this.options;
+    router.refresh(this.began);
+    const turn = lane === 'exclusive' ? exclusiveLane.enter() : undefined;
+    try {
+      const admitted = lane === 'shared' ? router.drained : turn?.admitted;
+      if (admitted) await this.waitForTurn(admitted);
+      for (let count = 1; ; count++) {
+        const node = router.nodeFor(this.route);
+        try {
+          return await this.tryAt(node, lane, lane === 'shared' && count === 1, attempt);
+        } catch (error) {
+          await this.prepareRetry(node, error, count);
         }
-        if (triedAll || !(error instanceof LinkError)) {
-          if (this.mayRetry(error)) await pause(RETRY_PAUSE, this.signals);
-        }
-        // This follows the pause, in which the process may have stood still until the server forgot the request's ID.
-        if (!this.mayRetry(error)) throw this.outcome(error);
       }
+    } finally {
+      turn?.leave();
+      if (lane === 'shared' || lane === 'writes') await turnToResume();
     }
   }
 
-  private async tryAt<T>(node: Node, attempt: (link: Link) => Promise<T>): Promise<T> {
-    this.sent = false;
+  /** Waits until the next attempt is due after `count` have failed, or throws the request's error. */
+  private async prepareRetry(node: Node, error: unknown, count: number): Promise<void> {
+    const { cluster } = this;
+    this.options.signal?.throwIfAborted();
+    if (!(error instanceof SynaxisError)) throw error;
+    // Open connections to the current node still work without descriptors, and after a change of the password.
+    const isRefused = this.isConnecting && !(error instanceof LinkError);
+    if (isRefused && node !== cluster.current && now() < this.deadline) return void cluster.router.avoid(node);
+    this.note(node, error);
+    const triedAll = count % cluster.nodes.length === 0;
+    if (triedAll && this.refusal instanceof TlsError && !cluster.hasConnected) {
+      throw new DeniedError(this.refusal.message);
+    }
+    if (triedAll || !(error instanceof LinkError)) {
+      if (this.mayRetry(error)) await pause(RETRY_PAUSE, this.signals);
+    }
+    // This follows the pause, in which the process may have stood still until the server forgot the request's ID.
+    if (!this.mayRetry(error)) throw this.outcome(error);
+  }
+
+  private async tryAt<T>(node: Node, lane: Lane, isOrdered: boolean, attempt: (link: Link) => Promise<T>): Promise<T> {
+    this.sent = this.isConnecting = false;
     for (const signal of this.signals) signal?.throwIfAborted();
-    const { lane = 'shared' } = this.options;
+    const { router } = this.cluster;
+    const { moves } = router;
     const connection = node.take(lane);
+    if (isOrdered) router.beginOrdered();
     try {
-      if (!connection.isReady) await this.waitFor(connection.ready, node, connection, now());
+      this.isConnecting = !connection.isReady;
+      if (this.isConnecting) await this.waitFor(connection.ready, node, connection, now());
+      this.isConnecting = false;
       return await attempt({
         prepare: (commands) => this.send(node, connection, commands),
         send: (commands) => {
@@ -149,6 +172,8 @@ class Attempts {
         notePartialEffect: () => (this.maybeExecuted = true),
       });
     } finally {
+      if (isOrdered) router.endOrdered();
+      if (lane === 'waiting' && router.moves !== moves) connection.retire(); // It may keep a membership alive.
       node.put(lane, connection);
     }
   }

@@ -18,6 +18,7 @@ export const inboxKey = (topic: string, inbox: string): string => `${topic}:resu
 
 /** Returns the headers that the application has set. */
 export function withoutReplyHeader(headers: Record<string, string>): Record<string, string> {
+  if (!(REPLY_HEADER in headers)) return headers;
   return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== REPLY_HEADER));
 }
 
@@ -58,7 +59,8 @@ export class Caller {
     ];
     const options = { lane: 'exclusive', outlivesClient: true } as const;
     try {
-      await exchange(cluster, 'read', options, async (link) => asList(await transact(link, commands)).map(checked));
+      await exchange(cluster, 'read', [], options, async (link) =>
+        asList(await transact(link, commands)).map(checked));
     } catch (error) {
       if (isTransient(error)) throw error;
       cluster.warn(`the result of a call cannot be stored in '${key}': ${describe(error)}`);

@@ -6,6 +6,8 @@
 import os from 'node:os';
 import { performance } from 'node:perf_hooks';
 
+import { Registry } from './registry';
+
 export const DAY = 86_400_000;
 export const RETRY_PAUSE = 50;
 export const TICK = 50;
@@ -47,45 +49,57 @@ export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Keeps the process from exiting until the promise is settled. */
+// One timer serves all callers of keepAlive(). An open client is one of them, so the others rarely have to start it.
+let keptAlive = 0;
+let aliveTimer: NodeJS.Timeout | undefined;
+
+function endKeepAlive(): void {
+  if (--keptAlive === 0) clearInterval(aliveTimer);
+}
+
+/** Keeps the process from exiting until the promise is settled. The caller must handle its failure. */
 export function keepAlive<T>(promise: Promise<T>): Promise<T> {
-  const timer = setInterval(() => undefined, DAY);
-  return promise.finally(() => clearInterval(timer));
+  if (keptAlive++ === 0) aliveTimer = setInterval(() => undefined, DAY);
+  promise.then(endKeepAlive, endKeepAlive);
+  return promise;
 }
 
 type AbortAction = (reason: unknown) => void;
 
 // Any number of calls share one listener on a signal, because Node.js warns of a leak beyond ten.
-const abortActions = new WeakMap<AbortSignal, Set<AbortAction>>();
+const abortActions = new WeakMap<AbortSignal, Registry<AbortAction>>();
 
 function runAbortActions(this: AbortSignal): void {
   for (const action of abortActions.get(this) ?? []) action(this.reason);
 }
 
-/** Calls `action` for each of the signals that is or becomes aborted. */
-export function onAbort(signals: Signals, action: AbortAction): Cancel {
-  const given = signals.filter((signal) => signal !== undefined);
-  for (const signal of given) {
-    const actions = abortActions.get(signal) ?? new Set();
-    if (actions.size === 0) signal.addEventListener('abort', runAbortActions);
-    abortActions.set(signal, actions.add(action));
-    if (signal.aborted) action(signal.reason);
+function subscribe(signal: AbortSignal, action: AbortAction): Cancel {
+  const actions = abortActions.get(signal) ?? new Registry();
+  if (actions.isEmpty) {
+    abortActions.set(signal, actions);
+    signal.addEventListener('abort', runAbortActions);
   }
+  const remove = actions.add(action);
+  if (signal.aborted) action(signal.reason);
   return () => {
-    for (const signal of given) {
-      const actions = abortActions.get(signal);
-      if (actions?.delete(action) && actions.size === 0) signal.removeEventListener('abort', runAbortActions);
-    }
+    remove();
+    if (actions.isEmpty) signal.removeEventListener('abort', runAbortActions);
   };
 }
 
+/** Calls `action` for each of the signals that is or becomes aborted. */
+export function onAbort(signals: Signals, action: AbortAction): Cancel {
+  const cancels = signals.map((signal) => signal && subscribe(signal, action));
+  return () => cancels.forEach((cancel) => cancel?.());
+}
+
 // All waiting requests share one timer, because there may be thousands.
-const tickActions = new Set<() => void>();
+const tickActions = new Registry<() => void>();
 let ticker: NodeJS.Timeout | undefined;
 
 function tick(): void {
   for (const action of tickActions) action();
-  if (tickActions.size > 0) return;
+  if (!tickActions.isEmpty) return;
   clearInterval(ticker);
   ticker = undefined;
 }
@@ -93,27 +107,27 @@ function tick(): void {
 function onTick(action: () => void): Cancel {
   // After the event loop was blocked, timers run first. An immediate runs once the waiting replies have been read.
   ticker ??= setInterval(() => setImmediate(tick), TICK).unref();
-  tickActions.add(action);
-  return () => tickActions.delete(action);
+  return tickActions.add(action);
 }
 
 /** Waits for a promise, unless a signal is aborted or `onStall`, which is called every TICK, returns an error. */
-export async function watch<T>(promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined): Promise<T> {
+export function watch<T>(promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined): Promise<T> {
   let unsubscribe: Cancel | undefined;
   let stopTicking: Cancel | undefined;
-  try {
-    return await new Promise<T>((resolve, reject) => {
-      promise.then(resolve, reject);
-      unsubscribe = onAbort(signals, reject);
-      stopTicking = onStall && onTick(() => {
-        const error = onStall();
-        if (error) reject(error);
-      });
+  const watched = new Promise<T>((resolve, reject) => {
+    promise.then(resolve, reject);
+    unsubscribe = onAbort(signals, reject);
+    stopTicking = onStall && onTick(() => {
+      const error = onStall();
+      if (error) reject(error);
     });
-  } finally {
+  });
+  const end = (): void => {
     unsubscribe?.();
     stopTicking?.();
-  }
+  };
+  watched.then(end, end);
+  return watched;
 }
 
 /** Waits for that long, or until one of the signals is aborted. It never rejects. */

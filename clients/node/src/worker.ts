@@ -2,8 +2,8 @@
  * Implements Queue.work().
  *
  * One consumer asks for as many messages as there are idle handlers, so no message waits in this process while another
- * worker is idle. A handler's place is free again once its acknowledgement has been sent, so that the request for the
- * next message shares that round trip.
+ * worker is idle. A handler's place is free again once its acknowledgement has been sent. If possible, the request
+ * for the next messages follows in the same write, so that the server commits both with one flush.
  */
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
@@ -13,8 +13,8 @@ import { DEFAULT_GROUP, Group } from './group';
 import { LastDeliveries } from './last_delivery';
 import type { Handler } from './message';
 import { TURN_TIME, turnToStart } from './pacing';
-import { asFields, asList, consumerName, option } from './protocol';
-import { request, type RequestOptions } from './request';
+import { asList, consumerName, encode, option, type Reply } from './protocol';
+import { exchange, type Link, onlyReply, request, type RequestOptions } from './request';
 import { at, DAY, nextTurn, now, onAbort, pause, RETRY_PAUSE } from './time';
 
 const CONCURRENCY_MAX = 10_000;
@@ -77,7 +77,7 @@ export class Worker<T> {
     checkFunction('handler', handler);
     checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit');
     const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity } = options;
-    this.group = new Group(cluster, topic, nonEmpty('group', group));
+    this.group = new Group(cluster, topic, nonEmpty('group', group), () => this.wake());
     this.consumer = new Consumer(cluster);
     this.lastDeliveries = new LastDeliveries(this.group, this.stopping.signal);
     this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
@@ -113,7 +113,7 @@ export class Worker<T> {
   private get idle(): number {
     if (this.lastDeliveries.isPaused) return 0;
     // The second bound stops a worker whose acknowledgements get no replies.
-    const busy = Math.max(this.running.size, this.unreported - this.concurrency);
+    const busy = Math.max(this.running.size - this.group.unsentAcknowledgements, this.unreported - this.concurrency);
     return this.concurrency - busy - Math.max(0, this.abandoned - ABANDONED_MAX);
   }
 
@@ -137,11 +137,10 @@ export class Worker<T> {
   /** Waits for messages, and starts their handlers. */
   private async receive(): Promise<void> {
     const { cluster, group, consumer, timeLimit, onAbandoned, isShutdown, lastDeliveries } = this;
-    const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', this.idle, 'BLOCK', BLOCK_TIME,
-      ...option('VISIBILITY', this.visibility), 'SHARED');
     const options = { ...this.ownConnection(BLOCK_TIME + cluster.timeout), signal: this.stopping.signal };
+    const route = ['QUEUE.CONSUME', group.topic];
     const askedAt = this.visibility === undefined ? -Infinity : now();
-    const messages = asList((await request(cluster, 'once', command, options)) ?? []);
+    const messages = asList((await exchange(cluster, 'once', route, options, this.consume)) ?? []);
     if (messages.length === 0) return;
     const receivedAt = now();
     this.joinAt = receivedAt + JOIN_INTERVAL;
@@ -152,13 +151,26 @@ export class Worker<T> {
     };
     const batch: Delivery<T>[] = [];
     try {
-      for (const message of messages) batch.push(new Delivery<T>(asFields(message), terms));
+      for (const message of messages) batch.push(new Delivery<T>(message, terms));
     } finally { // The deliveries before a malformed one are already being extended.
       for (const delivery of this.concurrency > 1 ? await lastDeliveries.admit(batch) : batch) {
         this.start(delivery, consumer);
       }
     }
+    // The handlers start in the first turn. Those that end at once are acknowledged with the next request.
+    await nextTurn();
+    await nextTurn();
   }
+
+  private readonly consume = async (link: Link): Promise<Reply> => {
+    const { group, consumer, idle } = this;
+    if (idle <= 0) return null; // Acknowledgements that were counted on are waiting for another connection.
+    // The server overlaps this command with QUEUE.ACK only if it has both BLOCK and SHARED.
+    const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', idle, 'BLOCK', BLOCK_TIME,
+      ...option('VISIBILITY', this.visibility), 'SHARED');
+    group.sendAcknowledgements(link);
+    return onlyReply(await link.send([command.map(encode)]));
+  };
 
   private start(delivery: Delivery<T>, consumer: Consumer): void {
     this.running.add(delivery);
@@ -179,7 +191,7 @@ export class Worker<T> {
   private async process(delivery: Delivery<T>, onAckSent: () => void): Promise<void> {
     await this.lastDeliveries.waitUntilAlone(delivery);
     await turnToStart();
-    const mayStart = !this.stopping.signal.aborted && !delivery.signal.aborted;
+    const mayStart = !this.stopping.signal.aborted && !delivery.isCancelled;
     await (mayStart ? delivery.process(this.handler, onAckSent) : delivery.handBack());
   }
 
@@ -214,11 +226,12 @@ export class Worker<T> {
     const isDue = await new Promise<boolean>((resolve) => {
       const cancel = at(this.joinAt, () => resolve(true));
       this.wake = () => {
+        this.wake = ignore;
         cancel();
-        resolve(false);
+        setImmediate(resolve, false); // The places that become free in this turn are filled by one request.
       };
     });
-    if (!isDue) return nextTurn(); // The places that one acknowledgement frees are filled by one request.
+    if (!isDue) return;
     this.joinAt = now() + JOIN_INTERVAL;
     const command = this.group.command('QUEUE.JOIN', 'CONSUMER', this.consumer.name, 'SHARED');
     // Receipts stay valid without a membership, so a failure does no harm.

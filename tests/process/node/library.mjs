@@ -39,14 +39,23 @@ function jump(wallMs, suspendedMs) {
   os.uptime = () => uptime() + suspendedMs / 1000;
 }
 
+/** Calls `send(command, socket, proceed)` instead of sending each command with this name. */
+function intercept(name, send) {
+  const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
+  const original = prototype.sendCommand;
+  prototype.sendCommand = function (command) {
+    const proceed = () => original.call(this, command);
+    return command.name === name ? send(command, this.stream, proceed) : proceed();
+  };
+}
+
 /** Returns a list to which every command with this name is added when it is sent. */
 function record(name) {
-  const { prototype } = createRequire(`${folder}/`)('ioredis').Redis;
-  const [send, sent] = [prototype.sendCommand, []];
-  prototype.sendCommand = function (command) {
-    if (command.name === name) sent.push(command);
-    return send.call(this, command);
-  };
+  const sent = [];
+  intercept(name, ({ args, promise }, socket, proceed) => {
+    sent.push({ args, promise, socket, sharesWrite: socket.writableLength > 0 });
+    return proceed();
+  });
   return sent;
 }
 
@@ -176,6 +185,67 @@ const cases = {
     assert.deepEqual(seen, times(1100, (i) => i));
     assert.ok(fetches.length < 110 && acknowledgements.length < 110);
     assert.equal(field(await client.command(['QUEUE.LAG', 'batches', 'GROUP', 'workers']), 'lag'), 0);
+  },
+
+  async sharedWrite() {
+    const queue = client.queue('single');
+    const [fetches, acknowledgements] = [record('QUEUE.CONSUME'), record('QUEUE.ACK')];
+    await queue.create({ partitions: 1 });
+    await queue.publishBatch(times(10, String));
+    // The last acknowledgement is confirmed while the request behind it blocks.
+    await workUntil(queue, {}, ({ payload }) => payload % 2 && sleep(1), () => acknowledgements[9]?.promise);
+    assert.ok(fetches.every(({ args }) => args[args.indexOf('COUNT') + 1] === '1'));
+    assert.ok(fetches.filter(({ sharesWrite }) => sharesWrite).length > 5);
+
+    const stop = new AbortController();
+    intercept('QUEUE.ACK', (command, socket, proceed) => {
+      if (stop.signal.aborted) return proceed();
+      setImmediate(() => stop.abort());
+      return new Promise(() => {});
+    });
+    await queue.publish('Its acknowledgement is lost when the worker stops.');
+    await queue.work(() => {}, { visibility: LONG, signal: stop.signal });
+    assert.equal(field(await client.command(['QUEUE.LAG', 'single', 'GROUP', 'workers']), 'lag'), 0);
+    assert.deepEqual(warnings, []);
+  },
+
+  async contended() {
+    const held = await client.lock('wanted', { ttl: LONG });
+    const acquires = record('LOCK.ACQUIRE');
+    const hold = () => client.withLock('wanted', { ttl: LONG }, () => {});
+    const first = hold();
+    await until(() => lockInfo('wanted', 'waiters'));
+    await assert.rejects(client.lock('wanted', { wait: 0 }), { code: 'LOCKED' });
+    await Promise.all([first, hold(), held.release()]);
+    await hold();
+    assert.deepEqual(acquires.map(({ args }) => args.includes('WAIT')), [false, true, false, true, false]);
+    assert.match(held.signal.reason.message, /has been released/);
+  },
+
+  async orderAcrossLeaders() {
+    const other = await connect([address, address], { timeout: 100_000 });
+    const { Node } = require(`${folder}/dist/node.js`);
+    const { routes } = Node.prototype;
+    let follower;
+    Node.prototype.routes = async function () { // The first address pretends to lead no group.
+      follower ??= this;
+      const reply = await routes.call(this, LONG);
+      if (this === follower) field(reply, 'leads').length = 0;
+      return reply;
+    };
+    Node.prototype.health = async () => 'ready';
+    const [queue, gate, publishes] = [other.queue('ordered'), new AbortController(), record('QUEUE.PUBLISH')];
+    intercept('QUEUE.PUBLISH', ({ args }, socket, proceed) => (args[1] === '0' ? aborted(gate.signal).then(proceed) : proceed()));
+    const publish = (number) => queue.publish(number, { key: 'same' });
+    const [first, pooled] = [publish(0), await other.command(['CLIENT ID'])];
+    jump(2000, 2000);
+    await until(async () => await other.command(['CLIENT ID']) !== pooled); // New routes close the idle connections.
+    const later = [publish(1), publish(2), first.then(() => publish(3))];
+    await (await connect(address)).close(); // They could have been sent by now.
+    gate.abort();
+    assert.deepEqual((await Promise.all([first, ...later])).map((id) => id.split(':')[2]), times(4, String));
+    assert.notEqual(publishes[0].socket, publishes[1].socket);
+    await other.close();
   },
 
   async badHandlers() {
