@@ -179,7 +179,6 @@ def test_a_name_server_that_hangs_does_not_prevent_failover():
         in_background(synaxis.connect, f'localhost:{node.resp},{addresses(node)}').result(PATIENCE)
 
 
-@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
 def test_the_child_of_a_fork_has_its_own_connections_and_no_locks():
     with one_node() as (_, client), client.lock('nightly', ttl=LONG) as lock:
         connection = client.command('CLIENT', 'ID')
@@ -240,7 +239,6 @@ def test_users():
                 synaxis.connect(addresses(node), user='ann', password=password)
 
 
-@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
 def test_tls():
     with Cluster(1, start=False) as cluster:
         node, pki = cluster.nodes[0], Pki(cluster.base)

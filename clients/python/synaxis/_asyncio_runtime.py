@@ -189,5 +189,5 @@ class AsyncioRuntime(Runtime):
 
     def turn(self, urgent: bool, shared: bool, deadline: float) -> contextlib.AbstractAsyncContextManager[None]:
         if shared:
-            return _SharedTurn(self._shared_urgent) if urgent else contextlib.nullcontext()
+            return _SharedTurn(self._shared_urgent if urgent else set())
         return _Turn(self._urgent if urgent else self._ordinary, deadline)

@@ -74,13 +74,15 @@ class Node:
         self._asks_role = False
         self._mutex = threading.Lock()
         self._idle: list[Connection] = []
+        # Surveys use this connection. Taking an idle one could make a request need a login, which may be refused.
+        self._spare: Connection | None = None
         self._closed = False
 
-    async def take(self, deadline: float, on_stall: OnStall, reserved: int = 0) -> Connection:
-        """Returns an idle connection, or a new one if no more than `reserved` are idle."""
-        return self.take_idle(reserved) or await self.connect(deadline, on_stall)
-
-    def take_idle(self, reserved: int) -> Connection | None:
+    def take_idle(self, reserved: int = 0) -> Connection | None:
+        """Returns an idle connection, if more than `reserved` are idle."""
+        if len(self._idle) <= reserved:
+            for pipeline in list(self.pipelines.values()):
+                pipeline.close_if_idle()
         while connection := self._pop(reserved):
             if connection.is_usable():
                 return connection
@@ -121,23 +123,32 @@ class Node:
         """Returns the extra time that a slow link gets. The bound is for a login that an election has delayed."""
         return 2 * min(self.connect_time, OTHER_NODE_TIMEOUT) if self.connect_time < math.inf else 0
 
-    async def routes(self, timeout: float, reserved: int) -> Routes | None:
+    async def routes(self, timeout: float, has_peers: bool) -> Routes | None:
         """Asks the node which Raft groups it leads. None means that it is too old to say."""
-        deadline = now() + timeout
-        connection = await self.take(deadline, _until(deadline), reserved)
+        deadline, routes = now() + timeout, None
+        with self._mutex:
+            connection, self._spare = self._spare, None
+        if connection and not connection.is_usable():
+            connection.close()
+            connection = None
+        connection = connection or await self.connect(deadline, _until(deadline))
         try:
-            return Routes(await connection.call([b'HELLO', b'2', b'ROUTES'], _until(deadline)))
-        except (RefusedError, ValueError):
-            return None
+            with contextlib.suppress(RefusedError, ValueError):
+                routes = Routes(await connection.call([b'HELLO', b'2', b'ROUTES'], _until(deadline)))
+            return routes
         finally:
-            self.put(connection)
+            with self._mutex:
+                if is_kept := bool(has_peers and routes and routes.leads is not None and not self._closed):
+                    self._spare = connection
+            if not is_kept:  # The next survey is far off.
+                connection.close()
 
     async def health(self, timeout: float) -> Health:
         """Asks the node whether it can serve requests."""
         deadline = now() + timeout
         on_stall = _until(deadline)
         try:
-            connection = await self.take(deadline, on_stall)
+            connection = self.take_idle() or await self.connect(deadline, on_stall)
             try:
                 return await self._ask(connection, on_stall)
             finally:
@@ -160,6 +171,9 @@ class Node:
 
     def _pop(self, reserved: int = 0) -> Connection | None:
         with self._mutex:
+            if self._spare and len(self._idle) <= reserved:
+                self._idle.append(self._spare)
+                self._spare = None
             return self._idle.pop() if len(self._idle) > reserved else None
 
 
@@ -265,9 +279,11 @@ class Cluster:
                 if self.closed:
                     return
                 try:
-                    routes = await node.routes(OTHER_NODE_TIMEOUT + first.slack(), 1 if self.held_locks else 0)
+                    routes = await node.routes(OTHER_NODE_TIMEOUT + first.slack(), has_peers=len(self.nodes) > 1)
                 except Error as error:
                     is_first_silent |= node is first and isinstance(error, LinkError)
+                    if isinstance(error, DeniedError):  # Frequent failed logins would fill the node's log.
+                        interval = SURVEY_INTERVAL_MAX
                     continue
                 if node is first:
                     self._routes = routes
@@ -275,7 +291,7 @@ class Cluster:
                         interval = SURVEY_INTERVAL_MAX
                         break
                 if routes and self._routes and routes.cluster == self._routes.cluster:
-                    leaders.update(dict.fromkeys(routes.leads or (), node))
+                    leaders = dict.fromkeys(routes.leads or (), node) | leaders  # A node may have two addresses.
             with self._mutex:
                 self.leaders = {group: node for group, node in leaders.items() if now() >= node.avoided_until}
             if is_first_silent and (successor := next(iter(self.leaders.values()), None)):

@@ -132,8 +132,8 @@ class FillCall:
     async def _ask(self, fills: Fills, wait: float) -> dict[str, Any]:
         """Returns the `value`, a `token` or `wait_ms`. It returns none of them if there can be no lease."""
         timeout = self._cluster.timeout
-        with fills.mutex:
-            if self._fallback and fills.outage and not self._outage:
+        if self._fallback and fills.outage and not self._outage:
+            with fills.mutex:
                 self._cluster.check_open()
                 if now() < fills.probe_at:
                     self._outage = fills.outage

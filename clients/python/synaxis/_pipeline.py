@@ -55,7 +55,7 @@ class Pipeline:
 
     @staticmethod
     def at(node: Node, key: Hashable, reserved: int) -> 'Pipeline':
-        """Returns the node's pipeline for requests with that key. `reserved` is as for Node.take()."""
+        """Returns the node's pipeline for requests with that key. `reserved` is as for Node.take_idle()."""
         pipeline = node.pipelines.get(key)
         if not pipeline or pipeline._loop is not asyncio.get_running_loop():
             pipeline = node.pipelines[key] = Pipeline(node, key, reserved)
@@ -75,6 +75,11 @@ class Pipeline:
             if not self._callers and (self._in_flight or self._queued):
                 self._close()
 
+    def close_if_idle(self) -> None:
+        """Returns the connection to the pool if no request uses it."""
+        if not (self._queued or self._in_flight):
+            self._close()
+
     def _run(self, step: Callable[..., None], *arguments: object) -> None:
         """Runs a callback. After any exception, even from a signal, replies may no longer match their commands."""
         try:
@@ -93,8 +98,7 @@ class Pipeline:
     def _flush(self) -> None:
         self._is_flush_due = False
         if not self._queued:
-            if not self._in_flight:
-                self._close()
+            self.close_if_idle()
         elif self._connection:
             if not (self._in_flight or self._connection.is_usable()):
                 raise ConnectionError('the node has closed the connection')
