@@ -201,7 +201,7 @@ export class Delivery<T> implements Message<T> {
     }
     if (!failure) {
       if (this.#caller && !this.isCancelled) await this.#caller.sendResult(this.#result);
-      return isCommitted ? undefined : group.acknowledge(this.#receipt, onAckSent);
+      return isCommitted ? undefined : group.acknowledge(this.#receipt, this.#terms.receivedAt, onAckSent);
     }
     const [mode, reason] = rejection(failure.error);
     if (isCommitted) return this.#caller?.send('error', reason);

@@ -12,6 +12,8 @@ const FALLBACK_MAX_DELIVERIES = 5;
 const INFO_TIMEOUT = 500;
 const PATIENT_INFO_TIMEOUT = 2000; // applies while the deliveries are already being extended
 const ACK_BATCH_MAX = 1000;
+// The Raft group of an older delivery may have failed since, so that its acknowledgement would hold up other replies.
+const PIPELINED_AGE_MAX = 1000;
 const REASON_LENGTH_MAX = 4096;
 
 type Receipts = Map<string, () => void>;
@@ -20,6 +22,7 @@ type Receipts = Map<string, () => void>;
 interface Batch {
   receipts: Receipts;
   dueAt: number;
+  mayPipeline: boolean;
   confirmed: Promise<void>;
   settle: (outcome: Promise<void>) => void;
 }
@@ -35,8 +38,9 @@ export class Group {
     readonly cluster: Cluster, readonly topic: string, readonly name: string, private readonly onBatch: () => void,
   ) {}
 
-  get unsentAcknowledgements(): number {
-    return this.batch?.receipts.size ?? 0;
+  /** The number of acknowledgements that sendAcknowledgements() would write to a link. */
+  get readyToPipeline(): number {
+    return this.batch?.mayPipeline ? this.batch.receipts.size : 0;
   }
 
   command(name: string, ...rest: Command): Command {
@@ -59,19 +63,21 @@ export class Group {
    * Acknowledges a delivery, in one command with the others that end in the same turn of the event loop. `onSent` is
    * called whenever that command is written to a connection.
    */
-  acknowledge(receipt: string, onSent: () => void): Promise<void> {
+  acknowledge(receipt: string, receivedAt: number, onSent: () => void): Promise<void> {
     const { receipts, dueAt, confirmed } = (this.batch ??= this.beginBatch());
+    const time = now();
     receipts.set(receipt, onSent);
+    if (time > receivedAt + PIPELINED_AGE_MAX) this.batch.mayPipeline = false;
     // A batch is overdue if handlers are blocking this turn.
-    if (receipts.size === ACK_BATCH_MAX || now() >= dueAt) this.sendAcknowledgements();
+    if (receipts.size === ACK_BATCH_MAX || time >= dueAt) this.sendAcknowledgements();
     return confirmed;
   }
 
-  /** Sends the waiting acknowledgements. With a `link`, they are written at once, ahead of its next command. */
+  /** Sends the waiting acknowledgements. With a `link`, recent ones are written at once, ahead of its next command. */
   sendAcknowledgements(link?: Link): void {
     const { batch } = this;
     this.batch = undefined;
-    batch?.settle(this.sendBatch(batch.receipts, link));
+    batch?.settle(this.sendBatch(batch.receipts, batch.mayPipeline ? link : undefined));
   }
 
   /** Reports a failed delivery. `mode` holds the options of QUEUE.NACK. */
@@ -101,7 +107,7 @@ export class Group {
   private beginBatch(): Batch {
     let settle: Batch['settle'] = ignore;
     const confirmed = new Promise<void>((resolve) => (settle = resolve));
-    const batch: Batch = { receipts: new Map(), dueAt: now() + TURN_TIME, confirmed, settle };
+    const batch: Batch = { receipts: new Map(), dueAt: now() + TURN_TIME, mayPipeline: true, confirmed, settle };
     this.onBatch();
     setImmediate(() => this.batch === batch && this.sendAcknowledgements());
     return batch;

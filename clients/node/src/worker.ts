@@ -113,7 +113,7 @@ export class Worker<T> {
   private get idle(): number {
     if (this.lastDeliveries.isPaused) return 0;
     // The second bound stops a worker whose acknowledgements get no replies.
-    const busy = Math.max(this.running.size - this.group.unsentAcknowledgements, this.unreported - this.concurrency);
+    const busy = Math.max(this.running.size - this.group.readyToPipeline, this.unreported - this.concurrency);
     return this.concurrency - busy - Math.max(0, this.abandoned - ABANDONED_MAX);
   }
 

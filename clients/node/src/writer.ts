@@ -6,9 +6,9 @@
  * the cluster has no condition that the user may use.
  */
 import type { Cluster } from './cluster';
-import { hasCode, RefusedError } from './errors';
+import { hasCode, RefusedError, SynaxisError } from './errors';
 import { type Argument, asList, asNumber, asText, checked } from './protocol';
-import { exchange, request, type RequestOptions, transact } from './request';
+import { exchange, onlyReply, request, type RequestOptions, transact } from './request';
 import { now } from './time';
 
 const FIRST_MARK = '0';
@@ -16,6 +16,9 @@ const MARKED_ATTEMPTS = 2;
 const UNSUPPORTED_TIME = 60_000; // how long SINCE is not tried again after it was refused
 const PIPELINED_LENGTH_MAX = 1 << 20; // A larger value would hold up the writes behind it.
 const WATCHED_BYTES_MAX = 16 << 20; // A transaction needs copies of its value in the server.
+
+/** As with any refusal, exchange() reports an unknown outcome instead if an earlier attempt may have been executed. */
+class KeyChanged extends SynaxisError {}
 
 export class Writer {
   /** This holds the latest position in each Raft group's log that a write has returned. */
@@ -54,9 +57,18 @@ export class Writer {
     for (let count = 0; count < MARKED_ATTEMPTS; count++) {
       const marked = [...command, 'SINCE', mark];
       marked[0] = name;
-      const reply = asList(await request(this.cluster, 'once', marked, { lane, timeout: deadline - now(), signal }));
-      this.marks.set(group, (mark = asText(reply[1])));
-      if (asNumber(reply[0]) === 1) return true;
+      const options = { lane, timeout: deadline - now(), signal } as const;
+      try {
+        // Of all attempts with one mark, at most one can succeed.
+        return await exchange(this.cluster, 'idempotent', marked, options, async (link) => {
+          const reply = asList(onlyReply(await link.send([marked])));
+          this.marks.set(group, (mark = asText(reply[1])));
+          if (asNumber(reply[0]) !== 1) throw new KeyChanged('the key has changed');
+          return true;
+        });
+      } catch (error) {
+        if (!(error instanceof KeyChanged)) throw error;
+      }
     }
     return false;
   }
