@@ -53,7 +53,7 @@ export class Writer {
   ): Promise<boolean> {
     const group = this.cluster.router.groupOf(command);
     const lane = (command[2]?.length ?? 0) > PIPELINED_LENGTH_MAX ? 'exclusive' : 'writes';
-    let mark = this.marks.get(group) ?? FIRST_MARK;
+    let mark = this.marks.get(group) ?? this.marks.get(undefined) ?? FIRST_MARK; // Groups are unknown at first.
     for (let count = 0; count < MARKED_ATTEMPTS; count++) {
       const marked = [...command, 'SINCE', mark];
       marked[0] = name;
