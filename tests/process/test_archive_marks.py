@@ -89,7 +89,7 @@ def test_old_marks_may_repeat_a_time_or_jump_within_a_segment() -> None:
         first, second, third = (times[row['restore_until']] for row in inspect(archive.path)['deletions'])
         for segment in map(pathlib.Path, archive.files('log-*')):
             for change in (second, second + HOUR_MS), (third, first):
-                segment.write_bytes(forged(segment.read_bytes(), *(struct.pack('<Q', time_ms) for time_ms in change)))
+                segment.write_bytes(forged(segment.read_bytes(), *(struct.pack('<Q', time_ms) for time_ms in change), b'M'))
         for number, deletion in enumerate(inspect(archive.path)['deletions']):
             restore(archive, number, '--until', deletion['restore_until'])
 

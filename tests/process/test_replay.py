@@ -106,16 +106,17 @@ def test_a_restore_goes_back_to_before_the_deletions_that_inspect_lists():
         assert int(acquire(new.nodes[0].client(), 'other')['token']) > int(held['token'])
 
 
-def forged(segment, old, new):
-    """Replaces bytes in a segment, and corrects the records' checksums."""
-    rest, out = segment.replace(old, new), b''
+def forged(segment, old, new, record_type=b''):
+    """Replaces bytes in a segment's records, or only in those of one type, and corrects their checksums."""
+    rest, out = segment, b''
     while rest:
         size, crc = 5 + struct.unpack_from('<I', rest, 1)[0], 0xffffffff
-        for byte in rest[:size]:
+        record = rest[:size].replace(old, new) if rest.startswith(record_type) else rest[:size]
+        for byte in record:
             crc ^= byte
             for _ in range(8):
                 crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-        out, rest = out + rest[:size] + struct.pack('<I', crc ^ 0xffffffff), rest[size + 4:]
+        out, rest = out + record + struct.pack('<I', crc ^ 0xffffffff), rest[size + 4:]
     return out
 
 
@@ -166,7 +167,7 @@ def test_marks_from_the_future_neither_commit_a_switch_nor_stand_for_earlier_tim
         archive.stop()
         segment = pathlib.Path(archive.files('log-*')[-1])
         last_ms = mark_times(segment)[-1]
-        segment.write_bytes(forged(segment.read_bytes(), struct.pack('<Q', last_ms), struct.pack('<Q', last_ms + 3600000)))
+        segment.write_bytes(forged(segment.read_bytes(), struct.pack('<Q', last_ms), struct.pack('<Q', last_ms + 3600000), b'M'))
         assert 'interrupted' in tool('restore', archive.path, '--until', iso(last_ms + 60000), env=new.nodes[0].env, code=65)
         with Standby(archive.path, new.nodes[0]) as standby:
             standby.wait(lambda status: 'from the future' in status['problem'])
