@@ -61,8 +61,8 @@ async def test_a_lost_connection_leaves_only_sent_writes_unknown(node, _):
     async with synaxis.asyncio.connect(addresses(relay)) as client:
         relay.hold('SET').lose()
         with mock.patch('synaxis._pipeline.IN_FLIGHT_MAX', 2):
-            outcomes = await asyncio.gather(*(client.cache.set(key, 1) for key in 'abc'), return_exceptions=True)
-        assert list(map(type, outcomes)) == [synaxis.UnknownOutcomeError, synaxis.UnknownOutcomeError, type(None)]
+            outcomes = await asyncio.gather(*(client.command('SET', key, 1) for key in 'abc'), return_exceptions=True)
+        assert list(map(type, outcomes)) == [synaxis.UnknownOutcomeError, synaxis.UnknownOutcomeError, bytes]
         assert await client.cache.get('c') == b'1'
         relay.hold('QUEUE.PUBLISH').lose()
         await asyncio.gather(*map(client.queue('mail').publish, range(5)))

@@ -73,7 +73,7 @@ class Cache:
         if now() < self._watch_until.get(command[0], -math.inf):
             return Kind.GUARDED
         group = self._cluster.group('keys', command[1])
-        mark = self._marks.get(group, b'0')
+        mark = self._marks.get(group, self._marks.get(None, b'0'))
         for _ in range(CONDITIONAL_ATTEMPTS):
             try:
                 is_done, mark = await channel.request(Kind.MARKED, [*command, b'SINCE', mark],
