@@ -5,7 +5,7 @@ import threading
 
 from c_client import addresses, fault, faulty_cluster, leader_first
 from harness import CALM, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
-from scenarios.drivers import APIS, LONG, PATIENCE
+from scenarios.drivers import APIS, LONG, PATIENCE, program
 from scenarios.relay import Relay
 from scenarios.stage import on_every_api, play, steady_node
 from support.gateways import behind_gateways
@@ -90,12 +90,14 @@ def follow_through(kind):
         held = stage.begin('lock', name=f'held-{stage.api}', ttl=LONG).granted()
         wait_until_locks_go_to_the_leader(stage, relays)
         waiter = stage.begin('lock', name=f'held-{stage.api}', ttl=LONG)
-        failure.wait(PATIENCE)
+        failure.wait(2 * PATIENCE)
         wait_for('another leader', lambda: leader_of(stage, 'any') not in (None, nodes[0].name))
         wait_until_locks_go_to_the_leader(stage, relays)
         held.release()
         waiter.granted().release()
 
+    for api in APIS:  # The others must not wait at the barrier while a library is compiled.
+        program(api)
     with faulty_cluster() as cluster, contextlib.ExitStack() as faults:
         cluster.settle_leaders()
         nodes = leader_first(cluster)
