@@ -10,7 +10,7 @@
 #
 # The profile "local" uses the machine as it is. Its rows are
 #   set-1, set-16, get-1, get-16, evalsha, multi, locks-etcd, locks-redis, pbft, publish-64, publish-batches, bullmq,
-#   memory-mean, memory-largest
+#   memory-mean, memory-largest, beside-acquire, beside-sets
 # The profile "cloud" has flushes of 2 ms, round trips of 1 ms between servers, and a million keys. Its rows are
 #   set-1, set-16, locks, bullmq, mixed, written-{new,again},
 #   latency-{hget,zrange,xrange,eval-ro,rpop,set-nx,del,blpop,publish,set},

@@ -2,12 +2,22 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 keys=10000 stored_keys=1000000 bullmq_jobs=$((8000 * seconds))
-rows=(set-1 set-16 get-1 get-16 evalsha multi locks-etcd locks-redis pbft publish-64 publish-batches bullmq memory-{mean,largest})
+rows=(set-1 set-16 get-1 get-16 evalsha multi locks-etcd locks-redis pbft publish-64 publish-batches bullmq memory-{mean,largest}
+    beside-{acquire,sets})
 
 # Every key is read before the measurement, so that the node has a cached copy of it.
 read_load() {
     "$work/cache_driver" -ports "${system_port[server]}" -n "$keys" -bytes 32 fill >/dev/null &&
         "$work/cache_driver" -ports "${system_port[server]}" -n "$keys" read >/dev/null && key_load get "$1"
+}
+
+# beside_load MODE: acquires 200 free locks a second beside four pipelines of 1,000 SETs, and prints both results.
+beside_load() {
+    local sets acquires
+    key_load "$1" 1 -rate 200 >"$work/acquires.json" &
+    acquires=$!
+    sets=$(key_load set 1000 -connections 4) && wait "$acquires" &&
+        printf '{"sets":%s,"acquires":%s}' "$sets" "$(<"$work/acquires.json")"
 }
 
 # Runs the loads that Synaxis and Redis have in common. Writes come before reads, so they find no cached copies.
@@ -52,6 +62,11 @@ round_synaxis() {
         ! wanted publish-batches || record publish-batches own_load queue publish -c 4 -P 16 --batch 64 --partitions 1 --nodes "$sx_nodes"
         sx_stop
     fi
+    if wanted beside-{acquire,sets}; then
+        start_cluster
+        record beside beside_load native-acquire
+        sx_stop
+    fi
     if wanted pbft; then
         sx_use_pbft
         sx_start
@@ -71,6 +86,11 @@ round_redis() {
         start_redis
         ! wanted locks-redis || record locks own_load lock -c 64 --target redis --nodes "127.0.0.1:$redis_port"
         measure_keys redis
+        redis_stop
+    fi
+    if wanted beside-{acquire,sets}; then
+        start_redis
+        record beside beside_load acquire
         redis_stop
     fi
     if wanted memory-{mean,largest}; then

@@ -74,6 +74,9 @@ LOCAL_ROWS = {
     'bullmq': Row('BullMQ jobs per second', 'bullmq', field('jobs_per_s'), REDIS),
     'memory-mean': Row('resident bytes per key, mean of the nodes', 'memory', bytes_per_key(statistics.mean), REDIS, lower_is_better=True),
     'memory-largest': Row('resident bytes per key, largest node', 'memory', bytes_per_key(max), REDIS, lower_is_better=True),
+    'beside-acquire': Row('median acquire beside four pipelines of 1,000 SETs, ms', 'beside',
+                          lambda result: latency_ms('p50')(result['acquires']), REDIS, lower_is_better=True),
+    'beside-sets': Row('SETs per second of those pipelines', 'beside', lambda result: RATE(result['sets']), REDIS),
 }
 CLOUD_ROWS = {
     **{name: LOCAL_ROWS[name]._replace(peers=REPLICATED) for name in ('set-1', 'set-16', 'bullmq')},

@@ -1,6 +1,7 @@
 /* Tests what a node holds back while a log write is in progress (docs/internals/event-loop.md, "Batching"). */
 #include "four_nodes.h"
 
+#include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -135,6 +136,73 @@ static void test_an_acknowledgement_shares_a_flush_with_the_next_delivery(void *
     }
 }
 
+enum { PIPELINE = 1000 };
+
+static void hold_frames_for(struct four *f, int node, bool held)
+{
+    for (int i = 1; i < FOUR; i++) {
+        four_hold(f, (node + i) % FOUR, node, held);
+    }
+}
+
+/* Sends three long pipelines and then a single write, while the leader receives nothing. Returns the number of
+ * commands in the leader's requests after `ms`. All commands must succeed afterwards. */
+static uint32_t units_in_flight(uint64_t flush_us, uint64_t since_lock_ms, uint64_t ms)
+{
+    int leader;
+    struct four *f = start(flush_us, &leader);
+    four_ask(f, (leader + 1) % FOUR, 0, "LOCK.ACQUIRE r EXCLUSIVE");
+    four_run(f, since_lock_ms);
+    hold_frames_for(f, leader, true);
+    for (int i = 0; i <= 3 * PIPELINE; i++) {
+        four_send(f, leader, i / PIPELINE, "SET k 1");
+    }
+    four_run(f, ms);
+    uint32_t units = 0;
+    list_each (it, &four_node(f, leader)->groups[0].pending[false]) {
+        units += CONTAINER_OF(it, struct request, in_group)->items;
+    }
+    hold_frames_for(f, leader, false);
+    four_run(f, 15);
+    for (int conn = 0; conn < 3; conn++) {
+        assert_int_equal(strlen(four_take(f, leader, conn)), PIPELINE * strlen("+OK\r\n"));
+    }
+    four_stop(f);
+    return units;
+}
+
+static void test_long_pipelines_take_turns_while_locks_are_in_use(void **state)
+{
+    (void)state;
+    assert_int_equal(units_in_flight(100, 20, 2), PIPELINE + 1);
+    assert_int_equal(units_in_flight(100, 20, 12), 2 * PIPELINE + 1);
+    assert_int_equal(units_in_flight(100, 1100, 2), 3 * PIPELINE + 1);
+    assert_int_equal(units_in_flight(2000, 20, 2), 3 * PIPELINE + 1);
+}
+
+static void test_a_lock_request_is_answered_between_two_long_pipelines(void **state)
+{
+    (void)state;
+    int leader;
+    struct four *f = start(100, &leader);
+    four_ask(f, leader, 2, "LOCK.ACQUIRE r SHARED");
+    four_run(f, 20);
+    for (int i = 0; i < 2 * PIPELINE; i++) {
+        four_send(f, leader, i / PIPELINE, "SET k 1");
+    }
+    four_run(f, 1);
+    four_send(f, leader, 2, "LOCK.ACQUIRE r SHARED");
+    for (int ms = 0; *four_take(f, leader, 0) == '\0'; ms++) {
+        assert_true(ms < 10);
+        four_run(f, 1);
+    }
+    assert_string_equal(four_take(f, leader, 2), "");
+    assert_int_equal(four_node(f, leader)->n_requests, 1);
+    four_run(f, 10);
+    assert_int_equal(strlen(four_take(f, leader, 1)), PIPELINE * strlen("+OK\r\n"));
+    four_stop(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -143,6 +211,8 @@ int main(void)
         cmocka_unit_test(test_a_follower_waits_briefly_for_a_quick_write_before_it_applies),
         cmocka_unit_test(test_a_handover_takes_one_flush),
         cmocka_unit_test(test_an_acknowledgement_shares_a_flush_with_the_next_delivery),
+        cmocka_unit_test(test_long_pipelines_take_turns_while_locks_are_in_use),
+        cmocka_unit_test(test_a_lock_request_is_answered_between_two_long_pipelines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

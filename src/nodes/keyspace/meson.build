@@ -107,6 +107,7 @@ service_files += files(
   'received_batch.c',
   'routing/batch_results.c',
   'routing/client_queue.c',
+  'routing/long_pipelines.c',
   'routing/cross_slot.c',
   'routing/deferred_reads.c',
   'routing/hand_back.c',

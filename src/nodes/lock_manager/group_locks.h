@@ -44,6 +44,7 @@ struct node_locks {
     uint32_t observed_events;
     /* Scratch space for the default owner name of a request that gives no OWNER. */
     struct buf owner;
+    uint64_t in_use_until_ms; /* See locks_are_in_use(). */
     struct lock_batcher batcher;
     struct deadlocks deadlocks;
     /* Sessions live in group 0. This resends the end of each session to the other groups in which it is registered,

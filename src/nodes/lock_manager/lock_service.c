@@ -5,6 +5,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/fencing.h"
+#include "nodes/lock_manager/lock_activity.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
 #include "nodes/lock_manager/lock_authorize.h"
@@ -14,6 +15,8 @@
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
 #include "nodes/service_calls.h"
+
+enum { IN_USE_MS = 1000 };
 
 /* --- machine */
 
@@ -225,6 +228,12 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
 {
     lock_sm_apply(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n));
     leader_entry_applied(g, &group_locks(g)->due);
+    locks_of_node(n)->in_use_until_ms = n->now_ms + IN_USE_MS;
+}
+
+bool locks_are_in_use(const struct node *n)
+{
+    return n->now_ms < locks_of_node(n)->in_use_until_ms;
 }
 
 void locks_report_events(struct node *n, struct node_group *g, uint64_t index)

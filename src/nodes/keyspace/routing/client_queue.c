@@ -332,7 +332,7 @@ static struct open_batch *batch_for(struct node *n, const struct pending_unit *u
         return NULL;
     }
     b = xmalloc(sizeof *b);
-    *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES};
+    *b = (struct open_batch){.group = u->route.group, .class = class, .flags = BATCH_FREES, .began_ms = n->now_ms};
     b->flags |=
         (u->route.service_ops ? BATCH_SERVICE_OPS : 0) | (class == CLASS_AWAITS_BUDGET ? BATCH_AWAITS_BUDGET : 0);
     if (class == CLASS_READS && n->cluster_version >= FEATURE_LEASE_READS) {
@@ -379,8 +379,13 @@ static uint32_t sendable_units(struct client_queue *q, enum batch_class *class)
     return count;
 }
 
-static void take_units(struct client_queue *q, struct list *all)
+/* Moves a ready queue's first units into batches, unless they are a long pipeline for which there is no `room`. */
+static void take_units(struct client_queue *q, struct list *all, int64_t *room)
 {
+    bool is_long = q->work >= LONG_PIPELINE_UNITS && !q->is_shared;
+    if (is_long && long_pipeline_must_wait(q, room)) {
+        return;
+    }
     enum batch_class class;
     struct open_batch *b;
     list_remove(&q->ready);
@@ -397,6 +402,8 @@ static void take_units(struct client_queue *q, struct list *all)
         b->flags &= u->route.frees ? UINT8_MAX : (uint8_t)~BATCH_FREES;
         b->bytes += u->len;
         b->n++;
+        b->long_units += is_long && class != CLASS_READS;
+        *room -= is_long;
         list_remove(&u->link);
         list_push_back(&b->units, &u->link);
         change_work(q, -(int64_t)unit_work(u));
@@ -457,17 +464,20 @@ static void submit_batch(struct node *n, struct open_batch *b)
     request_submit(n, r);
 }
 
-static void take_ready_queues(struct list *ready, struct list *all)
+static void take_ready_queues(struct list *ready, struct list *all, int64_t room)
 {
     /* One client can use up a batch's budget. Those that were behind it go first, or they would be deferred again. */
     list_each_safe (it, ready) {
         struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
         if (q->passed_over) {
-            take_units(q, all);
+            take_units(q, all, &room);
         }
     }
-    while (!list_empty(ready)) {
-        take_units(CONTAINER_OF(ready->next, struct client_queue, ready), all);
+    list_each_safe (it, ready) {
+        struct client_queue *q = CONTAINER_OF(it, struct client_queue, ready);
+        if (!q->passed_over) {
+            take_units(q, all, &room);
+        }
     }
 }
 
@@ -477,9 +487,9 @@ bool client_queues_flush(struct node *n)
     struct list all;
     e->offered = true;
     list_init(&all);
-    take_ready_queues(&e->ready_reads, &all);
+    take_ready_queues(&e->ready_reads, &all, INT64_MAX);
     if (!list_empty(&e->ready) && pacer_try_flush(&e->pacer, n->opt.bounds, n->now_ms)) {
-        take_ready_queues(&e->ready, &all);
+        take_ready_queues(&e->ready, &all, long_pipelines_room(n));
     }
     if (list_empty(&all)) {
         return false;
@@ -555,5 +565,9 @@ uint64_t client_queues_deadline(const struct node *n)
     if (!list_empty(&e->ready_reads) || (!list_empty(&e->ready) && !e->offered)) {
         return n->now_ms;
     }
-    return list_empty(&e->ready) ? UINT64_MAX : pacer_deadline_ms(&e->pacer);
+    if (list_empty(&e->ready)) {
+        return UINT64_MAX;
+    }
+    uint64_t wave_ms = pacer_deadline_ms(&e->pacer);
+    return wave_ms != UINT64_MAX ? wave_ms : n->now_ms + 1; /* Without a wave, long pipelines wait for their turn. */
 }

@@ -29,6 +29,7 @@ struct client_queue {
     uint32_t in_flight;
     uint64_t added;       /* the number of units that were ever added */
     uint64_t wave;        /* the pacer's number for the requests in flight */
+    uint64_t held_seq;    /* node.next_seq when its long pipeline last found no room, or 0 */
     uint64_t progress_ms; /* when the queue was last empty or had a unit answered */
     uint64_t work;        /* the share of node.pending_work that the unsent units have, unless the queue is stalled */
     bool awaits_budget;   /* the first unit is a script that the group has turned away */
@@ -54,6 +55,8 @@ struct open_batch {
     struct list link; /* in engine_node.batches */
     struct list units;
     uint32_t group, n;
+    uint32_t long_units; /* how many of the n units belong to long pipelines of writes */
+    uint64_t began_ms;
     enum batch_class class;
     uint8_t flags;
     size_t bytes;
@@ -82,6 +85,16 @@ static inline void change_work(struct client_queue *q, int64_t change)
     q->work += (uint64_t)change;
     q->n->pending_work += q->stalled ? 0 : (uint64_t)change;
 }
+
+/* A client's pipeline is long if it has this many units. */
+enum { LONG_PIPELINE_UNITS = 128 };
+
+/* Returns how many more units of long pipelines may be sent. The last pipeline may exceed that. */
+int64_t long_pipelines_room(const struct node *n);
+
+/* Returns true if a ready queue with a long pipeline must wait, because there is no room or because lock requests go
+ * first. *room is then not positive. */
+bool long_pipeline_must_wait(struct client_queue *q, int64_t *room);
 
 /* Allocates a copy of a unit for a queue. The copy is in no list. */
 struct pending_unit *pending_unit_new(struct client_queue *q, const struct unit *unit, const struct unit_route *route);
