@@ -248,8 +248,10 @@ static bool node_holds(const struct node *n)
         return flush_ends_soon(n);
     }
     /* Linger: those who were answered by the last batches are about to ask again; a batch of a few now would make them all wait for
-     * two flushes. Never with one client, never longer than a clock tick. */
-    return n->batch_entries > 0 && n->batch_entries * 4 < n->batch_expected * 3 && n->now_ms == n->batch_began_ms;
+     * two flushes. Never with one client, never longer than a clock tick. A service may postdate the batch by another tick, which counts only if no
+     * other group and no read would wait. */
+    bool is_postdated = n->now_ms < n->batch_began_ms && n->n_dirty == 1 && list_empty(&n->groups[n->dirty[0]].reads);
+    return n->batch_entries > 0 && n->batch_entries * 4 < n->batch_expected * 3 && (n->now_ms == n->batch_began_ms || is_postdated);
 }
 
 /* A batch leaves: what to expect of the next one follows it up at once, and down slowly. */

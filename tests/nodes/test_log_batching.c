@@ -110,7 +110,11 @@ static void test_a_handover_takes_one_flush(void **state)
         const char *grant = four_ask(f, node, 0, "LOCK.ACQUIRE r EXCLUSIVE IDEM a");
         four_send(f, node, 1, "LOCK.ACQUIRE r EXCLUSIVE IDEM b WAIT 5000");
         four_run(f, 20);
+        uint64_t writes = four_node(f, leader)->log_seq;
+        four_send(f, node, 2, "LOCK.ACQUIRE r EXCLUSIVE WAIT 5000"); /* It joins the queue in the same flush. */
+        four_run(f, 1);
         assert_int_equal(writes_for(f, node, "LOCK.RELEASE r", grant, "lock_id", " IDEM c"), 1);
+        assert_int_equal(four_node(f, leader)->log_seq, writes + 1);
         assert_non_null(strstr(four_take(f, node, 1), "lock_id"));
         four_stop(f);
     }

@@ -11,6 +11,7 @@
 #include "nodes/lock_manager/lock_authorize.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/machine/lock_budget.h"
+#include "nodes/lock_manager/machine/lock_contention.h"
 #include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
@@ -362,6 +363,22 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
            (version < FEATURE_BATCHED_IDS && lock_batch_has_ids(batch_items(a->payload)));
 }
 
+/* A lock's last holder often asks for it again just before the next one releases it, and that release would wait for
+ * two flushes. A request that only joins a queue therefore lingers for a second entry, until the end of the next
+ * millisecond (node_holds in node.c). */
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
+{
+    struct lock_op op;
+    slice_t resource;
+    if (n->batch_entries == 1 && kind_of(a->payload) == LOCK_OP_ACQUIRE && !node_disk_is_quick(n) &&
+        !consensus_is_bft(n->opt.protocol) &&
+        lock_op_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &op, &resource, 1) && op.wait_ms != 0 &&
+        lock_sm_has_waiters(lock_machine(g), resource)) {
+        n->batch_expected = 2;
+        n->batch_began_ms = n->now_ms + 1;
+    }
+}
+
 static struct reply_format reply_format(bool is_query, slice_t payload)
 {
     uint32_t count = is_query ? 0 : lock_batch_count(batch_items(payload));
@@ -504,6 +521,7 @@ const struct service LOCK_SERVICE = {
     .idle_limit_ms = idle_limit_ms,
     .space_needed = space_needed,
     .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
     .reply_format = reply_format,
     .query = query,
 };

@@ -1,5 +1,6 @@
 /* Replies and queries of the lock service, as RESP3. Queries change nothing and are answered by the leader after a read round. */
 #include "nodes/lock_manager/machine/lock_internal.h"
+#include "nodes/lock_manager/machine/lock_contention.h"
 
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/machine/deadlock_query.h"
@@ -179,6 +180,13 @@ bool lock_sm_fenced(const struct lock_sm *sm, slice_t resource, uint64_t token, 
     }
     *newest = r->token;
     return true;
+}
+
+bool lock_sm_has_waiters(const struct lock_sm *sm, slice_t resource)
+{
+    struct lock_view v;
+    const struct resource *r = resource_peek_by_name(sm, resource, &v);
+    return r != NULL && r->n_places > 0;
 }
 
 static void put_lock_row(struct buf *b, const struct resource *r)
