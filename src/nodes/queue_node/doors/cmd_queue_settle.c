@@ -18,7 +18,7 @@ static void settled(struct multi *m, uint32_t part, slice_t results)
 static void end_settled(struct multi *m, struct buf *reply)
 {
     if (m->sum == 0) {
-        resp_error(reply, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was cancelled or given to another consumer; nothing was done");
+        resp_error(reply, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was given to another consumer; nothing was done");
     } else {
         resp_int(reply, (int64_t)m->sum);
     }
