@@ -14,6 +14,7 @@ const UPKEEP_WAIT_MAX = 500;
 
 const waiting: (() => void)[] = [];
 const upkeep = new Registry<Promise<unknown>>();
+let awaitedReplies = 0;
 let isStarting = false;
 let resuming: { began: number; last: Promise<void> } | undefined;
 
@@ -33,11 +34,18 @@ export function turnToStart(): Promise<void> {
   });
 }
 
+/** Registers a request, which must end with turnToResume(). */
+export function expectReply(): void {
+  awaitedReplies++;
+}
+
 /**
  * Waits until the caller may continue with a reply. Handlers whose replies arrive together would otherwise all block
- * in one turn. They resume a few microtasks apart, so that their next requests still share one write.
+ * in one turn. They resume a few microtasks apart, so that their next requests still share one write. A reply
+ * that is alone need not wait.
  */
-export function turnToResume(): Promise<void> {
+export function turnToResume(): Promise<void> | undefined {
+  if (--awaitedReplies === 0 && !resuming) return undefined;
   const burst = (resuming ??= { began: now(), last: Promise.resolve() });
   const turn: Promise<void> = burst.last.then(async () => {
     const blocked = now() - burst.began;

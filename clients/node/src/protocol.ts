@@ -1,5 +1,5 @@
 /** The arguments of commands, and the forms of their replies. */
-import { randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { types } from 'node:util';
@@ -93,10 +93,14 @@ export function field(reply: Reply, name: string): Reply | undefined {
   return undefined;
 }
 
+const ID_BYTES = 8;
+const IDS_PER_REFILL = 512;
+let randomDigits = '';
+
 /** Returns an ID by which the server recognises a repeated request. */
 export function randomId(): string {
-  const uuid = randomUUID();
-  return uuid.slice(0, 8) + uuid.slice(-8);
+  randomDigits = randomDigits.slice(2 * ID_BYTES) || randomBytes(IDS_PER_REFILL * ID_BYTES).toString('hex');
+  return randomDigits.slice(0, 2 * ID_BYTES);
 }
 
 /** Returns a new name for an owner or a consumer, which shows an operator the host and the process. */

@@ -6,7 +6,7 @@ import {
   UnknownOutcomeError,
 } from './errors';
 import type { Lane, Node } from './node';
-import { trackUpkeep, turnToResume } from './pacing';
+import { expectReply, trackUpkeep, turnToResume } from './pacing';
 import { type Argument, checked, type Command, encode, type Reply } from './protocol';
 import { at, now, pause, RETRY_PAUSE, type Signals, watch } from './time';
 
@@ -112,6 +112,8 @@ class Attempts {
   async run<T>(attempt: (link: Link) => Promise<T>): Promise<T> {
     const { router, exclusiveLane } = this.cluster;
     const { lane = 'shared' } = this.options;
+    const isPaced = lane === 'shared' || lane === 'writes';
+    if (isPaced) expectReply();
     router.refresh(this.began);
     const turn = lane === 'exclusive' ? exclusiveLane.enter() : undefined;
     try {
@@ -127,7 +129,8 @@ class Attempts {
       }
     } finally {
       turn?.leave();
-      if (lane === 'shared' || lane === 'writes') await turnToResume();
+      const resumed = isPaced ? turnToResume() : undefined;
+      if (resumed) await resumed;
     }
   }
 
@@ -178,18 +181,16 @@ class Attempts {
     }
   }
 
-  private async send(node: Node, connection: Connection, commands: Argument[][]): Promise<Reply[]> {
+  private send(node: Node, connection: Connection, commands: Argument[][]): Promise<Reply[]> {
     let size = 0;
     for (const command of commands) for (const argument of command) size += argument.length;
-    try {
-      return await this.waitFor(connection.send(commands), node, connection, now() + size / PROCESSED_BYTES_PER_MS);
-    } catch (error) {
-      connection.retire(); // Later requests would wait behind a reply that may never come.
-      throw error;
-    }
+    const abandon = (): void => connection.retire(); // Later requests would wait behind a reply that may never come.
+    return this.waitFor(connection.send(commands), node, connection, now() + size / PROCESSED_BYTES_PER_MS, abandon);
   }
 
-  private waitFor<T>(answer: Promise<T>, node: Node, connection: Connection, expectedAt: number): Promise<T> {
+  private waitFor<T>(
+    answer: Promise<T>, node: Node, connection: Connection, expectedAt: number, onFailure?: () => void,
+  ): Promise<T> {
     return watch(answer, this.signals, () => {
       const since = Math.max(expectedAt, connection.receivedAt);
       if (node.failedAt > since) return new LinkError(`${node.endpoint.label}: the node is frozen or cut off`);
@@ -197,7 +198,7 @@ class Attempts {
       if (now() >= this.deadline + extension) return new LinkError(`${node.endpoint.label}: no answer in time`);
       this.cluster.suspect(node, since);
       return undefined;
-    });
+    }, onFailure);
   }
 
   /** Records what a failed attempt says about the request and about its node. */

@@ -80,7 +80,6 @@ function subscribe(signal: AbortSignal, action: AbortAction): Cancel {
     signal.addEventListener('abort', runAbortActions);
   }
   const remove = actions.add(action);
-  if (signal.aborted) action(signal.reason);
   return () => {
     remove();
     if (actions.isEmpty) signal.removeEventListener('abort', runAbortActions);
@@ -90,6 +89,7 @@ function subscribe(signal: AbortSignal, action: AbortAction): Cancel {
 /** Calls `action` for each of the signals that is or becomes aborted. */
 export function onAbort(signals: Signals, action: AbortAction): Cancel {
   const cancels = signals.map((signal) => signal && subscribe(signal, action));
+  for (const signal of signals) if (signal?.aborted) action(signal.reason);
   return () => cancels.forEach((cancel) => cancel?.());
 }
 
@@ -110,24 +110,34 @@ function onTick(action: () => void): Cancel {
   return tickActions.add(action);
 }
 
-/** Waits for a promise, unless a signal is aborted or `onStall`, which is called every TICK, returns an error. */
-export function watch<T>(promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined): Promise<T> {
-  let unsubscribe: Cancel | undefined;
-  let stopTicking: Cancel | undefined;
-  const watched = new Promise<T>((resolve, reject) => {
-    promise.then(resolve, reject);
-    unsubscribe = onAbort(signals, reject);
-    stopTicking = onStall && onTick(() => {
+/**
+ * Waits for a promise, unless a signal is aborted or `onStall`, which is called every TICK, returns an error.
+ * `onFailure` is called before the result is rejected.
+ */
+export function watch<T>(
+  promise: Promise<T>, signals: Signals, onStall?: () => Error | undefined, onFailure?: () => void,
+): Promise<T> {
+  return new Promise<T>((resolve, reject) => {
+    const cancels: Cancel[] = [];
+    const fail = (error: Error): void => {
+      for (const cancel of cancels) cancel();
+      onFailure?.();
+      reject(error);
+    };
+    promise.then((value) => {
+      for (const cancel of cancels) cancel();
+      resolve(value);
+    }, fail);
+    for (const signal of signals) {
+      if (signal?.aborted) return fail(signal.reason as Error);
+      if (signal) cancels.push(subscribe(signal, fail as AbortAction));
+    }
+    if (!onStall) return;
+    cancels.push(onTick(() => {
       const error = onStall();
-      if (error) reject(error);
-    });
+      if (error) fail(error);
+    }));
   });
-  const end = (): void => {
-    unsubscribe?.();
-    stopTicking?.();
-  };
-  watched.then(end, end);
-  return watched;
 }
 
 /** Waits for that long, or until one of the signals is aborted. It never rejects. */
