@@ -244,6 +244,22 @@ def test_writes_are_guarded_for_a_user_without_delex():
         play(late_writes_are_void, node, env=USER)
 
 
+def test_a_delete_is_not_repeated_when_its_resend_is_denied():
+    needs_one_program('SINCE needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, 'on', '>secret', '~*', '+@all')
+        stage.connect(f'redis://{stage.api}:secret@{addresses(stage.relay)}')
+        reply, call = stage.relay.hold_reply('DEL'), stage.begin('delete', key=stage.name)
+        reply.wait()
+        stage.raw.cmd('SET', stage.name, 'later')
+        stage.raw.cmd('ACL', 'SETUSER', stage.api, '-delex')
+        reply.lose()
+        call.result('UNKNOWN')
+        assert stage.raw.cmd('GET', stage.name) == 'later'
+
+
 def test_writes_are_guarded_at_cluster_version_10():
     needs_raft('the test starts a single node')
     with Cluster(1, env=CALM, start=False) as cluster:

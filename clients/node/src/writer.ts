@@ -6,7 +6,7 @@
  * the cluster has no condition that the user may use.
  */
 import type { Cluster } from './cluster';
-import { hasCode, RefusedError, SynaxisError } from './errors';
+import { DeniedError, hasCode, RefusedError, SynaxisError } from './errors';
 import { type Argument, asList, asNumber, asText, checked } from './protocol';
 import { exchange, onlyReply, request, type RequestOptions, transact } from './request';
 import { now } from './time';
@@ -38,7 +38,9 @@ export class Writer {
       if (hasSince && await this.writeSince(name, command, deadline, signal)) return;
     } catch (error) {
       const isOldCluster = error instanceof RefusedError && error.message.startsWith('ERR syntax error');
-      if (!isOldCluster && !(name === 'DELEX' && hasCode(error, 'NOPERM'))) throw error;
+      // An unknown outcome can have the same code, and must not be followed by another attempt.
+      const lacksDelex = name === 'DELEX' && error instanceof DeniedError && error.code === 'NOPERM';
+      if (!isOldCluster && !lacksDelex) throw error;
       this.unsupportedUntil[name] = now() + UNSUPPORTED_TIME;
       hasSince = false;
     }
