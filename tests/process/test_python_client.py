@@ -314,6 +314,21 @@ def test_failover_without_permission_for_sentinel():
         assert synaxis.connect(addresses(relay, node), user='ann').cache.get('key') is None
 
 
+@mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', LONG)
+def test_one_missed_survey_does_not_draw_a_client_from_its_gateway_or_pbft_node():
+    with one_node() as (node, _), mock.patch('synaxis._cluster.CHECK_INTERVAL', LONG):
+        cluster = synaxis.connect(addresses(Relay(node), node))._cluster
+        own, other = cluster.nodes
+        cluster.current = own
+        neutral, claiming = (synaxis._routes.Routes([b'cluster', b'1', b'keys', [0], b'topics', [0], b'locks', [0],
+                                                     b'untagged_locks', [0], b'leads', leads]) for leads in (None, [0]))
+        own.routes = mock.AsyncMock(side_effect=[neutral, synaxis._connection.LinkError('no answer in time')])
+        other.routes = mock.AsyncMock(return_value=claiming)
+        for _ in range(2):
+            synaxis._runtime.run(cluster._survey())
+        assert cluster.current is own and not cluster.leaders
+
+
 def test_a_wait_at_a_healthy_node_continues():
     with one_node() as (node, other), mock.patch('synaxis._cluster.OWN_NODE_TIMEOUT', LONG):
         relay = Relay(node)

@@ -283,6 +283,8 @@ class Cluster:
                     is_first_silent |= node is first and isinstance(error, LinkError)
                     if isinstance(error, DeniedError):  # Frequent failed logins would fill the node's log.
                         interval = SURVEY_INTERVAL_MAX
+                    if not self._routes or self._routes.leads is None:
+                        break  # No claim may draw a client away from its gateway, or from the PBFT node that it trusts.
                     continue
                 if node is first:
                     self._routes = routes
