@@ -18,7 +18,10 @@ static void settled(struct multi *m, uint32_t part, slice_t results)
 static void end_settled(struct multi *m, struct buf *reply)
 {
     if (m->sum == 0) {
-        resp_error(reply, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was given to another consumer; nothing was done");
+        /* A script's counts have no node. It can store this text, so replicas of all releases must give it the same. */
+        resp_error(reply, "STALERECEIPT",
+                   "the delivery is over: it was acknowledged, timed out, or the message was %sgiven to another consumer; nothing was done",
+                   m->n != NULL ? "cancelled or " : "");
     } else {
         resp_int(reply, (int64_t)m->sum);
     }
