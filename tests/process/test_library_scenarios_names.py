@@ -1,4 +1,5 @@
 """How all four client APIs look up host names, and check them in certificates. fake_dns.c answers all lookups."""
+import errno
 import os
 import pathlib
 import shutil
@@ -9,6 +10,7 @@ import tempfile
 from harness import SANITIZER, Skip, needs_raft
 from pki import Pki
 from scenarios.drivers import APIS
+from scenarios.relay import Relay
 from scenarios.stage import play, steady_node
 
 
@@ -22,10 +24,22 @@ def mock_names(folder, **names):
     return {'LD_PRELOAD': f'{folder}/mock.so', 'FAKE_DNS': folder, 'ASAN_OPTIONS': 'verify_asan_link_order=0:' + os.environ.get('ASAN_OPTIONS', '')}
 
 
+def relay_beside(refusing, node):
+    """Returns a relay, and binds the socket to its port on 127.0.0.2, where other tests' connections occupy some ports."""
+    while True:
+        relay = Relay(node)
+        try:
+            refusing.bind(('127.0.0.2', relay.port))
+            return relay
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+
+
 def test_a_client_connects_despite_dead_addresses_and_a_slow_name_server():
     def scenario(stage):
         with socket.socket() as refusing:
-            refusing.bind(('127.0.0.2', stage.relay.port))
+            stage.relay = relay_beside(refusing, stage.node)
             for names in ['second'], ['missing', 'hanging', 'second'], ['slow']:
                 stage.connect([f'{name}.test:{stage.relay.port}' for name in names])
                 stage.call('set', key=stage.name, value=names[0])

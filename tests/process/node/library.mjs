@@ -224,7 +224,7 @@ const cases = {
   async orderAcrossLeaders() {
     const other = await connect([address, address], { timeout: 100_000 });
     const { Node } = require(`${folder}/dist/node.js`);
-    const { routes } = Node.prototype;
+    const { routes, closeIdle } = Node.prototype;
     let follower;
     Node.prototype.routes = async function () { // The first address pretends to lead no group.
       follower ??= this;
@@ -232,13 +232,19 @@ const cases = {
       if (this === follower) field(reply, 'leads').length = 0;
       return reply;
     };
+    let hasMoved = false;
+    Node.prototype.closeIdle = function () { // New routes close the idle connections.
+      hasMoved = true;
+      closeIdle.call(this);
+    };
     Node.prototype.health = async () => 'ready';
     const [queue, gate, publishes] = [other.queue('ordered'), new AbortController(), record('QUEUE.PUBLISH')];
     intercept('QUEUE.PUBLISH', ({ args }, socket, proceed) => (args[1] === '0' ? aborted(gate.signal).then(proceed) : proceed()));
     const publish = (number) => queue.publish(number, { key: 'same' });
-    const [first, pooled] = [publish(0), await other.command(['CLIENT ID'])];
+    const first = publish(0);
     jump(2000, 2000);
-    await until(async () => await other.command(['CLIENT ID']) !== pooled); // New routes close the idle connections.
+    await other.command(['PING']); // A request starts the survey.
+    await until(() => hasMoved);
     const later = [publish(1), publish(2), first.then(() => publish(3))];
     await (await connect(address)).close(); // They could have been sent by now.
     gate.abort();
