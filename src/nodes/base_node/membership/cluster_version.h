@@ -142,6 +142,8 @@ enum {
     FEATURE_FILL_RENEWAL = 11,      /* CACHE.LEASE has the option RENEW. */
     FEATURE_TENANTS = 11,           /* Memory and disk are refused by database (docs/internals/tenants.md). */
     FEATURE_JOBS = 11,              /* QUEUE.LIMIT, QUEUE.STATE, QUEUE.SCAN and QUEUE.CANCEL with FORCE exist. */
+    FEATURE_SINCE = 11,             /* SET and DELEX have the option SINCE. */
+    FEATURE_BATCHED_IDS = 11,       /* The operations of a lock batch may have IDEM ids. */
     CLUSTER_VERSION_NEWEST = 11,
 };
 

@@ -1,6 +1,7 @@
 /* Encodes and applies LOCK_OP_BATCH, which carries several operations of one node in one entry (lock_batch.h). */
 #include "nodes/lock_manager/machine/lock_batch.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 

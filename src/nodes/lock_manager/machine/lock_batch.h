@@ -11,9 +11,6 @@
 /* With this many operations, a batch's result is about as large as that of the largest LOCK.ACQUIREALL. */
 enum { LOCK_BATCH_OPS_MAX = 64 };
 
-/* From this cluster version on, the operations of a batch may have IDEM ids. */
-enum { FEATURE_BATCHED_IDS = 11 };
-
 /* The reply to an operation that was skipped because a waiter has its IDEM id. Taking over that wait needs a request
  * ID, so the sender submits the operation again, alone. */
 #define LOCK_BATCH_RESUBMIT SLICE_LIT("+RESUBMIT\r\n")

@@ -1,6 +1,7 @@
 /* Implements since_option.h. The text of a mark is INDEX@GROUP, or 0 for the start of any log. */
 #include "nodes/keyspace/commands/strings/since_option.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "utils/settings/units.h"

@@ -5,8 +5,6 @@
 
 #include "nodes/keyspace/engine/engine.h"
 
-enum { FEATURE_SINCE = 11 };
-
 /* Returns true if argv[i] is SINCE, a mark follows it, and the cluster version has the option. */
 bool since_is_at(const struct command_context *c, uint32_t i);
 
