@@ -21,7 +21,6 @@ export interface AcquireOptions extends Abortable {
 
 export const ACQUIRE_OPTIONS = ['ttl', 'wait', 'owner', 'onLost'] as const;
 const DEFAULT_TTL = 30_000;
-const LONG_QUEUE = 8;
 const GIVE_BACK_TIMEOUT = 3000;
 const GIVE_BACK_ATTEMPTS = [500, 1000, 1500];
 
@@ -62,8 +61,6 @@ class Acquisition {
 
   /** Returns a grant that has most of its TTL left. */
   async run(): Promise<Grant> {
-    // A request that can only queue lets the holder's release go first, which would otherwise wait for its flush.
-    if (this.mustWait && (this.cluster.lockWaiters.get(this.name) ?? 0) >= LONG_QUEUE) await pause(1, [this.signal]);
     while (now() < this.deadline) {
       this.signal.throwIfAborted();
       try {

@@ -190,6 +190,7 @@ class Cluster:
         self.current = self.nodes[0]
         self.leaders: dict[int | None, Node] = {}  # by Raft group
         self.held_locks: set[object] = set()
+        self.lock_waiters: dict[bytes, int] = {}  # the number of tasks that wait for each lock
         self.keepers: dict[int, 'Keeper'] = {}  # by process
         self.inboxes: dict[str, 'Inbox'] = {}  # by topic
         self.closed = False

@@ -36,11 +36,6 @@ REORDER_AFTER = 1 / 8  # A renewal that may be waiting behind another Raft group
 BATCH_WAIT = 1 / 200  # A pipeline waits this long for the previous one, to spare a thread and a connection.
 QUEUE_WAIT = 1 / 20  # It waits this long for all previous ones together.
 
-# A request that will queue behind this many of its own client's is in no hurry. It pauses, because it often follows a
-# handover, and would start a flush just before the next holder's release arrives, which then needs a second one.
-LONG_QUEUE = 8
-LONG_QUEUE_PAUSE = 0.0015
-
 GIVE_BACK_TIMEOUT = 5.0
 WITHDRAWAL_WAITS = (0.5, 1.0, 2.0, 4.0)
 PERMITS_MAX = 2**31 - 1
@@ -107,22 +102,23 @@ class _Acquisition:
 
     async def run(self) -> Grant:
         """Returns a grant that has most of its TTL left."""
-        runtime, keeper = self._cluster.runtime, Keeper.of(self._cluster, os.getpid())
-        ahead = keeper.waiters.get(self._key, 0) if self._is_exclusive and now() < self._wait_until else 0
+        if self._cluster.runtime.is_blocking:
+            return await self._acquire(may_wait=True)
         # A request that waits takes a connection of its own, so tasks, which may be thousands, first try without.
-        if not (runtime.is_blocking or ahead):
+        # For an exclusive lock, that is futile while another task waits for it.
+        waiters = self._cluster.lock_waiters
+        if not (self._is_exclusive and self._key in waiters) or now() >= self._wait_until:
             try:
                 return await self._acquire(may_wait=False)
             except LockedError:
                 if now() >= self._wait_until:
                     raise
-        keeper.count_waiter(self._key, 1)
+        waiters[self._key] = waiters.get(self._key, 0) + 1
         try:
-            if ahead >= LONG_QUEUE:
-                await runtime.sleep(LONG_QUEUE_PAUSE)
             return await self._acquire(may_wait=True)
         finally:
-            keeper.count_waiter(self._key, -1)
+            if others := waiters.pop(self._key) - 1:
+                waiters[self._key] = others
 
     async def _acquire(self, may_wait: bool) -> Grant:
         while now() < self._deadline:
@@ -390,11 +386,10 @@ class Keeper:
 
     def __init__(self, runtime: Runtime) -> None:
         self.has_orphans = False
-        self.waiters: dict[bytes, int] = {}  # the number of the client's calls that wait for each lock
         self._runtime = runtime
         self._pid = os.getpid()
         self._ticker = runtime.ticker(self._step, 'synaxis-locks')
-        self._mutex = threading.RLock()  # It guards both tables. The garbage collector may end a wait while it is held.
+        self._mutex = threading.Lock()  # It guards the table of cohorts, and their times.
         self._cohorts: dict[int, _Cohort] = collections.defaultdict(_Cohort)
         self._was_used = False
 
@@ -402,11 +397,6 @@ class Keeper:
     def of(cluster: Cluster, pid: int) -> 'Keeper':
         """Returns the client's keeper in the process `pid`."""
         return cluster.keepers.get(pid) or cluster.keepers.setdefault(pid, Keeper(cluster.runtime))
-
-    def count_waiter(self, name: bytes, change: int) -> None:
-        with self._mutex:
-            if count := self.waiters.pop(name, 0) + change:
-                self.waiters[name] = count
 
     def add(self, lock: Renewer) -> None:
         with self._mutex:
