@@ -2,6 +2,7 @@
 import asyncio
 import os
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
 from unittest import mock
 
@@ -36,6 +37,35 @@ def test_a_thousand_locks_share_a_thread_and_survive_a_failover():
             wait_for_renewals(locks, 700)
         clock.return_value = 900
         assert not notices and not any(lock.lost for lock in locks)
+
+
+def test_threads_open_few_connections_at_once_and_take_freed_ones():
+    with one_node() as (server, _), mock.patch('synaxis._cluster.HANDSHAKE_TIME_MAX', TTL), \
+            mock.patch('synaxis._cluster.FIRST_SURVEY_DELAY', TTL), ThreadPoolExecutor(30) as pool:
+        client = synaxis.connect(addresses(server), timeout=100)
+        lock, node = client.lock('held', ttl=TTL), client._cluster.current
+        connect, stalled, resume = node.connect, [], threading.Event()
+        own_thread = threading.current_thread()
+
+        async def stall(*arguments):
+            if threading.current_thread() is not own_thread:
+                stalled.append(arguments)
+                resume.wait()
+            return await connect(*arguments)
+
+        node.connect = stall
+        node.drop_idle()
+        try:
+            reads = [pool.submit(client.cache.get, 'key') for _ in range(30)]
+            wait_for('all threads to wait', lambda: len(stalled) + len(node._waiters) == 30, PATIENCE)
+            assert len(stalled) == 4
+            lock.release()  # It does not queue. The waiters leave its connection for renewals.
+            node.put(synaxis._runtime.run(connect(float('inf'), lambda since: None)))
+            wait_for('one connection to serve all waiters', lambda: sum(read.done() for read in reads) == 26, PATIENCE)
+            assert len(stalled) == 4
+        finally:
+            resume.set()
+        assert [read.result() for read in reads] == [None] * 30
 
 
 def test_an_unavailable_raft_group_costs_only_its_own_locks():

@@ -240,7 +240,12 @@ class _Request:
     async def _connect(self) -> Connection:
         self.sent = False
         channel, node = self._channel, self._node
-        channel.connection = channel.move_to(node) or await node.connect(self._deadline, self.on_stall)
+        if connection := channel.move_to(node):
+            return connection
+        if self._cluster.runtime.is_blocking and channel.lane in (Lane.ORDINARY, Lane.UNSHARED):
+            channel.connection = await node.acquire(channel.reserved(), self._deadline, self.on_stall)
+        else:
+            channel.connection = await node.connect(self._deadline, self.on_stall)
         return channel.connection
 
     async def _try_guarded(self) -> list[Any] | None:

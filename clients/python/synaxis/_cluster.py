@@ -12,6 +12,7 @@ import os
 import threading
 import weakref
 from collections.abc import Hashable, Iterable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ._connection import Connection, LinkError, OnStall
@@ -19,9 +20,9 @@ from ._endpoint import Endpoint
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError
 from ._protocol import Value, as_dict
 from ._routes import Routes
-from ._runtime import Runtime
+from ._runtime import Event, Runtime
 from ._sockets import Dialer
-from ._time import Duration, now, seconds
+from ._time import TICK, Duration, now, seconds
 
 if TYPE_CHECKING:
     from ._call import Inbox
@@ -41,6 +42,8 @@ FIRST_SURVEY_DELAY = 1.0  # A client that lives for less than this never asks wh
 SURVEY_INTERVAL = 2.0
 SURVEY_INTERVAL_MAX = 60.0  # This applies if the client has no choice of leaders.
 AVOID_TIME = 5.0  # how long a node that has failed is not used as a leader
+HANDSHAKES_MAX = 4  # how many connections to one node the callers of Node.acquire() open at once
+HANDSHAKE_TIME_MAX = 2.0  # An older handshake does not count, so that a few stalled ones do not hold up the rest.
 
 
 class Health(enum.Enum):
@@ -56,6 +59,14 @@ def _until(deadline: float) -> OnStall:
         if now() >= deadline:
             raise LinkError('no answer in time')
     return on_stall
+
+
+@dataclass(eq=False)
+class _Waiter:
+    """A request that needs a connection. If it is woken without one, it may open one."""
+    reserved: int
+    woken: Event
+    connection: Connection | None = None
 
 
 class Node:
@@ -74,6 +85,8 @@ class Node:
         self._asks_role = False
         self._mutex = threading.Lock()
         self._idle: list[Connection] = []
+        self._waiters: dict[_Waiter, None] = {}  # in the order of arrival
+        self._handshakes: dict[_Waiter, float] = {}  # with the time at which each stops counting
         # Surveys use this connection. Taking an idle one could make a request need a login, which may be refused.
         self._spare: Connection | None = None
         self._closed = False
@@ -97,11 +110,43 @@ class Node:
         self.connect_time = min(self.connect_time, now() - began)
         return connection
 
+    async def acquire(self, reserved: int, deadline: float, on_stall: OnStall) -> Connection:
+        """Waits for a connection that another request frees, or for a turn to open one.
+
+        Hundreds of simultaneous TLS handshakes would make a healthy node fail its checks.
+        """
+        waiter, began = _Waiter(reserved, self._runtime.event()), now()
+        try:
+            with self._mutex:
+                self._waiters[waiter] = None
+                self._wake_waiters()
+            while not await waiter.woken.wait(TICK):
+                on_stall(began)
+                with self._mutex:
+                    self._handshakes = {other: end for other, end in self._handshakes.items() if now() < end}
+                    self._wake_waiters()
+            connection, waiter.connection = waiter.connection, None
+            if connection:
+                if connection.is_usable():
+                    return connection
+                connection.close()
+            if self.failed_at > began:  # A new wait would miss the check that has just failed.
+                on_stall(began)
+            return await self.connect(deadline, on_stall)
+        finally:
+            with self._mutex:
+                self._waiters.pop(waiter, None)
+                self._handshakes.pop(waiter, None)
+                self._wake_waiters()
+            if waiter.connection:
+                self.put(waiter.connection)
+
     def put(self, connection: Connection) -> None:
         """Takes back a connection, which may be closed."""
         with self._mutex:
             if not self._closed and connection.socket.fileno() >= 0 and len(self._idle) < self._runtime.idle_connections_max:
                 self._idle.append(connection)
+                self._wake_waiters()
                 return
         connection.close()
 
@@ -116,7 +161,7 @@ class Node:
     def reset_after_fork(self) -> None:
         self._mutex = threading.Lock()
         self.next_check = -math.inf
-        self.pipelines = {}
+        self.pipelines, self._waiters, self._handshakes = {}, {}, {}
         self.drop_idle()
 
     def slack(self) -> float:
@@ -168,6 +213,20 @@ class Node:
         # Every user may send HELLO, but the role in its reply changes a second later than the reply to CKQUORUM.
         role = as_dict(await connection.call([b'HELLO'], on_stall)).get('role')
         return Health.READY if role == b'master' else Health.NOT_READY
+
+    def _wake_waiters(self) -> None:
+        """Gives idle connections, and then turns to open one, to the oldest waiters. The caller holds the mutex."""
+        while self._waiters:
+            waiter = next(iter(self._waiters))
+            if not waiter.connection:  # Ctrl-C may have interrupted an earlier call.
+                if len(self._idle) > waiter.reserved:
+                    waiter.connection = self._idle.pop()
+                elif len(self._handshakes) < HANDSHAKES_MAX:
+                    self._handshakes[waiter] = now() + HANDSHAKE_TIME_MAX
+                else:
+                    return
+            waiter.woken.set()
+            del self._waiters[waiter]
 
     def _pop(self, reserved: int = 0) -> Connection | None:
         with self._mutex:
