@@ -51,8 +51,8 @@ static void clients_at_every_node(void **state)
 static void refusals_of_other_nodes_are_not_trusted(void **state)
 {
     struct four *f = *state = four_start();
-    /* An operation with IDEM is not batched, so it is proposed before the links are cut. */
-    four_send(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000 IDEM first");
+    /* An operation with WAIT is not batched, so it is proposed before the links are cut. */
+    four_send(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000 IDEM first WAIT 1");
     four_cut(f, 2, true);
     four_cut(f, 3, true);
     for (uint64_t req = 1; req < 100; req++) {
