@@ -36,7 +36,7 @@ struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint
     return out;
 }
 
-/* Of 3f+1 votes, number f+1 in descending order lies between two honest ones. */
+/* Ignores the f highest of the 3f+1 votes and takes the next one, which lies between two honest votes. */
 static void count_votes(struct level_machine *m)
 {
     m->levels = levels_reached_by(m->votes, m->n_votes, (m->n_votes - 1) / 3 + 1);

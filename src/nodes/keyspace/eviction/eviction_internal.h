@@ -30,7 +30,7 @@ enum eviction_request {
     /* The argument is the u64 number of bytes to which the group should shrink, followed by the u64 version and the
      * length-prefixed name of each key. The reply is the number of keys that were evicted. */
     EVICTION_EVICT_KEYS,
-    /* The same for a database that exceeds its quota. The argument begins with its u8 number. */
+    /* This evicts keys of a database above its quota. The argument above follows the u8 database number. */
     EVICTION_EVICT_FOR_QUOTA,
     /* The ceiling is replicated in the same way as the policies (keyspace/engine/ceiling.h). */
     EVICTION_VOTE_CEILING,
