@@ -73,6 +73,7 @@ nav:
       - SECURITY.md
   - Reference:
       - docs/commands.md
+      - docs/command-line.md
       - docs/settings.md
       - docs/limits.md
       - docs/errors.md
