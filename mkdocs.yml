@@ -90,6 +90,7 @@ nav:
       - tests/README.md
       - tools/README.md
       - bench/README.md
+      - bench/methods.md
       - bench/libraries/README.md
       - deploy/README.md
       - docker/README.md

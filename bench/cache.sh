@@ -14,7 +14,7 @@
 #   memory     resident bytes of a line beyond its key and value, at a million lines
 #   failover   the home of some keys is killed with -9, which had copies of its own: time to the next acknowledged write of one of its keys
 #
-# Rates: redis-benchmark for both sides, in alternation within each round, medians over rounds. bench/README.md explains each row.
+# Rates: redis-benchmark for both sides, in alternation within each round, medians over rounds. bench/methods.md explains each row.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -276,7 +276,7 @@ bench_begin
 bench_redis
 gcc -O2 -pthread -o "$work/probe" bench/probe.c || die "bench/probe.c does not build"
 gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/cache_driver" bench/cache_driver.c src/utils/hist.c src/utils/assert.c || die "bench/cache_driver.c does not build"
-gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/rate_driver" bench/rate_driver.c src/utils/hist.c src/utils/assert.c || die "bench/rate_driver.c does not build"
+gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/rate_driver" bench/common/rate_driver.c src/utils/hist.c src/utils/assert.c || die "bench/common/rate_driver.c does not build"
 rm -f "$raw"
 probe before
 for part in "${parts[@]}"; do

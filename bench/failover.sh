@@ -8,7 +8,7 @@
 # and takes the time until the first grant of a request that was sent a millisecond or more after the kill, so that nothing the dead
 # leader had under way counts (etcd's clients give a request up after 500 ms and send it anew: its followers sit on
 # what they forwarded to a dead leader for seven seconds). Then the node is started again; the next trial begins when all nodes are up. Default settings.
-# bench/README.md explains.
+# bench/methods.md explains.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh

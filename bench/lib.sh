@@ -15,7 +15,8 @@ die() {
 
 # Sets $rounds and $seconds by --rounds and --seconds; --help shows the head of the script.
 bench_times() {
-    local script=bench/${0##*/}
+    local script
+    script=$(find bench -maxdepth 2 -name "${0##*/}") # $0 may be relative to the directory that the script has left.
     rounds=3 seconds=5
     while [ $# -gt 0 ]; do
         case "$1" in
@@ -84,13 +85,13 @@ bench_build_tools() {
         die "bench/etcd_lock.go does not build"
 }
 
-# Builds the load generator bench/$1.c as $work/$1.
+# Builds the load generator bench/$1.c in $work, under its base name.
 bench_build_driver() {
-    gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/$1" "bench/$1.c" src/utils/hist.c src/utils/assert.c || die "bench/$1.c does not build"
+    gcc -O2 -D_GNU_SOURCE -Isrc -o "$work/${1##*/}" "bench/$1.c" src/utils/hist.c src/utils/assert.c || die "bench/$1.c does not build"
 }
 
 bench_need_synaxis() {
-    python3 bench/measured.py >/dev/null || exit 1
+    python3 bench/common/measured.py >/dev/null || exit 1
     [ -x "$bin" ] || die "$bin is not a program: correct SYNAXIS, or unset it to build one"
 }
 
@@ -150,8 +151,8 @@ preload=() round_trip_us=0
 
 # slow_down FLUSH_US ROUND_TRIP_US: lengthens each flush to the first time, and delays the links between servers.
 slow_down() {
-    gcc -O2 -D_GNU_SOURCE -DFLUSH_US="$1" -shared -fPIC -o "$work/slow_flush.so" bench/slow_flush.c || die "bench/slow_flush.c does not build"
-    bench_build_driver delay_proxy
+    gcc -O2 -D_GNU_SOURCE -DFLUSH_US="$1" -shared -fPIC -o "$work/slow_flush.so" bench/common/slow_flush.c || die "bench/common/slow_flush.c does not build"
+    bench_build_driver common/delay_proxy
     preload=("LD_PRELOAD=$work/slow_flush.so") round_trip_us=$2
 }
 

@@ -8,7 +8,7 @@
 # Acquire+release pairs of distinct locks, closed loop, at 64 and 256 connections; one connection; CPU of the servers from /proc.
 # etcd gets what it is fastest with: its workers share three client connections (HTTP/2), one per member.
 # Only the system that is measured runs. What the machine can do (fdatasync, loopback) is printed before and after: when the two
-# differ by more than a fifth, the machine was not the same throughout and the ratios are worth little. bench/README.md explains.
+# differ by more than a fifth, the machine was not the same throughout and the ratios are worth little. bench/methods.md explains.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh

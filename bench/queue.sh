@@ -9,7 +9,7 @@
 # 128-byte payloads. Publish: acknowledged when durable, 64 connections with one message each; then many in flight. Consume: a filled queue,
 # one consumer, every message acknowledged. Latency: publish to deliver at 1000 messages a second, open loop, one consumer.
 # Only the system that is measured runs. What the machine can do (fdatasync, loopback) is printed before and after: when the two
-# differ by more than a fifth, the machine was not the same throughout and the ratios are worth little. bench/README.md explains.
+# differ by more than a fifth, the machine was not the same throughout and the ratios are worth little. bench/methods.md explains.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh

@@ -7,7 +7,7 @@
 # Each trial: a closed loop of 16 connections over all nodes publishes to a topic of one partition; after a second the load generator kills the
 # leader of the partition's group and takes the time until the first acknowledgement of a message that was sent a millisecond or more after
 # the kill, so that nothing the dead leader had under way counts. Then the node is started again; the next trial begins when all nodes are up.
-# Default settings. bench/README.md explains.
+# Default settings. bench/methods.md explains.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh

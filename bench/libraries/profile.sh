@@ -1,7 +1,7 @@
 # The libraries profile of speed.sh, which sources this file. README.md in this folder describes the method.
 # shellcheck shell=bash disable=SC2034,SC2154
 
-. bench/speed_cloud.sh # It provides the delays, their check and the probe.
+. bench/speed/speed_cloud.sh # It provides the delays, their check and the probe.
 
 rows=({lock-free,lock-contended,jobs-1,jobs-50,cache-set,cache-hit}-{python,asyncio,node})
 paths=${BENCH_PATHS:-direct,gateway,redis,driver}

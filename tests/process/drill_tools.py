@@ -1,4 +1,4 @@
-"""The operator's side of test_drill.py and bench/recovery.py: copying an archive, and running a standby."""
+"""The operator's side of test_drill.py and bench/storage/recovery.py: copying an archive, and running a standby."""
 import concurrent.futures
 import contextlib
 import datetime

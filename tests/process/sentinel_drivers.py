@@ -1,4 +1,4 @@
-"""Runs real Sentinel drivers against a cluster whose master fails. test_sentinel.py and bench/sentinel.py use it."""
+"""Runs real Sentinel drivers against a cluster whose master fails. test_sentinel.py and bench/faults/sentinel.py use it."""
 import contextlib
 import os
 import signal

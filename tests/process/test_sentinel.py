@@ -15,7 +15,7 @@ STEADY = {'ELECTION_TIMEOUT_MIN': '500', 'ELECTION_TIMEOUT_MAX': '800'}
 
 
 def drivers_go_on(fault):
-    """All drivers begin at the master, which never recovers. bench/sentinel.py measures how long they pause."""
+    """All drivers begin at the master, which never recovers. bench/faults/sentinel.py measures how long they pause."""
     with tempfile.TemporaryDirectory() as folder:
         commands, missing = sentinel_drivers.installed(folder)
         with ProxiedCluster(3, STEADY) as cluster, sentinel_drivers.running(commands, cluster) as drivers:

@@ -1,5 +1,5 @@
 /**
- * The BullMQ producer and worker of bench/jobs.sh and bench/lost_jobs.sh. README.md describes the commands and variables.
+ * The BullMQ producer and worker of bench/jobs/jobs.sh and bench/faults/lost_jobs.sh. README.md describes the commands and variables.
  *
  * Usage: bullmq_jobs.mjs work | add COUNT | produce | settings
  */
@@ -39,7 +39,7 @@ function connection() {
  * Delays the result of each script, which is how BullMQ writes, until WAITAOF has confirmed it on the server's disk and
  * on those of `replicas` replicas. WAITAOF blocks its connection, so one for each script would serialize the jobs.
  * Instead, the scripts that are called while a WAITAOF is in flight form the next batch, and share one. The WAIT
- * before it avoids a stall of up to a second (bench/README.md, "The cloud profile").
+ * before it avoids a stall of up to a second (bench/methods.md, "The cloud profile").
  */
 function confirmScripts(replicas) {
   const send = Redis.prototype.sendCommand;

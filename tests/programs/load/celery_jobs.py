@@ -1,4 +1,4 @@
-"""The Celery producer and worker of bench/jobs.sh and bench/lost_jobs.sh. README.md describes the commands and variables.
+"""The Celery producer and worker of bench/jobs/jobs.sh and bench/faults/lost_jobs.sh. README.md describes the commands and variables.
 
 Usage: celery_jobs.py work | add COUNT | produce | settings
 """

@@ -1,5 +1,5 @@
 /**
- * One round of bench/node_worker.sh: adds a backlog of empty jobs, and prints how many one worker finishes per second.
+ * One round of bench/jobs/node_worker.sh: adds a backlog of empty jobs, and prints how many one worker finishes per second.
  *
  * Usage: node_worker.mjs redis|synaxis PORT COUNT CONCURRENCY
  */

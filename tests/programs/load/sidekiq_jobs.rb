@@ -1,4 +1,4 @@
-# The Sidekiq producer and worker of bench/jobs.sh. README.md describes the commands and variables.
+# The Sidekiq producer and worker of bench/jobs/jobs.sh. README.md describes the commands and variables.
 #
 # Usage: sidekiq_jobs.rb work | add COUNT
 THREADS = 10

@@ -8,7 +8,7 @@
 #include "nodes/keyspace/machine/engine_machine.h"
 
 enum {
-    /* The work that a millisecond of WORK_CEILING allows. bench/script_work.py compares it with Redis. */
+    /* The work that a millisecond of WORK_CEILING allows. bench/commands/script_work.py compares it with Redis. */
     CEILING_WORK_PER_MS = 2 * 1000 * 1000,
     /* A group has this ceiling until its log says otherwise, so these values are part of the cluster version. */
     CEILING_DEFAULT_MS = 5000,

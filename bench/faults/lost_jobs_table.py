@@ -1,0 +1,88 @@
+"""Prints the tables of bench/faults/lost_jobs.sh and all settings. That script describes the exit code.
+
+Usage: lost_jobs_table.py FILE...
+"""
+import collections
+import json
+import pathlib
+import statistics
+import sys
+from collections.abc import Callable
+from typing import Any
+
+TITLES = {'gateway': 'gateways', 'synaxis': 'Synaxis', 'redis': 'Redis'}
+OPERATIONS = {'link': 'broken links', 'replace': 'replaced members', 'outage': 'restarts of the cluster'}
+PLACES = {'apart': 'on a fourth machine', 'beside': "on the servers' machines"}
+
+
+def total(result: dict[str, Any], kind: str) -> str:
+    return f'{sum(fault["lost"] for fault in result["faults"] if fault["kind"] == kind):,}'
+
+
+def pauses(result: dict[str, Any], field: str) -> str:
+    seconds = [fault[field] for fault in result['faults']]
+    return f'{statistics.median(seconds):.1f} s, {max(seconds):.1f} s'
+
+
+ROWS: dict[str, Callable[[dict[str, Any]], str]] = {
+    'acknowledged jobs': lambda result: f'{result["acknowledged"]:,}',
+    '**acknowledged jobs that never ran**': lambda result: f'**{len(result["lost"]):,}**',
+    'of those, when the leader was cut off': lambda result: total(result, 'cut'),
+    'of those, when the leader was killed': lambda result: total(result, 'kill'),
+    'of those, when the leader was frozen': lambda result: total(result, 'freeze'),
+    'of those, in the rolling restart': lambda result: total(result, 'restart'),
+    'jobs that ran more than once': lambda result: f'{result["repeated"]:,}',
+    'exceptions in programs that were not cut off': lambda result: f'{result["exceptions"]:,}',
+    'pause of the slowest producer, median and longest': lambda result: pauses(result, 'producer_pause_s'),
+    'pause in which no job ran, median and longest': lambda result: pauses(result, 'worker_pause_s'),
+    'programs that exited and were restarted': lambda result: str(result['crashes']),
+}
+
+
+def print_comparison(runs: list[dict[str, Any]]) -> None:
+    libraries = runs[0]['libraries']
+    columns = {f'{library} on {TITLES[run["system"]]}': run['libraries'][library] for library in libraries for run in runs}
+    kinds = [fault['kind'] for fault in next(iter(columns.values()))['faults']]
+    faults = ', '.join(f'{kinds.count(kind)} {kind}s' for kind in ('cut', 'kill', 'freeze'))
+    print(f'| {faults} and a rolling restart | {" | ".join(columns)} |')
+    print('| --- ' * (len(columns) + 1) + '|')
+    for title, cell in ROWS.items():
+        print(f'| {title} | {" | ".join(map(cell, columns.values()))} |')
+    print(f'\nEach library has three producers of {runs[0]["rate"]} jobs/s, one on each machine, and three workers {PLACES[runs[0]["workers"]]}.\n')
+    for run in runs:
+        print(f'- {run["version"]}: {"; ".join(run["settings"])}')
+    for title, result in columns.items():
+        print(f'- {title}: {json.dumps(result["settings"])}')
+
+
+def print_operations(runs: list[dict[str, Any]]) -> None:
+    print('\n| behind one gateway | library | acknowledged jobs | never ran | ran more than once | exceptions | programs that exited |')
+    print('| --- ' * 7 + '|')
+    for run in runs:
+        for library, result in run['libraries'].items():
+            kinds = collections.Counter(fault['kind'] for fault in result['faults'])
+            faults = ', '.join(f'{count} {OPERATIONS[kind]}' for kind, count in kinds.items())
+            counts = (result['acknowledged'], len(result['lost']), result['repeated'], result['exceptions'], result['crashes'])
+            print(f'| {faults} | {library} | {" | ".join(f"{count:,}" for count in counts)} |')
+    print()
+    for run in runs:
+        drivers = [f'{library}: {json.dumps(result["settings"])}' for library, result in run['libraries'].items()]
+        print(f'- {run["system"]}, {run["version"]}: {"; ".join(run["settings"] + drivers)}')
+
+
+def has_failed(run: dict[str, Any]) -> bool:
+    fields = ['lost'] if run['system'] in TITLES else ['lost', 'repeated', 'exceptions', 'crashes']
+    return run['system'] != 'redis' and any(result[field] for result in run['libraries'].values() for field in fields)
+
+
+def main() -> int:
+    runs = [json.loads(pathlib.Path(name).read_text(encoding='utf-8')) for name in sys.argv[1:]]
+    if compared := [run for run in runs if run['system'] in TITLES]:
+        print_comparison(compared)
+    if others := [run for run in runs if run['system'] not in TITLES]:
+        print_operations(others)
+    return int(any(map(has_failed, runs)))
+
+
+if __name__ == '__main__':
+    sys.exit(main())
