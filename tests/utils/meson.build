@@ -7,7 +7,7 @@ endforeach
 examples_c = custom_target('command_examples', input : '../../tools/docs/command_examples.txt', output : 'command_examples.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'command_examples', meson.project_version()])
 page_templates = []
-foreach page : ['cache-states', 'commands', 'errors', 'limits', 'log', 'metrics', 'settings']
+foreach page : ['cache-states', 'command-notes', 'commands', 'errors', 'limits', 'log', 'metrics', 'settings']
   page_templates += '../../tools/docs/pages' / page + '.md.in'
 endforeach
 templates_c = custom_target('page_templates', input : page_templates, output : 'page_templates.c',

@@ -23,7 +23,7 @@ extern const unsigned char command_examples[];
 extern const size_t command_examples_bytes;
 
 /* These record what the pages have covered so far. */
-static uint32_t commands_listed;
+static uint32_t commands_listed, notes_listed;
 static bool setting_listed[SETTING_COUNT], metric_listed[METRIC_COUNT + METRIC_GROUP_COUNT];
 
 void put_origin(struct buf *out, const char *source, const char *template_name)
@@ -147,6 +147,42 @@ static void put_syntax(struct buf *out, const struct command *c)
     }
 }
 
+/* Returns the text of command-notes.md.in, with the values of its constants. */
+static const char *command_notes(void)
+{
+    static struct buf text;
+    if (text.len == 0) {
+        page_command_notes(&text);
+        buf_put_u8(&text, '\0');
+    }
+    return (const char *)text.ptr;
+}
+
+/* Appends a command's notes, if it has any. They extend from its heading to the next heading. */
+static void put_notes(struct buf *out, const struct command *c)
+{
+    char heading[64];
+    snprintf(heading, sizeof heading, "\n### %s\n", c->name);
+    const char *notes = strstr(command_notes(), heading);
+    if (notes == NULL) {
+        return;
+    }
+    notes += strlen(heading);
+    const char *end = strstr(notes, "\n##");
+    buf_printf(out, "\n%.*s\n", end != NULL ? (int)(end - notes) : (int)strlen(notes), notes);
+    notes_listed++;
+}
+
+/* Returns the number of commands' headings in command-notes.md.in. */
+static uint32_t count_notes(void)
+{
+    uint32_t count = 0;
+    for (const char *at = command_notes(); (at = strstr(at, "\n### ")) != NULL; at++) {
+        count++;
+    }
+    return count;
+}
+
 static void put_command(struct buf *out, const struct command *c, slice_t example)
 {
     static const struct {
@@ -169,6 +205,7 @@ static void put_command(struct buf *out, const struct command *c, slice_t exampl
     }
     buf_append_str(out, any ? ".\n" : "");
     put_example(out, example);
+    put_notes(out, c);
 }
 
 void put_commands(struct buf *out, const char *group)
@@ -380,6 +417,10 @@ bool pages_are_complete(void)
                 "gen_docs: %u of %u commands are documented; each needs an example in tools/docs/command_examples.txt, "
                 "and its group a section in tools/docs/pages/commands.md.in\n",
                 commands_listed, command_count());
+    }
+    if (notes_listed != count_notes()) {
+        fprintf(stderr, "gen_docs: a heading in tools/docs/pages/command-notes.md.in is repeated, or is no command\n");
+        complete = false;
     }
     for (int i = 0; i < SETTING_COUNT; i++) {
         if (!setting_listed[i]) {

@@ -9,6 +9,7 @@
 
 /* These functions append a whole page. tools/codegen/page_templates.py generates them from the templates. */
 extern void page_cache_states(struct buf *out);
+extern void page_command_notes(struct buf *out);
 extern void page_commands(struct buf *out);
 extern void page_errors(struct buf *out);
 extern void page_limits(struct buf *out);
@@ -26,7 +27,8 @@ void put_size(struct buf *out, uint64_t bytes);
 /* Appends a duration in a unit that expresses it exactly. */
 void put_duration(struct buf *out, uint64_t ms);
 
-/* Appends a section for each command of a group, in the order of command_examples.txt. */
+/* Appends a section for each command of a group, in the order of command_examples.txt. The section ends with the
+ * command's notes from command-notes.md.in. */
 void put_commands(struct buf *out, const char *group);
 /* Appends a section for each of the settings in `names`, which are separated by spaces. */
 void put_settings(struct buf *out, const char *names);
@@ -43,7 +45,7 @@ void put_log_events(struct buf *out);
 /* Appends the MESI transition table of a cache line, or else that of a key at its home. */
 void put_transitions(struct buf *out, bool line);
 
-/* Call this after generating all pages. Returns false, and prints why, if they omit a command or a setting. */
+/* Call this after generating all pages. Returns false, and prints why, if they omit a command, note or setting. */
 bool pages_are_complete(void);
 
 #endif
