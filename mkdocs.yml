@@ -79,6 +79,8 @@ nav:
       - docs/errors.md
       - docs/metrics.md
       - docs/log.md
+      - docs/access-rules.md
+      - docs/older-releases.md
       - docs/*.md
   - Internals:
       - docs/internals/architecture.md
