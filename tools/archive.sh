@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds self-contained archives from this checkout. Their program is linked statically, so it runs on any Linux.
+# Builds self-contained tarballs from this checkout. Their program is linked statically, so it runs on any Linux.
 #
 #   tools/archive.sh DIRECTORY [x86_64] [aarch64]      without an architecture, builds both
 #
@@ -12,7 +12,7 @@ export LC_ALL=C
 checkout=$(realpath "$(dirname "$0")/..")
 
 usage() { sed -n '2,/^set /s/^# \{0,1\}//p' "$0" && exit "$1"; }
-say() { printf 'archive: %s\n' "$*" >&2; }
+say() { printf 'tarball: %s\n' "$*" >&2; }
 
 # Runs a command, and prints the end of its output only if it fails.
 quietly() {
@@ -46,8 +46,8 @@ sources of Synaxis and tools/archive.sh.
 END
 }
 
-# Builds the archive of the architecture $1. The work directory has a fixed path, so that ccache can reuse its results.
-make_archive() {
+# Builds the tarball of the architecture $1. The work directory has a fixed path, so that ccache can reuse its results.
+make_tarball() {
     local version name
     work=$checkout/.run/archive-$1
     rm -rf "$work"
@@ -77,7 +77,7 @@ done
 : "${SOURCE_DATE_EPOCH:=$(git -C "$checkout" log -1 --format=%ct 2>/dev/null || stat -c %Y "$checkout/meson.build")}"
 mkdir -p "$out"
 for arch in "$@"; do
-    make_archive "$arch"
+    make_tarball "$arch"
 done
 cd "$out"
 sha256sum synaxis-*-linux-*.tar.gz | tee SHA256SUMS

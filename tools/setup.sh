@@ -25,7 +25,7 @@
 #   toolchain   what tools/sysroot.sh needs: the compiler and the build system
 #   cross       the same for the other architecture, with qemu-user
 #   libraries, test-libraries  the libraries alone, which tools/sysroot.sh fetches
-#   archive     what the test of the archives needs: BusyBox, dnsmasq and OpenSSL's command line
+#   archive     what the test of the tarballs needs: BusyBox, dnsmasq and OpenSSL's command line
 #   clang       the second compiler
 #   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
 #   fuzz        clang with libFuzzer
@@ -69,7 +69,7 @@ give_up() {
     say "$*"
     say "Synaxis builds on Debian 12 and 13. To run it here without building it:"
     say "  docker compose up      starts three nodes in containers (docs/containers.md)"
-    say "  or unpack an archive, whose program runs on any Linux (docs/install.md)"
+    say "  or unpack a tarball, whose program runs on any Linux (docs/install.md)"
     exit 1
 }
 
@@ -413,7 +413,7 @@ done
 for step in $steps; do
     needed=$(packages_of "$step") || usage
     packages="$packages $needed"
-    # A Debian package or an archive must be built with the distribution's own tools and libraries.
+    # A Debian package or a tarball must be built with the distribution's own tools and libraries.
     # shellcheck disable=SC2086
     case "$step" in package | toolchain | cross) from_dpkg="$from_dpkg $(printf '%s ' $needed)" ;; esac
 done

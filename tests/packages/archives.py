@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""End-to-end test of the self-contained archives.
+"""End-to-end test of the self-contained tarballs.
 
   tests/packages/archives.py [--archives DIRECTORY] [ARCHITECTURE...]      --archives uses what tools/archive.sh built
 
-It builds the archives, by default for both architectures, and runs a cluster from each in a root without any library
-(bare_root.py). With the archive of this machine's architecture, it also follows docs/install.md under systemd.
+It builds the tarballs, by default for both architectures, and runs a cluster from each in a root without any library
+(bare_root.py). With the tarball of this machine's architecture, it also follows docs/install.md under systemd.
 
 The script prints one line per step. If this host has no namespaces, it prints the reason and exits with 77.
 """
@@ -33,21 +33,21 @@ CONTENTS = ('bin/synaxis lib/systemd/system/synaxis.service lib/systemd/system/s
 LICENCES = 'README LGPL-2.1 Apache-2.0 libc6-dev libssl-dev libjemalloc-dev liblua5.1-0-dev liblzf-dev zlib1g-dev'.split()
 
 
-def archive_of(folder, arch):
+def tarball_of(folder, arch):
     [path] = glob.glob(f'{folder}/synaxis-*-linux-{arch}.tar.gz')
     return path
 
 
 def check_contents(folder, arch):
-    path = archive_of(folder, arch)
+    path = tarball_of(folder, arch)
     assert f'{os.path.basename(path)}: OK' in run('sha256sum', '--check', 'SHA256SUMS', cwd=folder)
-    with tarfile.open(path) as archive:
-        members = archive.getmembers()
+    with tarfile.open(path) as tarball:
+        members = tarball.getmembers()
     top = os.path.basename(path).removesuffix('.tar.gz')
     files = {member.name.removeprefix(f'{top}/') for member in members if member.size > 0}
     missing = {*CONTENTS, *(f'share/doc/synaxis/licenses/{name}' for name in LICENCES)} - files
     assert not missing, missing
-    # Nothing depends on who built the archive, or when.
+    # Nothing depends on who built the tarball, or when.
     assert {(member.uid, member.gid, member.mtime, member.mode & 0o077 | 0o011) for member in members} == {(0, 0, members[0].mtime, 0o055)}
 
 
@@ -56,9 +56,9 @@ def follow_the_page(base, folder):
         three = [lab.start(name) for name in lab.names]
         know_each_other(three)
         for machine in three:
-            machine.give(archive_of(folder, platform.machine()), '/srv')
+            machine.give(tarball_of(folder, platform.machine()), '/srv')
             machine.give(f'{folder}/SHA256SUMS', '/srv')
-        follow(three, 'docs/install.md', '## The archive', '## The package')
+        follow(three, 'docs/install.md', '## The tarball', '## The package')
         follow(three, 'docs/install.md', '## Three machines')
         three[0].run('systemctl start synaxis-backup && ls /var/backups/synaxis/*.backup')
 
@@ -72,7 +72,7 @@ def in_namespaces(*arguments):
 
 def check_all(folder, architectures):
     for arch in architectures:
-        step(f'{arch}: the archive is complete and matches its checksum', check_contents, folder, arch)
+        step(f'{arch}: the tarball is complete and matches its checksum', check_contents, folder, arch)
         with tempfile.TemporaryDirectory(prefix='synaxis-root.') as root:
             in_namespaces('--archives', folder, '--root', root, arch)
     if platform.machine() in architectures:
@@ -92,17 +92,17 @@ def main():
     given = options.parse_args()
     if given.root:
         [arch] = given.architectures
-        bare_root.check(given.root, archive_of(given.archives, arch), arch)
+        bare_root.check(given.root, tarball_of(given.archives, arch), arch)
     elif given.machines:
-        step('from the archive to three secured nodes under systemd (docs/install.md)', follow_the_page, given.machines, given.archives)
+        step('from the tarball to three secured nodes under systemd (docs/install.md)', follow_the_page, given.machines, given.archives)
     else:
         namespaces = subprocess.run([f'{ROOT}/tools/testing/check-namespaces.sh'], capture_output=True, text=True, check=False)
         if namespaces.returncode != 0:
             raise NoMachine(namespaces.stdout.strip())
         javascript()  # npm fetches BullMQ now, because the namespaces have no network.
-        with tempfile.TemporaryDirectory(prefix='synaxis-archives.') as folder:
+        with tempfile.TemporaryDirectory(prefix='synaxis-tarballs.') as folder:
             if not given.archives:
-                step('the archives are built', run, f'{ROOT}/tools/archive.sh', folder, *given.architectures)
+                step('the tarballs are built', run, f'{ROOT}/tools/archive.sh', folder, *given.architectures)
             check_all(given.archives or folder, given.architectures)
         print('packages: all passed')
 
@@ -111,7 +111,7 @@ if __name__ == '__main__':
     try:
         main()
     except (NoMachine, Skip) as reason:
-        print(f'packages: the archives were not run: {reason}')
+        print(f'packages: the tarballs were not run: {reason}')
         sys.exit(77)
     except AssertionError:
         traceback.print_exc(file=sys.stdout)

@@ -1,7 +1,7 @@
-"""Runs a cluster from an archive in a root that has BusyBox and no C library. It must run under isolated().
+"""Runs a cluster from a tarball in a root that has BusyBox and no C library. It must run under isolated().
 
 The root is configured like other distributions: its certificate authorities are where Fedora keeps them, and its
-nsswitch.conf and openssl.cnf name modules that would break the program. An archive of another architecture runs under
+nsswitch.conf and openssl.cnf name modules that would break the program. A tarball of another architecture runs under
 qemu-user, with pages of 64 KiB if that version of QEMU can emulate them.
 """
 import os
@@ -19,7 +19,7 @@ from support.programs import check_program, javascript
 # The first name is in /etc/hosts, and only DNS knows the others. The last one needs the search domain.
 HOSTS = {'n1': 'first', 'n2': 'second.synaxis.test', 'n3': 'third'}
 ADDRESSES = {'n1': '127.0.0.11', 'n2': '127.0.0.12', 'n3': '127.0.0.13'}
-PASSWORD = 'a-password-for-the-archive'
+PASSWORD = 'a-password-for-the-tarball'
 USER = 990
 BUNDLE = '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem'
 MODULE = '__attribute__((constructor)) static void loaded(void) { __builtin_trap(); }'
@@ -84,7 +84,7 @@ def add_emulator(root):
                         *(['-p', '65536'] if root.arch == 'aarch64' else [])]
 
 
-def unpack(root, archive):
+def unpack(root, tarball):
     os.chmod(root.path, 0o755)
     for name, text in FILES.items():
         root.write(name, text)
@@ -99,8 +99,8 @@ def unpack(root, archive):
     run('mount', '--bind', '/dev/null', f'{root.path}/dev/null')
     if root.emulated:
         add_emulator(root)
-    shutil.copy(archive, root.path)
-    run(*root.words('tar', '-xzf', os.path.basename(archive), '-C', '/usr/local', '--strip-components=1'))
+    shutil.copy(tarball, root.path)
+    run(*root.words('tar', '-xzf', os.path.basename(tarball), '-C', '/usr/local', '--strip-components=1'))
     assert 'synaxis' in root.synaxis('--version')
 
 
@@ -110,7 +110,7 @@ def refuse_to_build(root):
     for script, *arguments in (['run'], ['tools/setup.sh', 'run']):
         shutil.copy(f'{ROOT}/{script}', f'{root.path}/checkout/{script}')
         done = root.attempt(f'/checkout/{script}', *arguments)
-        assert done.returncode == 1 and 'docker compose up' in done.stderr and 'archive' in done.stderr, done
+        assert done.returncode == 1 and 'docker compose up' in done.stderr and 'tarball' in done.stderr, done
 
 
 def start_dns(root):
@@ -181,9 +181,9 @@ def stop(root):
     assert [node.wait(120) for node in root.nodes.values()] == [0, 0, 0]
 
 
-def check(path, archive, arch):
+def check(path, tarball, arch):
     root = Root(path, arch)
-    step(f'{arch}: it is unpacked in a root without libraries', unpack, root, archive)
+    step(f'{arch}: it is unpacked in a root without libraries', unpack, root, tarball)
     step(f'{arch}: ./run and setup.sh fail there, and name the alternatives', refuse_to_build, root)
     start_dns(root)
     try:

@@ -109,7 +109,7 @@ def system(has=None, offers=None):
 
 
 def check_refusal(done, reason):
-    assert done.returncode == 1 and reason in done.stderr and 'docker compose up' in done.stderr and 'archive' in done.stderr, done
+    assert done.returncode == 1 and reason in done.stderr and 'docker compose up' in done.stderr and 'tarball' in done.stderr, done
 
 
 def test_packages_are_chosen_by_what_apt_offers():

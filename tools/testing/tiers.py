@@ -215,7 +215,7 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     **{f'fuzz-{part}': ('ten minutes of libFuzzer for each target', [Fuzzers('fuzz', FUZZ_SECONDS, part, FUZZ_PARTS)])
        for part in range(1, FUZZ_PARTS + 1)},
     'mutants': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants')]),
-    'archives': ('the archives of both architectures, each as a cluster in a root without libraries (needs root)',
+    'archives': ('the tarballs of both architectures, each as a cluster in a root without libraries (needs root)',
                  [BareMachine('archives', ('tests/packages/archives.py',), needs=('process', 'drivers', 'cross', 'archive'), passes=r'^packages: .*: good, ')]),
     'arm64': ('the arm64 build under qemu-user: its results beside those of x86-64, and mixed clusters',
               [ServerScript('arm64', ('tests/arm64/run.py',), needs=('process', 'cross'), passes=r'^arm64: \S+ passed$')]),

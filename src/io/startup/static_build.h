@@ -1,4 +1,4 @@
-/* Start-up of the statically linked program that the archives contain (tools/archive.sh). */
+/* Start-up of the statically linked program that the tarballs contain (tools/archive.sh). */
 #ifndef SYN_IO_STARTUP_STATIC_BUILD_H
 #define SYN_IO_STARTUP_STATIC_BUILD_H
 
