@@ -5,7 +5,7 @@ Shell scripts stand in for ssh, scp, systemctl, apt-get, docker, helm and kubect
 import fcntl
 import os
 
-from harness import wait_for
+from harness import free_port, wait_for
 from support.recipes import finish, help_example, manual, shell
 
 
@@ -81,3 +81,26 @@ def test_an_unfinished_removal_does_not_stop_the_node():
             finish(run)
         sh.cluster.all[0].kill()
         sh.run('synaxis cache set key value --timeout 30s')
+
+
+def test_the_installed_cluster_admits_the_installed_gateway() -> None:
+    """Follows docs/install.md with one node. Both machines share a directory."""
+    def block(fragment: str) -> str:
+        return manual('docs/install.md', fragment)
+
+    with shell() as sh:
+        sh.local = {'n1:7380,n2:7380,n3:7380': f'n1@127.0.0.1:{free_port()}', '0.0.0.0': '127.0.0.1',
+                    '7379': str(free_port()), '7381': str(free_port()), '/etc/synaxis': f'{sh.home}/etc',
+                    '/var/lib/synaxis': f'{sh.home}/lib', '~/ca': f'{sh.home}/ca'}
+        sh.script('bin/ssh', 'shift; exec "$@"')
+        for name in ('chown', 'systemctl'):
+            sh.script(f'bin/{name}', ':')
+        sh.run('set -e; mkdir etc\n' + block('keygen --tls n1') + 'cp -r tls ~/ca\n' + block('keygen --tls app1'))
+        sh.start('synaxis server --config etc/synaxis.conf --tls-cert etc/tls/n1.crt --tls-key etc/tls/n1.key '
+                 f'--resp-port {free_port()} --node-port {free_port()} --request-timeout 30s')
+        sh.start('synaxis gateway --config etc/gateway.conf --resp-port 7379')
+        login = 'password=$(cat etc/password)\n'
+        write = login + 'REDISCLI_AUTH=$password redis-cli -p 7379 SET price 10; true'
+        wait_for('the gateway to serve', lambda: sh.run(write).strip() == 'OK')
+        assert sh.run(login + block('enable --now synaxis-gateway')).strip() == '10'
+        assert 'NOAUTH' in sh.run('redis-cli -p 7379 GET price; true')
