@@ -168,7 +168,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "SYNAXIS_TARGET_PASSWORD=secret synaxis export rediss://new-redis:6380/0 --db 2 --replace"},
     {"backup", cmd_backup, "FILE|-|--dir DIR|--follow DIR", 0, 1, false, "dir keep follow retain min-free max-size retire verify quiet",
      "Writes all data of the running cluster to a file, which appears only when it is complete, or to standard output (-). With --follow, it archives all writes continuously.",
-     "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh archive 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
+     "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh vault 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
     {"restore", cmd_restore, "FILE|DIR", 1, 1, false, "config data-dir node-id cluster-nodes cluster-time check lock-pause wait-for-replicas until follow http shards quiet",
      "Creates a node's data directory for a new cluster, from a backup or an archive. With --follow, it is a standby until it is promoted.",
      "synaxis restore synaxis-2026-11-23 --check --config /etc/synaxis/synaxis.conf\nsynaxis restore synaxis-2026-11-23 --wait-for-replicas --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},

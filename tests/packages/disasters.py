@@ -87,7 +87,7 @@ def turn_on_backups(lab):
 
 
 def timed_backups(lab):
-    """Fills the cluster, lets the timer make backups until retention deletes one, and copies the rest to the archive.
+    """Fills the cluster, lets the timer make backups until retention deletes one, and copies the rest to the backup machine.
 
     Returns the cluster's contents.
     """
@@ -103,22 +103,22 @@ def timed_backups(lab):
     assert len(first.run(f'ls {BACKUPS}').split()) == 2
     for machine in nodes(lab):
         machine.wait('the metric', 'curl -s --cacert /etc/synaxis/tls/ca.crt https://localhost:8000/metrics | grep ^synaxis_backup_last_success')
-    archive = lab.start('archive')
-    know_each_other([archive, first])
-    follow([archive], PAGE, '### Copies on another machine', '## Restoring')
+    vault = lab.start('vault')
+    know_each_other([vault, first])
+    follow([vault], PAGE, '### Copies on another machine', '## Restoring')
     return stored
 
 
 def remote_backup(lab, package):
-    """Makes a backup on the archive, which runs no node, with the settings that the page lists for that."""
-    archive = lab.all['archive']
-    archive.give(package, '/srv')
-    archive.run('apt-get install -y ./synaxis_*.deb && install -d -o synaxis /srv/remote && cd /etc/synaxis && '
-                'scp -q root@n1:/etc/synaxis/backup.env root@n1:/etc/synaxis/tls/ca.crt . && chmod 644 ca.crt && '
-                'printf "SYNAXIS_NODES=n2:7379,n3:7379\\nBACKUP_OPTIONS=--timeout 30s --quiet\\n'
-                'SYNAXIS_TLS_CA=/etc/synaxis/ca.crt\\nBACKUP_DIR=/srv/remote\\n" >>backup.env')
-    assert 'n1,n2,n3' in archive.run('systemctl start synaxis-backup && synaxis inspect /srv/remote/*.backup')
-    assert 'groups' not in archive.run('journalctl -u synaxis-backup'), '--quiet was not passed on'
+    """Makes a backup on the backup machine, which runs no node, with the settings that the page lists for that."""
+    vault = lab.all['vault']
+    vault.give(package, '/srv')
+    vault.run('apt-get install -y ./synaxis_*.deb && install -d -o synaxis /srv/remote && cd /etc/synaxis && '
+              'scp -q root@n1:/etc/synaxis/backup.env root@n1:/etc/synaxis/tls/ca.crt . && chmod 644 ca.crt && '
+              'printf "SYNAXIS_NODES=n2:7379,n3:7379\\nBACKUP_OPTIONS=--timeout 30s --quiet\\n'
+              'SYNAXIS_TLS_CA=/etc/synaxis/ca.crt\\nBACKUP_DIR=/srv/remote\\n" >>backup.env')
+    assert 'n1,n2,n3' in vault.run('systemctl start synaxis-backup && synaxis inspect /srv/remote/*.backup')
+    assert 'groups' not in vault.run('journalctl -u synaxis-backup'), '--quiet was not passed on'
 
 
 def replace(lab, names, package):
@@ -128,7 +128,7 @@ def replace(lab, names, package):
     for name in names:
         lab.start(name).give(package, '/srv')
     know_each_other(nodes(lab))
-    know_each_other([lab.all['archive'], lab.all['n1']])
+    know_each_other([lab.all['vault'], lab.all['n1']])
 
 
 def check_contents(lab, stored):
@@ -145,11 +145,11 @@ def check_contents(lab, stored):
 
 
 def restore(lab, package, stored):
-    """Destroys all three machines, installs new ones, and restores the newest backup of the archive."""
+    """Destroys all three machines, installs new ones, and restores the newest backup on the backup machine."""
     replace(lab, NODES, package)
     follow(nodes(lab), 'docs/install.md', '## The package', end='## Testing a failure')
     assert lab.all['n1'].run('synaxis cache get price >/dev/null 2>&1; echo $?') == '6', 'the new cluster is not empty'
-    follow([*nodes(lab), lab.all['archive']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
+    follow([*nodes(lab), lab.all['vault']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
     check_contents(lab, stored)
 
 

@@ -235,7 +235,7 @@ def use_all(lab, folder):
 
 def on_machines(base, folder):
     """Runs the steps that need machines. This is the child process that runs under isolated()."""
-    with Machines(base, ['n1', 'n2', 'n3', 'alone', 'archive']) as lab:
+    with Machines(base, ['n1', 'n2', 'n3', 'alone', 'vault']) as lab:
         try:
             use_all(lab, folder)
         except AssertionError:

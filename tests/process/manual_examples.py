@@ -121,7 +121,7 @@ def translated(env):
     ours = {'build/synaxis': BINARY, '10.0.0.4:7380': '127.0.0.1:1',
             '.run/': env['RUN_DIR'] + '/', **{str(7379 + 10 * n): str(resp + 10 * n) for n in range(4)},
             **{str(8000 + n): str(http + n) for n in range(4)}}
-    ours.update({f'localhost:{7380 + 10 * n}': f"localhost:{int(env['PEER_PORT']) + 10 * n}" for n in range(3)})
+    ours.update({f'localhost:{7380 + 10 * n}': f"localhost:{int(env['PEER_PORT']) + 10 * n}" for n in range(4)})
     # An election on a busy machine must not make a gateway's commands time out.
     ours['gateway --cluster-nodes'] = 'gateway --request-timeout 30s --cluster-nodes'
     names = re.compile('|'.join(rf'(?<![\w/]){re.escape(name)}(?!\d)' for name in ours))
@@ -151,6 +151,7 @@ def type_example(example, terminal, ours, known):
         if not example.soon or time.monotonic() > deadline:
             wanted = f'the page shows:\n{example.reply}' if example.reply is not None else f'exit code {code}'
             return [f'line {example.line}:\n{ours(example.code)}\n--- {wanted}\n--- it says:\n{said}']
+        time.sleep(0.1)
 
 
 def type_page(text, ours, terminal):
@@ -182,6 +183,7 @@ def type_on_own_cluster(text, modules=None):
         os.symlink(os.path.abspath(BINARY), os.path.join(installed, 'synaxis'))
         terminal = Terminal(folder, {'PATH': f"{installed}:{os.environ['PATH']}", 'SYNAXIS_NODES': nodes, 'PYTHONPATH': f'{ROOT}/clients/python'})
         try:
+            terminal.type('sh', "trap 'kill -KILL $(jobs -pr); wait' EXIT")  # A page may leave background jobs.
             return type_page(text, translated(env), terminal)
         finally:
             terminal.close()

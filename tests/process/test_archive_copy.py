@@ -49,7 +49,7 @@ def test_the_copy_is_encrypted_outlasts_local_losses_and_is_pruned_only_to_a_res
         say(cluster.nodes[0], 'SET', 'last', 'write')
         archiver.stop()
         operator = Operator(cluster.base)
-        assert 'would not be encrypted' in operator.run(copy.replace('vault:', 'storage:'), 1)
+        assert 'would not be encrypted' in operator.run(copy.replace('offsite:', 'storage:'), 1)
 
         base = Path(archiver.files('base-*')[-1])
         whole = base.read_bytes()

@@ -27,6 +27,15 @@ def run_examples(page):
 globals().update({test: functools.partial(run_examples, page) for test, page in tested_pages().items()})
 
 
+def test_standby_after_a_disaster() -> None:
+    """The planned switch ends the old cluster, so the page's disaster needs another one."""
+    page, cuts = re.subn(r'(?s)## A planned switch\n.*(?=## After a disaster\n)', '', read('docs/standby.md'))
+    page, steps = re.subn('<!-- not typed: a test of its own -->', '', page)
+    assert cuts and steps
+    complaints = type_on_own_cluster(page)
+    assert not complaints, '\n'.join(complaints)
+
+
 def test_the_pages_with_examples_are_found():
     assert {'README.md', 'docs/commands.md', 'docs/locks.md'} <= set(tested_pages().values())
     assert all(examples(read(page)) for page in ON_THREE_MACHINES)
