@@ -97,7 +97,8 @@ def test_permits_sessions_and_observers_go_through_a_rolling_restart():
 
 def test_the_sql_fence_refuses_only_earlier_holders():
     database = sqlite3.connect(':memory:')
-    database.executescript('CREATE TABLE report (id, text, token BIGINT); INSERT INTO report (id) VALUES (7)')
+    database.executescript('CREATE TABLE report (id, text); INSERT INTO report (id) VALUES (7)')
+    database.execute(manual('docs/locks.md', 'token BIGINT'))
     update = manual('docs/locks.md', 'UPDATE report')
     assert [database.execute(update, {'text': '', 'token': token}).rowcount for token in (9, 9, 10, 9)] == [1, 1, 1, 0]
     database.close()
