@@ -16,6 +16,9 @@ import time
 
 import redis
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
+from bench.common.tables import print_header, print_row  # noqa: E402
+
 BULLMQ = pathlib.Path(__file__).resolve().parents[2] / 'tests/programs/load/bullmq_jobs.mjs'
 BULLMQ_SECONDS = 11  # An idle worker polls every 5 s, and checks for stalled jobs every 30 s.
 CONSUME = 'QUEUE.CONSUME idle GROUP {port} CONSUMER worker'
@@ -72,11 +75,11 @@ def poll_bullmq(http_port: int, port: int) -> str:
 
 
 def print_polls(http_port: int, *ports: int) -> None:
-    print('| log entries | follower | gateway |\n| --- | --- | --- |')
-    print(f'| an idle BullMQ worker | {" | ".join(poll_bullmq(http_port, port) for port in ports)} |')
+    print_header('log entries', 'follower', 'gateway')
+    print_row('an idle BullMQ worker', *(poll_bullmq(http_port, port) for port in ports))
     connect(ports[0]).execute_command('QUEUE.CREATE', 'idle')
     for title, command in POLLS.items():
-        print(f'| {title} | {" | ".join(poll_command(http_port, port, command) for port in ports)} |')
+        print_row(title, *(poll_command(http_port, port, command) for port in ports))
 
 
 async def count_at(port: int, stop: asyncio.Event, latencies: list[float]) -> None:
@@ -104,9 +107,9 @@ async def print_counts(ports: list[int]) -> bool:
     failures = [outcome for outcome in outcomes if outcome is not None]
     for failure in failures[:5]:
         print(repr(failure), file=sys.stderr)
-    print(f'| commands while the servers restarted | {len(latencies):,} |')
-    print(f'| clients with a failed, lost or repeated command | {len(failures)} |')
-    print(f'| the slowest command | {max(latencies, default=0):.2f} s |')
+    print_row('commands while the servers restarted', f'{len(latencies):,}')
+    print_row('clients with a failed, lost or repeated command', len(failures))
+    print_row('the slowest command', f'{max(latencies, default=0):.2f} s')
     return not failures
 
 

@@ -111,9 +111,10 @@ for round in $(seq "$rounds"); do
     measure_separate
 done
 python3 - "$raw" <<'EOF'
-import json
 import statistics
 import sys
+
+from bench.common.tables import print_header, print_row, read_results
 
 
 def cpu_us(run: dict) -> list[float]:
@@ -122,12 +123,11 @@ def cpu_us(run: dict) -> list[float]:
     return [(b - a) / 1000 / count for a, b in zip(run['before'], run['after'])]
 
 
-runs = [json.loads(line) for line in open(sys.argv[1], encoding='utf-8')]
-print('| CPU per operation | busiest of 3 | busiest of 9 | ratio | all 3 | all 9 |')
-print('| --- | --- | --- | --- | --- | --- |')
+runs = read_results(sys.argv[1])
+print_header('CPU per operation', 'busiest of 3', 'busiest of 9', 'ratio', 'all 3', 'all 9')
 for row in dict.fromkeys(run['row'] for run in runs):
     top3, top9, all3, all9 = (
         statistics.median(combine(cpu_us(run)) for run in runs if (run['row'], run['nodes']) == (row, size))
         for combine in (max, sum) for size in (3, 9))
-    print(f'| {row} | {top3:.1f} µs | {top9:.1f} µs | {top9 / top3:.2f} | {all3:.1f} µs | {all9:.1f} µs |')
+    print_row(row, f'{top3:.1f} µs', f'{top9:.1f} µs', f'{top9 / top3:.2f}', f'{all3:.1f} µs', f'{all9:.1f} µs')
 EOF

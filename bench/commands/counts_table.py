@@ -3,9 +3,13 @@
 Usage: counts_table.py FOLDER
 """
 import json
+import os
 import re
 import sys
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 LOADS = {'set-1': 'durable SET', 'set-16': 'durable SET, pipelines of 16', 'lock-1': 'lock pair', 'lock-16': 'lock pair, pipelines of 16',
          'evalsha-16': 'EVALSHA with one SET, pipelines of 16', 'multi-16': 'MULTI with two SETs, pipelines of 16'}
@@ -45,10 +49,9 @@ def main() -> None:
     sides = [side for side in (Path(sys.argv[1], name) for name in ('before', 'after')) if side.exists()]
     rows = {title: [by_callgrind(side / load) | by_perf(side / load) for side in sides] for load, title in LOADS.items() if (sides[0] / load).exists()}
     columns = list(next(iter(rows.values()))[0])
-    lines = [['for each', *columns], ['---'] * (1 + len(columns))]
-    lines += [[title, *(' to '.join(number(side[name]) for side in counted) for name in columns)] for title, counted in rows.items()]
-    for line in lines:
-        print(f'| {" | ".join(line)} |')
+    print_header('for each', *columns)
+    for title, counted in rows.items():
+        print_row(title, *(' to '.join(number(side[name]) for side in counted) for name in columns))
 
 
 if __name__ == '__main__':

@@ -5,11 +5,12 @@ Usage: beside_table.py FILE
 FILE holds the raw results of stores.sh, tls.sh, transactions.sh, scripts.sh, collections.sh or jobs.sh. A result either
 belongs to one of the loads in ROWS, or is a single number whose `what` is the title of its row.
 """
-import json
 import statistics
 import sys
 from collections.abc import Callable
 from typing import Any
+
+from tables import print_header, print_row, read_results
 
 TITLES = {'embedded': 'files', 'redis': 'Redis', 'synaxis': 'Synaxis', 'tls': 'TLS', 'singles': 'five SETs', 'exec': 'MULTI, five SETs, EXEC',
           'evals': 'five EVALs', 'redis-singles': 'Redis, five SETs', 'redis-evals': 'Redis, five EVALs'}
@@ -30,19 +31,18 @@ ROWS: list[tuple[str, str, Callable[[Any], float]]] = [
 
 
 def main() -> None:
-    with open(sys.argv[1], encoding='utf-8') as lines:
-        rows = [json.loads(line) for line in lines]
+    rows = read_results(sys.argv[1])
     systems = list(dict.fromkeys(row['system'] for row in rows))
     pair = len(systems) == 2
-    print(f'| figure | {" | ".join(TITLES.get(system, system) for system in systems)} |' + (' ratio |' if pair else ''))
-    print('| --- ' * (1 + len(systems) + pair) + '|')
+    print_header('figure', *(TITLES.get(system, system) for system in systems), *(['ratio'] if pair else []))
     titles = dict.fromkeys(row['what'] for row in rows if not isinstance(row['result'], dict))
     for name, what, pick in ROWS + [(title, title, float) for title in titles]:
         sides = [[pick(row['result']) for row in rows if row['system'] == system and row['what'] == what] for system in systems]
         if all(sides) and any(sides[0]):
             medians = [statistics.median(side) for side in sides]
             digits = 0 if medians[0] >= 100 else 1
-            print(f'| {name} | {" | ".join(f"{one:,.{digits}f}" for one in medians)} |' + (f' {medians[1] / medians[0]:.2f} |' if pair else ''))
+            ratio = [f'{medians[1] / medians[0]:.2f}'] if pair else []
+            print_row(name, *(f'{one:,.{digits}f}' for one in medians), *ratio)
 
 
 if __name__ == '__main__':

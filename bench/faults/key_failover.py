@@ -20,6 +20,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
 from bench.common import measured  # noqa: E402
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(measured.ROOT, 'tests', 'process'))
@@ -82,11 +83,11 @@ def main() -> None:
     parser.add_argument('settings', nargs='*', metavar='NAME=value')
     args = parser.parse_args()
     env = dict(setting.split('=', 1) for setting in args.settings)
-    print('| median and longest pause | write | read miss |\n| --- | --- | --- |')
+    print_header('median and longest pause', 'write', 'read miss')
     for role in ('leader', 'follower'):
         for fault in FAULTS:
             writes, reads = zip(*(trial(role, fault, env, args.idle) for _ in range(args.trials)))
-            print(f'| {role} {fault} | {summary(writes)} | {summary(reads)} |', flush=True)
+            print_row(f'{role} {fault}', summary(writes), summary(reads))
 
 
 if __name__ == '__main__':

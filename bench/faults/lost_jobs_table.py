@@ -4,11 +4,15 @@ Usage: lost_jobs_table.py FILE...
 """
 import collections
 import json
+import os
 import pathlib
 import statistics
 import sys
 from collections.abc import Callable
 from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 TITLES = {'gateway': 'gateways', 'synaxis': 'Synaxis', 'redis': 'Redis'}
 OPERATIONS = {'link': 'broken links', 'replace': 'replaced members', 'outage': 'restarts of the cluster'}
@@ -44,10 +48,9 @@ def print_comparison(runs: list[dict[str, Any]]) -> None:
     columns = {f'{library} on {TITLES[run["system"]]}': run['libraries'][library] for library in libraries for run in runs}
     kinds = [fault['kind'] for fault in next(iter(columns.values()))['faults']]
     faults = ', '.join(f'{kinds.count(kind)} {kind}s' for kind in ('cut', 'kill', 'freeze'))
-    print(f'| {faults} and a rolling restart | {" | ".join(columns)} |')
-    print('| --- ' * (len(columns) + 1) + '|')
+    print_header(f'{faults} and a rolling restart', *columns)
     for title, cell in ROWS.items():
-        print(f'| {title} | {" | ".join(map(cell, columns.values()))} |')
+        print_row(title, *map(cell, columns.values()))
     print(f'\nEach library has three producers of {runs[0]["rate"]} jobs/s, one on each machine, and three workers {PLACES[runs[0]["workers"]]}.\n')
     for run in runs:
         print(f'- {run["version"]}: {"; ".join(run["settings"])}')
@@ -56,14 +59,14 @@ def print_comparison(runs: list[dict[str, Any]]) -> None:
 
 
 def print_operations(runs: list[dict[str, Any]]) -> None:
-    print('\n| behind one gateway | library | acknowledged jobs | never ran | ran more than once | exceptions | programs that exited |')
-    print('| --- ' * 7 + '|')
+    print()
+    print_header('behind one gateway', 'library', 'acknowledged jobs', 'never ran', 'ran more than once', 'exceptions', 'programs that exited')
     for run in runs:
         for library, result in run['libraries'].items():
             kinds = collections.Counter(fault['kind'] for fault in result['faults'])
             faults = ', '.join(f'{count} {OPERATIONS[kind]}' for kind, count in kinds.items())
             counts = (result['acknowledged'], len(result['lost']), result['repeated'], result['exceptions'], result['crashes'])
-            print(f'| {faults} | {library} | {" | ".join(f"{count:,}" for count in counts)} |')
+            print_row(faults, library, *(f'{count:,}' for count in counts))
     print()
     for run in runs:
         drivers = [f'{library}: {json.dumps(result["settings"])}' for library, result in run['libraries'].items()]

@@ -16,6 +16,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
 from bench.common import measured  # noqa: E402
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(measured.ROOT, 'tests', 'process'))
@@ -50,12 +51,11 @@ def main() -> None:
         commands, missing = sentinel_drivers.installed(folder)
         for reason in missing:
             print(f'not measured: {reason}', file=sys.stderr)
-        print('| median and longest pause (trials) | ' + ' | '.join(commands) + ' |')
-        print('| --- ' * (len(commands) + 1) + '|')
+        print_header('median and longest pause (trials)', *commands)
         for fault in sentinel_drivers.FAULTS:
             results = [trial(commands, fault) for _ in range(trials)]
             cells = [summary([result[name] for result in results if name in result]) for name in commands]
-            print(f'| {fault} | ' + ' | '.join(cells) + ' |', flush=True)
+            print_row(fault, *cells)
 
 
 if __name__ == '__main__':

@@ -1,6 +1,5 @@
 """Prints the raw results of speed.sh as Markdown tables of medians, followed by the conditions of the run and its noise."""
 import argparse
-import json
 import math
 import os
 import re
@@ -10,6 +9,9 @@ from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
+from bench.common.tables import print_table, read_results  # noqa: E402
 
 Entries = dict[tuple[str, str], list[Any]]  # The key is a system and a load, and the list has one entry per round.
 Figure = Callable[[Any], float]
@@ -127,7 +129,7 @@ TAILS = {'latency-set': {'p99': 'p99', 'p999': 'p99.9'}}  # The other rows have 
 
 
 def read_entries(path: Path) -> list[Any]:
-    entries = [json.loads(line) for line in path.read_text(encoding='utf-8').splitlines()]
+    entries = read_results(path)
     for entry in entries:
         errors = entry['result'].get('errors', 0)  # The lock loads count their errors by kind.
         if any(errors.values()) if isinstance(errors, dict) else errors:
@@ -257,12 +259,6 @@ class Report:
         if ('machine', 'link') in self.entries:
             text += f'\nA round trip between servers took {range_ms("link", "latency_us")} ms.'
         return text
-
-
-def print_table(table: list[list[str]]) -> None:
-    for line in [table[0], ['---'] * len(table[0]), *table[1:]]:
-        print(f'| {" | ".join(line)} |')
-    print()
 
 
 def print_libraries(report: Report) -> None:

@@ -8,8 +8,12 @@ import contextlib
 import os
 import socket
 import subprocess
+import sys
 import tempfile
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 ALLOCATORS: dict[str, dict[str, str]] = {
     'glibc': {},
@@ -73,9 +77,9 @@ def main() -> None:
         while time.monotonic() < deadline:
             longest = {name: max(longest[name], node.milliseconds_for(b'PING')) for name, node in nodes.items()}
             time.sleep(0.002)
-        print('| allocator | CPU time of the load | loaded | 30 s after FLUSHALL | slowest reply |')
+        print_header('allocator', 'CPU time of the load', 'loaded', '30 s after FLUSHALL', 'slowest reply')
         for name, node in nodes.items():
-            print(f'| {name} | {loaded[name][0]:.1f} s | {loaded[name][1]} MiB | {node.resident_mib()} MiB | {longest[name]:.0f} ms |')
+            print_row(name, f'{loaded[name][0]:.1f} s', f'{loaded[name][1]} MiB', f'{node.resident_mib()} MiB', f'{longest[name]:.0f} ms')
 
 
 if __name__ == '__main__':

@@ -23,6 +23,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
 from bench.common import measured  # noqa: E402
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(measured.ROOT, 'tests', 'process'))
@@ -114,12 +115,11 @@ def main() -> None:
     parser.add_argument('policies', nargs='*', default=['allkeys-lru', 'allkeys-lfu'])
     args = parser.parse_args()
     requests = zipf_requests(args.zipf)
-    print('| policy | Synaxis | keys | Redis | keys | exact LRU |\n| --- | --- | --- | --- | --- | --- |')
+    print_header('policy', 'Synaxis', 'keys', 'Redis', 'keys', 'exact LRU')
     for policy in args.policies:
         ours, our_keys = measure_synaxis(policy, requests, args.seconds)
         theirs, their_keys = measure_redis(args.redis, policy, requests, args.seconds, our_keys)
-        print(f'| `{policy}` | {ours:.1%} | {our_keys:,.0f} | {theirs:.1%} | {their_keys:,.0f} | '
-              f'{exact_lru(requests, round(our_keys)):.1%} |', flush=True)
+        print_row(f'`{policy}`', f'{ours:.1%}', f'{our_keys:,.0f}', f'{theirs:.1%}', f'{their_keys:,.0f}', f'{exact_lru(requests, round(our_keys)):.1%}')
 
 
 if __name__ == '__main__':

@@ -12,6 +12,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..'))
 from bench.common import measured  # noqa: E402
+from bench.common.tables import print_header, print_row  # noqa: E402
 
 measured.path()  # The harness reads SYNAXIS when it is imported.
 sys.path.insert(0, os.path.join(measured.ROOT, 'tests', 'process'))
@@ -127,7 +128,7 @@ def main() -> None:
     parser.add_argument('rows', nargs='+')
     options = parser.parse_args()
     harness.Cluster.place = os.path.abspath(options.work)
-    print('| row | figure | median | range |\n| --- | --- | --- | --- |', flush=True)
+    print_header('row', 'figure', 'median', 'range')
     with open(options.raw, 'w', encoding='utf-8') as raw:
         for row in options.rows:
             subject, variant = row.split('-')
@@ -137,7 +138,7 @@ def main() -> None:
             for name in rounds[0]:
                 values = [figures[name] for figures in rounds]
                 spread = f'{shown(min(values))} to {shown(max(values))}' if len(values) > 1 else ''
-                print(f'| {row} | {name} | {shown(statistics.median(values))} | {spread} |', flush=True)
+                print_row(row, name, shown(statistics.median(values)), spread)
 
 
 if __name__ == '__main__':
