@@ -66,5 +66,7 @@ def dialogue(line, block, notes):
 def tested_pages():
     """Maps the name of a test in test_manual_examples.py to its page, for every page whose examples run on one machine."""
     pages = ['README.md', *sorted(f'docs/{path.name}' for path in ROOT.glob('docs/*.md'))]
-    return {'test_' + pathlib.Path(page).stem.lower().replace('-', '_'): page
-            for page in pages if page not in ON_THREE_MACHINES and examples((ROOT / page).read_text('utf-8'))}
+    named = {pathlib.Path(page).stem.lower().replace('-', '_'): page for page in pages}
+    named |= {f'{library}_readme': f'clients/{library}/README.md' for library in ('node', 'python')}
+    return {f'test_{name}': page for name, page in named.items()
+            if page not in ON_THREE_MACHINES and examples((ROOT / page).read_text('utf-8'))}

@@ -97,6 +97,7 @@ FULL_ONLY = [
     'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
     'test_schedule_clients.test_old_and_new_libraries_share_a_schedule',
+    'test_node_package.test_a_git_url_installs_the_same_library',
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_queue_states.test_scans_of_100000_messages_and_of_long_reasons',
     'test_unwell_node',

@@ -13,6 +13,7 @@ PROGRAM = '''
 import importlib.metadata, sys, synaxis
 assert synaxis.__file__.startswith(sys.prefix), synaxis.__file__
 assert {'py.typed', 'LICENSE', 'schedule.lua'} <= {file.name for file in importlib.metadata.files('synaxis')}
+assert '# Synaxis for Python' in importlib.metadata.metadata('synaxis')['Description']
 synaxis.connect(sys.argv[1]).cache.set('version', importlib.metadata.version('synaxis'))
 '''
 

@@ -5,7 +5,7 @@ import { Cache } from './cache';
 import { Calls } from './call';
 import { Cluster, type Logger } from './cluster';
 import { Election } from './election';
-import { type EndpointOptions, parseEndpoints } from './endpoint';
+import { type EndpointOptions, type Environment, parseEndpoints } from './endpoint';
 import { describe, LockLostError } from './errors';
 import type { Lock } from './lock';
 import { applicationCommand, type Command, type Reply } from './protocol';
@@ -133,11 +133,21 @@ export class Client {
  * @param nodes Every node, as in 'n1,n2:7389' or 'redis://:password@n1,n2,n3'. The default is $SYNAXIS_NODES.
  */
 export async function connect(nodes?: string | readonly string[], options: ConnectOptions = {}): Promise<Client> {
+  return connectWith(process.env, nodes ?? process.env.SYNAXIS_NODES ?? '', options);
+}
+
+/**
+ * Connects as connect() does, but takes the default credentials and TLS settings from `env`.
+ * @internal
+ */
+export async function connectWith(
+  env: Environment, nodes: string | readonly string[], options: ConnectOptions,
+): Promise<Client> {
   checkOptions(options, 'user', 'password', 'database', 'clientName', 'timeout', 'logger', 'tls', 'tlsCa', 'tlsCert',
     'tlsKey', 'tlsServerName');
   const { timeout = DEFAULT_TIMEOUT, logger = console, signal } = options;
   if (typeof logger.warn !== 'function') throw new TypeError('logger must have the method warn()');
-  const endpoints = parseEndpoints(nodes ?? process.env.SYNAXIS_NODES ?? '', options);
+  const endpoints = parseEndpoints(nodes, options, env);
   const cluster = new Cluster(endpoints, duration('timeout', timeout, 100, TIMEOUT_MAX), logger, options.clientName);
   try {
     await request(cluster, 'read', ['HELLO'], { signal }); // Unlike PING, HELLO needs no permission.

@@ -38,6 +38,9 @@ export interface Endpoint {
   login: () => Argument[][];
 }
 
+/** The variables that provide the defaults of the options. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 interface Address {
   host: string;
   port: number;
@@ -87,9 +90,9 @@ function agreed<K extends keyof Address>(name: K, sources: Partial<Address>[]): 
   return [...values][0];
 }
 
-function loginCommands(addresses: Address[], options: EndpointOptions): Argument[][] {
-  const user = options.user ?? agreed('user', addresses) ?? process.env.SYNAXIS_USER;
-  const given = options.password ?? agreed('password', addresses) ?? process.env.SYNAXIS_PASSWORD ?? '';
+function loginCommands(addresses: Address[], options: EndpointOptions, env: Environment): Argument[][] {
+  const user = options.user ?? agreed('user', addresses) ?? env.SYNAXIS_USER;
+  const given = options.password ?? agreed('password', addresses) ?? env.SYNAXIS_PASSWORD ?? '';
   const password = given.replace(/[\r\n]+$/, ''); // A password that was read from a file may end with a newline.
   const database = integer('database', agreed('database', [options, ...addresses]) ?? 0, 0, DATABASE_MAX);
   const auth = user || password ? ['AUTH', user || 'default', password] : [];
@@ -103,9 +106,11 @@ function isLoopback(host: string): boolean {
 }
 
 /** Returns a function that gives the TLS settings for a host, or undefined if TLS is off. */
-function tlsSettings(wanted: boolean, options: EndpointOptions): ((host: string) => Endpoint['tls']) | undefined {
-  const ca = options.tlsCa || process.env.SYNAXIS_TLS_CA;
-  const serverName = options.tlsServerName || process.env.SYNAXIS_TLS_SERVER_NAME;
+function tlsSettings(
+  wanted: boolean, options: EndpointOptions, env: Environment,
+): ((host: string) => Endpoint['tls']) | undefined {
+  const ca = options.tlsCa || env.SYNAXIS_TLS_CA;
+  const serverName = options.tlsServerName || env.SYNAXIS_TLS_SERVER_NAME;
   if (typeof (options.tls ?? false) !== 'boolean') throw new TypeError('tls must be a boolean: see tlsCa and tlsCert');
   if (options.tlsKey && !options.tlsCert) throw new TypeError('tlsKey needs tlsCert');
   if (!(wanted || options.tls || ca || options.tlsCert || serverName)) return undefined;
@@ -124,12 +129,14 @@ function tlsSettings(wanted: boolean, options: EndpointOptions): ((host: string)
 }
 
 /** Returns at least one endpoint. */
-export function parseEndpoints(nodes: string | readonly string[], options: EndpointOptions): Endpoint[] {
+export function parseEndpoints(
+  nodes: string | readonly string[], options: EndpointOptions, env: Environment,
+): Endpoint[] {
   const text = [nodes].flat().join(',');
   if (!text) throw new TypeError('no nodes are given: pass their addresses, or set SYNAXIS_NODES');
   const addresses = text.split(',').map((part, index) => parseAddress(part.trim(), index));
-  const login = loginCommands(addresses, options);
-  const tlsOf = tlsSettings(addresses.some((address) => address.wantsTls), options);
+  const login = loginCommands(addresses, options, env);
+  const tlsOf = tlsSettings(addresses.some((address) => address.wantsTls), options, env);
   return addresses.map(({ host, port }) => {
     const label = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
     return { host, port, label, tls: tlsOf?.(host), login: () => login };
