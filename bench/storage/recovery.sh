@@ -27,7 +27,8 @@ done
 [ ${#rows[@]} -gt 0 ] || die "BENCH_ROWS='${BENCH_ROWS:-}' selects no row (see --help)"
 bench_need_synaxis
 bench_begin
-bench_install gcc libc6-dev python3 nodejs npm
+bench_install gcc libc6-dev python3
+command -v npm >/dev/null || bench_install nodejs npm
 bench_build_driver common/rate_driver
 SYNAXIS=$bin python3 -B bench/storage/recovery.py --work "$work" --raw "$results/recovery.jsonl" \
     --rounds "$rounds" --seconds "$seconds" --megabytes "${BENCH_MB:-1024}" "${rows[@]}"
