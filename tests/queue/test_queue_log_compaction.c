@@ -291,6 +291,22 @@ static void pbft_replicas_agree_and_get_below_the_chunk_limit(void **state)
     fake_fini(&other);
 }
 
+/* A pass misses the chunks that are still being written, which must not count as finished. */
+static void low_space_does_not_copy_a_growing_backlog(void **state)
+{
+    (void)state;
+    for (uint64_t offset = 0; offset < MESSAGES; offset++) {
+        queue_log_append(disk.q, &(struct queue_appended){TOPIC, 0, offset, {offset + 1, 2}, 0, body_of(offset)});
+        if (offset % 700 == 0) {
+            fake_write(&disk, true);
+            queue_log_set_conditions(disk.q, &(struct compaction_conditions){.is_space_low = true, .spare_bytes = MIB});
+            queue_log_tidy(disk.q);
+            assert_false(queue_log_is_emptying(disk.q));
+            fake_write_all(&disk);
+        }
+    }
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, start, teardown)
 
 int main(void)
@@ -299,6 +315,7 @@ int main(void)
         CASE(existing_data_shrinks_after_the_upgrade),
         CASE(a_few_large_finished_messages_are_noticed),
         CASE(the_obsolete_end_of_a_restored_file_is_freed),
+        CASE(low_space_does_not_copy_a_growing_backlog),
         CASE(a_failed_write_loses_nothing),
         CASE(random_deliveries_read_little),
         CASE(a_sequential_reader_gets_whole_chunks),

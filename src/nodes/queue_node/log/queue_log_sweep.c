@@ -81,7 +81,8 @@ static void choose_focus(struct queue_log *q)
     const struct log_file *best = NULL;
     list_each (it, &q->files) {
         const struct log_file *f = CONTAINER_OF(it, struct log_file, all);
-        bool pays = f->swept > 0 && f->swept < s->conditions.spare_bytes && 5 * f->swept < 3 * f->extent;
+        bool pays =
+            f->writes == 0 && f->swept > 0 && f->swept < s->conditions.spare_bytes && 5 * f->swept < 3 * f->extent;
         best = pays && (best == NULL || f->swept * best->extent < best->swept * f->extent) ? f : best;
     }
     if (best != NULL && s->focus == 0 && s->conditions.is_space_low) {

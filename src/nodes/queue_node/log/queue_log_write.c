@@ -223,6 +223,7 @@ void queue_log_written(struct queue_log *q, uint64_t file, uint64_t offset, bool
     map_remove(&q->writes_by_place, &w->by_place);
     list_remove(&w->all);
     w->file->writes--;
+    w->file->swept += w->bytes; /* The sweep may have passed this chunk, which must not count as finished. */
     if (w->part != NULL && w->move) {
         move_written(q, w->part, part_at(w->part, w->base), w, ok);
     } else if (w->part != NULL) {
