@@ -89,6 +89,26 @@ def test_bullmq_starts_beyond_the_reserve_for_scripts() -> None:
         db.lower('maxmemory-db3')
 
 
+def test_scripts_renew_and_release_without_any_allowance() -> None:
+    renew = ('if redis.call("GET", KEYS[1]) == "me" then redis.call("SET", KEYS[1], "me", "PX", 600000) '
+             'redis.call("SREM", "stalled", 1) end ')
+    for quota in QUOTAS:
+        with database(1, CACHE_MEMORY='1gb') as db:
+            for key in range(5 if quota == 'maxmemory-db3' else 0):  # This exceeds the reserve for scripts.
+                retry(db.client.cmd, 'SETRANGE', key, 52 * MIB, 'x', words=('OOM',))
+            send_all(db.client, [('SET', 'lock', 'me', 'PX', 600000), ('SADD', 'stalled', 1)])
+            db.lower(quota)
+            db.exhaust()
+            grow = ('EVAL', renew + 'redis.call("RPUSH", "results", ARGV[1])', 1, 'lock', 'x' * 50000)
+            assert any(db.refusal(grow) for _ in range(20))
+            assert not db.refusal(('SET', 'lock', 'me', 'PX', 600000))
+            assert not db.refusal(('EVAL', renew, 1, 'lock')), quota
+            for command in ('SET', 'RPUSH', 'SADD', 'APPEND'):
+                assert db.refusal(('EVAL', renew + 'redis.call(ARGV[1], "new", 1)', 1, 'lock', command)), (quota, command)
+            for call in ('"PEXPIRE", KEYS[1], 600000', '"DEL", KEYS[1]'):
+                assert db.client.cmd('EVAL', f'return redis.call({call})', 1, 'lock') == 1
+
+
 def test_laravel_drains_without_an_allowance_for_results() -> None:
     need_php('Illuminate/Queue', 'php-illuminate-queue')
     for quota in QUOTAS:

@@ -58,26 +58,10 @@ bool disk_admits_command(struct command_context *c)
            disk_refuse(c->run, db, c->reply);
 }
 
-/* Returns true if the text has the name of a growing command other than `except` in quotes. */
-static bool names_growing_command(const struct execution *x, slice_t text, const struct command *except)
-{
-    for (size_t start = 0, i = 0; i < text.len; i++) {
-        if (text.ptr[i] == '\'' || text.ptr[i] == '"') {
-            const struct command *cmd = execution_find_command(x, slice_of(text.ptr + start, i - start));
-            if (cmd != NULL && cmd != except && may_grow(cmd)) {
-                return true;
-            }
-            start = i + 1;
-        }
-    }
-    return false;
-}
-
 /* Decides on a script's first write to an exhausted database. One that would be refused halfway must not begin. */
 static bool may_begin_exhausted(const struct command_context *c, slice_t script, uint32_t db, uint32_t *cleaning)
 {
     struct execution *x = c->run;
-    bool renews = command_space_need(x, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
     if (x->current.disk_refused != 0) {
         return false;
     }
@@ -85,7 +69,7 @@ static bool may_begin_exhausted(const struct command_context *c, slice_t script,
         *cleaning = 1u << db;
         return true;
     }
-    return !names_growing_command(x, script, renews ? c->cmd : NULL);
+    return !script_names_command(c, script, may_grow);
 }
 
 void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)

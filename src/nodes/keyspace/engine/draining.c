@@ -102,6 +102,21 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
     return renews_member ? DRAIN_WORK : DRAIN_NONE;
 }
 
+bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *))
+{
+    bool renews = command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
+    for (size_t start = 0, i = 0; i < script.len; i++) {
+        if (script.ptr[i] == '\'' || script.ptr[i] == '"') {
+            const struct command *cmd = execution_find_command(c->run, slice_of(script.ptr + start, i - start));
+            if (cmd != NULL && !(renews && cmd == c->cmd) && matches(cmd)) {
+                return true;
+            }
+            start = i + 1;
+        }
+    }
+    return false;
+}
+
 enum drain_class drain_class_of_transaction(const struct execution *x)
 {
     enum drain_class lowest = DRAIN_ESSENTIAL;

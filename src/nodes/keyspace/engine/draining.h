@@ -13,6 +13,10 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 /* Classifies the script with this text by its first write. */
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);
 
+/* Returns true if the script's text has the name of a matching command in quotes. The command of its first write, `c`,
+ * does not count if that write is a renewal. */
+bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *));
+
 /* Classifies the current unit, a valid transaction, by the commands that store data. */
 enum drain_class drain_class_of_transaction(const struct execution *x);
 

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/keyspace/engine/draining.h"
+#include "nodes/keyspace/engine/space_need.h"
 
 #include <string.h>
 
@@ -123,6 +124,19 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
     return true;
 }
 
+static bool may_grow(const struct command *cmd)
+{
+    return cmd->traits & TRAIT_GROWS;
+}
+
+/* Returns true if a script, judging by its first write and its text, only renews or deletes. */
+static bool adds_nothing(const struct command_context *c, slice_t script)
+{
+    enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
+    return c->run->version >= FEATURE_TENANTS && (need == SPACE_RENEWS || (need == SPACE_FREES && !may_grow(c->cmd))) &&
+           !script_names_command(c, script, may_grow);
+}
+
 /* `c` is the first write of the script with this text, or the command that runs it. */
 static bool admits_script(struct command_context *c, slice_t script, bool needs_room)
 {
@@ -138,6 +152,9 @@ static bool admits_script(struct command_context *c, slice_t script, bool needs_
         admitted = needs_room
                        ? class != DRAIN_NONE && (has_reserve(x, database) || has_script_allowance(x, database, class))
                        : has_script_allowance(x, database, class);
+        if (!admitted && c->in_script && adds_nothing(c, script)) {
+            return true; /* It is not admitted to the database, so may_finish() refuses any growth. */
+        }
         x->current.memory_granted = admitted;
     }
     x->current.admitted_databases |= (uint16_t)(admitted << database);
