@@ -92,6 +92,7 @@ def test_the_limit_survives_restarts_a_lost_disk_and_a_restore():
         path = os.path.join(old.base, 'file.backup')
         back_up(old, path)
         restore(path, new)
-        new.start()
+        new.nodes[0].start()  # Only the release that has restored a directory can start on it, even with --beside.
+        new.wait_ready()
         await_shown(old.nodes + new.nodes, 16 << 20)
         wait_for('room', lambda: fits(new.nodes[0], 2 * SETTING))
