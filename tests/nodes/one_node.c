@@ -272,7 +272,8 @@ bool one_unconfirmed;
 static void one_begin(struct one_node *o)
 {
     struct node_options *n = &o->options;
-    struct store_options so = {.node_uuid_seed = 5, .self = 1, .node_name = SLICE_LIT("n1"), .groups = n->groups, .segment_bytes = 64 * 1024};
+    node_id_t self = n->is_gateway ? 1 : n->self;
+    struct store_options so = {.node_uuid_seed = 4 + self, .self = self, .node_name = SLICE_LIT("n1"), .groups = n->groups, .segment_bytes = 64 * 1024};
     struct buf error = {0};
     struct store_location place = embedded_location(&o->files);
     syn_assert(store_open(&place, &so, &o->store, &o->recovered, &error) == STORE_OK);

@@ -1,6 +1,7 @@
-/* Tests bursts on a slow link between a whole gateway and a whole member, in virtual time. */
+/* Tests bursts on a slow link from a gateway or a follower to the member that leads, in virtual time. */
 #include "one_node.h"
 
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -10,10 +11,11 @@
 
 enum { STEP_MS = 10, TIMEOUT_MS = 1000, EXTENSION_MS = 30000, MIB = 1 << 20, VALUE_BYTES = 100000, CLIENTS = 100 };
 
-static struct one_node member, gateway;
+static struct one_node member, remote;
 static struct node_options gateway_options;
 static struct buf description;
 static size_t bytes_per_s, arrived[2], longest_queue;
+static bool has_lost_leader;
 
 /* Moves one step's bytes. `*credit` is the part of the first frame that has already arrived. */
 static void transmit(struct one_node *from, struct one_node *to, size_t *credit)
@@ -38,24 +40,25 @@ static void transmit(struct one_node *from, struct one_node *to, size_t *credit)
 
 static void step(void)
 {
-    transmit(&gateway, &member, &arrived[0]);
+    transmit(&remote, &member, &arrived[0]);
     longest_queue = member.to_peer.len > longest_queue ? member.to_peer.len : longest_queue;
-    transmit(&member, &gateway, &arrived[1]);
+    transmit(&member, &remote, &arrived[1]);
+    has_lost_leader |= remote.node->groups[0].leader == 0;
 }
 
-/* Waits for a reply at the gateway, and returns its first byte. */
+/* Waits for a reply at the remote, and returns its first byte. */
 static char await_reply(conn_id_t conn)
 {
-    for (uint64_t since_ms = gateway.now_ms; gateway.conns[conn].out.len == 0; step()) {
-        assert_true(gateway.now_ms - since_ms <= TIMEOUT_MS + EXTENSION_MS);
+    for (uint64_t since_ms = remote.now_ms; remote.conns[conn].out.len == 0; step()) {
+        assert_true(remote.now_ms - since_ms <= TIMEOUT_MS + EXTENSION_MS);
     }
-    return one_take(&gateway, conn)[0];
+    return one_take(&remote, conn)[0];
 }
 
 static void send_write(conn_id_t conn)
 {
-    buf_printf(&gateway.conns[conn].in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%*s", VALUE_BYTES, VALUE_BYTES, "");
-    one_send(&gateway, conn, "\r\n");
+    buf_printf(&remote.conns[conn].in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%*s", VALUE_BYTES, VALUE_BYTES, "");
+    one_send(&remote, conn, "\r\n");
 }
 
 static void configure_member(struct node_options *options)
@@ -82,13 +85,13 @@ static int start(void **state)
     gateway_set_identity(&gateway_options, 77);
     assert_true(gateway_adopt_description(&gateway_options, buf_slice(&description)));
     one_options = configure_gateway;
-    one_start(&gateway, 1);
+    one_start(&remote, 1);
     one_peer_opens(&member);
-    one_peer_accepts(&gateway, member.options.self);
+    one_peer_accepts(&remote, member.options.self);
     bytes_per_s = MIB;
     arrived[0] = arrived[1] = longest_queue = 0;
     for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
-        one_open(&gateway, conn, DOOR_RESP);
+        one_open(&remote, conn, DOOR_RESP);
         step();
     }
     send_write(1);
@@ -96,10 +99,50 @@ static int start(void **state)
     return 0;
 }
 
+static void configure_follower(struct node_options *options)
+{
+    configure_member(options);
+    options->groups = 1;
+    options->request_timeout_ms = 3000;
+}
+
+static void configure_leader(struct node_options *options)
+{
+    configure_follower(options);
+    options->self = 2; /* This is the preferred leader. */
+    /* Without a third member, the leader must be patient with the acknowledgements that wait in the backlog. */
+    options->election_ms_min = 10000;
+    options->election_ms_max = 11000;
+}
+
+static int start_follower(void **state)
+{
+    (void)state;
+    one_options = configure_leader;
+    one_start(&member, 2);
+    one_options = configure_follower;
+    one_start(&remote, 2);
+    one_peer_opens(&member);
+    one_peer_accepts(&remote, member.options.self);
+    bytes_per_s = 100 * (size_t)MIB;
+    arrived[0] = arrived[1] = 0;
+    for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
+        one_open(&remote, conn, DOOR_RESP);
+    }
+    for (; !member.node->groups[0].leads || remote.node->cluster_version < CLUSTER_VERSION_NEWEST; step()) {
+        assert_true(member.now_ms < 60000);
+        if (member.node->groups[0].consensus != NULL) { /* Only Raft is patient: keepalives keep their usual pace. */
+            member.node->opt.election_ms_max = remote.options.election_ms_max;
+            member.node->keepalive_ms = 0;
+        }
+    }
+    return 0;
+}
+
 static int stop(void **state)
 {
     (void)state;
-    one_stop(&gateway);
+    one_stop(&remote);
     one_stop(&member);
     buf_fini(&description);
     return 0;
@@ -108,7 +151,7 @@ static int stop(void **state)
 static void send_reads(void)
 {
     for (conn_id_t conn = 1; conn <= CLIENTS; conn++) {
-        one_send(&gateway, conn, "GET k\r\n");
+        one_send(&remote, conn, "GET k\r\n");
         step();
     }
 }
@@ -132,11 +175,11 @@ static void a_write_does_not_overtake_a_paced_read(void **state)
 {
     (void)state;
     send_reads();
-    one_send(&gateway, CLIENTS, "SET k short\r\n");
-    while (gateway.conns[CLIENTS].out.len == 0) {
+    one_send(&remote, CLIENTS, "SET k short\r\n");
+    while (remote.conns[CLIENTS].out.len == 0) {
         step();
     }
-    assert_true(gateway.conns[CLIENTS].out.len > VALUE_BYTES);
+    assert_true(remote.conns[CLIENTS].out.len > VALUE_BYTES);
 }
 
 static void a_burst_of_writes_is_only_slow(void **state)
@@ -148,13 +191,41 @@ static void a_burst_of_writes_is_only_slow(void **state)
     expect_replies('+');
 }
 
+static void a_followers_misses_and_writes_are_only_slow(void **state)
+{
+    (void)state;
+    enum { WRITERS = 40 }; /* Their values alone take longer than the request timeout to arrive. */
+    one_open(&member, 1, DOOR_RESP);
+    for (int key = 1; key <= CLIENTS; key++) {
+        buf_printf(&member.conns[1].in, "SETRANGE %d %d x", key, 60000);
+        for (one_send(&member, 1, "\r\n"); member.conns[1].out.len == 0;) {
+            step();
+        }
+        assert_int_equal(one_take(&member, 1)[0], ':');
+    }
+    bytes_per_s = 1250000;
+    has_lost_leader = false;
+    for (int key = 1; key <= CLIENTS; key++) {
+        buf_printf(&remote.conns[key].in, "GET %d", key);
+        one_send(&remote, (conn_id_t)key, "\r\n");
+    }
+    expect_replies('$');
+    for (conn_id_t conn = 1; conn <= WRITERS; conn++) {
+        send_write(conn);
+    }
+    for (conn_id_t conn = 1; conn <= WRITERS; conn++) {
+        assert_int_equal(await_reply(conn), '+');
+    }
+    assert_false(has_lost_leader);
+}
+
 static void one_frame_may_outlast_the_timeout(void **state)
 {
     (void)state;
     bytes_per_s = VALUE_BYTES / 5;
     send_write(1);
     assert_int_equal(await_reply(1), '+');
-    one_send(&gateway, 1, "GET k\r\n");
+    one_send(&remote, 1, "GET k\r\n");
     assert_int_equal(await_reply(1), '$');
 }
 
@@ -172,9 +243,9 @@ static void the_wait_is_bounded(void **state)
     (void)state;
     bytes_per_s = VALUE_BYTES;
     send_reads();
-    uint64_t sent_ms = gateway.now_ms;
+    uint64_t sent_ms = remote.now_ms;
     assert_int_equal(await_reply(CLIENTS), '-');
-    assert_true(gateway.now_ms - sent_ms >= EXTENSION_MS - STEP_MS);
+    assert_true(remote.now_ms - sent_ms >= EXTENSION_MS - STEP_MS);
 }
 
 static void a_link_that_stops_is_not_waited_for(void **state)
@@ -182,9 +253,9 @@ static void a_link_that_stops_is_not_waited_for(void **state)
     (void)state;
     send_reads();
     bytes_per_s = 0;
-    uint64_t stopped_ms = gateway.now_ms;
+    uint64_t stopped_ms = remote.now_ms;
     assert_int_equal(await_reply(CLIENTS), '-');
-    assert_in_range(gateway.now_ms - stopped_ms, 0, TIMEOUT_MS + 1000 + STEP_MS);
+    assert_in_range(remote.now_ms - stopped_ms, 0, TIMEOUT_MS + 1000 + STEP_MS);
 }
 
 int main(void)
@@ -193,6 +264,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_burst_of_reads_is_paced, start, stop),
         cmocka_unit_test_setup_teardown(a_write_does_not_overtake_a_paced_read, start, stop),
         cmocka_unit_test_setup_teardown(a_burst_of_writes_is_only_slow, start, stop),
+        cmocka_unit_test_setup_teardown(a_followers_misses_and_writes_are_only_slow, start_follower, stop),
         cmocka_unit_test_setup_teardown(one_frame_may_outlast_the_timeout, start, stop),
         cmocka_unit_test_setup_teardown(the_access_rules_outlast_bursts, start, stop),
         cmocka_unit_test_setup_teardown(the_wait_is_bounded, start, stop),
