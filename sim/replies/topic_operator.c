@@ -263,9 +263,11 @@ void act_limit(struct topic_model *t, uint32_t group)
     }
     t->groups[group].limits = limits;
     t->groups[group].exists |= expect_reply(t->episode, reply, "+OK");
-    /* A Raft group cannot know that another still has more in flight than its new share. */
-    if (t->is_split) {
+    /* Deliveries beyond a Raft group's new share hold up the others, until the leaders notice that they have ended. */
+    if (t->is_split && topic_is_full(t, group)) {
+        act_consume(t, group);
         act_reject(t, group);
+        episode_sleep(t->episode, SECOND);
     }
 }
 

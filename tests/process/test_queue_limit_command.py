@@ -94,6 +94,37 @@ def test_a_topic_in_several_raft_groups_needs_split():
         assert client.cmd(*LIMIT, 'CONCURRENCY', 1) == 'OK'
 
 
+def test_a_split_limit_counts_the_earlier_deliveries_of_all_raft_groups() -> None:
+    needs_raft('PBFT has one group')
+    with started(3) as (cluster, client):
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 2)
+
+        def take(count: int) -> list[dict[str, object]]:
+            messages: list[dict[str, object]] = []
+            wait_for('the deliveries', lambda: messages.extend(retry(lambda: consume(client, 'jobs', count=20))) or len(messages) >= count)
+            assert len(messages) == count and consume(client, 'jobs', block=500) == []
+            return messages
+
+        keys = {publish(client, 'jobs', 'probe', 'KEY', key).split(':')[1]: key for key in range(16)}
+        client.cmd('QUEUE.PURGE', 'jobs')
+        client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 8, *'abcdefgh', 'KEY', keys['0'])
+        earlier = take(8)
+        client.cmd(*LIMIT, 'CONCURRENCY', 10, 'SPLIT')
+        client.cmd('QUEUE.PUBLISHBATCH', 'jobs', 8, *'abcdefgh', 'KEY', keys['1'])
+        later = take(2)
+        client.cmd(*LIMIT, 'CONCURRENCY', 6, 'SPLIT')
+        ack(client, 'jobs', later)
+        take(0)
+        for node in cluster.all:
+            node.terminate()
+        cluster.start()
+        with cluster.nodes[0].client(timeout=60) as client:
+            retry(ack, client, 'jobs', earlier[:3])
+            take(1)
+            ack(client, 'jobs', earlier[3:])
+            take(2)
+
+
 def test_refusals_create_nothing():
     with started() as (_, client):
         for options in ('', 'SPLIT', 'CONCURRENCY', 'CONCURRENCY -1', 'CONCURRENCY 1000000001', 'RATE 1', 'RATE 1 0', 'RATE x 1',

@@ -77,6 +77,7 @@ static void take_reply(struct queue_world *w, const struct queue_result *res, st
                res->kind == QUEUE_OP_RAISE_FENCE) {
         w->value = reader_u64(&r);
         reader_take(&r, res->kind == QUEUE_OP_SEEK && reader_left(&r) > 0); /* the mark of a new position */
+        reader_take(&r, res->kind == QUEUE_OP_CONTROL ? reader_left(&r) : 0); /* the rest of a slot_report */
     }
     syn_assert(reader_done(&r));
 }

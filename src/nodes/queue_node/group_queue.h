@@ -40,6 +40,7 @@ struct group_queue {
     struct leader_entry adoption; /* legacy/replay/stream_adoption.c, as the next */
     bool adoption_asks;
     struct { uint64_t bytes, last_ms; } creating[DATABASES]; /* proposed here and not yet applied (queue_usage.c) */
+    uint64_t survey_ms;         /* the earliest time of the next survey (limit_survey.c) */
     uint64_t tidy_ms;
     uint64_t tidied_index;      /* what was applied at the last compaction_tick */
     struct leader_entry rewrites; /* queue_compaction.c */
@@ -111,6 +112,7 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   FETCH      u32 n messages, one for each offset asked for; flags 255: it is gone
  *   KEY, KEYS, KEY_COUNT, EXPIRY  see legacy/handlers/stream_queries.h
  *   STATES, SCAN  see machine/queue_states.h. SCAN has its offset and its state in `first`, and its `records` in last.ms
+ *   SLOTS      a struct slot_report (machine/queue_limits.h) of the consumer group `name`
  *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
@@ -119,7 +121,7 @@ enum queue_query_kind {
     QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
     QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
     QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
-    QQ_STATES, QQ_SCAN,                       /* from FEATURE_JOBS on */
+    QQ_STATES, QQ_SCAN, QQ_SLOTS,             /* from FEATURE_JOBS on */
     QQ_MAX
 };
 /* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */

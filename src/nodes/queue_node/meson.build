@@ -98,6 +98,7 @@ service_files += files(
   'doors/http_queue.c',
   'doors/http_queue_control.c',
   'doors/http_queue_view.c',
+  'doors/limit_survey.c',
   'doors/local_members.c',
   'doors/queue_api.c',
   'doors/queue_console.c',

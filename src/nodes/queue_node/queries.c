@@ -6,6 +6,7 @@
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/queue_node/machine/queue_limits.h"
 #include "nodes/queue_node/machine/queue_states.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 
@@ -360,6 +361,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
     case QQ_EXPIRY: n->legacy->keys_query(n, g, q, now, reply); return true;
     case QQ_STATES:
     case QQ_SCAN: states_query(g, q, now, reply); return true;
+    case QQ_SLOTS: queue_sm_report_slots(queue_machine(g)->sm, q->topic, q->name, reply); return true;
     case QQ_HELD: held_query(g, q, now, reply); return true;
     case QQ_STREAM: stream_query(g, q->name, reply); return true;
     case QQ_STREAMS: streams_query(g, q, reply); return true;

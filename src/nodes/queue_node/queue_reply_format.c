@@ -108,6 +108,7 @@ static struct reply_format query_format(slice_t request)
         [QQ_ADOPTION] = "b*",
         [QQ_STATES] = "b{[=" FORMAT(STATE_ROW) "]}",
         [QQ_SCAN] = "b{[" FORMAT(STATE_ROW) "]qq}",
+        [QQ_SLOTS] = "b{qqwwwwwwwbb}",
     };
     struct queue_query q;
     bool ok = queue_query_decode(request, &q);

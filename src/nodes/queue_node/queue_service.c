@@ -13,6 +13,7 @@
 #include "nodes/state_machine/counts.h"
 #include "nodes/queue_node/queue_compaction.h"
 #include "nodes/service_calls.h"
+#include "nodes/queue_node/doors/limit_survey.h"
 #include "nodes/queue_node/queue_memory.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/queue_node/machine/queue_sizes.h"
@@ -177,6 +178,7 @@ static void cron(struct node *n, struct node_group *g)
     queue_sm_measure(queue_machine(g)->sm); /* This keeps the work for one poll of the metrics small. */
     queue_sm_rank_topics(queue_machine(g)->sm);
     queue_memory_duty(n, g);
+    limit_survey_duty(n, g);
     queue_claims_serve(n, g);
     if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
         replies_go_on(n, g);

@@ -4,7 +4,10 @@
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_limits.h"
 
+#include <sys/param.h>
+
 enum { FIRST_OPTION = 4 };
+enum { GENERATION, HAS_EXCESS }; /* These index multi.args. */
 enum { DEFAULT_BURST_MS = 100 }; /* The default burst is what the rate allows in this time. */
 
 /* Parses the value of the option argv[*i], and advances *i to it. */
@@ -71,6 +74,11 @@ static bool check_shares(struct call *c, const struct limit_change *change, bool
 static void take_result(struct multi *m, uint32_t raft_group, slice_t reply)
 {
     (void)raft_group;
+    struct slot_report r;
+    if (slot_report_get(reply, &r) && r.config.shares > 1 && r.config.limits.concurrency > 0) {
+        m->args[GENERATION] = MAX(m->args[GENERATION], r.ceiling.generation);
+        m->args[HAS_EXCESS] |= r.in_flight > limit_share(&r.config, r.config.limits.concurrency);
+    }
     if (reply.ptr[0] == QUEUE_DONE) {
         m->is_partly_done = true;
     } else if (m->out.len == 0) {
@@ -78,8 +86,25 @@ static void take_result(struct multi *m, uint32_t raft_group, slice_t reply)
     }
 }
 
+/* Stops all deliveries until the leaders have counted how many slots are really free (limit_survey.h). */
+static void send_ceilings(struct multi *m)
+{
+    buf_clear(&m->side);
+    slot_ceiling_put(&m->side, (struct slot_ceiling){m->args[GENERATION] + 1, 0});
+    for (uint32_t g = 0; g < m->n->opt.groups; g++) {
+        if (topic_has_group(m->topic, g)) {
+            send_control(m, g, (struct queue_control){.action = CONTROL_CEILING, .messages = buf_slice(&m->side)});
+        }
+    }
+}
+
 static void reply_limited(struct multi *m, struct buf *reply)
 {
+    if (m->args[HAS_EXCESS] && m->out.len == 0) {
+        m->args[HAS_EXCESS] = false;
+        send_ceilings(m);
+        return;
+    }
     buf_append_slice(reply, m->out.len > 0 ? buf_slice(&m->out) : SLICE_LIT("+OK\r\n"));
 }
 

@@ -22,7 +22,7 @@ static bool queue_get_control(struct reader *r, struct queue_control *o)
     o->group = reader_bytes(r);
     o->count = reader_u32(r);
     o->messages = reader_bytes(r);
-    if (o->action == CONTROL_LIMIT) {
+    if (o->action == CONTROL_LIMIT || o->action == CONTROL_CEILING) {
         return reader_done(r);
     }
     return reader_done(r) && o->action >= CONTROL_CANCEL && o->action <= CONTROL_FORCE_CANCEL &&
@@ -137,8 +137,7 @@ static bool has_group(const struct queue_sm *sm, const struct topic *t, slice_t 
 void queue_op_control(struct queue_sm *sm, struct reader *r)
 {
     struct queue_control o;
-    if (!queue_get_control(r, &o) || (o.action == CONTROL_LIMIT && sm->cluster_version < FEATURE_JOBS) ||
-        (o.action == CONTROL_FORCE_CANCEL && sm->cluster_version < FEATURE_JOBS)) {
+    if (!queue_get_control(r, &o) || (o.action >= CONTROL_FORCE_CANCEL && sm->cluster_version < FEATURE_JOBS)) {
         return;
     }
     const struct topic *t = topic_live(sm, o.topic);
@@ -149,6 +148,8 @@ void queue_op_control(struct queue_sm *sm, struct reader *r)
         queue_reply_u64(sm, QUEUE_DONE, 0);
     } else if (o.action == CONTROL_LIMIT) {
         limits_apply(sm, t, o.group, o.messages);
+    } else if (o.action == CONTROL_CEILING) {
+        limits_apply_ceiling(sm, t, o.group, o.messages);
     } else if (!cancels && !has_group(sm, t, o.group)) {
         queue_reply(sm, QUEUE_NO_GROUP);
     } else if (cancels && has_too_many_holes(sm, t, o.messages)) {

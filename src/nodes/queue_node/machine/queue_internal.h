@@ -299,6 +299,7 @@ struct queue_sm {
     uint64_t keys[DATABASES];  /* streams that are keys, as far as queue_sm_measure has looked */
     uint64_t n_partitions;
     uint64_t n_limiters;
+    struct list ceilings; /* the limiters that have a ceiling; their order is not replicated */
     bool key_streams;          /* streams belong to keys (queue_key_streams.h) */
     bool hides_keys;           /* during an apply whose caller updates the key itself: nothing goes to queue_out.keys */
     uint64_t n_streams, n_directory_streams;

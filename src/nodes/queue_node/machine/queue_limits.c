@@ -7,6 +7,8 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
+#include <sys/param.h>
+
 enum {
     TURN_MS = 100,               /* Room that has just appeared is kept this long for those in line. */
     STALLED_MS = 60 * 60 * 1000, /* Slots that are held for this long suggest stuck handlers rather than a limit. */
@@ -21,6 +23,8 @@ struct limiter {
     struct limit_change config;
     uint64_t credit, credit_ms; /* The bucket had this credit at that log time. Each millisecond adds `rate`. */
     uint64_t in_flight;
+    struct slot_ceiling ceiling;
+    struct list in_ceilings;
     uint64_t delivered_ms; /* the log time of the latest delivery, or of its creation */
     /* The remaining fields are not replicated. They only decide when a claim is proposed. */
     uint64_t woken_index;
@@ -58,9 +62,9 @@ bool limit_change_get(struct reader *r, struct limit_change *change)
 
 /* --- Room */
 
-static uint32_t share_of(const struct limiter *l, uint32_t whole)
+uint32_t limit_share(const struct limit_change *config, uint32_t whole)
 {
-    return whole / l->config.shares + (l->config.share < whole % l->config.shares);
+    return whole / config->shares + (config->share < whole % config->shares);
 }
 
 /* Returns the credit that one delivery takes. */
@@ -72,7 +76,8 @@ static uint64_t token_cost(const struct limiter *l)
 /* Requires a rate. */
 static uint64_t credit_now(const struct queue_sm *sm, const struct limiter *l)
 {
-    uint64_t full = share_of(l, l->config.limits.burst) * token_cost(l), elapsed_ms = sm->time_ms - l->credit_ms;
+    uint64_t full = limit_share(&l->config, l->config.limits.burst) * token_cost(l);
+    uint64_t elapsed_ms = sm->time_ms - l->credit_ms;
     bool is_full = l->credit >= full || elapsed_ms > (full - l->credit) / l->config.limits.rate;
     return is_full ? full : l->credit + elapsed_ms * l->config.limits.rate;
 }
@@ -84,7 +89,8 @@ static uint32_t tokens(const struct queue_sm *sm, const struct limiter *l)
 
 uint32_t limiter_room(const struct queue_sm *sm, const struct limiter *l)
 {
-    uint32_t slots = l->config.limits.concurrency > 0 ? share_of(l, l->config.limits.concurrency) : UINT32_MAX;
+    uint32_t whole = l->config.limits.concurrency;
+    uint32_t slots = whole > 0 ? limit_share(&l->config, MIN(whole, l->ceiling.slots)) : UINT32_MAX;
     slots = slots > l->in_flight ? slots - (uint32_t)l->in_flight : 0;
     return slots < tokens(sm, l) ? slots : tokens(sm, l);
 }
@@ -249,6 +255,88 @@ void limiter_on_timer(struct queue_sm *sm, struct queue_due *d)
     room_changed(sm, l, false);
 }
 
+/* --- Ceilings */
+
+void slot_ceiling_put(struct buf *out, struct slot_ceiling ceiling)
+{
+    buf_put_u64(out, ceiling.generation);
+    buf_put_u32(out, ceiling.slots);
+}
+
+static struct slot_ceiling slot_ceiling_get(struct reader *r)
+{
+    uint64_t generation = reader_u64(r);
+    return (struct slot_ceiling){generation, reader_u32(r)};
+}
+
+bool slot_ceiling_replaces(struct slot_ceiling next, struct slot_ceiling old)
+{
+    return next.generation != old.generation ? next.generation > old.generation : next.slots > old.slots;
+}
+
+static void set_ceiling(struct queue_sm *sm, struct limiter *l, struct slot_ceiling ceiling)
+{
+    l->ceiling = ceiling;
+    list_remove(&l->in_ceilings);
+    if (ceiling.slots != NO_CEILING) {
+        list_push_front(&sm->ceilings, &l->in_ceilings);
+    }
+}
+
+void limits_apply_ceiling(struct queue_sm *sm, const struct topic *t, slice_t group, slice_t argument)
+{
+    struct reader r = reader_of(argument);
+    struct slot_ceiling ceiling = slot_ceiling_get(&r);
+    struct limiter *l = limiter_find(sm, t, group);
+    if (!reader_done(&r)) {
+        return;
+    }
+    if (l != NULL && l->config.shares > 1 && slot_ceiling_replaces(ceiling, l->ceiling)) {
+        queue_snap_touch(sm, l->owner->part);
+        set_ceiling(sm, l, ceiling);
+        room_changed(sm, l, false);
+    }
+    queue_reply_u64(sm, QUEUE_DONE, 0);
+}
+
+bool queue_sm_next_ceiling(struct queue_sm *sm, uint64_t *topic, slice_t *group)
+{
+    if (list_empty(&sm->ceilings)) {
+        return false;
+    }
+    struct limiter *l = CONTAINER_OF(sm->ceilings.next, struct limiter, in_ceilings);
+    list_remove(&l->in_ceilings);
+    list_push_back(&sm->ceilings, &l->in_ceilings);
+    *topic = l->owner->part->topic->id;
+    *group = position_name(l->owner);
+    return true;
+}
+
+static void put_report(struct buf *out, const struct limiter *l)
+{
+    buf_put_u64(out, l->in_flight);
+    slot_ceiling_put(out, l->ceiling);
+    limit_change_put(out, &l->config);
+}
+
+void queue_sm_report_slots(const struct queue_sm *sm, uint64_t topic, slice_t group, struct buf *out)
+{
+    const struct limiter *l = limiter_find(sm, topic_live(sm, topic), group);
+    buf_put_u8(out, l != NULL ? QUEUE_DONE : QUEUE_NO_GROUP);
+    if (l != NULL) {
+        put_report(out, l);
+    }
+}
+
+bool slot_report_get(slice_t reply, struct slot_report *report)
+{
+    struct reader r = reader_of(reply);
+    bool is_done = reader_u8(&r) == QUEUE_DONE;
+    report->in_flight = reader_u64(&r);
+    report->ceiling = slot_ceiling_get(&r);
+    return is_done && limit_change_get(&r, &report->config);
+}
+
 /* --- Setting and storing limits */
 
 struct limiter *limiter_find(const struct queue_sm *sm, const struct topic *t, slice_t group)
@@ -288,6 +376,8 @@ static struct limiter *limiter_new(struct queue_sm *sm, struct position *owner)
     l->owner = owner;
     l->delivered_ms = sm->time_ms;
     l->line_cap = line_cap;
+    l->ceiling = (struct slot_ceiling){sm->time_ms, NO_CEILING}; /* This outdates the ceilings of a removed limit. */
+    list_init(&l->in_ceilings);
     l->in_flight = link_positions(sm, owner, l);
     sm->n_limiters++;
     return l;
@@ -299,6 +389,7 @@ void limiter_free(struct queue_sm *sm, struct position *pos)
     if (l->owner == pos) {
         link_positions(sm, pos, NULL);
         wheel_cancel(&sm->wheel, &l->due.timer);
+        list_remove(&l->in_ceilings);
         sm->n_limiters--;
         free(l);
     }
@@ -359,10 +450,10 @@ void limits_apply(struct queue_sm *sm, const struct topic *t, slice_t group, sli
     l = l != NULL ? l : limiter_new(sm, position_find(sm, t->parts[0], group));
     configure(sm, l, change);
     room_changed(sm, l, false);
+    put_report(queue_reply(sm, QUEUE_DONE), l);
     if (l->config.limits.concurrency == 0 && l->config.limits.rate == 0) {
         limiter_free(sm, l->owner);
     }
-    queue_reply_u64(sm, QUEUE_DONE, 1);
 }
 
 void limiter_save(const struct position *pos, struct buf *out)
@@ -376,6 +467,7 @@ void limiter_save(const struct position *pos, struct buf *out)
         buf_put_u64(out, l->delivered_ms);
         buf_put_u8(out, l->awaits_token);
         buf_put_u64(out, timer_armed(&l->due.timer) ? l->due.timer.at_ms : UINT64_MAX);
+        slot_ceiling_put(out, l->ceiling);
         record_end(out, at);
     }
 }
@@ -397,5 +489,6 @@ bool limiter_load(struct queue_sm *sm, struct position *pos, struct reader *r)
     if (due_ms != UINT64_MAX) {
         wheel_set(&sm->wheel, &l->due.timer, due_ms);
     }
+    set_ceiling(sm, l, slot_ceiling_get(r));
     return reader_done(r) && l->credit_ms <= sm->time_ms;
 }

@@ -18,6 +18,31 @@ struct limit_change {
 void limit_change_put(struct buf *out, const struct limit_change *change);
 /* Returns false if the change is malformed or out of range. */
 bool limit_change_get(struct reader *r, struct limit_change *change);
+/* Returns a Raft group's share of a concurrency or burst. */
+uint32_t limit_share(const struct limit_change *config, uint32_t whole);
+
+/* While a Raft group has more in flight than its share, all divide `slots` instead of the concurrency. */
+struct slot_ceiling {
+    uint64_t generation;
+    uint32_t slots;
+};
+#define NO_CEILING UINT32_MAX
+void slot_ceiling_put(struct buf *out, struct slot_ceiling ceiling);
+/* Returns true if `next` has a later generation, or more slots in the same one. */
+bool slot_ceiling_replaces(struct slot_ceiling next, struct slot_ceiling old);
+
+/* The state of a limiter, as it replies to QQ_SLOTS and CONTROL_LIMIT. */
+struct slot_report {
+    uint64_t in_flight;
+    struct slot_ceiling ceiling;
+    struct limit_change config;
+};
+/* Appends QUEUE_DONE and a report, or QUEUE_NO_GROUP if the consumer group has no limiter here. */
+void queue_sm_report_slots(const struct queue_sm *sm, uint64_t topic, slice_t group, struct buf *out);
+/* Returns false if the reply has no report. */
+bool slot_report_get(slice_t reply, struct slot_report *report);
+/* Names the consumer groups that have a ceiling, in rotation. Returns false if there is none. */
+bool queue_sm_next_ceiling(struct queue_sm *sm, uint64_t *topic, slice_t *group);
 
 /* Returns true if the consumer group has limits. */
 bool queue_sm_has_limits(const struct queue_sm *sm, uint64_t topic, slice_t group);
@@ -34,6 +59,8 @@ struct queue_due;
 
 /* Applies CONTROL_LIMIT and replies, unless `argument` is malformed. It creates the missing positions. */
 void limits_apply(struct queue_sm *sm, const struct topic *t, slice_t group, slice_t argument);
+/* Applies CONTROL_CEILING and replies, unless `argument` is malformed. */
+void limits_apply_ceiling(struct queue_sm *sm, const struct topic *t, slice_t group, slice_t argument);
 
 /* Returns the limiter of a consumer group, or NULL. `t` may be NULL. */
 struct limiter *limiter_find(const struct queue_sm *sm, const struct topic *t, slice_t group);
