@@ -125,6 +125,18 @@ def test_a_split_limit_counts_the_earlier_deliveries_of_all_raft_groups() -> Non
             take(2)
 
 
+def test_a_priority_does_not_wait_for_cancelled_messages_of_its_key() -> None:
+    with started() as (_, client):
+        retry(client.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1, 'ORDERED', 'key')
+        backlog = [publish(client, 'jobs', 'other', 'KEY', key) for key in range(3)]
+        first, second, only = (publish(client, 'jobs', 'old', 'KEY', key) for key in 'aab')
+        client.cmd('QUEUE.CANCEL', 'jobs', second, only)
+        blocked, free = (publish(client, 'jobs', 'new', 'KEY', key, 'PRIORITY', 3) for key in 'ab')
+        assert [message['id'] for message in consume(client, 'jobs', count=2)] == [free, backlog[0]]
+        client.cmd('QUEUE.CANCEL', 'jobs', first)
+        assert consume(client, 'jobs', count=1)[0]['id'] == blocked
+
+
 def test_refusals_create_nothing():
     with started() as (_, client):
         for options in ('', 'SPLIT', 'CONCURRENCY', 'CONCURRENCY -1', 'CONCURRENCY 1000000001', 'RATE 1', 'RATE 1 0', 'RATE x 1',

@@ -17,7 +17,7 @@ bool position_has_enough_in_flight(const struct queue_sm *sm, const struct posit
 bool position_would_block(const struct queue_sm *sm, const struct position *pos, uint64_t offset, uint8_t priority)
 {
     return !part_erased(pos->part, offset) && (position_key_is_busy(sm, pos, part_message_key(pos->part, offset)) ||
-                                               position_awaits_predecessor(pos, offset, priority));
+                                               position_awaits_predecessor(sm, pos, offset, priority));
 }
 
 /* Returns true if the message would need a waiting pend for which there is no memory. */

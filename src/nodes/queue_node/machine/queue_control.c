@@ -3,6 +3,7 @@
 
 #include "nodes/queue_node/machine/queue_internal.h"
 #include "nodes/queue_node/machine/queue_limits.h"
+#include "nodes/queue_node/machine/queue_ordered_keys.h"
 
 enum { MESSAGE_NAME_BYTES = sizeof(uint32_t) + sizeof(uint64_t) };
 
@@ -57,8 +58,18 @@ static bool has_too_many_holes(const struct queue_sm *sm, const struct topic *t,
 
 static bool cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)
 {
-    return offset < p->end && !queue_sm_deleted(sm, p->topic->id, p->number, offset) &&
-           !part_has_in_flight(p, offset) && part_erase(sm, p, offset, false);
+    if (offset >= p->end || queue_sm_deleted(sm, p->topic->id, p->number, offset) || part_has_in_flight(p, offset) ||
+        !part_erase(sm, p, offset, false)) {
+        return false;
+    }
+    /* A later message with its key and a priority may have been waiting for it. */
+    if (sm->cluster_version >= FEATURE_JOBS && p->lanes != NULL && p->topic->config.ordered && offset >= p->floor) {
+        list_each (it, &p->positions_all) {
+            chain_resume(sm, chain_find(sm, CONTAINER_OF(it, struct position, all), part_message_key(p, offset)));
+        }
+        queue_emit_woken(sm, p);
+    }
+    return true;
 }
 
 static bool force_cancel(struct queue_sm *sm, struct partition *p, uint64_t offset)

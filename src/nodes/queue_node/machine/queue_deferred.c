@@ -63,7 +63,7 @@ bool position_can_defer(const struct queue_sm *sm, const struct position *pos, c
     const struct delayed *of_key = part_deferred_of_key(sm, pos->part, d->key);
     return pos->part->is_upgraded &&
            (d->key.hash == 0 || ((of_key == NULL || of_key == d) && chain_find(sm, pos, d->key) == NULL &&
-                                 !position_awaits_predecessor(pos, d->offset, d->priority)));
+                                 !position_awaits_predecessor(sm, pos, d->offset, d->priority)));
 }
 
 /* Returns a pend for the message, which is PEND_NEW and replaces the position's bit. This may free the record. */

@@ -385,7 +385,7 @@ void chain_insert(struct key_chain *ch, struct pend *r)
 void chain_resume(struct queue_sm *sm, struct key_chain *ch)
 {
     struct pend *first = ch != NULL && ch->active == NULL ? CONTAINER_OF(ch->pends.next, struct pend, in_chain) : NULL;
-    if (first != NULL && !position_awaits_predecessor(first->pos, first->offset, first->priority)) {
+    if (first != NULL && !position_awaits_predecessor(sm, first->pos, first->offset, first->priority)) {
         syn_assert(first->state == PEND_BLOCKED);
         ch->active = first;
         pend_leave(sm, first);
@@ -401,7 +401,7 @@ bool pend_take_key(struct queue_sm *sm, struct pend *r)
     position_undefer_key(sm, r->pos, pend_key(r));
     struct key_chain *ch = chain_get(sm, r->pos, pend_key(r));
     chain_insert(ch, r);
-    if (ch->active == NULL && ch->pends.next == &r->in_chain && !position_awaits_predecessor(r->pos, r->offset, r->priority)) {
+    if (ch->active == NULL && ch->pends.next == &r->in_chain && !position_awaits_predecessor(sm, r->pos, r->offset, r->priority)) {
         ch->active = r;
         return true;
     }

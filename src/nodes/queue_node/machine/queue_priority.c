@@ -280,7 +280,29 @@ uint64_t position_lane_left(const struct position *pos, uint8_t priority, uint64
     return left;
 }
 
-bool position_awaits_predecessor(const struct position *pos, uint64_t offset, uint8_t priority)
+/* Returns true if the message at `last` is erased, and so is every earlier one with its key and priority that the
+ * position has not taken. Nothing links those messages, so it returns false if the search would be long. */
+static bool are_erased_up_to(const struct position *pos, uint64_t last, uint8_t priority)
+{
+    enum { DISTANCE_MAX = 16384, MATCHES_MAX = 64 };
+    const struct partition *p = pos->part;
+    uint64_t from = cursor_of(pos, priority);
+    if (from < p->floor || last - from > DISTANCE_MAX || !part_erased(p, last) || part_gaps(p, from, last + 1) > 0) {
+        return false;
+    }
+    uint32_t hash = part_key(p, last);
+    const uint32_t *hashes = vec_at(&p->keys, from - p->floor - part_gaps(p, p->floor, from), sizeof hash);
+    for (uint64_t offset = from, matches = 0; offset < last; offset++) {
+        if (hashes[offset - from] == hash &&
+            (++matches > MATCHES_MAX || (!part_erased(p, offset) && part_priority(p, offset) == priority))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool position_awaits_predecessor(const struct queue_sm *sm, const struct position *pos, uint64_t offset,
+                                 uint8_t priority)
 {
     const struct partition *p = pos->part;
     if (offset <= pos->next || !p->topic->config.ordered || MUTANT("Q14_KEY")) {
@@ -288,7 +310,8 @@ bool position_awaits_predecessor(const struct position *pos, uint64_t offset, ui
     }
     const struct lane_item *item = item_at(p, priority, lane_rank(p, priority, offset));
     for (uint8_t other = 0; other <= LIMIT_PRIORITY; other++) {
-        if (item->after[other] > cursor_of(pos, other)) {
+        if (item->after[other] > cursor_of(pos, other) &&
+            (sm->cluster_version < FEATURE_JOBS || !are_erased_up_to(pos, item->after[other] - 1, other))) {
             return true;
         }
     }

@@ -92,6 +92,7 @@ void position_rewind_lanes(struct position *pos);
 uint64_t position_lane_left(const struct position *pos, uint8_t priority, uint64_t *first);
 
 /* Returns true if the position has yet to take an earlier message with the same ORDERED key as this one. */
-bool position_awaits_predecessor(const struct position *pos, uint64_t offset, uint8_t priority);
+bool position_awaits_predecessor(const struct queue_sm *sm, const struct position *pos, uint64_t offset,
+                                 uint8_t priority);
 
 #endif
