@@ -284,6 +284,7 @@ void scenario_restarted_owner(struct episode *e)
         struct lock_request *r = &l.requests[l.count++];
         *r = (struct lock_request){.owner = 1 + episode_draw(e, 2), .connection = i, .is_exclusive = true};
         sessions[i] = reply_number(episode_retry(e, i, "SESSION.CREATE TTL %u", HOUR_MS));
+        expect(e, sessions[i] != UINT64_MAX, "RP-result: expected a session");
         episode_send(e, i, "LOCK.ACQUIRE {%s} EXCLUSIVE OWNER %u.%s SESSION %" PRIu64 " WAIT FOREVER", e->name,
                      r->owner, e->name, sessions[i]);
         receive_grants(&l);

@@ -143,6 +143,9 @@ void replies_bounds(struct sim *s)
     for (size_t i = 0; replies_on(s) && i < sizeof CAPACITIES / sizeof CAPACITIES[0]; i++) {
         s->bounds.max[CAPACITIES[i]] = BOUNDS_DEFAULT.max[CAPACITIES[i]];
     }
+    if (replies_on(s) && (s->o.scenario == NULL || s->o.scenario->run == scenario_restarted_owner)) {
+        s->bounds.max[BOUND_SESSIONS] = BOUNDS_DEFAULT.max[BOUND_SESSIONS];
+    }
     if (replies_are_greedy(&s->o)) {
         bool floods = greedy_plan_of(s).form->resource == GREEDY_IDS;
         s->bounds.max[BOUND_IDEM_ENTRIES] = floods ? GREEDY_ID_LIMIT : s->bounds.max[BOUND_IDEM_ENTRIES];
