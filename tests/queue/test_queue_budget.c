@@ -79,6 +79,31 @@ static void test_draining_is_bounded(void **state)
     assert_false(admits(SETTLE_ACK, receipt, 1, 5));
 }
 
+static void test_failed_messages_stop_deliveries_only_in_an_exhausted_database(void **state)
+{
+    (void)state;
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    for (int i = 0; i < 302; i++) {
+        world_pub(&w, 0, "job");
+    }
+    set_level(LEVEL_FULL);
+    for (int i = 0; i < 300; i++) {
+        assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+        world_nack(&w, "g", w.got[0].receipt, i % 2 == 0 ? NACK_FATAL : NACK_FAIL, 60000);
+    }
+    set_level(LEVEL_EXHAUSTED);
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 0);
+    set_level(LEVEL_FULL);
+    assert_true(world_woken(&w, 0));
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+
+    /* The level that cluster version 10 records keeps its effect. */
+    world_begin(&w, QUEUE_OP_MEMORY);
+    buf_put_u8(&w.op, QUEUE_MEMORY_FULL);
+    world_apply(&w);
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 0);
+}
+
 static uint64_t directory_bytes(void)
 {
     struct queue_usage usage[DATABASES] = {0};
@@ -151,6 +176,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_draining_is_bounded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_failed_messages_stop_deliveries_only_in_an_exhausted_database, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_small_databases_have_a_reserve_of_topics, set_up, tear_down),

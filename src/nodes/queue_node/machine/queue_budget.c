@@ -134,6 +134,8 @@ bool budget_caps_pends(const struct queue_sm *sm, const struct position *pos, ui
 
 bool budget_stops_failures(const struct queue_sm *sm, const struct position *pos)
 {
-    return part_level(sm, pos->part) >= LEVEL_FULL && !pos->part->topic->config.stream &&
-           pos->n_dead + pos->n_retrying >= PENDS_ALLOWANCE;
+    /* Failures may use a full database's allowance for draining. Before FEATURE_TENANTS, there is no such allowance,
+     * and only memory_level is recorded. */
+    bool is_exhausted = sm->memory_level == QUEUE_MEMORY_FULL || part_level(sm, pos->part) == LEVEL_EXHAUSTED;
+    return is_exhausted && !pos->part->topic->config.stream && pos->n_dead + pos->n_retrying >= PENDS_ALLOWANCE;
 }

@@ -69,7 +69,7 @@ const char *part_refuses_subscription(const struct queue_sm *sm, const struct pa
 /* Returns true if memory is scarce, and a position with this many pends of one kind may get no more. */
 bool budget_caps_pends(const struct queue_sm *sm, const struct position *pos, uint32_t pends);
 
-/* Returns true if memory is full, and the position takes no new messages because too many have failed. */
+/* Returns true if memory is exhausted, and the position takes no new messages because too many have failed. */
 bool budget_stops_failures(const struct queue_sm *sm, const struct position *pos);
 
 /* Appends the error for a database whose disk level is `level`. LEVEL_SCARCE means that it lacks chunks under PBFT. */
