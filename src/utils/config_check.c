@@ -207,7 +207,10 @@ static bool check_tls(struct config *c, struct buf *error)
         buf_printf(error, "%sTLS_AUTH_CLIENTS=%s needs TLS_CA, the authority that signs the certificates of clients", error->len > before ? "\n" : "",
                    config_text(c, SETTING_TLS_AUTH_CLIENTS));
     }
-    if (!empty(c, SETTING_TLS_CERT) && number(c, SETTING_TLS_PLAIN) != 0) {
+    /* A gateway on loopback needs its certificate for the nodes, and its clients' traffic never leaves the machine. */
+    bool is_local = c->is_gateway && strcmp(config_text(c, SETTING_TLS_PLAIN), "clients") == 0 &&
+                    !c->values[SETTING_NODE_HOST].bad && is_loopback(config_text(c, SETTING_NODE_HOST));
+    if (!empty(c, SETTING_TLS_CERT) && number(c, SETTING_TLS_PLAIN) != 0 && !is_local) {
         buf_printf(&c->warnings, "TLS_PLAIN=%s: connections without TLS are still taken; unset it when nobody needs them any more\n", config_text(c, SETTING_TLS_PLAIN));
     }
     return error->len == before;

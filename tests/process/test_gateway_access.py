@@ -85,8 +85,11 @@ def test_a_revoked_password_ends_its_connections():
 def test_gateways_use_tls():
     with behind_gateways(0, env={'GATEWAY_SECRET': SECRET}, tls=True) as (cluster,):
         own = tls_settings(cluster.base, ['application'])['application']
-        with cluster.gateway(GATEWAY_SECRET=SECRET, TLS_PLAIN='clients', **own).client() as client:
+        local = cluster.gateway(GATEWAY_SECRET=SECRET, TLS_PLAIN='clients', **own)
+        with local.client() as client:
             assert client.cmd('INCR', 'k') == 1
+        assert 'TLS_PLAIN=clients:' not in local.log()
+        assert 'TLS_PLAIN=all:' in cluster.gateway(GATEWAY_SECRET=SECRET, TLS_PLAIN='all', **own).log()
         os.mkdir(f'{cluster.base}/other')
         foreign = tls_settings(f'{cluster.base}/other', ['application'])['application']
         check_is_refused(cluster.start_gateway(GATEWAY_SECRET=SECRET, **foreign), 'no member has admitted this gateway')
