@@ -3,7 +3,7 @@ import signal
 import socket
 import subprocess
 
-from harness import BINARY, acquire, blocked, expect_error, free_port, wait_for
+from harness import BINARY, acquire, blocked, expect_error, free_port, needs_one_program, wait_for
 from resp import as_map, encode
 from support.blocking import info
 from support.gateways import behind_gateways
@@ -34,11 +34,27 @@ def test_keys_transactions_and_large_values():
         assert one.cmd('SET', 'string', large) == 'OK' and one.cmd('RPUSH', 'list', large) == 1
         assert other.cmd('MGET', 'string', 'k') == [large, '4'] and other.cmd('BLPOP', 'list', 0) == ['list', large]
         assert first.request('GET', '/cache/k')[1]['value'] == '4'
-        assert one.cmd('CACHE.INVALIDATE', 'k') == 0
+        assert one.cmd('CACHE.INVALIDATE', 'never read') == 0
         assert first.request('GET', '/events')[0] == 404
         assert one.cmd('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru') == 'OK'
         wait_for('the policy', lambda: other.cmd('CONFIG', 'GET', 'maxmemory-policy')[1] == 'allkeys-lru')
         check_nothing_was_refused(cluster)
+
+
+def test_cache_invalidate_counts_the_copies_that_it_drops() -> None:
+    needs_one_program('earlier leaders do not count the copies', since=11)
+    with behind_gateways(1) as (cluster, gateway), gateway.client() as client:
+        def drops_copies(count: int) -> bool:
+            client.cmd('SET', 'k', 'v')
+            for member in cluster.all[:count]:
+                with member.client() as reader:
+                    assert as_map(reader.cmd('CACHE.GET', 'k'))['value'] == 'v'
+            return bool(client.cmd('CACHE.INVALIDATE', 'k') == count)
+
+        # A change of leader also drops the copies, so an attempt may find fewer.
+        wait_for('one exclusive copy', lambda: drops_copies(1))
+        wait_for('three shared copies', lambda: drops_copies(3))
+        wait_for('no copies', lambda: client.cmd('CACHE.INVALIDATE', 'k') == 0)
 
 
 def test_clients_notice_no_failure_of_a_member():

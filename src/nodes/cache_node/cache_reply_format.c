@@ -2,6 +2,7 @@
  * queries.c. base_node/routing/reply.h explains the format strings. */
 #include "nodes/cache_node/cache_reply_format.h"
 
+#include "communication/resp.h"
 #include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 
@@ -44,4 +45,28 @@ struct reply_format cache_reply_format(bool query, slice_t request)
     default:
         return (struct reply_format){.text = "q[rqqbbq]"};
     }
+}
+
+void cache_put_copy_count(struct buf *out, struct home *home, slice_t op)
+{
+    static const uint8_t NO_CHANGE[3 * 8 + 2] = {0}; /* the versions and coherence fields of a write */
+    struct reader r = reader_of(op);
+    struct home_key_info info;
+    struct buf count = {0};
+    reader_take(&r, HEAD_BYTES);
+    home_info(home, reader_bytes(&r), &info);
+    resp_int(&count, info.n_sharers + (info.owner != 0));
+    buf_put_u64(out, 0);
+    buf_put_u32(out, 1);
+    buf_put_bytes(out, buf_slice(&count));
+    buf_append_slice(out, slice_of(NO_CHANGE, sizeof NO_CHANGE));
+    buf_fini(&count);
+}
+
+slice_t cache_get_copy_count(slice_t result)
+{
+    struct reader r = reader_of(result);
+    reader_take(&r, sizeof(uint64_t) + sizeof(uint32_t));
+    slice_t count = reader_bytes(&r);
+    return count.len > 0 && count.ptr[0] == ':' ? count : SLICE_LIT(":0\r\n");
 }

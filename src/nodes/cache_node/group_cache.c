@@ -7,6 +7,7 @@
  * when it is applied and when its reply leaves, once each. H3 a home sees every entry of the cache that is applied while it lives. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/command_writes.h"
@@ -361,11 +362,13 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
         n->observer.on_output(n->observer.arg, g->id, e, out, 0);
     }
     if (q->home != NULL && out->n_results > 0) {
-        notify_home(n, q, index, op, &out->results[0]);
         const struct cache_result *res = &out->results[0];
         if (op.ptr[0] == CACHE_ENTRY_UNFILL && res->req.origin != 0) { /* A gateway has sent CACHE.INVALIDATE. */
-            send_result(n, g, res->req, slice_of(out->replies.ptr + res->reply_off, res->reply_len));
+            buf_clear(&q->written);
+            cache_put_copy_count(&q->written, q->home, op);
+            group_send_result(n, g, res->req, buf_slice(&q->written));
         }
+        notify_home(n, q, index, op, res);
     } else if (q->home != NULL) {
         write_dropped(n, q, index, op);
     } else if (cache_here(n)->is_bft && out->n_results > 0) {

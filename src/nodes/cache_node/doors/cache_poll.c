@@ -3,6 +3,7 @@
  * Who has no link is not waited for, nor who loses it meanwhile; who has one and is silent, for POLL_MS. */
 #include "nodes/base_node/members.h"
 #include "communication/resp_fields.h"
+#include "nodes/cache_node/cache_reply_format.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
 enum { POLL_MS = 300 };
@@ -145,7 +146,7 @@ static void add_node(struct node *n, struct cache_poll *p, node_id_t node)
 
 static void done_unfill(struct node *n, struct request *r, struct reply a)
 {
-    door_done(n, r, a.kind == REPLY_RESULT ? reply_from_resp(SLICE_LIT(":0\r\n")) : a);
+    door_done(n, r, a.kind == REPLY_RESULT ? reply_from_resp(cache_get_copy_count(a.bytes)) : a);
 }
 
 /* Without lines: there are no copies, and the right to fill the key ends. */
