@@ -294,6 +294,26 @@ def test_a_hangup_cancels_and_restores_the_ttls():
         assert 0 < new.cmd('TTL', 'lock') < HOUR
 
 
+def test_a_rerun_repairs_the_ttls_of_a_killed_import() -> None:
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        # With this timeout, the import extends TTLs of an hour too.
+        for rerun_follows in (True, False):
+            run_lines(old, f'SET lock 1 EX {HOUR}; SET released 1 EX {HOUR}')
+            with Follower(redis.port, cluster, '--delete', '--timeout', '10m') as killed:
+                killed.child.kill()
+                said = killed.wait_to_end(-signal.SIGKILL)
+            old.cmd('DEL', 'released')
+            assert new.cmd('TTL', 'lock') > YEAR
+            if rerun_follows:
+                assert '--delete' in run_import(redis.port, cluster, '--follow', code=1).stderr
+                with Follower(redis.port, cluster, '--delete') as follower:
+                    follower.cut_over()
+            else:
+                run_import(redis.port, cluster, '--delete')
+            assert 0 < new.cmd('TTL', 'lock') < 2 * HOUR and new.cmd('EXISTS', 'released') == 0
+        assert 'run it again with --delete' in said, said
+
+
 def test_a_hangup_is_ignored_under_nohup():
     with servers(*AT_ONCE) as (redis, cluster, old, new):
         with Follower(redis.port, cluster, launcher=('nohup',)) as follower:

@@ -175,6 +175,10 @@ static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t
         return false;
     }
     catch_hangup();
+    if (!im->report.cli->opt.quiet) {
+        import_say(&im->report, "short TTLs are extended by 100 years in the target until this import ends; if it is "
+                                "killed, run it again with --delete to repair them");
+    }
     im->report.counts[OUTCOME_COPIED] = 0;
     for (uint32_t database = 0; database < DATABASES; database++) {
         if (import_writes_to(im, database)) {
