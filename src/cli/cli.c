@@ -171,7 +171,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh vault 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
     {"restore", cmd_restore, "FILE|DIR", 1, 1, false, "config data-dir node-id cluster-nodes cluster-time check lock-pause wait-for-replicas until follow http shards quiet",
      "Creates a node's data directory for a new cluster, from a backup or an archive. With --follow, it is a standby until it is promoted.",
-     "synaxis restore synaxis-2026-11-23 --check --config /etc/synaxis/synaxis.conf\nsynaxis restore synaxis-2026-11-23 --wait-for-replicas --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},
+     "synaxis restore synaxis-2026-11-23 --check --config /etc/synaxis/synaxis.conf\nsynaxis restore synaxis-2026-11-23 --wait-for-replicas --lock-pause 30s --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},
     {"switch", cmd_switch, "[STANDBY_ID]", 0, 1, false, "abandon commit check force quiet",
      "Seals the cluster for a planned switch to a standby, so that it refuses all clients.",
      "synaxis switch --nodes old1,old2,old3\nsynaxis switch --abandon\nsynaxis switch --commit 4711"},

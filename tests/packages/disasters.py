@@ -150,6 +150,9 @@ def restore(lab, package, stored):
     follow(nodes(lab), 'docs/install.md', '## The package', end='## Testing a failure')
     assert lab.all['n1'].run('synaxis cache get price >/dev/null 2>&1; echo $?') == '6', 'the new cluster is not empty'
     follow([*nodes(lab), lab.all['vault']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
+    # During the lock pause, every lock is refused, whether or not its holder was restored.
+    probe = f'{REDIS_CLI} --user admin --pass s3cret LOCK.ACQUIRE probe EXCLUSIVE OWNER bob | grep -x lock_id'
+    lab.all['n1'].wait('the end of the lock pause', probe, timeout=120)
     check_contents(lab, stored)
 
 

@@ -34,6 +34,20 @@ def test_a_check_beside_a_running_node_changes_nothing() -> None:
         assert not list(scratch.iterdir()) and speaker(node)('GET', 'key7') == 'value7'
 
 
+def test_the_restore_of_a_backup_names_the_protections_that_it_lacks() -> None:
+    with source() as old, Cluster(3, start=False) as new:
+        path = f'{old.base}/backup'
+        back_up(old, path)
+        for number, (cluster, options, missing) in enumerate((
+                (new, '', ['--wait-for-replicas', '--lock-pause']),
+                (new, '--lock-pause 0', ['--wait-for-replicas']),
+                (new, '--wait-for-replicas --lock-pause 30s', []),
+                (new, f'--cluster-time {int(time.time())}', ['--lock-pause']),
+                (old, '', ['--lock-pause']))):
+            said = tool('restore', path, '--data-dir', f'{new.base}/{number}', *options.split(), env=cluster.nodes[0].env)
+            assert re.findall(r'warning: without (\S+),', said) == missing, said
+
+
 def test_a_restore_lists_its_flushes_and_delays_only_new_grants() -> None:
     with source() as old, Archiver(old) as archive, Cluster(1, start=False, env={'LOCK_TTL': '1h'}) as new:
         client, env = old.nodes[0].client(), {**new.nodes[0].env, 'TMPDIR': old.base}

@@ -224,9 +224,27 @@ static uint64_t shared_cluster_id(const struct restore *r)
     return id | 1;
 }
 
+/* Names the protections that the restore of a backup file lacks by default. */
+static void warn_of_defaults(const struct restore *r, bool has_default_pause)
+{
+    bool writes_alone = !r->opt.awaits_replicas && !r->opt.every_node && r->config.n_members > 1;
+    if (writes_alone) {
+        buf_append_str(r->report, "warning: without --wait-for-replicas, this node acknowledges writes that are on its "
+                                  "disk alone until the others have joined\n");
+    }
+    if (has_default_pause) {
+        buf_append_str(r->report, "warning: without --lock-pause, a lock that a client took after the backup can be "
+                                  "granted again; give the longest TTL of your locks, or 0 if none is held\n");
+    }
+    if (writes_alone || has_default_pause) {
+        buf_append_str(r->report, "to add an option, delete the restored data and restore again before any start\n");
+    }
+}
+
 int restore_finish(struct restore *r)
 {
-    if (r->opt.lock_pause_ms == UINT64_MAX) {
+    bool has_default_pause = r->opt.lock_pause_ms == UINT64_MAX;
+    if (has_default_pause) {
         r->opt.lock_pause_ms = r->from_archive ? r->node_options.lock_ttl_ms : 0;
     }
     bool has_share = r->opt.every_node && !is_pbft(r);
@@ -246,6 +264,9 @@ int restore_finish(struct restore *r)
     code = code == 0 ? store_exit(staged_store_finish(&r->staged, true, r->error)) : code;
     if (code == 0) {
         print_result(r);
+    }
+    if (code == 0 && !r->from_archive && !r->opt.check) {
+        warn_of_defaults(r, has_default_pause);
     }
     return code;
 }
