@@ -101,6 +101,9 @@ static void prepare(struct limited_load *l)
     for (uint32_t i = 0; i < BATCHES; i++) {
         reply = episode_receive(e, CONTROL);
         expect_if_healthy(e, reply_count(reply) == 10, "RP-served: a publish failed");
+        for (uint32_t k = 0; k < reply_count(reply); k++) {
+            expect_if_healthy(e, !reply_begins(reply_element(reply, k), "-"), "RP-served: a message was refused");
+        }
         l->unserved |= partition_bit(reply_element(reply, 0));
     }
 }
