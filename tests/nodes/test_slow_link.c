@@ -193,8 +193,6 @@ static void a_burst_of_writes_is_only_slow(void **state)
 
 static void a_followers_misses_and_writes_are_only_slow(void **state)
 {
-    (void)state;
-    enum { WRITERS = 40 }; /* Their values alone take longer than the request timeout to arrive. */
     one_open(&member, 1, DOOR_RESP);
     for (int key = 1; key <= CLIENTS; key++) {
         buf_printf(&member.conns[1].in, "SETRANGE %d %d x", key, 60000);
@@ -210,12 +208,9 @@ static void a_followers_misses_and_writes_are_only_slow(void **state)
         one_send(&remote, (conn_id_t)key, "\r\n");
     }
     expect_replies('$');
-    for (conn_id_t conn = 1; conn <= WRITERS; conn++) {
-        send_write(conn);
-    }
-    for (conn_id_t conn = 1; conn <= WRITERS; conn++) {
-        assert_int_equal(await_reply(conn), '+');
-    }
+    uint64_t began_ms = remote.now_ms, one_way_ms = UINT64_C(1000) * CLIENTS * VALUE_BYTES / bytes_per_s;
+    a_burst_of_writes_is_only_slow(state);
+    assert_in_range(remote.now_ms - began_ms, one_way_ms, 2 * one_way_ms); /* Each value travels once each way. */
     assert_false(has_lost_leader);
 }
 

@@ -50,6 +50,8 @@ struct raft_peer {
     uint64_t commit_told;
     uint64_t commit_known; /* its own commit index as of its last heartbeat reply */
     uint64_t read_round;   /* newest read round it has confirmed */
+    uint64_t check_round;  /* Heartbeats from this round on were sent after all entries below check_next. */
+    uint64_t check_next;
     uint64_t *inflight;    /* owned ring of inflight_msgs_max: last index of each append that was not acknowledged */
     uint32_t inflight_head;
     uint32_t inflight_count;

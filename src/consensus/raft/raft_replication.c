@@ -24,6 +24,7 @@ void raft_append_own(struct replica *c, enum entry_type type, slice_t payload)
 static void inflight_clear(struct raft_peer *p)
 {
     p->inflight_head = p->inflight_count = 0;
+    p->check_round = p->check_next = 0;
 }
 
 static void inflight_push(const struct replica *c, struct raft_peer *p, uint64_t last)
@@ -161,6 +162,23 @@ void raft_on_append_reply(struct replica *c, const struct raft_msg *m)
     }
 }
 
+/* Returns true if overdue appends should be sent again. On a slow link they may be queued behind the heartbeat that `m`
+ * answers, so a large amount is resent only if a heartbeat of a new round, which follows it, also finds it missing. */
+static bool confirm_loss(struct replica *c, struct raft_peer *p, const struct raft_msg *m)
+{
+    if (m->ctx < p->check_round) {
+        return false;
+    }
+    if (m->hint + 1 < p->check_next || p->next <= c->log.prev_index ||
+        entry_log_bytes(&c->log, p->match, p->next - 1) <= RAFT_PROBE_BYTES_MAX) {
+        return true;
+    }
+    p->check_round = ++c->read_round;
+    p->check_next = p->next;
+    p->heartbeat_due = true;
+    return false;
+}
+
 void raft_on_heartbeat_reply(struct replica *c, const struct raft_msg *m)
 {
     struct raft_peer *p = raft_peer(c, m->from);
@@ -179,7 +197,7 @@ void raft_on_heartbeat_reply(struct replica *c, const struct raft_msg *m)
     bool overdue = c->now_ms >= p->acked_ms + (uint64_t)RAFT_RESEND_BEATS * c->o.heartbeat_ms;
     if (p->state == PEER_PROBE) {
         p->paused = false;
-    } else if (p->state == PEER_REPLICATE && m->hint + 1 < p->next && overdue) {
+    } else if (p->state == PEER_REPLICATE && m->hint + 1 < p->next && overdue && confirm_loss(c, p, m)) {
         raft_peer_probe(c, p); /* what was sent did not arrive, or the peer restarted and forgot what it had verified */
     } else if (p->state == PEER_SNAPSHOT) {
         raft_snapshot_beat(c, p);
