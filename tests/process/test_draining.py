@@ -96,7 +96,7 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
         with database(1, CACHE_MEMORY='1gb') as db:
             for key in range(5 if quota == 'maxmemory-db3' else 0):  # This exceeds the reserve for scripts.
                 retry(db.client.cmd, 'SETRANGE', key, 52 * MIB, 'x', words=('OOM',))
-            send_all(db.client, [('SET', 'lock', 'me', 'PX', 600000), ('SADD', 'stalled', 1)])
+            send_all(db.client, [('SET', 'lock', 'me', 'PX', 600000), ('SADD', 'stalled', 1), ('RPUSH', 'waiting', 'job')])
             db.lower(quota)
             db.exhaust()
             grow = ('EVAL', renew + 'redis.call("RPUSH", "results", ARGV[1])', 1, 'lock', 'x' * 50000)
@@ -105,6 +105,8 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
             assert not db.refusal(('EVAL', renew, 1, 'lock')), quota
             for command in ('SET', 'RPUSH', 'SADD', 'APPEND'):
                 assert db.refusal(('EVAL', renew + 'redis.call(ARGV[1], "new", 1)', 1, 'lock', command)), (quota, command)
+            move = 'redis.call( ARGV[1], "new", redis.call("RPOP", KEYS[1]))'
+            assert db.refusal(('EVAL', move, 1, 'waiting', 'LPUSH')) and db.client.cmd('LLEN', 'waiting') == 1, quota
             for call in ('"PEXPIRE", KEYS[1], 600000', '"DEL", KEYS[1]'):
                 assert db.client.cmd('EVAL', f'return redis.call({call})', 1, 'lock') == 1
 

@@ -102,6 +102,25 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
     return renews_member ? DRAIN_WORK : DRAIN_NONE;
 }
 
+/* Returns true if the script visibly calls a command whose name is not in quotes. BullMQ abbreviates to `rcall`. */
+static bool computes_command(slice_t script)
+{
+    static const char *const CALLS[] = {".call(", ".pcall(", "rcall("};
+    bool expects_name = false;
+    for (size_t i = 0; i < script.len; i++) {
+        uint8_t byte = script.ptr[i];
+        if (expects_name && byte > ' ' && byte != '\'' && byte != '"') {
+            return true;
+        }
+        expects_name &= byte <= ' ';
+        for (size_t k = 0; byte == '(' && k < sizeof CALLS / sizeof *CALLS; k++) {
+            size_t len = strlen(CALLS[k]);
+            expects_name |= i + 1 >= len && memcmp(script.ptr + i + 1 - len, CALLS[k], len) == 0;
+        }
+    }
+    return false;
+}
+
 bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *))
 {
     bool renews = command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
@@ -114,7 +133,7 @@ bool script_names_command(const struct command_context *c, slice_t script, bool 
             start = i + 1;
         }
     }
-    return false;
+    return !renews && computes_command(script);
 }
 
 enum drain_class drain_class_of_transaction(const struct execution *x)

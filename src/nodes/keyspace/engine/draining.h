@@ -14,7 +14,8 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);
 
 /* Returns true if the script's text has the name of a matching command in quotes. The command of its first write, `c`,
- * does not count if that write is a renewal. */
+ * does not count if that write is a renewal. After any other write a computed name counts too, because a script that
+ * fails halfway may lose what it has removed. */
 bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *));
 
 /* Classifies the current unit, a valid transaction, by the commands that store data. */
