@@ -3,6 +3,8 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/cache_node/coherence/cache_msg.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -248,6 +250,123 @@ static void breaks_in_quick_succession_count_once(void **state)
     }
 }
 
+static struct node_peer *peer_at(int n, int peer)
+{
+    return node_peer_of(four_node(f, n), (node_id_t)peer + 1);
+}
+
+/* Makes node n find its link to the sick node unreliable. */
+static void blame_link(int n)
+{
+    peer_at(n, sick)->health.disruptions = (struct incidents){.count = 3, .last_ms = four_node(f, n)->now_ms};
+}
+
+static void followers_replace_a_leader_whose_handover_stalls(void **state)
+{
+    (void)state;
+    for (int bad_links = 1; bad_links < FOUR; bad_links += 2) {
+        start(four_start_raft_with(configure), false);
+        for (int n = 1; n < FOUR; n++) { /* Short stalls lengthen each follower's election timeout. */
+            for (uint64_t ms = 90; ms <= 270; ms += 90) {
+                hold((sick + n) % FOUR, true);
+                four_run(f, ms);
+                hold(EVERYONE, false);
+                four_run(f, FLOW_MS);
+            }
+        }
+        hold(EVERYONE, true);
+        for (int n = 1; n <= bad_links; n++) {
+            blame_link((sick + n) % FOUR);
+        }
+        four_run(f, 350);
+        assert_true(leader() >= 0);
+        assert_int_equal(leader() == sick, bad_links == 1);
+        four_stop(f);
+    }
+}
+
+static void a_finding_bypasses_the_stalled_link_only_under_raft(void **state)
+{
+    (void)state;
+    for (int pbft = 0; pbft < 2; pbft++) {
+        start(pbft ? four_start_with(configure) : four_start_raft_with(configure), false);
+        four_hold(f, healthy, sick, true);
+        blame_link(healthy);
+        four_run(f, 400);
+        assert_int_equal(peer_at(sick, healthy)->health.unreliable, !pbft);
+        four_stop(f);
+    }
+}
+
+static void a_stall_just_before_a_break_counts(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    hold(healthy, true);
+    four_run(f, 500);
+    hold(healthy, false);
+    four_run(f, 1);
+    assert_int_equal(peer_at(healthy, sick)->health.disruptions.count, 0);
+    four_cut(f, healthy, true);
+    four_run(f, 1);
+    assert_int_equal(peer_at(healthy, sick)->health.disruptions.count, 1);
+    four_stop(f);
+}
+
+static void leadership_returns_only_after_a_repaired_link_was_tested(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    hold(healthy, true);
+    four_hold(f, healthy, sick, true);
+    four_run(f, BOUND_MS);
+    hold(healthy, false);
+    four_hold(f, healthy, sick, false);
+    four_run(f, 2500);
+    assert_true(leader() >= 0 && leader() != sick);
+    four_run(f, 2500);
+    assert_int_equal(leader(), sick);
+    four_stop(f);
+}
+
+static void a_late_request_of_a_lossy_node_gets_a_short_lease(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    int home = sick;
+    sick = (home + 2) % FOUR;
+    four_ask(f, sick, 0, "GET key");
+    blame_link(home);
+    blame_link(healthy);
+    four_run(f, 300);
+    struct buf request = {0};
+    cache_msg_put(&request, &(struct cache_msg){.kind = CACHE_MSG_LEASE,
+                                                .epoch = four_node(f, home)->groups[0].term,
+                                                .txn = four_node(f, sick)->now_ms,
+                                                .version = 2000});
+    four_say(f, sick, home, &(struct peer_msg){.kind = PEER_CACHE, .u.cache.messages = buf_slice(&request)});
+    buf_fini(&request);
+    four_run(f, PROMPT_MS);
+    hold(EVERYONE, true);
+    assert_write_takes_at_most(400 + PROMPT_MS);
+    four_stop(f);
+}
+
+static void rare_stalls_and_breaks_move_no_leadership(void **state)
+{
+    (void)state;
+    start(four_start_raft_with(configure), false);
+    uint64_t term = four_node(f, sick)->groups[0].term;
+    for (uint64_t ms = 200; ms <= 1200; ms += 200) {
+        hold(healthy, true);
+        four_run(f, ms);
+        hold(healthy, false);
+        four_run(f, 12000);
+        assert_int_equal(four_node(f, sick)->groups[0].term, term);
+    }
+    four_stop(f);
+}
+
 static void false_and_malformed_reports_depose_no_primary(void **state)
 {
     (void)state;
@@ -278,6 +397,12 @@ int main(void)
         cmocka_unit_test(a_dead_node_does_not_outrank_one_whose_links_keep_breaking),
         cmocka_unit_test(an_outdated_report_does_not_prevent_a_handover),
         cmocka_unit_test(breaks_in_quick_succession_count_once),
+        cmocka_unit_test(followers_replace_a_leader_whose_handover_stalls),
+        cmocka_unit_test(a_finding_bypasses_the_stalled_link_only_under_raft),
+        cmocka_unit_test(a_stall_just_before_a_break_counts),
+        cmocka_unit_test(leadership_returns_only_after_a_repaired_link_was_tested),
+        cmocka_unit_test(a_late_request_of_a_lossy_node_gets_a_short_lease),
+        cmocka_unit_test(rare_stalls_and_breaks_move_no_leadership),
         cmocka_unit_test(false_and_malformed_reports_depose_no_primary),
     };
     return cmocka_run_group_tests_name("link_health", tests, NULL, NULL);

@@ -312,7 +312,7 @@ static bool race_with_stall(struct scene *s, const char *pipeline, const char *p
     four_send(s->f, s->leader, WRITER, "SET k new");
     bool overtaken = finish_race(s, &t, pipeline, push, 2500);
     four_cut(s->f, s->spare, false);
-    four_run(s->f, 1000);
+    four_run(s->f, 4000); /* The spare node is the preferred leader, and takes over once its links are tested. */
     return overtaken;
 }
 

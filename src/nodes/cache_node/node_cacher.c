@@ -105,7 +105,16 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
     } else if (group_cache(g)->home != NULL) {
         home_clock(group_cache(g)->home, n->now_ms);
         schedule_mark(n, g->id);
-        bool ok = home_on(group_cache(g)->home, from, m);
+        /* A node with several unreliable links asks only for short leases, but its earlier requests may arrive late. */
+        struct cache_msg limited = *m;
+        uint64_t short_ms = n->opt.cache_short_lease_ms;
+        bool is_long = m->kind == CACHE_MSG_LEASE && short_ms != 0 && m->version > short_ms;
+        const struct node_peer *p = is_long ? node_peer_of(n, from) : NULL;
+        if (p != NULL && p->health.standing.unreliable_links > 1 &&
+            p->health.standing.rank < n->link_health.standing.rank) {
+            limited.version = short_ms;
+        }
+        bool ok = home_on(group_cache(g)->home, from, &limited);
         settled_advance(n, g);
         return ok;
     } else if (m->kind == CACHE_MSG_LEASE && from != n->opt.self) {

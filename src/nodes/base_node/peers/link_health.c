@@ -16,7 +16,14 @@
 #include <inttypes.h>
 
 /* These bits are sent to peers. */
-enum link_fault { FAULT_DOWN = 1, FAULT_UNRELIABLE = 2, FAULT_RESTARTS = 4 };
+enum link_fault {
+    FAULT_DOWN = 1,
+    FAULT_UNRELIABLE = 2,
+    FAULT_RESTARTS = 4,
+    /* Older releases ignore the following bits. */
+    FAULT_RELAYED = 8,  /* The named peer finds its link to the report's receiver unreliable. */
+    FAULT_SUSPECT = 16, /* The link has stalled or broken within SUSPECT_MS. */
+};
 
 enum {
     SERIES_MIN = 3, /* This many incidents make a fault. */
@@ -26,6 +33,8 @@ enum {
     RESTART_MARGIN_MS = 3000,
     /* This is below TCP's shortest retransmission timeout of 200 ms, and above a pause that lag_ms can miss. */
     STALL_MS_MIN = 125,
+    /* For this long after a disruption, frequent reports test a link, and no leadership returns to its ends. */
+    SUSPECT_MS = 3000,
     /* An idle link shows few of its faults. Each relapse therefore keeps leaderships from returning for longer. */
     PROBATION_STEP_MS = 60 * 1000,
     RELAPSES_MAX = 5,
@@ -61,13 +70,27 @@ static bool has_restarted(const struct node *n, const struct node_peer *p, uint3
     return restarts->count >= times && n->now_ms < restarts->last_ms + restarts->longest_gap_ms + RESTART_MARGIN_MS;
 }
 
-/* A link that has broken may stall again right after the HELLO. It works only once a report has crossed it, or later
- * data, behind which the report may be waiting. Until then, the last disruption has about the time of the HELLO. */
+/* Returns true if the last complete period had a gap that neither process explains. `peer_gap_ms` is the peer's longest
+ * gap since then, or 0 if that is not known yet. */
+static bool has_stalled(const struct node *n, const struct link_gaps *gaps, uint64_t peer_gap_ms)
+{
+    uint64_t explained_ms = larger(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
+    bool was_paused = n->now_ms - n->link_health.duty_ms > STALL_MS_MIN; /* lag_ms does not include that yet. */
+    return !was_paused && gaps->last_receive_gap_ms >= explained_ms + larger(STALL_MS_MIN, n->opt.election_ms_min / 2);
+}
+
+/* A link that has broken may stall again soon after the HELLO. It works only once it has carried data for an election
+ * timeout without a disruption. Otherwise each new connection would restart the wait for a handover. */
 static bool is_working(const struct node *n, const struct node_peer *p)
 {
     const struct peer_link_health *h = &p->health;
-    bool carries_data = h->report_ms != 0 || p->heard_ms > h->disruptions.last_ms + n->opt.election_ms_max;
+    bool carries_data = p->heard_ms > h->disruptions.last_ms + n->opt.election_ms_max && !has_stalled(n, &h->gaps, 0);
     return peer_linked(p) && (!h->broke || carries_data || n->cluster_version < FEATURE_FAULT_REPORTS);
+}
+
+static bool is_suspect(const struct node *n, const struct node_peer *p)
+{
+    return p->health.disruptions.count > 0 && n->now_ms < p->health.disruptions.last_ms + SUSPECT_MS;
 }
 
 static uint8_t own_findings(const struct node *n, const struct node_peer *p)
@@ -75,7 +98,8 @@ static uint8_t own_findings(const struct node *n, const struct node_peer *p)
     const struct incidents *disruptions = &p->health.disruptions;
     bool unreliable = disruptions->count == SERIES_MIN && n->now_ms < disruptions->last_ms + DISRUPTION_GAP_MS;
     bool loops = has_restarted(n, p, SERIES_MIN);
-    return (is_working(n, p) ? 0 : FAULT_DOWN) | (unreliable ? FAULT_UNRELIABLE : 0) | (loops ? FAULT_RESTARTS : 0);
+    return (is_working(n, p) ? 0 : FAULT_DOWN) | (unreliable ? FAULT_UNRELIABLE : 0) | (loops ? FAULT_RESTARTS : 0) |
+           (is_suspect(n, p) ? FAULT_SUSPECT : 0);
 }
 
 void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
@@ -89,14 +113,6 @@ void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
         add_incident(&h->disruptions, n->now_ms, DISRUPTION_GAP_MS);
     }
     h->gaps = (struct link_gaps){.sent_ms = n->now_ms, .lag_ms = {n->link_health.lag_ms, n->link_health.lag_ms}};
-}
-
-void link_health_on_link_down(struct node *n, struct node_peer *p)
-{
-    /* Nodes also close links while they agree on a new cluster, and when they shut down. */
-    p->health.broke = !n->bootstrap.waiting && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
-    p->health.report_ms = 0;
-    p->conditions &= (uint8_t)~CONDITION_LEAVING; /* The peer's next process may lead at once. */
 }
 
 void link_health_on_data(const struct node *n, struct node_peer *p)
@@ -114,13 +130,12 @@ void link_health_on_send(const struct node *n, struct node_peer *p)
 
 /* Ends a period, in which the peer's longest gap was `peer_gap_ms`, and judges the one before it. A pause of either
  * process at the end of a period shows only in the next. */
-static void end_period(struct node *n, struct peer_link_health *h, uint64_t peer_gap_ms)
+static void end_period(struct node *n, struct node_peer *p, uint64_t peer_gap_ms)
 {
+    struct peer_link_health *h = &p->health;
     struct link_gaps *gaps = &h->gaps;
-    uint64_t explained_ms = larger(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
-    bool was_paused = n->now_ms - n->link_health.duty_ms > STALL_MS_MIN; /* lag_ms does not include that yet. */
-    if (!was_paused && gaps->last_receive_gap_ms >= explained_ms + larger(STALL_MS_MIN, n->opt.election_ms_min / 2)) {
-        add_incident(&h->disruptions, n->now_ms, DISRUPTION_GAP_MS);
+    if (has_stalled(n, gaps, peer_gap_ms)) {
+        add_incident(&h->disruptions, larger(p->heard_ms, h->disruptions.last_ms), DISRUPTION_GAP_MS);
     }
     gaps->last_receive_gap_ms = gaps->receive_gap_ms;
     gaps->last_peer_gap_ms = peer_gap_ms;
@@ -129,13 +144,41 @@ static void end_period(struct node *n, struct peer_link_health *h, uint64_t peer
     gaps->lag_ms[1] = n->link_health.lag_ms;
 }
 
+void link_health_on_link_down(struct node *n, struct node_peer *p)
+{
+    /* Stalls often end in a break, so the two open periods are judged now. A peer that had paused for longer than the
+     * time between keepalives would have sent a report as soon as it resumed. */
+    if (p->health.report_ms != 0) {
+        end_period(n, p, 0);
+        end_period(n, p, n->opt.election_ms_max);
+    }
+    /* Nodes also close links while they agree on a new cluster, and when they shut down. */
+    p->health.broke = !n->bootstrap.waiting && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+    p->health.report_ms = 0;
+    p->conditions &= (uint8_t)~CONDITION_LEAVING; /* The peer's next process may lead at once. */
+}
+
 /* --- Reports */
 
-static void make_report(const struct node *n, struct link_report *out)
+/* Returns true if the peer's last report has the fault for its link to `other_end`, or for any link if that is 0. */
+static bool reports_fault(const struct node_peer *p, enum link_fault fault, node_id_t other_end)
+{
+    const struct link_report *report = &p->health.report;
+    for (uint32_t i = 0; i < report->count; i++) {
+        if ((report->faults[i] & fault) && (other_end == 0 || report->peers[i] == other_end)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A finding about a link stalls on that very link, so the other nodes relay it. `receiver` is NULL for local use. */
+static void make_report(const struct node *n, const struct node_peer *receiver, struct link_report *out)
 {
     *out = (struct link_report){.wrong_clock = wall_clock_error_ms(n) != 0};
     for (const struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        uint8_t faults = own_findings(n, p);
+        bool relays = receiver != NULL && reports_fault(p, FAULT_UNRELIABLE, receiver->member.id);
+        uint8_t faults = own_findings(n, p) | (relays ? FAULT_RELAYED : 0);
         if (faults != 0 && node_is_member(n, p->member.id)) {
             out->peers[out->count] = p->member.id;
             out->faults[out->count++] = faults;
@@ -150,7 +193,7 @@ bool link_health_send(struct node *n, struct node_peer *p)
     }
     struct link_report report;
     struct buf op = {0};
-    make_report(n, &report);
+    make_report(n, p, &report);
     link_health_on_send(n, p);
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_LINKS);
@@ -175,6 +218,7 @@ bool link_health_send(struct node *n, struct node_peer *p)
 struct findings {
     uint64_t bad_links[NODE_MEMBERS_MAX], unreliable_links[NODE_MEMBERS_MAX], restart_witnesses[NODE_MEMBERS_MAX];
     uint64_t wrong_clocks;
+    ptrdiff_t self; /* The number of this node. */
 };
 
 static uint64_t bit(ptrdiff_t member)
@@ -187,7 +231,14 @@ static uint32_t size_of(uint64_t set)
     return (uint32_t)__builtin_popcountll(set);
 }
 
-/* A link is as bad as either end says. One node can thus spoil only its own links, and lowers its own rank by that. */
+static void add_link(uint64_t *links, ptrdiff_t a, ptrdiff_t b)
+{
+    links[a] |= bit(b);
+    links[b] |= bit(a);
+}
+
+/* A link is as bad as either end says. Under PBFT relayed findings are ignored, so that a node can spoil only its own
+ * links, and lowers its own rank by that. */
 static void add_report(struct node *n, struct findings *all, uint32_t from, const struct link_report *report)
 {
     all->wrong_clocks |= report->wrong_clock ? bit(from) : 0;
@@ -198,12 +249,14 @@ static void add_report(struct node *n, struct findings *all, uint32_t from, cons
         }
         ptrdiff_t to = member - n->opt.members;
         if (report->faults[i] & (FAULT_DOWN | FAULT_UNRELIABLE)) {
-            all->bad_links[from] |= bit(to);
-            all->bad_links[to] |= bit(from);
+            add_link(all->bad_links, from, to);
         }
         if (report->faults[i] & FAULT_UNRELIABLE) {
-            all->unreliable_links[from] |= bit(to);
-            all->unreliable_links[to] |= bit(from);
+            add_link(all->unreliable_links, from, to);
+        }
+        if ((report->faults[i] & FAULT_RELAYED) && !consensus_is_bft(n->opt.protocol)) {
+            add_link(all->bad_links, all->self, to);
+            add_link(all->unreliable_links, all->self, to);
         }
         all->restart_witnesses[to] |= report->faults[i] & FAULT_RESTARTS ? bit(from) : 0;
     }
@@ -281,10 +334,10 @@ static void rank_members(struct node *n)
         return;
     }
     struct link_health *own = &n->link_health;
-    struct findings all = {0};
-    struct link_report report;
-    make_report(n, &report);
     ptrdiff_t self = member - n->opt.members;
+    struct findings all = {.self = self};
+    struct link_report report;
+    make_report(n, NULL, &report);
     add_report(n, &all, (uint32_t)self, &report);
     struct node_peer *peers[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
@@ -340,7 +393,7 @@ void link_health_receive(struct node *n, struct node_peer *p, struct reader *r)
     bool is_first = p->health.report_ms == 0;
     p->health.report = report;
     p->health.report_ms = n->now_ms;
-    end_period(n, &p->health, gap_ms);
+    end_period(n, p, gap_ms);
     if (is_first) {
         rank_members(n); /* A node in a crash loop must know of it before it caches anything. */
     }
@@ -364,7 +417,8 @@ static bool may_crash_again(const struct node *n, const struct node_peer *p)
 bool link_health_distrusts(const struct node *n, const struct node_peer *p)
 {
     return p->health.standing.rank < n->link_health.standing.rank || p->health.standing.unreliable_links > 0 ||
-           may_crash_again(n, p) || is_on_probation(n, p) || n->now_ms < p->health.full_until_ms;
+           reports_fault(p, FAULT_SUSPECT, 0) || may_crash_again(n, p) || is_on_probation(n, p) ||
+           n->now_ms < p->health.full_until_ms;
 }
 
 bool link_health_prefers(const struct node *n, const struct node_peer *p)
@@ -412,6 +466,51 @@ static void hand_over(struct node *n)
     }
 }
 
+/* Returns true if a majority of the group's voters is fit to lead, in contact with this node, and above `rank`. */
+static bool has_better_majority(struct node *n, const struct node_group *g, uint32_t rank)
+{
+    const struct consensus_config *config = consensus_config_now(g->consensus);
+    uint32_t voters = 0, better = 0;
+    for (const struct consensus_member *m = config->members; m < config->members + config->count; m++) {
+        const struct node_peer *p = node_peer_of(n, m->id);
+        voters += m->voter;
+        if (m->id == n->opt.self) {
+            better += m->voter && n->link_health.standing.rank > rank && !n->link_health.shunned;
+        } else if (p != NULL && p->health.report_ms != 0) {
+            better += m->voter && p->health.standing.rank > rank && !peer_has_condition(n, p, CONDITION_UNFIT_TO_LEAD);
+        }
+    }
+    return 2 * better > voters;
+}
+
+/* A leader with a bad network learns of it late, and its TIMEOUT_NOW stalls too, while its stalls have lengthened the
+ * election timeouts. Its followers have the same evidence, so they act as if its connection had closed. That starts
+ * only a pre-vote, which fails unless a majority has given up on the leader. */
+static void abandon_bad_leaders(struct node *n)
+{
+    if (consensus_is_bft(n->opt.protocol) || has_bad_network(n, &n->link_health.standing)) {
+        return;
+    }
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        const struct node_peer *p = g->hosted ? node_peer_of(n, g->leader) : NULL;
+        if (p != NULL && has_bad_network(n, &p->health.standing) &&
+            has_better_majority(n, g, p->health.standing.rank)) {
+            consensus_peer_lost(g->consensus, p->member.id, n->now_ms);
+            group_touch(n, g);
+        }
+    }
+}
+
+/* Returns true if the link may just have stalled. A stall is judged only two reports later, and a link under severe
+ * loss often breaks before two keepalives have crossed it. */
+static bool needs_testing(const struct node *n, const struct node_peer *p)
+{
+    const struct peer_link_health *h = &p->health;
+    uint64_t silence_ms = larger(h->gaps.receive_gap_ms, n->now_ms - p->heard_ms);
+    bool is_overdue = h->report_ms != 0 && silence_ms >= n->opt.election_ms_max + STALL_MS_MIN;
+    return is_overdue || has_stalled(n, &h->gaps, 0) || is_suspect(n, p);
+}
+
 void link_health_duty(struct node *n, uint64_t interval_ms)
 {
     struct link_health *own = &n->link_health;
@@ -423,14 +522,17 @@ void link_health_duty(struct node *n, uint64_t interval_ms)
     bool outranked = false;
     for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
         outranked |= p->health.outranks_ms != 0;
+        p->health.broke = p->health.broke && !is_working(n, p); /* The new connection has to prove itself only once. */
         /* Which end of a link is at fault shows on their other links, but only if those carry enough frames. */
-        if (peer_linked(p) && own->standing.unreliable_links + p->health.standing.unreliable_links > 0) {
+        bool has_unreliable_end = own->standing.unreliable_links + p->health.standing.unreliable_links > 0;
+        if (peer_linked(p) && (has_unreliable_end || needs_testing(n, p))) {
             link_health_send(n, p);
         }
     }
     if (outranked && !n->stopping) {
         hand_over(n);
     }
+    abandon_bad_leaders(n);
 }
 
 bool link_health_describe(const struct node *n, struct buf *out)
