@@ -234,6 +234,17 @@ void scenario_gateway_timers(struct episode *e)
     run_probes(&o, first, AFTER);
 }
 
+/* Returns whether the network has yet to tell some member that its link with this gateway has closed. */
+static bool has_open_link(const struct sim *s, uint32_t gateway)
+{
+    for (const struct sim_link *l = s->links; l < s->links + s->n_links; l++) {
+        if ((l->node[0] == gateway && l->up[1]) || (l->node[1] == gateway && l->up[0])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void scenario_gateway_waiters(struct episode *e)
 {
     enum { LOCKER, POPPER, READER, IMPATIENT, WORKER, WAIT_MS = 8000 };
@@ -254,6 +265,9 @@ void scenario_gateway_waiters(struct episode *e)
         sim_node_die(s, &s->nodes[o.gateway], DEATH_PROCESS);
     } else {
         cut_off(&o, 2 * SECOND, true);
+        while (episode_active(e) && has_open_link(s, o.gateway)) {
+            episode_sleep(e, MS);
+        }
     }
     episode_sleep(e, SECOND);
 
