@@ -116,7 +116,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"wait-for-replicas", 0, OPT_FLAG, AT(wait_for_replicas), 0, 0, NULL, "refuse writes until replicas have joined, as always after an archive"},
     {"shards", 0, OPT_NUMBER, AT(shards), 1, 1024, "N", "divide the keys of database 0 among N Raft groups"},
     {"old-cluster-stopped", 0, OPT_FLAG, AT(old_cluster_stopped), 0, 0, NULL, "confirm that every node of the old cluster is stopped, and will stay so"},
-    {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "grant no new lock for this long after the start (default LOCK_TTL; 0 after a backup)"},
+    {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "grant no new lock for this long at first (default LOCK_TTL; 0 after a backup or rescue)"},
     {"force", 0, OPT_FLAG, AT(force), 0, 0, NULL, "go on even if a check fails"},
     {"abandon", 0, OPT_FLAG, AT(abandon), 0, 0, NULL, "cancel a switch that is not committed, so that the cluster serves clients again"},
     {"commit", 0, OPT_FLAG, AT(commit), 0, 0, NULL, "make the switch final, for a standby that cannot reach this cluster"},

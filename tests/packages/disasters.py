@@ -144,15 +144,19 @@ def check_contents(lab, stored):
         assert machine.run('find /var/lib/synaxis ! -user synaxis') == ''
 
 
+def wait_for_lock_grants(lab, name):
+    """During the lock pause, every lock is refused, whether or not its holder was restored."""
+    probe = f'{REDIS_CLI} --user admin --pass s3cret LOCK.ACQUIRE {name} EXCLUSIVE OWNER bob | grep -x lock_id'
+    lab.all['n1'].wait('the end of the lock pause', probe, timeout=120)
+
+
 def restore(lab, package, stored):
     """Destroys all three machines, installs new ones, and restores the newest backup on the backup machine."""
     replace(lab, NODES, package)
     follow(nodes(lab), 'docs/install.md', '## The package', end='## Testing a failure')
     assert lab.all['n1'].run('synaxis cache get price >/dev/null 2>&1; echo $?') == '6', 'the new cluster is not empty'
     follow([*nodes(lab), lab.all['vault']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
-    # During the lock pause, every lock is refused, whether or not its holder was restored.
-    probe = f'{REDIS_CLI} --user admin --pass s3cret LOCK.ACQUIRE probe EXCLUSIVE OWNER bob | grep -x lock_id'
-    lab.all['n1'].wait('the end of the lock pause', probe, timeout=120)
+    wait_for_lock_grants(lab, 'restored')
     check_contents(lab, stored)
 
 
@@ -164,6 +168,7 @@ def rescue(lab, package):
     stored = contents(survivor)
     replace(lab, NODES[1:], package)
     follow(nodes(lab), PAGE, '## When the majority is lost', prepare=AS_ADMIN)
+    wait_for_lock_grants(lab, 'rescued')
     check_contents(lab, stored)
     replaced = lab.all['n3']
     waiting = json.loads(ask(replaced, 'QUEUE.CONSUME jobs GROUP billing CONSUMER c COUNT 10'))

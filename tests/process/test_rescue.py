@@ -4,7 +4,7 @@ import os
 import shutil
 
 from compat_data import data_sets, open_stored, speaker, tags_of
-from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
+from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from support.backups import consume_all, files_of, fill, flip, rescue, tool
 from support.layouts import fill as fill_services, typed
@@ -52,6 +52,30 @@ def test_the_survivor_of_three_begins_a_cluster():
         lock = acquire(new.nodes[2].client(), 'other', 'OWNER', 'bob')
         assert int(lock['token']) > int(held['token']) + 2 ** 40
         assert say('QUEUE.INFO', 'jobs')['partitions']
+
+
+def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
+    needs_raft('one node alone proves nothing')
+    needs_one_program('earlier releases lack --lock-pause')
+    with Cluster(3) as old, Cluster(3, start=False) as plain, Cluster(3, start=False) as paused:
+        say, survivor = speaker(old.nodes[0]), old.nodes[2]
+        known = acquire(old.nodes[0].client(), 'known', 'TTL', 600000)
+        wait_caught_up(old, survivor)
+        survivor.kill()
+        say('LOCK.ACQUIRE', 'missed', 'EXCLUSIVE', 'OWNER', 'alice', 'TTL', 600000)
+        for node in old.nodes[:2]:
+            node.kill()
+
+        told = rescue(survivor.data, plain, '--yes')
+        assert 'warning: without --lock-pause' in told and 'warning: without --wait-for-replicas' in told, told
+        plain.start()
+        acquire(plain.nodes[0].client(), 'missed', 'OWNER', 'bob')
+
+        told = rescue(survivor.data, paused, '--yes', '--wait-for-replicas', '--lock-pause', '1h')
+        assert 'no new lock for 3600 s' in told and 'warning' not in told, told
+        paused.start()
+        assert 'was restored' in expect_error('LOCKED', acquire, paused.nodes[0].client(), 'missed', 'OWNER', 'bob')
+        assert speaker(paused.nodes[0])('LOCK.RENEW', 'known', known['lock_id']) == 1
 
 
 def test_a_directory_is_not_rescued_onto_itself():

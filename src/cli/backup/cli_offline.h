@@ -20,9 +20,9 @@ struct cli_offline {
      * holds n command-line arguments of `synaxis server`. */
     int (*contact_standby)(int n, char *const *settings, const struct promotion *request, struct buf *reply,
                            struct buf *error);
-    /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
+    /* Creates a data directory from the directory of a surviving node. If `execute` is false, it only reports
      * what would be recovered. The other parameters are as above. */
-    int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
+    int (*rescue)(const struct restore_options *options, bool execute, struct buf *report, struct buf *error);
     /* Returns true if these settings would let a promoted standby's node start. */
     bool (*node_can_start)(int n, char *const *settings, struct buf *error);
     /* Passes the keys of a backup or an archive to `sink`. options->check must be set. */

@@ -14,7 +14,12 @@ int cmd_rescue(struct cli *c)
 {
     struct buf report = {0}, error = {0};
     char *argv[8];
-    int n = server_flags(c, argv), code = c->offline->rescue(c->argv[0], n, argv, false, &report, &error);
+    struct restore_options options = {.source = c->argv[0],
+                                      .settings = argv,
+                                      .n_settings = server_flags(c, argv),
+                                      .awaits_replicas = c->opt.wait_for_replicas,
+                                      .lock_pause_ms = c->opt.lock_pause_ms};
+    int code = c->offline->rescue(&options, false, &report, &error);
     output_lines(c->out, buf_slice(&report));
     fflush(c->out);
     if (code == CLI_OK && !prompt_confirm(c, QUESTION)) {
@@ -22,7 +27,7 @@ int cmd_rescue(struct cli *c)
         return CLI_USAGE;
     }
     buf_clear(&report);
-    code = code == CLI_OK ? c->offline->rescue(c->argv[0], n, argv, true, &report, &error) : code;
+    code = code == CLI_OK ? c->offline->rescue(&options, true, &report, &error) : code;
     output_lines(c->out, buf_slice(&report));
     if (code != CLI_OK) {
         fprintf(c->err, "synaxis: rescue: %.*s\n", (int)error.len, (const char *)error.ptr);

@@ -55,14 +55,22 @@ static void describe_survivor(const struct offline_node *o, struct buf *out)
     }
 }
 
+static uint64_t lock_pause_ms(const struct restore_options *options)
+{
+    return options->lock_pause_ms == UINT64_MAX ? 0 : options->lock_pause_ms;
+}
+
 static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *staged,
-                           struct buf *report, struct buf *error)
+                           const struct restore_options *options, struct buf *report, struct buf *error)
 {
     enum store_status st = staged_store_open(staged, reseed->config, &o->options, error);
     struct reseed job = {.index = reseed->index,
                          .cluster_id = reseed->cluster_id,
                          .disk = staged->recovered.node_uuid,
                          .from = o->store,
+                         .awaits_replicas = options->awaits_replicas,
+                         .lock_pause_ms = lock_pause_ms(options),
+                         .keeps_holders = true,
                          .salvage = true};
     st = st == STORE_OK ? node_reseed(o->node, &job, staged->store, error) : st;
     if (st == STORE_OK && job.lost_messages > 0) {
@@ -79,7 +87,8 @@ static bool is_same_file(const char *a, const char *b)
 
 /* Reads the old directory, and then either reports on it or, if `execute` is set, writes the new one. Temporary files
  * from reading go into the new DATA_DIR, which is expected to have free space. */
-static int rescue(const char *old, struct config *c, bool execute, struct buf *report, struct buf *error)
+static int rescue(const struct restore_options *options, struct config *c, bool execute, struct buf *report,
+                  struct buf *error)
 {
     struct offline_reseed reseed = {.config = c, .cluster_id = reseed_new_cluster_id(), .choose_index = choose_index};
     struct staged_store staged = {0};
@@ -88,13 +97,13 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
     int scratch =
         execute && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (st == STORE_OK) {
-        st = offline_node_open(&o, old, scratch, &reseed, error);
+        st = offline_node_open(&o, options->source, scratch, &reseed, error);
     }
     int code = store_exit(st);
     if (code == 0 && !execute) {
         describe_survivor(&o, report);
     } else if (code == 0) {
-        code = write_new_store(&o, &reseed, &staged, report, error);
+        code = write_new_store(&o, &reseed, &staged, options, report, error);
     }
     if (o.files.ctx != NULL) {
         offline_node_close(&o);
@@ -106,11 +115,12 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
     return code != 0 ? code : store_exit(st);
 }
 
-int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error)
+int rescue_directory(const struct restore_options *options, bool execute, struct buf *report, struct buf *error)
 {
+    const char *old = options->source;
     struct config c;
     umask(077);
-    int code = server_settings(n, settings, &c, error) ? 0 : EXIT_USAGE;
+    int code = server_settings(options->n_settings, options->settings, &c, error) ? 0 : EXIT_USAGE;
     if (code == 0 && is_same_file(old, config_text(&c, SETTING_DATA_DIR))) {
         buf_printf(error,
                    "%s is DATA_DIR itself, and rescue never overwrites the old data: run mv %s %s.lost, then rescue "
@@ -123,11 +133,14 @@ int rescue_directory(const char *old, int n, char *const *settings, bool execute
         code = EXIT_USAGE;
     }
     if (code == 0 && execute) {
-        data_owner_assign(&c, old, n, settings);
+        data_owner_assign(&c, old, options->n_settings, options->settings);
     }
-    code = code == 0 ? rescue(old, &c, execute, report, error) : code;
+    code = code == 0 ? rescue(options, &c, execute, report, error) : code;
     if (code == 0 && execute) {
+        buf_printf(report, "%s starts a new cluster with this data\n", config_self(&c)->name);
+        reseed_print_lock_pause(lock_pause_ms(options), report);
         reseed_print_next_steps(&c, report);
+        reseed_warn_of_defaults(&c, options->awaits_replicas, options->lock_pause_ms == UINT64_MAX, report);
     }
     config_fini(&c);
     return code;

@@ -190,9 +190,8 @@ static void print_result(const struct restore *r)
         buf_printf(r->report, "database 0 now has %u shards, and the cluster has %u groups\n", r->opt.shards,
                    r->node_options.groups);
     }
-    if (r->opt.lock_pause_ms != 0 && !r->opt.follow) {
-        buf_printf(r->report, "it grants no new lock for %g s after its start (--lock-pause)\n",
-                   (double)r->opt.lock_pause_ms / 1000);
+    if (!r->opt.follow) {
+        reseed_print_lock_pause(r->opt.lock_pause_ms, r->report);
     }
     if (r->opt.check) {
         buf_append_str(r->report,
@@ -224,23 +223,6 @@ static uint64_t shared_cluster_id(const struct restore *r)
     return id | 1;
 }
 
-/* Names the protections that the restore of a backup file lacks by default. */
-static void warn_of_defaults(const struct restore *r, bool has_default_pause)
-{
-    bool writes_alone = !r->opt.awaits_replicas && !r->opt.every_node && r->config.n_members > 1;
-    if (writes_alone) {
-        buf_append_str(r->report, "warning: without --wait-for-replicas, this node acknowledges writes that are on its "
-                                  "disk alone until the others have joined\n");
-    }
-    if (has_default_pause) {
-        buf_append_str(r->report, "warning: without --lock-pause, a lock that a client took after the backup can be "
-                                  "granted again; give the longest TTL of your locks, or 0 if none is held\n");
-    }
-    if (writes_alone || has_default_pause) {
-        buf_append_str(r->report, "to add an option, delete the restored data and restore again before any start\n");
-    }
-}
-
 int restore_finish(struct restore *r)
 {
     bool has_default_pause = r->opt.lock_pause_ms == UINT64_MAX;
@@ -266,7 +248,7 @@ int restore_finish(struct restore *r)
         print_result(r);
     }
     if (code == 0 && !r->from_archive && !r->opt.check) {
-        warn_of_defaults(r, has_default_pause);
+        reseed_warn_of_defaults(&r->config, r->opt.awaits_replicas || r->opt.every_node, has_default_pause, r->report);
     }
     return code;
 }

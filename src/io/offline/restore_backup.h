@@ -20,10 +20,9 @@ int dump_backup_keys(const struct restore_options *options, const struct key_sin
 /* Verifies a whole backup file, and appends a RESP map that describes it to `reply`, or a message to `error`. Returns
  * the exit code. */
 int inspect_backup(const char *file, struct buf *reply, struct buf *error);
-/* Creates a data directory from `old`, the directory of a surviving node, which is not changed. If `execute` is false,
- * it only reports what the node has and what may be missing. `settings` holds n command-line arguments of
- * `synaxis server`. The other parameters and the result are those of restore_backup. */
-int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report,
-                     struct buf *error);
+/* Creates a data directory from the directory of a surviving node, which is not changed. If `execute` is false,
+ * it only reports what the node has and what may be missing. Of the options, it uses the source, the settings,
+ * lock_pause_ms and awaits_replicas. The other parameters and the result are those of restore_backup. */
+int rescue_directory(const struct restore_options *options, bool execute, struct buf *report, struct buf *error);
 
 #endif
