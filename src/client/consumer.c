@@ -155,7 +155,10 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     if (!done && !c->gave_up && d.commit != COMMIT_DONE) {
         last_delivery_note_failure(c);
     }
-    if (!done) {
+    if (d.commit == COMMIT_HALFWAY) {
+        words_add(&command, "FATAL");
+        words_text_option(&command, "REASON", "the commit was stopped at a ceiling: its earlier writes remain");
+    } else if (!done) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
         why = late ? "the handler exceeded its time limit" : d.commit == COMMIT_TRIED ? "the commit failed" : why;
         words_pause(&command, "DELAY", outcome == SYNAXIS_RETRY && !late ? c->retry_ms : 0);
@@ -373,6 +376,10 @@ enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size
     enum synaxis_status status = consumer_commit(c, count, commands, &command, replies);
     pthread_mutex_lock(&w->mutex);
     c->delivery.commit = status == SYNAXIS_OK || status == SYNAXIS_PARTIAL ? COMMIT_DONE : COMMIT_TRIED;
+    if (c->delivery.commit == COMMIT_TRIED && client_failed_with("LIMIT") &&
+        strstr(synaxis_error(), "earlier writes remain") != NULL) {
+        c->delivery.commit = COMMIT_HALFWAY;
+    }
     c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
     pthread_mutex_unlock(&w->mutex);
     return status;

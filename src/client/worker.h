@@ -28,7 +28,8 @@ struct worker_delivery {
     uint64_t limit_at_ms;  /* when the handler exceeds its time limit; UINT64_MAX: never */
     uint64_t joined_ms;    /* when the consumer's membership was last renewed */
     bool stale;            /* The server has refused an extension. */
-    enum { COMMIT_NONE, COMMIT_TRIED, COMMIT_DONE } commit;
+    /* COMMIT_HALFWAY has left writes without the acknowledgement. A redelivery would repeat them. */
+    enum { COMMIT_NONE, COMMIT_TRIED, COMMIT_HALFWAY, COMMIT_DONE } commit;
 };
 
 /* A place for one handler thread. */

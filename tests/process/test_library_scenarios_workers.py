@@ -1,6 +1,6 @@
 """Workers of all four client APIs, with handlers that are slow or hang, and processes that stop, pause or die."""
 from c_client import addresses
-from harness import wait_for
+from harness import retry, wait_for
 from scenarios.drivers import PATIENCE
 from scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 
@@ -264,6 +264,23 @@ def test_a_job_that_fails_without_a_crash_does_not_pause_its_worker():
         worker.handler('other').end()
         last.end()
         worker.stop()
+
+
+def test_a_commit_that_stops_halfway_is_not_repeated() -> None:
+    def scenario(stage):
+        stage.create('job')
+        worker, key = stage.work(), f'{stage.name}:done'
+        handler = worker.handler('job', 1)
+        retry(stage.raw.cmd, 'EVAL', 'return 1', 0)  # A script waits until the ceiling is replicated.
+        handler.commit(key, script=f'while true do end -- {stage.api}').result('LIMIT')
+        handler.end('retry', delay=1, reason='again')
+        [letter] = wait_for('the dead letter', lambda: stage.raw.cmd('QUEUE.DLQ', stage.name, *GROUP))
+        assert 'earlier writes remain' in letter['reason'], letter
+        worker.stop()
+        assert stage.raw.cmd('HGETALL', key) == {'job': '1'}
+
+    with steady_node(WORK_CEILING='10ms') as (node, _):
+        play(scenario, node)
 
 
 def test_a_commit_on_an_untagged_topic_says_how_to_name_it():

@@ -35,3 +35,8 @@ export function withNamingAdvice(error: unknown, topic: string, commands: Argume
     'CROSSGROUP commit() needs the topic and its keys in one Raft group: give them the same hash tag, as in ' +
     `the topic '${tagged(topic)}' and the key '${tagged(key)}'. The server said: ${error.message}`, error.code);
 }
+
+/** Returns true if a commit has left writes without the acknowledgement. A redelivery would repeat them. */
+export function stoppedHalfway(error: unknown): error is SynaxisError {
+  return error instanceof SynaxisError && error.code === 'LIMIT' && error.message.includes('earlier writes remain');
+}

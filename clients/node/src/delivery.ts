@@ -1,7 +1,7 @@
 /** One delivery of a message: it runs the handler, extends the delivery meanwhile, and reports the outcome. */
 import { types } from 'node:util';
 
-import { CommitError, failedCommands, withNamingAdvice } from './commit';
+import { CommitError, failedCommands, stoppedHalfway, withNamingAdvice } from './commit';
 import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
 import { formatFailure } from './failure';
 import type { Group } from './group';
@@ -189,7 +189,8 @@ export class Delivery<T> implements Message<T> {
   async #report(handlerFailure: Failure, onAckSent: () => void): Promise<void> {
     const { group, isShutdown, onFailure } = this.#terms;
     const commitFailure = await this.#commit;
-    const failure = handlerFailure ?? commitFailure;
+    const cause = commitFailure?.error;
+    const failure = stoppedHalfway(cause) ? { error: new DeadLetter(cause.message) } : handlerFailure ?? commitFailure;
     const isCommitted = this.#commit && !commitFailure;
     if (failure && !isCommitted && isShutdown(failure.error)) return this.handBack();
     if (failure?.error instanceof Postpone && !isCommitted) return this.handBack(failure.error.delay);

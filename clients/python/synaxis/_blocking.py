@@ -105,6 +105,7 @@ class Message(BaseMessage):
 
         Give the topic and the keys the same hash tag, as in '{shop}orders', so that they are in one Raft group.
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
+        If a ceiling such as WORK_CEILING stops the transaction after a write, the message becomes a dead letter.
 
         As in Redis, a command that fails does not undo the others, so the message is not delivered again. The failure
         is logged, and its reply is an Error. With `raise_on_error`, the call raises CommitError instead of returning.

@@ -5,7 +5,8 @@ import threading
 from typing import TYPE_CHECKING, Any
 
 from ._delivery import Delivery
-from ._outcome import Postpone, check_result, exit_child, failure_reason, nack_options
+from ._errors import Error
+from ._outcome import DeadLetter, Postpone, check_result, exit_child, failure_reason, nack_options
 from ._result import encode_result, reply_address
 from ._sockets import fork_guard
 from ._time import milliseconds
@@ -38,6 +39,8 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
     elif delivery.stale:
         log.warning('the message %s was cancelled or taken back while its handler ran', delivery.id,
                     exc_info=failure if isinstance(failure, Exception) else None)
+    elif _stopped_halfway(delivery.commit_failure):
+        await _reject(worker, delivery, DeadLetter(str(delivery.commit_failure)))
     elif delivery.is_excused:
         await _give_back(worker, delivery)
     else:
@@ -57,10 +60,19 @@ async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure:
         delivery.return_delay = failure.delay
         await _give_back(worker, delivery)
     else:
-        worker.isolation.note_failure(delivery)
-        await worker.settle('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, delivery.number))
-        await worker.answer(delivery, 'nacked')
+        await _reject(worker, delivery, failure)
     return failure is None
+
+
+def _stopped_halfway(failure: BaseException | None) -> bool:
+    """Returns True if a commit has left writes without the acknowledgement. A redelivery would repeat them."""
+    return isinstance(failure, Error) and failure.code == 'LIMIT' and 'earlier writes remain' in str(failure)
+
+
+async def _reject(worker: 'Worker', delivery: Delivery, failure: BaseException) -> None:
+    worker.isolation.note_failure(delivery)
+    await worker.settle('QUEUE.NACK', delivery.receipt, *nack_options(failure, delivery.id, delivery.number))
+    await worker.answer(delivery, 'nacked')
 
 
 async def _store_result(worker: 'Worker', delivery: Delivery, result: object) -> None:

@@ -463,6 +463,10 @@ static enum synaxis_status do_commit(struct call *call)
     const char *increment[] = {"HINCRBY", text(call, "key"), call->message->payload, "1"};
     const char *length[] = {"HLEN", text(call, "key")};
     struct synaxis_statement commands[] = {{.argc = 4, .argv = increment}, {.argc = 2, .argv = length}};
+    const char *eval[] = {"EVAL", text(call, "script"), "0"};
+    if (eval[1] != NULL) {
+        commands[1] = (struct synaxis_statement){.argc = 3, .argv = eval};
+    }
     struct synaxis_reply *replies;
     enum synaxis_status status = synaxis_message_commit(call->message, 2, commands, &replies);
     put_array(call, replies, NULL);

@@ -131,7 +131,8 @@ const FUNCTIONS = {
       await once(message.signal, 'abort');
     }
   },
-  commit: ({ handler: { message }, key }) => message.commit(['HINCRBY', key, message.payload, 1], ['HLEN', key]),
+  commit: ({ handler: { message }, key, script }) =>
+    message.commit(['HINCRBY', key, message.payload, 1], script ? ['EVAL', script, 0] : ['HLEN', key]),
   end: ({ handler, how, reason, delay, returns }) => ({
     return: () => handler.resolve(returns && resultOf(returns)),
     throw: () => handler.reject(new Error(reason)),

@@ -221,9 +221,10 @@ class Call:
             with handler.ignoring_cancellation():
                 await asyncio.Future()
 
-    async def commit(self, handler, key):
+    async def commit(self, handler, key, script=None):
+        second = ('EVAL', script, 0) if script else ('HLEN', key)
         try:
-            return await result(handler.message.commit(('HINCRBY', key, handler.message.payload, 1), ('HLEN', key)))
+            return await result(handler.message.commit(('HINCRBY', key, handler.message.payload, 1), second))
         except asyncio.CancelledError as error:
             if handler.message.lost:  # Only this API interrupts a commit whose delivery is lost meanwhile.
                 raise synaxis.UnknownOutcomeError('the commit was cancelled') from error

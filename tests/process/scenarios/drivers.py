@@ -91,9 +91,9 @@ class Handler:
     def wait_cancelled(self):
         self._begin('wait_cancelled').result()
 
-    def commit(self, key):
-        """Begins to commit `HINCRBY key payload 1` and `HLEN key`. The call's fields are the two replies."""
-        return self._begin('commit', key=key)
+    def commit(self, key, **options):
+        """Begins to commit `HINCRBY key payload 1` and `HLEN key` or `script`. The call's fields are the two replies."""
+        return self._begin('commit', key=key, **options)
 
     def end(self, how='return', **options):
         """Ends the handler by `return`, `throw`, `exit`, `retry`, `postpone` or `dead`. The options are `reason`, `delay` and `returns`."""
