@@ -33,11 +33,12 @@ def credit(client: Redis, message: dict[str, Any]) -> None:
 
     # The effects commit together with the acknowledgement, and a message can be acknowledged only once.
     with client.pipeline(transaction=True) as transaction:
+        # This comes first, so that a transaction that WORK_CEILING stops halfway is not repeated.
+        transaction.execute_command("QUEUE.ACK", PAYMENTS, "GROUP", CONSUMER_GROUP, receipt)
         transaction.hincrby(BALANCES, account, int(cents))
         transaction.execute_command("QUEUE.PUBLISH", CONFIRMATIONS, message["id"], "KEY", account)
-        transaction.execute_command("QUEUE.ACK", PAYMENTS, "GROUP", CONSUMER_GROUP, receipt)
         replies = transaction.execute(raise_on_error=False)
-    for command, reply in zip(("HINCRBY", "QUEUE.PUBLISH", "QUEUE.ACK"), replies):
+    for command, reply in zip(("QUEUE.ACK", "HINCRBY", "QUEUE.PUBLISH"), replies):
         if isinstance(reply, Exception):
             # The other commands took effect, so record what a repair needs, and stop before more payments fail.
             sys.exit(f"{message['id']} ({cents} cents to {account}) was committed, but its {command} failed: {reply}")
