@@ -9,6 +9,8 @@ test('entry_log', executable('test_entry_log', 'test_entry_log.c', dependencies 
   suite : 'consensus')
 test('raft_restore', executable('test_raft_restore', 'test_raft_restore.c', dependencies : [consensus_dep, utils_dep, cmocka_dep]),
   suite : 'consensus')
+test('raft_resend', executable('test_raft_resend', 'test_raft_resend.c', dependencies : [raft_cluster_dep, cmocka_dep]),
+  suite : 'consensus')
 test('raft_transcripts', executable('test_raft_transcripts', 'test_raft_transcripts.c', dependencies : raft_cluster_dep),
   args : [raft_transcripts], suite : 'consensus')
 test('raft_random', executable('test_raft_random', 'test_raft_random.c', dependencies : raft_cluster_dep),
