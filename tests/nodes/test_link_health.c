@@ -352,6 +352,76 @@ static void a_late_request_of_a_lossy_node_gets_a_short_lease(void **state)
     four_stop(f);
 }
 
+static void shortening_a_lease_allows_no_stale_read(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 700; ms <= 2800; ms += 700) {
+        start(four_start_raft_with(configure), false);
+        int home = sick;
+        sick = (home + 2) % FOUR;
+        four_ask(f, sick, 0, "HELLO 3");
+        four_ask(f, sick, 0, "CLIENT TRACKING ON");
+        four_ask(f, sick, 0, "GET key");
+        blame_link(home);
+        blame_link(healthy);
+        for (uint64_t at = 0; at < ms; at++) {
+            four_node(f, sick)->link_health.avoids_copies = false; /* It keeps asking for full leases. */
+            four_run(f, 1);
+        }
+        four_cut(f, sick, true);
+        assert_string_equal(four_ask(f, healthy, 0, "SET key value"), "+OK\r\n");
+        assert_non_null(strstr(four_take(f, sick, 0), "invalidate"));
+        assert_string_not_equal(four_ask(f, sick, 0, "GET key"), "_\r\n");
+        four_stop(f);
+    }
+}
+
+static void start_with_lossy_follower(void)
+{
+    start(four_start_raft_with(configure), false);
+    int home = sick;
+    sick = (home + 2) % FOUR;
+    blame_link(home);
+    blame_link(healthy);
+    four_run(f, 1000);
+    assert_warning(sick, "has unreliable links to the other nodes");
+}
+
+static void reads_at_a_lossy_node_delay_no_writer(void **state)
+{
+    (void)state;
+    static const char *const READS[] = {"MGET key {key}2", "EXISTS key {key}2", "CACHE.LEASE key"};
+    for (size_t i = 0; i < sizeof READS / sizeof READS[0]; i++) {
+        start_with_lossy_follower();
+        assert_int_not_equal(four_ask(f, sick, 0, READS[i])[0], '-');
+        four_run(f, 100);
+        hold(EVERYONE, true);
+        assert_write_takes_at_most(PROMPT_MS);
+        four_stop(f);
+    }
+}
+
+static void a_lossy_node_notices_a_fill_and_tracks_it(void **state)
+{
+    (void)state;
+    for (int tracks = 0; tracks < 2; tracks++) {
+        start_with_lossy_follower();
+        four_ask(f, sick, 0, "HELLO 3");
+        four_ask(f, sick, 0, tracks ? "CLIENT TRACKING ON" : "PING");
+        four_ask(f, healthy, 0, "CACHE.LEASE key");
+        four_send(f, sick, 0, "CACHE.LEASE key WAIT 5000");
+        four_run(f, 100);
+        four_ask(f, healthy, 0, "SET key filled");
+        four_run(f, 100);
+        const char *hit = four_take(f, sick, 0);
+        assert_non_null(strstr(hit, "filled"));
+        assert_null(strstr(hit, "version\r\n:0"));
+        assert_write_takes_at_most(PROMPT_MS);
+        assert_int_equal(strstr(four_take(f, sick, 0), "invalidate") != NULL, tracks);
+        four_stop(f);
+    }
+}
+
 static void rare_stalls_and_breaks_move_no_leadership(void **state)
 {
     (void)state;
@@ -402,6 +472,9 @@ int main(void)
         cmocka_unit_test(a_stall_just_before_a_break_counts),
         cmocka_unit_test(leadership_returns_only_after_a_repaired_link_was_tested),
         cmocka_unit_test(a_late_request_of_a_lossy_node_gets_a_short_lease),
+        cmocka_unit_test(shortening_a_lease_allows_no_stale_read),
+        cmocka_unit_test(reads_at_a_lossy_node_delay_no_writer),
+        cmocka_unit_test(a_lossy_node_notices_a_fill_and_tracks_it),
         cmocka_unit_test(rare_stalls_and_breaks_move_no_leadership),
         cmocka_unit_test(false_and_malformed_reports_depose_no_primary),
     };

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 enum { LOOK_MS = 1000 }; /* whether the line is still here, which goes without a word when there is no room */
-enum { POLL_MS = 20 };   /* A gateway has no line whose invalidation would wake the callers, so it reads the key this often. */
+enum { POLL_MS = 20 };   /* Without a line whose invalidation would wake the callers, the key is read this often. */
 
 static bool wait_is(const struct map_node *n, const void *key)
 {
@@ -92,7 +92,9 @@ static void round_begin(struct node *n, struct right_wait *w)
         wait_free(cache_doors(n), w);
         return;
     }
-    w->gone = w->only_polls = false;
+    w->skips_line = n->link_health.avoids_copies && !w->needs_line && n->doors->use_engine && !n->opt.cache_back &&
+                    !cache_here(n)->lacks_copies;
+    w->gone = w->only_polls = w->needs_line = false;
     w->state = RIGHT_READING;
     cache_read(n, right_key(w), w);
 }
@@ -110,7 +112,7 @@ static void round_end(struct node *n, struct right_wait *w, uint64_t left_ms, bo
     w->state = RIGHT_PARKED;
     w->held_ms = n->now_ms + left_ms;
     w->look_ms = n->now_ms + LOOK_MS;
-    w->poll_ms = n->opt.is_gateway ? n->now_ms + POLL_MS : UINT64_MAX;
+    w->poll_ms = n->opt.is_gateway || w->skips_line ? n->now_ms + POLL_MS : UINT64_MAX;
     wake_at(n, n->now_ms);
 }
 
@@ -127,6 +129,8 @@ void right_read(struct node *n, struct right_wait *w, slice_t reply)
     }
     if (reply.len > 0 && reply.ptr[0] == '-') {
         right_answer_round(n, w, reply);
+    } else if (w->skips_line) {
+        w->needs_line = true;
     } else {
         struct buf b = {0};
         right_put_hit(n, &b, w->group, right_key(w), reply);
@@ -238,7 +242,8 @@ static void round_ask(struct node *n, struct right_wait *w)
 static bool line_says_absent(struct node *n, const struct right_wait *w)
 {
     struct cache_item item;
-    return cacher_hit(cache_here(n)->cacher, cacher_place(cache_here(n)->cacher, w->group, right_key(w)), right_key(w), &item) && !item.exists;
+    return !w->skips_line &&
+           cacher_hit(cache_here(n)->cacher, cacher_place(cache_here(n)->cacher, w->group, right_key(w)), right_key(w), &item) && !item.exists;
 }
 
 static void parked_look(struct node *n, struct right_wait *w)

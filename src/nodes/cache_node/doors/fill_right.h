@@ -22,8 +22,10 @@ struct right_wait {
     bool gone;                    /* the line went since the round began */
     uint32_t group, key_len;
     uint64_t held_ms, look_ms;    /* PARKED: until when somebody has the right; when the line is looked at */
-    uint64_t poll_ms;             /* PARKED: when a gateway reads the key next */
+    uint64_t poll_ms;             /* PARKED: when a node without a line reads the key next */
     bool only_polls;              /* READING: if the key is still absent, the callers wait without asking for the right */
+    bool skips_line;              /* This round reads at the leader, so that the fill need not wait for this node. */
+    bool needs_line;              /* Such a read has found a value. Its version and tracking need a line. */
     uint8_t key[];
 };
 static inline slice_t right_key(const struct right_wait *w) { return slice_of(w->key, w->key_len); }

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/engine/disk_admission.h"
@@ -283,7 +283,8 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
     const slice_t argv[] = {slice_str(command), key};
     struct engine_call e = {.cmd = engine_find_command(n, argv[0]), .argv = argv, .argc = 2};
     slice_t step = encode_step(n, &e, 0);
-    if (cache_here(n)->lacks_copies) {
+    const struct right_wait *fill = cache_ask_find(cache_doors(n), cookie)->right;
+    if (cache_here(n)->lacks_copies || (fill != NULL && fill->skips_line)) {
         engine_enqueue(n, &e, step, cookie, 0);
     } else {
         run_on_line(n, e.cmd, cache_place(n, key), key, step, cookie, true);

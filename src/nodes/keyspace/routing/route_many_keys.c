@@ -62,7 +62,11 @@ static void read_at_leader(struct call *c)
         engine_submit(c, &e);
     }
     for (uint32_t i = 1; i < c->argc && !cache_here(c->n)->lacks_copies; i++) {
-        cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
+        if (route_avoids_copies(c)) {
+            cache_here(c->n)->reads++; /* A fetch would have counted the read. */
+        } else {
+            cache_fetch(c->n, gets ? "STRLEN" : c->cmd->name, c->argv[i]);
+        }
     }
 }
 
