@@ -222,6 +222,7 @@ def test_a_switch_promotes_only_one_of_two_standbys():
             second.reach(archive.catch_up())
             archive.stop()
             first.promote(*address(old))
+            assert 'has already been promoted' in first.promote(*address(old), code=69)
             assert 'standby' in second.promote(*address(old), code=1)
             archive.start()
             second.wait(lambda status: status['switch'] == 'committed')

@@ -100,12 +100,29 @@ def test_a_sealed_cluster_refuses_all_use_of_data():
         acquire(client, 'held')
 
 
+def test_a_gateway_has_no_grace_period_after_a_commit() -> None:
+    needs_one_program('older gateways wait for their clients', since=11)
+    with started(0, 1) as (cluster,):
+        gateway = cluster.gateway(GATEWAY_GRACE_PERIOD='1h')
+        with gateway.client(timeout=60) as client:
+            switch(cluster)
+            wait_sealed([gateway], 1)
+            assert 'retry if the switch is abandoned' in expect_error('SEALED', client.cmd, 'GET', 'k')
+            switch(cluster, '--commit', '997')
+            wait_for('the commit', lambda: 'never serves again' in expect_error('SEALED', client.cmd, 'GET', 'k'))
+            assert 'abandoned' not in expect_error('SEALED', retry, client.cmd, 'FLUSHALL')
+            assert gateway.terminate(60) == 0
+
+
 def test_an_administrator_commits_a_switch_once():
     with started(0, 1) as (cluster,), cluster.nodes[0].client() as client, cluster.nodes[0].client() as subscriber:
         client.cmd('ACL', 'SETUSER', 'app', 'on', '>pw', '~*', '+@all', '-@admin')
         subscriber.cmd('SUBSCRIBE', 'news')
         assert 'no switch has begun' in run(cluster, 'switch', '--commit', '997', code=1)
         abandoned = switch(cluster)['id']
+        assert f'switch {abandoned} is abandoned' in run(cluster, 'switch', '--abandon')
+        assert 'no switch is in progress' in run(cluster, 'switch', '--abandon')
+        switch(cluster)
         assert switch(cluster, '--abandon') == switch(cluster, '--abandon')
         current = switch(cluster)['id']
         assert switch(cluster)['id'] == current > abandoned

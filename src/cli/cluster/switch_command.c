@@ -16,8 +16,9 @@ struct switch_run {
     struct cli *c;
     struct resp_client client;
     uint64_t until_ms;
-    slice_t reply; /* The last reply, which belongs to the client. */
-    char id[24];   /* The ID of the switch in that reply. */
+    slice_t reply;      /* The last reply, which belongs to the client. */
+    char id[24];        /* The ID of the switch in that reply. */
+    bool has_abandoned; /* --abandon found a switch in progress. */
 };
 
 /* Sends a subcommand until a node answers it, and returns an exit code. Only COMMIT has a `standby`. */
@@ -67,6 +68,8 @@ static int report(const struct switch_run *run)
     }
     if (c->opt.json) {
         cli_show(c, run->reply);
+    } else if (run->has_abandoned) {
+        fprintf(c->out, "switch %s is abandoned: the cluster serves clients again\n", run->id);
     } else if (c->opt.abandon) {
         fputs("no switch is in progress: the cluster serves clients\n", c->out);
     } else if (state_is(run, "sealed")) {
@@ -98,6 +101,7 @@ static int carry_out(struct switch_run *run)
 {
     const struct cli *c = run->c;
     int code = ask(run, c->opt.abandon ? "ABANDON" : c->opt.commit ? "STATUS" : "BEGIN", NULL);
+    run->has_abandoned = code == CLI_OK && c->opt.abandon && state_is(run, "abandoning");
     code = code == CLI_OK ? await_completion(run) : code;
     if (code == CLI_OK && c->opt.commit && !state_is(run, "none")) {
         code = ask(run, "COMMIT", c->argv[0]);

@@ -210,12 +210,17 @@ int standby_contact(int n, char *const *settings, const struct promotion *reques
     int code = server_settings(n, settings, &config, error) ? 0 : EXIT_USAGE;
     const char *path = code == 0 ? config_text(&config, SETTING_DATA_DIR) : "";
     int dir = open_directory(path);
-    if (code == 0 && !is_running(dir)) {
+    bool running = is_running(dir);
+    if (code == 0 && !running && dir >= 0 && faccessat(dir, "IDENTITY", F_OK, 0) == 0) {
+        buf_printf(error,
+                   "%s has already been promoted, or is an ordinary node's directory: nothing was changed. "
+                   "Start synaxis server on it, unless that is running",
+                   path);
+        code = EXIT_UNAVAILABLE;
+    } else if (code == 0 && !running) {
         buf_printf(error, "no standby is running in %s: %s", path,
                    dir < 0 ? strerror(errno)
-                   : faccessat(dir, "IDENTITY", F_OK, 0) == 0
-                       ? "it holds a node's data, so start synaxis server on it"
-                       : "start synaxis restore DIR --follow, with the same settings and as the same user");
+                           : "start synaxis restore DIR --follow, with the same settings and as the same user");
         code = EXIT_UNAVAILABLE;
     } else if (code == 0 && request != NULL) {
         code = send_request(dir, request, reply, error);

@@ -5,6 +5,7 @@
  * reads of a lost leadership are never answered, their askers ask the next leader. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/backup_source.h"
+#include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -148,7 +149,7 @@ static enum query_result read_execute(struct node *n, struct node_group *g, cons
     *kind = REPLY_RESULT;
     if (switch_group_refuses(g, true, buf_slice(&rd->query))) {
         *kind = REPLY_REFUSED;
-        buf_append_slice(reply, SEALED_REPLY);
+        buf_append_slice(reply, switch_refusal(n));
         return QUERY_DONE;
     }
     if (rd->query.len == 2 && rd->query.ptr[0] == SERVICE_ADMIN && rd->query.ptr[1] == SWITCH_QUERY) {

@@ -13,6 +13,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/backup_source.h"
+#include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -201,7 +202,7 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
     }
     request_set_state(n, r, REQUEST_PROPOSED);
     if (why == FORWARD_SEALED) {
-        request_finish(n, r, (struct reply){REPLY_REFUSED, SEALED_REPLY});
+        request_finish(n, r, (struct reply){REPLY_REFUSED, switch_refusal(n)});
     } else if (why == FORWARD_FULL) {
         struct buf text = {0};
         full_disk_describe(n, &n->groups[r->group], &text);

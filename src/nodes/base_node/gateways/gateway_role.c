@@ -235,7 +235,8 @@ static bool is_idle(const struct node *n)
 void gateway_duty(struct node *n)
 {
     struct gateway_role *own = n->as_gateway;
-    if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || is_idle(n))) {
+    bool never_serves_again = n->switching.known.phase == SWITCH_COMMITTED;
+    if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || is_idle(n) || never_serves_again)) {
         node_shutdown(n);
     }
     if (gateway_is_discovering(n)) {

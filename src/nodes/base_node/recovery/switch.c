@@ -10,6 +10,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
@@ -21,6 +22,12 @@ enum { ANNOUNCE_MS = 500 };
 bool switch_refuses_clients(const struct node *n)
 {
     return n->switching.known.phase != SWITCH_NONE;
+}
+
+slice_t switch_refusal(const struct node *n)
+{
+    return n->switching.known.phase == SWITCH_COMMITTED ? SLICE_LIT("-SEALED " SEALED_COMMITTED_TEXT "\r\n")
+                                                        : SEALED_REPLY;
 }
 
 bool switch_group_refuses(const struct node_group *g, bool is_read, slice_t payload)

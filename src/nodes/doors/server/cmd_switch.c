@@ -2,6 +2,7 @@
 #include "nodes/doors/server/cmd_switch.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/doors/connections/blocked_command.h"
 
 /* EXEC, FLUSHALL and a few other commands pass this check although they use data. The leaders refuse those. */
@@ -16,7 +17,7 @@ bool seal_refuses_command(struct call *c)
         may_begin = strcmp(c->cmd->group, GROUPS_AND_NAMES[i]) == 0 || strcmp(c->cmd->name, GROUPS_AND_NAMES[i]) == 0;
     }
     if (!may_begin) {
-        call_error(c, "SEALED", SEALED_TEXT);
+        call_error(c, "SEALED", c->n->switching.known.phase == SWITCH_COMMITTED ? SEALED_COMMITTED_TEXT : SEALED_TEXT);
     }
     return !may_begin;
 }
