@@ -119,9 +119,9 @@ def translated(env):
     """Returns a function that replaces the ports and paths in a page's text with those of the test's cluster."""
     resp, http = int(env['RESP_PORT']), int(env['NODE_PORT'])
     ours = {'build/synaxis': BINARY, '10.0.0.4:7380': '127.0.0.1:1',
-            '.run/': env['RUN_DIR'] + '/', **{str(7379 + 10 * n): str(resp + 10 * n) for n in range(4)},
-            **{str(8000 + n): str(http + n) for n in range(4)}}
-    ours.update({f'localhost:{7380 + 10 * n}': f"localhost:{int(env['PEER_PORT']) + 10 * n}" for n in range(4)})
+            '.run/': env['RUN_DIR'] + '/', **{str(7379 + 10 * n): str(resp + 10 * n) for n in range(5)},
+            **{str(8000 + n): str(http + n) for n in range(5)}}
+    ours.update({f'localhost:{7380 + 10 * n}': f"localhost:{int(env['PEER_PORT']) + 10 * n}" for n in range(5)})
     # An election on a busy machine must not make a gateway's commands time out.
     ours['gateway --cluster-nodes'] = 'gateway --request-timeout 30s --cluster-nodes'
     names = re.compile('|'.join(rf'(?<![\w/]){re.escape(name)}(?!\d)' for name in ours))

@@ -25,10 +25,10 @@ def place():
 
 
 def ports_in_row(step):
-    """Reserves four free ports that are `step` apart, and returns the first. ./run derives the others from it."""
+    """Reserves five free ports that are `step` apart, and returns the first. ./run derives the others from it."""
     while True:
         first = free_port()
-        if all(take_if_free(first + i * step) for i in (1, 2, 3)):
+        if all(take_if_free(first + i * step) for i in (1, 2, 3, 4)):
             return first
 
 

@@ -36,6 +36,17 @@ def test_standby_after_a_disaster() -> None:
     assert not complaints, '\n'.join(complaints)
 
 
+def test_steps_can_be_repeated() -> None:
+    """A second gateway fails on the first one's port, and a second FLUSHDB is listed in the archive too."""
+    for path, step, repetition in (
+            ('docs/gateway.md', '## Testing a failure', examples(read('docs/gateway.md'))[0].code + '\nwait $! || true'),
+            ('docs/archive.md', '### Finding the time', 'redis-cli -p 7379 SET other 1; redis-cli -p 7379 FLUSHDB\n'
+             'until [ $(build/synaxis inspect .run/archive | grep -c FLUSHDB) -ge 2 ]; do sleep 0.1; done')):
+        assert step in read(path)
+        complaints = type_on_own_cluster(read(path).replace(step, f'```sh\n{repetition}\n```\n{step}'))
+        assert not complaints, '\n'.join(complaints)
+
+
 def test_the_pages_with_examples_are_found():
     assert {'README.md', 'docs/commands.md', 'docs/locks.md'} <= set(tested_pages().values())
     assert all(examples(read(page)) for page in ON_THREE_MACHINES)

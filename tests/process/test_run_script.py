@@ -130,6 +130,7 @@ def test_run_says_when_a_node_dies_and_stays_up():
             os.kill(int(stream.read()), signal.SIGKILL)
         said = child.stdout.readline()
         assert 'n2 has exited' in said, said
+        assert 'to get n2 back' in child.stdout.readline()
         wait_for('the others to answer', lambda: Client(int(env['RESP_PORT'])).cmd('PING') == 'PONG')
         child.send_signal(signal.SIGINT)
         assert child.wait(20 * SLOW) == 0
