@@ -20,15 +20,14 @@ from harness import ROOT, Cluster, Skip, acquire, expect_error, needs_one_progra
 from queue_help import ack, consume, publish
 from resp import RespError, as_map, encode
 from support.gateways import GatewayCluster
-from support.monitoring import DASHBOARDS, MONITORING, RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
+from support.monitoring import DASHBOARDS, MONITORING, RULES, Prometheus, as_grafana, dashboards, full_database, run, text_of, tool
 
 GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
 SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)*)")?\} (\d+)$', re.M)
 # These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Uncommitted entries', 'Groups without a leader', 'Nodes not ready', 'Failed requests', 'Full disks', 'Writes lost', 'Unresponsive nodes',
          'PBFT rejected messages', 'Diverged replicas', 'Expiring certificates', 'Largest replication lag', 'Replication lag', 'Metrics coverage',
-         'Nodes not reporting', 'Unreachable peers', 'Paused consumer groups', 'Failed requests at gateways', 'Gateway problems',
-         'Full databases', 'Refusals, last hour', 'Refusals by database')
+         'Nodes not reporting', 'Unreachable peers', 'Failed requests at gateways', 'Gateway problems')
 
 
 def queries():
@@ -117,6 +116,32 @@ def publish_again(prometheus, *nodes):
     wait_for('the second ones', lambda: all(n >= before[cluster] + 30 for cluster, n in seen().items()))
 
 
+def shown(prometheus, title, label):
+    """Returns, for each query of a panel, the values of a label in the series that are above 0."""
+    return [{dict(labels)[label] for labels, value in prometheus.now(as_grafana(query)).items() if value > 0}
+            for _, panel, query in queries() if panel == title]
+
+
+def pause_and_limit(prometheus, node):
+    with node.client() as client:
+        retry(client.cmd, 'QUEUE.CREATE', 'invoices', 'PARTITIONS', 1)
+        for group in ('paused', 'limited', 'free'):
+            retry(client.cmd, 'QUEUE.JOIN', 'invoices', 'GROUP', group, 'CONSUMER', 'c', 'TTL', 600000)
+        retry(client.cmd, 'QUEUE.PAUSE', 'invoices', 'GROUP', 'paused')
+        retry(client.cmd, 'QUEUE.LIMIT', 'invoices', 'GROUP', 'limited', 'CONCURRENCY', 1)
+        for _ in range(2):
+            publish(client, 'invoices', 'x')
+        wait_for('a delivery', lambda: retry(client.cmd, 'QUEUE.CONSUME', 'invoices', 'GROUP', 'limited', 'CONSUMER', 'c'))
+        wait_for('the panel to name the two consumer groups',
+                 lambda: shown(prometheus, 'Paused or limited consumer groups', 'consumer_group') == [{'paused'}, {'limited'}], 40)
+
+
+def exceed_quota(prometheus, node):
+    with full_database(prometheus, node) as client:
+        expect_error('OOM', client.cmd, 'APPEND', 'backlog', 'x')
+        wait_for('the panel to name the database', lambda: shown(prometheus, 'Refusals by database', 'db') == [{'3'}], 40)
+
+
 def both_counted(prometheus, name):
     """Returns whether both clusters report the same total. They got the same load, but have three and four replicas."""
     counts = list(prometheus.now(f'sum by (cluster) ({name})').values())
@@ -155,6 +180,8 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
         for name in ('lock_grants', 'lock_releases', 'lock_timeouts', 'lock_forced', 'queue_published', 'queue_duplicates', 'queue_dead_letters'):
             wait_for(f'both clusters to have counted the same {name}', lambda name=name: both_counted(prometheus, f'synaxis_{name}_total'))
         publish_again(prometheus, raft.nodes[0], pbft.nodes[0])
+        pause_and_limit(prometheus, raft.nodes[0])
+        exceed_quota(prometheus, raft.nodes[0])
         views = prometheus.now('synaxis_consensus_view_changes_total')
         change_view(pbft)
         wait_for('the change to be seen', lambda: any(n > views.get(node, 0) for node, n in prometheus.now('synaxis_consensus_view_changes_total').items()))

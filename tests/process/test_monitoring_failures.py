@@ -14,12 +14,12 @@ import tempfile
 import threading
 import time
 
-from harness import ROOT, Cluster, needs_one_program, needs_raft, retry, wait_for
+from harness import ROOT, Cluster, expect_error, needs_one_program, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
 from queue_help import publish
 from resp import encode
 from support.divergence import SETTINGS, diverge
-from support.monitoring import RULES, Prometheus, as_grafana, dashboards, run, text_of, tool
+from support.monitoring import RULES, Prometheus, as_grafana, dashboards, full_database, run, text_of, tool
 
 JOB, OTHER_JOB = 'orders', 'bystander'
 UNKNOWN = ('Unknown', 'text')
@@ -32,7 +32,7 @@ NEED_LEADERS = {'Held', 'Waiting', 'Sessions', 'Deadlocks, last hour', 'Expired,
                 'In flight', 'Dead letters', 'Idle consumers', 'Topics', 'Consumer group members', 'Keys'}
 NEED_NODES = {'Nodes not ready', 'Requests', 'Failed requests', 'Unreachable peers', 'Diverged replicas',
               'Expiring certificates', 'Hit ratio', 'Reads', 'Memory usage', 'Copies evicted, last hour', 'Writes lost',
-              'Leader changes, last hour', 'Disk sync latency (p99)', 'Full disks'}
+              'Leader changes, last hour', 'Disk sync latency (p99)', 'Full disks', 'Full databases', 'Refusals, last hour'}
 NEED_LINKS = {'Largest replication lag'}
 NEED_A_NODE = {'Groups without a leader', 'Reachable members', 'Age of the last backup'}
 NEED_NOTHING = {'Cluster health', 'Nodes not reporting', 'Metrics coverage'}
@@ -130,7 +130,10 @@ class Monitor:
         wrong = []
         for (board, panel), values in zip(self.panels, found):
             title, console = panel['title'], display(panel, values[0] if values else None)
-            if title not in NOT_IN_CONSOLE | TIMING_TILES | either and console != shown[board, title]:
+            expected = shown[board, title]
+            if title == 'Refusals, last hour' and expected != UNKNOWN:
+                expected = display(panel, 0)  # The console counts from when it was opened, which was just now.
+            if title not in NOT_IN_CONSOLE | TIMING_TILES | either and console != expected:
                 wrong.append(f'{board}, {title}: {console} in the console')
         return wrong
 
@@ -258,6 +261,18 @@ def check_dead_nodes(cluster, monitor):
     monitor.expect('a restarted cluster, whose backup is remembered', texts=WAITING)
 
 
+def check_full_database(cluster, monitor):
+    """This must be the last check, because the alert and one tile remember a refusal."""
+    full, refusals = 'Full databases', 'Refusals, last hour'
+    with full_database(monitor.prometheus, cluster.all[0]) as client:
+        monitor.expect('a full database', ['DatabaseFull'], bad={'Cluster health', full},
+                       texts={('databases', full): '1', ('databases', refusals): '0'})
+        assert [(alert['db'], alert['resource']) for alert in monitor.alerts()['DatabaseFull']] == [('3', 'keys')]
+        expect_error('OOM', client.cmd, 'APPEND', 'backlog', 'x')
+    monitor.expect('a database that has room after a refusal', ['DatabaseFull'], bad={'Cluster health', refusals},
+                   texts={('databases', full): '0'})
+
+
 def check_all_states(count, **options):
     needs_one_program('it has fewer metrics')
     tool('prometheus')
@@ -267,6 +282,7 @@ def check_all_states(count, **options):
         check_healthy(cluster, monitor)
         check_network_failures(cluster, monitor)
         check_dead_nodes(cluster, monitor)
+        check_full_database(cluster, monitor)
 
 
 def test_alerts_and_tiles_in_every_state_of_a_raft_cluster():

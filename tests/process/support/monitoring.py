@@ -1,4 +1,5 @@
 """Runs Prometheus, and reads the alerts and dashboards."""
+import contextlib
 import glob
 import json
 import math
@@ -8,7 +9,7 @@ import subprocess
 import time
 import urllib.request
 
-from harness import ROOT, SLOW, Skip, free_port
+from harness import ROOT, SLOW, Skip, free_port, retry, wait_for
 
 MONITORING = os.path.join(ROOT, 'docker', 'monitoring')
 RULES = os.path.join(MONITORING, 'rules', 'synaxis.yml')
@@ -43,6 +44,20 @@ def as_grafana(query, job='.*'):
         query = query.replace(name, value)
     assert '$' not in query, query
     return query
+
+
+@contextlib.contextmanager
+def full_database(prometheus, node):
+    """Keeps database 3 over its quota for keys, and yields a client of it once Prometheus has seen that."""
+    with node.client() as client:
+        client.cmd('SELECT', 3)
+        retry(client.cmd, 'SETRANGE', 'backlog', 200000, 'x')
+        retry(client.cmd, 'CONFIG', 'SET', 'maxmemory-db3', '100kb')
+        # An increase needs an earlier sample from the node that will count the refusal, which can be any of them.
+        wait_for('every node to report the full database', lambda: prometheus.now(
+            'sum by (cluster, job) (synaxis_database_full{db="3"}) == count by (cluster, job) (up)'), 40)
+        yield client
+        retry(client.cmd, 'CONFIG', 'SET', 'maxmemory-db3', 0)
 
 
 class Prometheus:
