@@ -8,21 +8,12 @@ from pathlib import Path
 
 from harness import BINARY, SLOW, needs_one_program, wait_for
 from support import node_library
+from support.leftovers import processes_using
 
 IMPORTS = """
 import assert from 'node:assert/strict';
 import { startServer } from 'synaxis/testing';
 """
-
-
-def processes_using(folder):
-    """Returns the processes whose environment names the folder: the program, its supervisors and their servers."""
-    found = []
-    for path in Path('/proc').glob('[0-9]*/environ'):
-        with contextlib.suppress(OSError):
-            if os.fsencode(folder) in path.read_bytes():
-                found.append(int(path.parent.name))
-    return found
 
 
 @contextlib.contextmanager
@@ -65,6 +56,7 @@ def test_a_failed_start_says_why():
     await assert.rejects(startServer({ settings: { CACHE_MEMORY: 'plenty' } }), /did not start.*CACHE_MEMORY/s);
     await assert.rejects(startServer({ binary: 'no-synaxis' }), /'no-synaxis' was not found.*SYNAXIS_BINARY/);
     await assert.rejects(startServer({ binary: './program.mjs' }), /cannot be run/);
+    await assert.rejects(startServer({ binary: '/bin/false' }), /did not start.*exit code 1/);
     await assert.rejects(startServer({ CACHE_MEMORY: '16mb' }), TypeError);
     const stop = new AbortController();
     const starting = startServer({ signal: stop.signal });

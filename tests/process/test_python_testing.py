@@ -1,13 +1,16 @@
 """Tests synaxis.testing and its pytest fixtures."""
 import os
 import shutil
+import signal
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 from unittest import mock
 
-from harness import BINARY, Skip, needs_one_program
+from harness import BINARY, Skip, needs_one_program, wait_for
 from python_client_help import PACKAGE, raises, synaxis
+from support.leftovers import processes_using
 
 PYTHON = '/usr/bin/python3'  # This interpreter sees Debian's pytest and build tools.
 APPLICATION_TESTS = '''
@@ -24,6 +27,14 @@ def test_asyncio(synaxis_server):
             assert await client.cache.get('runs') is None
     asyncio.run(main())
 '''
+# The forked child inherits every pipe, and outlives its parent until its standard input is closed.
+FORKING_PROGRAM = '''
+import os, sys, synaxis.testing
+server = synaxis.testing.Server()
+if os.fork():
+    print('ready', flush=True)
+sys.stdin.read()
+'''
 
 
 def test_servers_are_separate_and_leave_nothing_behind():
@@ -34,9 +45,30 @@ def test_servers_are_separate_and_leave_nothing_behind():
             assert second.connect().cache.get('key') is None
         with raises(RuntimeError, 'CACHE_MEMORY'):
             synaxis.testing.Server(BINARY, CACHE_MEMORY='plenty')
+        first.close()  # Closing twice is harmless.
+        with raises(RuntimeError, 'exit code 1'):
+            synaxis.testing.Server('/bin/false')
         with raises(FileNotFoundError, 'SYNAXIS_BINARY'):
             synaxis.testing.Server(f'{folder}/missing')
         assert not os.listdir(folder)
+
+
+def check_killed_program(kill):
+    with tempfile.TemporaryDirectory() as folder:
+        env = {**os.environ, 'TMPDIR': folder, 'SYNAXIS_BINARY': os.path.abspath(BINARY)}
+        with subprocess.Popen([sys.executable, '-c', FORKING_PROGRAM], cwd=PACKAGE, env=env, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, start_new_session=True) as child:
+            assert child.stdout.readline() == b'ready\n'
+            assert os.listdir(folder) and processes_using(f'DATA_DIR={folder}')
+            kill(child.pid, signal.SIGKILL)
+            wait_for('the directory to be deleted', lambda: not os.listdir(folder))
+        wait_for('the server and its supervisor to end', lambda: not processes_using(folder))
+
+
+def test_a_killed_program_leaves_nothing_behind():
+    needs_one_program('the library needs the newest cluster version')
+    check_killed_program(os.kill)
+    check_killed_program(os.killpg)
 
 
 def test_the_installed_package_gives_pytest_its_fixtures():

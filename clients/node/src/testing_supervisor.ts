@@ -77,6 +77,11 @@ function isRunning(server: ChildProcess): boolean {
   return server.exitCode === null && server.signalCode === null;
 }
 
+function failureOf(server: ChildProcess): string {
+  if (isRunning(server)) return `not ready after ${START_TIMEOUT / 1000} s`;
+  return server.signalCode ? `signal ${server.signalCode}` : `exit code ${server.exitCode}`;
+}
+
 function isReady(port: number): Promise<boolean> {
   return new Promise((settle) => {
     get({ host: HOST, port, path: '/readyz', agent: false, signal: AbortSignal.timeout(PROBE_TIMEOUT) })
@@ -103,7 +108,7 @@ async function serve({ binary, settings }: StartRequest): Promise<void> {
     server = await launch({ binary, settings: { ...settings, ...ports } }, folder);
     if (!(await becomesReady(server, Number(ports.NODE_PORT)))) {
       const log = await readFile(join(folder, 'log'), 'utf8');
-      throw new Error(`the server did not start:\n${log.slice(-LOG_CHARACTERS_SHOWN)}`);
+      throw new Error(`the server did not start (${failureOf(server)}):\n${log.slice(-LOG_CHARACTERS_SHOWN)}`);
     }
     reply({ host: HOST, port: Number(ports.RESP_PORT), httpPort: Number(ports.NODE_PORT) });
     await stopped;

@@ -8,10 +8,12 @@ Installing the package also gives pytest the fixtures `synaxis_server` and `syna
 import atexit
 import contextlib
 import http.client
+import json
 import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -29,7 +31,7 @@ HOST = '127.0.0.1'
 START_TIMEOUT = 60.0
 START_ATTEMPTS = 5
 POLL_INTERVAL = 0.02
-LOG_BYTES_SHOWN = 2000
+SUPERVISOR = Path(__file__).absolute().with_name('_testing_supervisor.py')
 
 
 def _free_ports(count: int) -> list[int]:
@@ -74,12 +76,11 @@ class Server:
         return Client(run(connected(Cluster([endpoint], START_TIMEOUT, BlockingRuntime()))))
 
     def close(self) -> None:
-        """Ends the server and deletes its data. This also happens when the interpreter exits."""
+        """Ends the server and deletes its data. This also happens when the interpreter exits or is killed."""
         atexit.unregister(self.close)
         if os.getpid() == self._owner_pid:
-            self._process.kill()
-            self._process.wait()
-            shutil.rmtree(self._folder, ignore_errors=True)
+            with self._supervisor:  # Leaving the block closes its pipes and waits for it.
+                self._supervisor.terminate()
 
     def __enter__(self) -> 'Server':
         return self
@@ -89,25 +90,30 @@ class Server:
 
     def _start(self, program: str) -> str | None:
         """Starts the server, and returns the end of its log if it does not become ready."""
-        self._folder, self._owner_pid = Path(tempfile.mkdtemp(prefix='synaxis-')), os.getpid()
+        self._owner_pid = os.getpid()
         ports = dict(zip(('RESP_PORT', 'NODE_PORT', 'PEER_PORT'), map(str, _free_ports(3))))
-        settings = {'NODE_HOST': HOST, 'DATA_DIR': str(self._folder / 'data'), **ports, **self._settings}
+        settings = {'NODE_HOST': HOST, **ports, **self._settings}
         self.port, self.http_port = int(settings['RESP_PORT']), int(settings['NODE_PORT'])
-        environment = {f'SYNAXIS_{name}': value for name, value in settings.items()}
-        with open(self._folder / 'log', 'wb') as log:
-            self._process = subprocess.Popen([program, 'server'], env=environment, cwd=self._folder,
-                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        request = {'program': program, 'settings': settings, 'temporary_root': os.path.abspath(tempfile.gettempdir()),
+                   'parent_pid': self._owner_pid}
+        # The supervisor has its own session so that it can clean up after a signal to the tests' whole process group.
+        self._supervisor = subprocess.Popen([sys.executable, '-I', '-S', SUPERVISOR], start_new_session=True,
+                                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         atexit.register(self.close)
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(self.close)
+            assert self._supervisor.stdin
+            self._supervisor.stdin.write(json.dumps(request).encode() + b'\n')
+            self._supervisor.stdin.flush()
             deadline = now() + START_TIMEOUT
-            while self._process.poll() is None and now() < deadline:
+            while self._supervisor.poll() is None and now() < deadline:
                 if self._is_ready():
                     on_failure.pop_all()
                     return None
                 time.sleep(POLL_INTERVAL)
-            text = (self._folder / 'log').read_text('utf-8', 'replace')
-        return text[-LOG_BYTES_SHOWN:]
+            self._supervisor.terminate()
+            log, _ = self._supervisor.communicate()
+        return log.decode('utf-8', 'replace')
 
     def _is_ready(self) -> bool:
         with contextlib.closing(http.client.HTTPConnection(HOST, self.http_port, timeout=1)) as connection:
