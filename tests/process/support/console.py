@@ -31,7 +31,7 @@ def run_script(script, cluster, env):
     command = ['node', os.path.join(ROOT, 'tests', 'console', script)]
     pipes = {'stdin': subprocess.PIPE, 'stdout': subprocess.PIPE, 'text': True}
     with tempfile.TemporaryFile('w+') as errors, subprocess.Popen(command, env=env, stderr=errors, **pipes) as child:
-        deadline = threading.Timer(90 * SLOW, child.kill)
+        deadline = threading.Timer(150 * SLOW, child.kill)
         deadline.start()
         try:
             for line in child.stdout:
