@@ -45,6 +45,16 @@ struct topic_ref *control_topic(struct call *c, const char *feature)
     return t;
 }
 
+bool multi_has_group(const struct multi *m, uint32_t raft_group)
+{
+    for (uint32_t p = 0; p < m->n_partitions; p++) {
+        if (m->raft_groups[p] == raft_group) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void send_control(struct multi *m, uint32_t raft_group, struct queue_control o)
 {
     struct request *r = multi_op(m, raft_group, QUEUE_OP_CONTROL, raft_group);
@@ -212,7 +222,7 @@ static void handle_queue_discard(struct call *c)
 static void send_everywhere(struct multi *m, enum control_action action)
 {
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
-        if (topic_has_group(m->topic, g)) {
+        if (multi_has_group(m, g)) {
             send_control(m, g, (struct queue_control){.action = action});
         }
     }
@@ -270,7 +280,7 @@ static void handle_queue_pause(struct call *c)
     }
     struct queue_query q = {.kind = QQ_INFO, .topic = m->topic_id, .name = buf_slice(&m->name)};
     for (uint32_t g = 0; g < c->n->opt.groups; g++) {
-        if (topic_has_group(m->topic, g)) {
+        if (multi_has_group(m, g)) {
             request_submit(c->n, multi_query(m, g, g, &q));
         }
     }

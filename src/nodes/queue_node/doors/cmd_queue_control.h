@@ -32,4 +32,7 @@ struct named_message *arg_message_ids(struct call *c, const struct topic_ref *t,
 uint32_t put_messages_of_raft_group(struct buf *out, const struct named_message *messages, uint32_t count,
                                     uint32_t raft_group);
 
+/* Returns true if the topic with which the command began has a partition in this Raft group. */
+bool multi_has_group(const struct multi *m, uint32_t raft_group);
+
 #endif

@@ -92,7 +92,7 @@ static void send_ceilings(struct multi *m)
     buf_clear(&m->side);
     slot_ceiling_put(&m->side, (struct slot_ceiling){m->args[GENERATION] + 1, 0});
     for (uint32_t g = 0; g < m->n->opt.groups; g++) {
-        if (topic_has_group(m->topic, g)) {
+        if (multi_has_group(m, g)) {
             send_control(m, g, (struct queue_control){.action = CONTROL_CEILING, .messages = buf_slice(&m->side)});
         }
     }

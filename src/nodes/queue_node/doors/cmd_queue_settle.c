@@ -192,7 +192,7 @@ static void end_seek(struct multi *m, struct buf *reply)
 {
     if (m->out.len > 0) {
         buf_append_slice(reply, buf_slice(&m->out));
-    } else if (m->stale > 0 && m->sum == 0 && m->stale >= m->topic->config.partitions) {
+    } else if (m->stale > 0 && m->sum == 0 && m->stale >= m->n_partitions) {
         topic_code_error(reply, TOPIC_NO_GROUP, topic_name(m->topic));
     } else {
         resp_simple(reply, "OK");
@@ -201,8 +201,8 @@ static void end_seek(struct multi *m, struct buf *reply)
 
 static void seek_to_offset(struct multi *m, uint32_t partition, slice_t group, enum seek_to to, uint64_t offset)
 {
-    struct request *r = multi_op(m, m->topic->groups[partition], QUEUE_OP_SEEK, partition);
-    queue_put_seek(&r->payload, &(struct queue_seek){.topic = m->topic->id, .partition = partition, .group = group, .to = to, .offset = offset});
+    struct request *r = multi_op(m, m->raft_groups[partition], QUEUE_OP_SEEK, partition);
+    queue_put_seek(&r->payload, &(struct queue_seek){.topic = m->topic_id, .partition = partition, .group = group, .to = to, .offset = offset});
     request_submit(m->n, r);
 }
 
@@ -211,10 +211,10 @@ enum { SEEK_UNDONE = UINT32_MAX };
 /* Removes the positions that a refused seek has created, which m->side lists. `as_of` spares those to which a consumer has subscribed since. */
 static void undo_seek(struct multi *m)
 {
-    while (m->side.len > 0 && m->topic->id == m->topic_id) {
+    while (m->side.len > 0) {
         m->side.len -= sizeof(uint32_t);
         uint32_t partition = le32_get(m->side.ptr + m->side.len);
-        struct request *r = multi_op(m, m->topic->groups[partition], QUEUE_OP_GROUP, SEEK_UNDONE);
+        struct request *r = multi_op(m, m->raft_groups[partition], QUEUE_OP_GROUP, SEEK_UNDONE);
         queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic_id, .partition = partition, .group = buf_slice(&m->name),
                                                            .action = GROUP_DESTROY, .as_of = SUBSCRIBED_BY_SEEK});
         request_submit(m->n, r);
@@ -327,9 +327,9 @@ static void forgotten(struct multi *m, uint32_t part, slice_t reply)
     }
     uint64_t as_of = reply.len > sizeof(uint64_t) ? le64_get(reply.ptr + 1) : 0;
     m->missing_ok = true;
-    for (uint32_t p = 0; p < m->topic->config.partitions; p++) {
-        struct request *r = multi_op(m, m->topic->groups[p], QUEUE_OP_GROUP, p);
-        queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic->id, .partition = p, .group = buf_slice(&m->name),
+    for (uint32_t p = 0; p < m->n_partitions; p++) {
+        struct request *r = multi_op(m, m->raft_groups[p], QUEUE_OP_GROUP, p);
+        queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic_id, .partition = p, .group = buf_slice(&m->name),
                                                            .action = GROUP_DESTROY, .as_of = as_of});
         request_submit(m->n, r);
     }

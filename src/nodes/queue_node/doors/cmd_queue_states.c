@@ -105,8 +105,6 @@ struct scan_page {
     struct state_scan next; /* the cursor, and what is left of the page's limits */
     bool hides_database;    /* name_spec.reply_names does not reach into a nested list. */
     uint32_t partitions_asked;
-    /* The topic's placement is copied, because its row may be replaced meanwhile. */
-    uint32_t n_partitions, raft_groups[];
 };
 
 static void scan_partition(struct multi *m)
@@ -120,7 +118,7 @@ static void scan_partition(struct multi *m)
                             .first = {page->next.from, page->next.state},
                             .last = {.ms = page->next.records}};
     page->partitions_asked++;
-    request_submit(m->n, multi_query(m, page->raft_groups[q.partition], q.partition, &q));
+    request_submit(m->n, multi_query(m, m->raft_groups[q.partition], q.partition, &q));
 }
 
 static void take_scan(struct multi *m, uint32_t partition, slice_t reply)
@@ -139,7 +137,7 @@ static void take_scan(struct multi *m, uint32_t partition, slice_t reply)
     next->records -= reader_u64(&r);
     if (next->from == UINT64_MAX) {
         next->from = 0;
-        if (++next->partition < page->n_partitions && page->partitions_asked < SCAN_PARTITIONS_MAX &&
+        if (++next->partition < m->n_partitions && page->partitions_asked < SCAN_PARTITIONS_MAX &&
             m->out.len < STATE_PAGE_BYTES) {
             scan_partition(m); /* Even a full page does this, so that the last one usually ends the scan. */
         }
@@ -154,8 +152,7 @@ static void reply_scan(struct multi *m, struct buf *reply)
     cursor[len++] = '-';
     len += number_digits(cursor + len, page->next.from);
     resp_map(reply, 2);
-    resp_field_bulk(reply, "cursor",
-                    page->next.partition < page->n_partitions ? slice_of(cursor, len) : SLICE_LIT("0"));
+    resp_field_bulk(reply, "cursor", page->next.partition < m->n_partitions ? slice_of(cursor, len) : SLICE_LIT("0"));
     resp_bulk_str(reply, "messages");
     resp_array(reply, m->rows);
     buf_append_slice(reply, buf_slice(&m->out));
@@ -209,11 +206,9 @@ static void handle_queue_scan(struct call *c)
     if (t == NULL || !call_has_partition(c, t, scan.partition)) {
         return;
     }
-    struct scan_page *page = xcalloc(1, sizeof *page + t->config.partitions * sizeof *t->groups);
+    struct scan_page *page = xcalloc(1, sizeof *page);
     page->next = scan;
     page->hides_database = conn_slot(c->conn, c->slot)->db != 0;
-    page->n_partitions = t->config.partitions;
-    memcpy(page->raft_groups, t->groups, page->n_partitions * sizeof *t->groups);
     struct multi *m = multi_new(c, t, take_scan, reply_scan);
     m->state = page;
     m->free_state = free;

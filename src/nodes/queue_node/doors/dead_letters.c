@@ -4,6 +4,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/array.h"
@@ -35,9 +36,6 @@ struct selection {
     struct letter_key last;         /* the highest key that can still be selected */
     uint32_t next_partition, reads; /* the first partition that was not queried, and the queries in flight */
     bool is_full, is_second_pass;
-
-    /* The topic's placement is copied, because its row may be replaced meanwhile. */
-    uint32_t n_partitions, raft_groups[];
 };
 
 static int compare_keys(const void *left, const void *right)
@@ -155,7 +153,7 @@ static void read_partition(struct multi *m, uint32_t partition)
                                 .last = {.ms = s->last.died_ms},
                                 .count = s->wanted};
         s->reads++;
-        request_submit(m->n, multi_query(m, s->raft_groups[partition], partition, &q));
+        request_submit(m->n, multi_query(m, m->raft_groups[partition], partition, &q));
     }
 }
 
@@ -167,14 +165,14 @@ static bool send_letters(struct multi *m, uint32_t raft_group)
     struct buf ids = {0};
     uint32_t count = 0;
     for (uint32_t i = 0; i < s->n_letters; i++) {
-        if (s->raft_groups[s->letters[i].key.partition] == raft_group) {
+        if (m->raft_groups[s->letters[i].key.partition] == raft_group) {
             buf_put_u32(&ids, s->letters[i].key.partition);
             buf_put_u64(&ids, s->letters[i].key.offset);
             count++;
         }
     }
     /* Only an operation shows whether a consumer group without dead letters exists. */
-    bool seeks_group = discards && s->n_letters == 0 && m->rows == 0 && topic_has_group(m->topic, raft_group);
+    bool seeks_group = discards && s->n_letters == 0 && m->rows == 0 && multi_has_group(m, raft_group);
     if (count == 0 && !seeks_group) {
         return false;
     }
@@ -270,7 +268,7 @@ static void take_letters(struct multi *m, uint32_t partition, slice_t reply)
     struct selection *s = m->state;
     if (add_letters(m, partition, reply)) {
         keep_lowest(s);
-        if (reply.len >= FILL_BYTES_MAX || s->n_partitions == 1 || m->n->cluster_version < FEATURE_LONG_COMMANDS) {
+        if (reply.len >= FILL_BYTES_MAX || m->n_partitions == 1 || m->n->cluster_version < FEATURE_LONG_COMMANDS) {
             read_partition(m, partition); /* Its leader may have cut the reply short, or before a long entry. */
         }
     }
@@ -287,7 +285,7 @@ static void read_on(struct multi *m)
 {
     struct selection *s = m->state;
     for (;;) {
-        while (s->next_partition < s->n_partitions && s->reads <= READS_IN_FLIGHT) {
+        while (s->next_partition < m->n_partitions && s->reads <= READS_IN_FLIGHT) {
             read_partition(m, s->next_partition++);
         }
         if (s->reads > 1 || !s->is_page || !s->by_death || s->n_letters == 0 || s->is_second_pass) {
@@ -322,15 +320,13 @@ static void put_reply(struct multi *m, struct buf *reply)
 void dead_letters_begin(struct call *c, struct topic_ref *t, const struct letter_request *request)
 {
     struct multi *m = multi_new(c, t, take_letters, put_reply);
-    struct selection *s = xcalloc(1, sizeof *s + t->config.partitions * sizeof *t->groups);
+    struct selection *s = xcalloc(1, sizeof *s);
     m->missing_ok = true;
     m->state = s;
     m->free_state = free_selection;
     buf_append_slice(&m->name, request->group);
     s->request = *request;
     s->request.group = buf_slice(&m->name);
-    s->n_partitions = t->config.partitions;
-    memcpy(s->raft_groups, t->groups, s->n_partitions * sizeof *t->groups);
     bool redrives = request->action == LETTERS_REDRIVE;
     uint32_t version = t->config.stream ? CLUSTER_VERSION_FIRST : c->n->cluster_version; /* CONTROL ignores streams. */
     s->sends_ids = version >= (redrives ? FEATURE_QUEUE_CONTROL : FEATURE_DEAD_LETTER_ORDER);

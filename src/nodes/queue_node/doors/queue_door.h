@@ -317,7 +317,9 @@ struct multi {
     struct node *n;
     struct topic_ref *topic;     /* held */
     struct buf others;           /* struct topic_ref *, held as well */
+    /* Another topic can take over the name, and with it `topic`, between two requests. Requests therefore use these copies. */
     uint64_t topic_id;
+    uint32_t n_partitions, *raft_groups; /* The array is owned, and has the Raft group of each partition. */
     struct deferred_call *deferred;      /* owned; the call, while it may have to be run again */
     bool row_is_new;             /* as in struct deferred_call */
     bool missing_ok;             /* a group that does not know the topic (yet) counts as one that has nothing */

@@ -33,6 +33,7 @@ static void multi_fini(struct gather *g)
     buf_fini(&m->side);
     buf_fini(&m->name);
     free(m->order);
+    free(m->raft_groups);
 }
 
 void multi_no_topic(struct multi *m, bool harmless)
@@ -168,6 +169,10 @@ struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part,
     if (t != NULL) {
         m->topic = t;
         m->topic_id = t->id;
+        if (t->groups != NULL) {
+            m->n_partitions = t->config.partitions;
+            m->raft_groups = memcpy(xcalloc(m->n_partitions, sizeof *t->groups), t->groups, m->n_partitions * sizeof *t->groups);
+        }
         m->deferred = deferred_call_new(c);
         topic_hold(t);
     }

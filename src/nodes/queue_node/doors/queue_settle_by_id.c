@@ -48,13 +48,13 @@ static void query_pending(struct multi *m, slice_t group)
     uint32_t at = (uint32_t)m->name.len;
     buf_put_bytes(&m->name, group);
     struct queue_query q = {.kind = QQ_PENDING,
-                            .topic = m->topic->id,
+                            .topic = m->topic_id,
                             .partition = (uint32_t)m->args[0],
                             .name = group,
                             .first = {m->args[1], 0},
                             .count = 1,
                             .by_id = true};
-    request_submit(m->n, multi_query(m, m->topic->groups[m->args[0]], at, &q));
+    request_submit(m->n, multi_query(m, m->raft_groups[m->args[0]], at, &q));
 }
 
 /* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. */

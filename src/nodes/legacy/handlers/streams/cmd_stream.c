@@ -200,10 +200,10 @@ static void handle_xlen(struct call *c)
 /* XRANGE in pages: each goes on behind (or before) the last id of the one before. */
 static void ask_range(struct multi *m)
 {
-    struct queue_query q = {.kind = QQ_RANGE, .topic = m->topic->id, .by_id = true, .reverse = m->stale != 0,
+    struct queue_query q = {.kind = QQ_RANGE, .topic = m->topic_id, .by_id = true, .reverse = m->stale != 0,
                             .first = {m->args[0], m->args[1]}, .last = {m->args[2], m->args[3]},
                             .count = m->want - m->rows < RANGE_PAGE ? m->want - m->rows : RANGE_PAGE};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 0, &q));
+    request_submit(m->n, multi_query(m, m->raft_groups[0], 0, &q));
 }
 
 static void take_range(struct multi *m, uint32_t part, slice_t reply)
@@ -288,8 +288,8 @@ static void take_del(struct multi *m, uint32_t step, slice_t reply)
         }
     }
     if (found > 0) {
-        struct request *e = multi_op(m, m->topic->groups[0], QUEUE_OP_ERASE, 1);
-        queue_put_erase(&e->payload, &(struct queue_erase){.topic = m->topic->id, .n = found, .offsets = buf_slice(&offsets)});
+        struct request *e = multi_op(m, m->raft_groups[0], QUEUE_OP_ERASE, 1);
+        queue_put_erase(&e->payload, &(struct queue_erase){.topic = m->topic_id, .n = found, .offsets = buf_slice(&offsets)});
         request_submit(m->n, e);
     }
     buf_fini(&offsets);
@@ -326,14 +326,14 @@ static void handle_xdel(struct call *c)
  * and counts: when nothing went, nothing more will. */
 static void submit_trim(struct multi *m, uint64_t start)
 {
-    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_TRIM, 2);
-    queue_put_trim(&r->payload, &(struct queue_trim){.topic = m->topic->id, .start = start});
+    struct request *r = multi_op(m, m->raft_groups[0], QUEUE_OP_TRIM, 2);
+    queue_put_trim(&r->payload, &(struct queue_trim){.topic = m->topic_id, .start = start});
     request_submit(m->n, r);
 }
 
 static void ask_len(struct multi *m)
 {
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 0, &(struct queue_query){.kind = QQ_INFO, .topic = m->topic->id}));
+    request_submit(m->n, multi_query(m, m->raft_groups[0], 0, &(struct queue_query){.kind = QQ_INFO, .topic = m->topic_id}));
 }
 
 static void take_trim(struct multi *m, uint32_t step, slice_t reply)
@@ -392,8 +392,8 @@ static void handle_xtrim(struct call *c)
 /* XSETID. Step 0: how long the stream is, when a count of entries is given; 1: done. */
 static void submit_set_id(struct multi *m)
 {
-    struct queue_set_id o = {.topic = m->topic->id, .id = {m->args[0], m->args[1]}, .added = m->args[2]};
-    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_SET_ID, 1);
+    struct queue_set_id o = {.topic = m->topic_id, .id = {m->args[0], m->args[1]}, .added = m->args[2]};
+    struct request *r = multi_op(m, m->raft_groups[0], QUEUE_OP_SET_ID, 1);
     queue_put_set_id(&r->payload, &o);
     request_submit(m->n, r);
 }

@@ -28,7 +28,7 @@ static struct queue_take take_of(struct multi *m)
     struct queue_take o;
     memcpy(&o, m->name.ptr, sizeof o);
     size_t at = sizeof o;
-    o.topic = m->topic->id;
+    o.topic = m->topic_id;
     o.group = slice_of(m->name.ptr + at, o.group.len);
     o.consumer = slice_of(m->name.ptr + at + o.group.len, o.consumer.len);
     return o;
@@ -49,7 +49,7 @@ static struct stream_id claim_id(const struct multi *m, uint32_t i)
 
 static void submit_take(struct multi *m, const struct queue_take *o)
 {
-    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_TAKE, 1);
+    struct request *r = multi_op(m, m->raft_groups[0], QUEUE_OP_TAKE, 1);
     queue_put_take(&r->payload, o);
     request_submit(m->n, r);
 }
@@ -279,11 +279,11 @@ static void ask_autoclaim_rows(struct multi *m, const struct queue_take *o)
 {
     uint64_t count = (uint64_t)o->count * AUTOCLAIM_LOOKS + 1;
     struct queue_query q = {.kind = QQ_PENDING,
-                            .topic = m->topic->id,
+                            .topic = m->topic_id,
                             .name = o->group,
                             .first = {o->from, 0},
                             .count = count < PENDING_PAGE ? (uint32_t)count : PENDING_PAGE};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 3, &q));
+    request_submit(m->n, multi_query(m, m->raft_groups[0], 3, &q));
 }
 
 static void autoclaim_taken(struct multi *m, struct reader *r, bool just_id)
@@ -306,8 +306,8 @@ static void autoclaim_taken(struct multi *m, struct reader *r, bool just_id)
         uint8_t offset[8];
         le64_put(offset, next);
         struct queue_query q = {
-            .kind = QQ_FETCH, .topic = m->topic->id, .count = 1, .ids = slice_of(offset, sizeof offset)};
-        request_submit(m->n, multi_query(m, m->topic->groups[0], 2, &q));
+            .kind = QQ_FETCH, .topic = m->topic_id, .count = 1, .ids = slice_of(offset, sizeof offset)};
+        request_submit(m->n, multi_query(m, m->raft_groups[0], 2, &q));
     }
 }
 
@@ -329,9 +329,9 @@ static void take_autoclaim(struct multi *m, uint32_t step, slice_t reply)
         uint32_t n = keep_rows(&m->side, &r);
         bool from_0 = start.ms == 0 && start.seq == 0, below = n == 0 || stream_id_less(kept_id(m->side.ptr), start);
         if (!from_0 && below && m->args[6] == 0) {
-            struct queue_query q = {.kind = QQ_SEEK, .topic = m->topic->id, .by_id = true, .first = start};
+            struct queue_query q = {.kind = QQ_SEEK, .topic = m->topic_id, .by_id = true, .first = start};
             m->args[6] = 1;
-            request_submit(m->n, multi_query(m, m->topic->groups[0], 0, &q));
+            request_submit(m->n, multi_query(m, m->raft_groups[0], 0, &q));
         } else {
             o.from = from_0 || below ? o.from : le64_get(m->side.ptr);
             submit_take(m, &o);

@@ -55,11 +55,11 @@ void call_bad_syntax(struct call *c)
 /* XGROUP. The action is in args[0]; step 1: where an id is. */
 static void submit_group(struct multi *m, slice_t consumer, enum seek_to start, uint64_t offset)
 {
-    struct request *r = multi_op(m, m->topic->groups[0], m->args[1] ? QUEUE_OP_SEEK : QUEUE_OP_GROUP, 0);
+    struct request *r = multi_op(m, m->raft_groups[0], m->args[1] ? QUEUE_OP_SEEK : QUEUE_OP_GROUP, 0);
     if (m->args[1]) {
-        queue_put_seek(&r->payload, &(struct queue_seek){.topic = m->topic->id, .group = buf_slice(&m->name), .to = start, .offset = offset});
+        queue_put_seek(&r->payload, &(struct queue_seek){.topic = m->topic_id, .group = buf_slice(&m->name), .to = start, .offset = offset});
     } else {
-        queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic->id, .group = buf_slice(&m->name), .consumer = consumer,
+        queue_put_group(&r->payload, &(struct queue_group){.topic = m->topic_id, .group = buf_slice(&m->name), .consumer = consumer,
                                                            .action = (enum group_action)m->args[0], .start = start, .offset = offset});
     }
     request_submit(m->n, r);
@@ -259,8 +259,8 @@ static void ask_history_messages(struct multi *m)
     for (size_t at = 0; at < m->name.len; at += 24) {
         buf_put_u64(&offsets, le64_get(m->name.ptr + at));
     }
-    struct queue_query q = {.kind = QQ_FETCH, .topic = m->topic->id, .count = (uint32_t)(offsets.len / 8), .ids = buf_slice(&offsets)};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 1, &q));
+    struct queue_query q = {.kind = QQ_FETCH, .topic = m->topic_id, .count = (uint32_t)(offsets.len / 8), .ids = buf_slice(&offsets)};
+    request_submit(m->n, multi_query(m, m->raft_groups[0], 1, &q));
     buf_fini(&offsets);
 }
 
@@ -271,8 +271,8 @@ static void count_again(struct multi *m, slice_t group, slice_t consumer, slice_
         return;
     }
     m->keep_errors = true;
-    struct request *r = multi_op(m, m->topic->groups[0], QUEUE_OP_AGAIN, 2);
-    queue_put_again(&r->payload, &(struct queue_again){.topic = m->topic->id, .group = group, .consumer = consumer,
+    struct request *r = multi_op(m, m->raft_groups[0], QUEUE_OP_AGAIN, 2);
+    queue_put_again(&r->payload, &(struct queue_again){.topic = m->topic_id, .group = group, .consumer = consumer,
                                                        .n = (uint32_t)(offsets.len / 8), .offsets = offsets});
     request_submit(m->n, r);
 }

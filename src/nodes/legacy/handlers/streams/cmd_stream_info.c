@@ -21,8 +21,8 @@ bool get_pending_row(struct reader *r, struct pending_row *p)
 
 void ask_pending(struct multi *m, uint32_t step, slice_t group, slice_t consumer, uint64_t from)
 {
-    struct queue_query q = {.kind = QQ_PENDING, .topic = m->topic->id, .name = group, .ids = consumer, .first = {from, 0}, .count = PENDING_PAGE};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], step, &q));
+    struct queue_query q = {.kind = QQ_PENDING, .topic = m->topic_id, .name = group, .ids = consumer, .first = {from, 0}, .count = PENDING_PAGE};
+    request_submit(m->n, multi_query(m, m->raft_groups[0], step, &q));
 }
 
 /* Redis lists consumer groups and consumers in the order of their names. */
@@ -80,8 +80,8 @@ static bool get_info(struct reader *r, struct info_row *row)
 
 static void ask_edge(struct multi *m, bool newest)
 {
-    struct queue_query q = {.kind = QQ_RANGE, .topic = m->topic->id, .last = {UINT64_MAX, 0}, .count = 1, .reverse = newest};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], newest ? 2 : 1, &q));
+    struct queue_query q = {.kind = QQ_RANGE, .topic = m->topic_id, .last = {UINT64_MAX, 0}, .count = 1, .reverse = newest};
+    request_submit(m->n, multi_query(m, m->raft_groups[0], newest ? 2 : 1, &q));
 }
 
 /* Step 0: the row, 1: the first entry, 2: the last. */
@@ -273,8 +273,8 @@ static void take_summary(struct multi *m, uint32_t step, slice_t reply)
         ask_pending(m, 0, buf_slice(&m->name), SLICE_NONE, p.offset + 1);
         return;
     }
-    struct queue_query q = {.kind = QQ_CONSUMERS, .topic = m->topic->id, .name = buf_slice(&m->name)};
-    request_submit(m->n, multi_query(m, m->topic->groups[0], 1, &q));
+    struct queue_query q = {.kind = QQ_CONSUMERS, .topic = m->topic_id, .name = buf_slice(&m->name)};
+    request_submit(m->n, multi_query(m, m->raft_groups[0], 1, &q));
 }
 
 static void end_summary(struct multi *m, struct buf *b)
