@@ -51,6 +51,9 @@ def test_servers_are_separate_and_leave_nothing_behind():
         with raises(FileNotFoundError, 'SYNAXIS_BINARY'):
             synaxis.testing.Server(f'{folder}/missing')
         assert not os.listdir(folder)
+        Path(folder, 'empty').touch(0o755)
+        with raises(OSError, 'Exec format error'):
+            synaxis.testing.Server(f'{folder}/empty')
 
 
 def check_killed_program(kill):

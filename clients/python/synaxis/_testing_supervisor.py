@@ -1,7 +1,7 @@
 """The process that owns a server of testing.py and its directory, and removes both even if its parent is killed.
 
 It runs as a script, and reads the arguments of supervise() from one line of JSON. When it ends, it prints the end of
-the server's log.
+the server's log. If it cannot start the server, it prints nothing, and its exit code is the error's number.
 """
 import json
 import os
@@ -37,4 +37,7 @@ def supervise(program: str, settings: dict[str, str], temporary_root: str, paren
 
 
 if __name__ == '__main__':
-    sys.stdout.buffer.write(supervise(**json.loads(input())).encode('utf-8', 'replace'))
+    try:
+        sys.stdout.buffer.write(supervise(**json.loads(input())).encode('utf-8', 'replace'))
+    except OSError as error:
+        sys.exit(error.errno)

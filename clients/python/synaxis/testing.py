@@ -113,6 +113,8 @@ class Server:
                 time.sleep(POLL_INTERVAL)
             self._supervisor.terminate()
             log, _ = self._supervisor.communicate()
+        if (number := self._supervisor.returncode) > 0 and not log:
+            raise OSError(number, os.strerror(number), program)
         return log.decode('utf-8', 'replace')
 
     def _is_ready(self) -> bool:
