@@ -52,6 +52,8 @@ endif
 # Precompiled headers shorten the quick build of ./run. Fully optimised builds have none, so they detect missing includes.
 # Meson requires a directory in such a header's name, and clang-tidy finds the header only beside its meson.build.
 is_quick_build = get_option('optimization') == '1' and cc.get_id() == 'gcc'
+# That build also spends less time on optimising code that a new cluster's nodes do not run.
+cold_code_options = is_quick_build ? ['optimization=g'] : []
 
 # In a cross build, the files of libraries are below this directory (tools/sysroot.sh).
 sysroot = meson.get_external_property('sys_root', '')

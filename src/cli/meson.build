@@ -109,6 +109,6 @@ cli_files = files(
 )
 zlib_dep = dependency('zlib')
 cli_lib = static_library('cli',
-  cli_files, c_pch : is_quick_build ? '../cli/resp_client.h' : [],
+  cli_files, c_pch : is_quick_build ? '../cli/resp_client.h' : [], override_options : cold_code_options,
   include_directories : src_inc, dependencies : [client_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep, zlib_dep])
 cli_dep = declare_dependency(link_with : cli_lib, include_directories : src_inc, dependencies : [client_dep, rdb_dep, communication_dep, dns_dep, tls_dep, m_dep, threads_dep, zlib_dep])
