@@ -9,7 +9,7 @@ def test_lost_replies_acquire_and_release_once():
     @on_every_api
     def scenario(stage):
         for options in KINDS:
-            grant, lock = stage.relay.hold_reply('LOCK.ACQUIRE'), stage.lock(**options)
+            grant, lock = stage.relay.hold_reply(('LOCK.ACQUIRE', stage.name)), stage.lock(**options)
             grant.wait()
             tokens = stage.holders()
             grant.lose()
@@ -34,7 +34,7 @@ def test_a_grant_that_expired_on_its_way_is_not_used():
     def scenario(stage):
         for lost in False, True:
             stage.rename()
-            grant, lock = stage.relay.hold_reply('LOCK.ACQUIRE'), stage.lock(SHORT)
+            grant, lock = stage.relay.hold_reply(('LOCK.ACQUIRE', stage.name)), stage.lock(SHORT)
             grant.wait()
             with stage.rival() as token:
                 (grant.lose if lost else grant.deliver)()
@@ -126,7 +126,7 @@ def test_a_cancelled_acquire_leaves_no_lock():
             stage.wait_for_waiters(0)
 
     def with_a_grant_in_flight(stage, options):
-        grant, lock = stage.relay.hold_reply('LOCK.ACQUIRE'), stage.lock(**options)
+        grant, lock = stage.relay.hold_reply(('LOCK.ACQUIRE', stage.name)), stage.lock(**options)
         grant.wait()
         cancel(lock)
         grant.deliver()
@@ -135,7 +135,7 @@ def test_a_cancelled_acquire_leaves_no_lock():
         with stage.rival():
             lock = stage.lock(**options)
             stage.wait_for_waiters(1)
-            grant = stage.relay.hold_reply('LOCK.ACQUIRE')
+            grant = stage.relay.hold_reply(('LOCK.ACQUIRE', stage.name))
         grant.wait()
         cancel(lock)
         grant.lose()
@@ -170,7 +170,7 @@ def test_a_cancelled_waiter_leaves_although_its_disconnect_arrives_last():
 def test_a_cancelled_grant_that_cannot_be_released_is_not_renewed():
     @on_every_api
     def scenario(stage):
-        grant, lock = stage.relay.hold_reply('LOCK.ACQUIRE'), stage.lock(2 * SHORT)
+        grant, lock = stage.relay.hold_reply(('LOCK.ACQUIRE', stage.name)), stage.lock(2 * SHORT)
         grant.wait()
         with stage.relay.partition():
             lock.interrupt()

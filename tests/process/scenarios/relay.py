@@ -75,7 +75,10 @@ class Relay:
         start(self._accept, listener)
 
     def hold_reply(self, command):
-        """Holds the command's next reply that is neither an error nor empty. Later replies on its connection wait too."""
+        """Holds the command's next reply that is neither an error nor empty. Later replies on its connection wait too.
+
+        `command` is a name or, outside a transaction, a pair of the name and the first argument.
+        """
         held = self._replies[command] = Held(command)
         return held
 
@@ -120,7 +123,7 @@ class Relay:
                 elif name == 'MULTI' or queued is not None:
                     names, queued = [], [*(queued or []), name]
                 else:
-                    names = ['DEL' if name == 'DELEX' else name]
+                    names = ['DEL' if name == 'DELEX' else name, (name, b''.join(command[1:2]).decode(errors='replace'))]
                 yield command, names
 
     def _forward_requests(self, client):
