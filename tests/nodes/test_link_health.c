@@ -96,6 +96,21 @@ static void a_node_with_lossy_links_gives_up_its_roles(void **state)
     }
 }
 
+static void delays_shorter_than_a_retransmission_move_no_leadership(void **state)
+{
+    (void)state;
+    enum { JITTER_MS = 180 };
+    start(four_start_raft_with(configure), false);
+    for (uint64_t at = 0; at < BOUND_MS; at += 10) {
+        hold(healthy, at % (JITTER_MS + FLOW_MS) < JITTER_MS);
+        four_send(f, sick, 1, "HINCRBY hash field 1");
+        four_run(f, 10);
+    }
+    assert_int_equal(leader(), sick);
+    assert_warning(sick, "");
+    four_stop(f);
+}
+
 static void leadership_returns_later_after_each_relapse(void **state)
 {
     (void)state;
@@ -475,6 +490,7 @@ int main(void)
         cmocka_unit_test(shortening_a_lease_allows_no_stale_read),
         cmocka_unit_test(reads_at_a_lossy_node_delay_no_writer),
         cmocka_unit_test(a_lossy_node_notices_a_fill_and_tracks_it),
+        cmocka_unit_test(delays_shorter_than_a_retransmission_move_no_leadership),
         cmocka_unit_test(rare_stalls_and_breaks_move_no_leadership),
         cmocka_unit_test(false_and_malformed_reports_depose_no_primary),
     };

@@ -33,6 +33,8 @@ enum {
     RESTART_MARGIN_MS = 3000,
     /* This is below TCP's shortest retransmission timeout of 200 ms, and above a pause that lag_ms can miss. */
     STALL_MS_MIN = 125,
+    /* A retransmission leaves at least this long a gap. A shorter gap on a busy link is only jitter. */
+    RETRANSMISSION_GAP_MS = 195,
     /* For this long after a disruption, frequent reports test a link, and no leadership returns to its ends. */
     SUSPECT_MS = 3000,
     /* An idle link shows few of its faults. Each relapse therefore keeps leaderships from returning for longer. */
@@ -76,7 +78,8 @@ static bool has_stalled(const struct node *n, const struct link_gaps *gaps, uint
 {
     uint64_t explained_ms = larger(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
     bool was_paused = n->now_ms - n->link_health.duty_ms > STALL_MS_MIN; /* lag_ms does not include that yet. */
-    return !was_paused && gaps->last_receive_gap_ms >= explained_ms + larger(STALL_MS_MIN, n->opt.election_ms_min / 2);
+    uint64_t stall_ms = larger(STALL_MS_MIN, n->opt.election_ms_min / 2);
+    return !was_paused && gaps->last_receive_gap_ms >= larger(explained_ms + stall_ms, RETRANSMISSION_GAP_MS);
 }
 
 /* A link that has broken may stall again soon after the HELLO. It works only once it has carried data for an election
