@@ -293,6 +293,7 @@ static void phase_two(struct sim *s)
     sim_heal(s);
     while (!s->failed && s->now_us < deadline) {
         sim_run_until(s, s->now_us + SETTLE_EVERY_US);
+        gateways_update_lists(s);
         uint32_t pending = clients_pending(s);
         char settled[200] = "settled";
         uint64_t messages = pending > 0 && s->queue->on ? model_left(s, left, sizeof left) : 0;

@@ -128,6 +128,28 @@ void gateways_heal(struct sim *s)
     }
 }
 
+static bool lists_only_lost_nodes(const struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        uint32_t id = n->opt.members[i].id;
+        if (id > s->n_nodes || !s->nodes[id - 1].dead_for_good) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void gateways_update_lists(struct sim *s)
+{
+    for (struct sim_node *n = s->nodes + first_gateway(s); n < s->nodes + SIM_NODES_MAX; n++) {
+        if (n->up && n->description.len == 0 && lists_only_lost_nodes(s, n)) {
+            TRACE(s, "operator: gateway n%u lists only lost nodes, and restarts with the current list", n->index + 1);
+            sim_node_die(s, n, DEATH_PROCESS);
+            n->opt.n_members = 0; /* operators_options replaces an empty list. */
+        }
+    }
+}
+
 bool gateways_settled(const struct sim *s, char *why, size_t size)
 {
     struct consensus_status status;

@@ -47,6 +47,10 @@ bool sim_node_listens(const struct sim_node *n);
 /* Ends the faults of the gateways. In some seeds one stays dead, so that the servers must clean up after it. */
 void gateways_heal(struct sim *s);
 
+/* Restarts, with the current member list, each gateway that cannot discover the cluster because every node in its list
+ * is permanently lost. docs/gateway.md requires this of the operator. */
+void gateways_update_lists(struct sim *s);
+
 /* Returns true if every gateway is ready, and the servers have forgotten all others. Otherwise it explains why not. */
 bool gateways_settled(const struct sim *s, char *why, size_t size);
 
