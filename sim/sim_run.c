@@ -285,11 +285,12 @@ void sim_heal(struct sim *s)
     }
 }
 
-/* R16 and "every request has an end": within LIVENESS_US of the heal, or of the last message that was done. */
+/* R16 and "every request has an end": within LIVENESS_US of the heal, of the last message that was done, or of the
+ * last file that was emptied on a nearly full disk. */
 static void phase_two(struct sim *s)
 {
     char why[500] = "", left[200];
-    uint64_t deadline = s->now_us + LIVENESS_US, fewest = UINT64_MAX;
+    uint64_t deadline = s->now_us + LIVENESS_US, fewest = UINT64_MAX, fewest_files = UINT64_MAX;
     sim_heal(s);
     while (!s->failed && s->now_us < deadline) {
         sim_run_until(s, s->now_us + SETTLE_EVERY_US);
@@ -309,9 +310,15 @@ static void phase_two(struct sim *s)
         if (pending > 0) {
             snprintf(why, sizeof why, "%u requests have no answer", pending);
         } else if (agreement_settled(s, why, sizeof why) && operators_settled(s, why, sizeof why) && sessions_settled(s, why, sizeof why) && cache_settled(s, why, sizeof why) &&
-                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why) && gateways_settled(s, why, sizeof why) &&
-                   queue_disk_settled(s, why, sizeof why)) {
-            return;
+                   keyspace_settled(s, why, sizeof why) && placement_settled(s, why, sizeof why) && gateways_settled(s, why, sizeof why)) {
+            if (queue_disk_settled(s, why, sizeof why)) {
+                return;
+            }
+            uint64_t files = queue_files_on_full_disks(s);
+            if (files < fewest_files) { /* The first count is no progress. */
+                deadline = fewest_files != UINT64_MAX ? s->now_us + LIVENESS_US : deadline;
+                fewest_files = files;
+            }
         }
     }
     if (!s->failed) {

@@ -96,3 +96,20 @@ bool queue_disk_settled(struct sim *s, char *why, size_t size)
     }
     return true;
 }
+
+uint64_t queue_files_on_full_disks(const struct sim *s)
+{
+    uint64_t files = 0;
+    for (const struct sim_node *n = s->nodes; n < s->nodes + s->n_nodes; n++) {
+        for (uint32_t g = 0; g < s->n_groups && n->up; g++) {
+            const struct queue_machine *m = queue_machine(&n->node->groups[g]);
+            if (m == NULL || !m->log->sweep.conditions.is_space_low) {
+                continue;
+            }
+            list_each (it, &m->log->files) {
+                files += CONTAINER_OF(it, struct log_file, all)->live > 0;
+            }
+        }
+    }
+    return files;
+}
