@@ -127,13 +127,15 @@ bool script_names_command(const struct command_context *c, slice_t script, bool 
     for (size_t start = 0, i = 0; i < script.len; i++) {
         if (script.ptr[i] == '\'' || script.ptr[i] == '"') {
             const struct command *cmd = execution_find_command(c->run, slice_of(script.ptr + start, i - start));
-            if (cmd != NULL && !(renews && cmd == c->cmd) && matches(cmd)) {
+            if (renews && cmd == c->cmd) {
+                renews = false;
+            } else if (cmd != NULL && matches(cmd)) {
                 return true;
             }
             start = i + 1;
         }
     }
-    return !renews && computes_command(script);
+    return computes_command(script);
 }
 
 enum drain_class drain_class_of_transaction(const struct execution *x)

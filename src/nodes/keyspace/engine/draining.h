@@ -13,9 +13,9 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 /* Classifies the script with this text by its first write. */
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);
 
-/* Returns true if the script's text has the name of a matching command in quotes. The command of its first write, `c`,
- * does not count if that write is a renewal. After any other write a computed name counts too, because a script that
- * fails halfway may lose what it has removed. */
+/* Returns true if the script's text has the name of a matching command in quotes, or visibly computes a name. If its
+ * first write, `c`, is a renewal, one mention of that command does not count. A script can hide a name, so the result
+ * may only choose an allowance. */
 bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *));
 
 /* Classifies the current unit, a valid transaction, by the commands that store data. */
