@@ -182,12 +182,7 @@ static void try_next(struct node *n, struct consume *x)
     uint32_t groups = member_groups(x->member);
     struct offers *offers = x->member->offers;
     bool may_follow = offers != NULL && groups > 1 && x->offers_tried < groups && !x->skipped;
-    /* All nodes compete for the oldest messages, so a command that has lost that race tries the largest offer. */
-    struct offer *best = may_follow && x->offers_tried > 0 ? offers_best(offers, OFFER_MOST_UNCLAIMED) : NULL;
-    struct offer *oldest = may_follow ? offers_best(offers, OFFER_OLDEST) : NULL;
-    if (best == NULL || best->known.level < oldest->known.level) {
-        best = oldest;
-    }
+    struct offer *best = may_follow ? offers_choose(offers, OFFER_OLDEST, x->offers_tried > 0) : NULL;
     if (best != NULL && (x->offers_tried == 0 || best->group != x->next.group)) {
         x->offers_tried++;
         offer_asked(n, best);

@@ -149,6 +149,13 @@ struct offer *offers_best(struct offers *offers, enum offer_choice choice)
     return best;
 }
 
+struct offer *offers_choose(struct offers *offers, enum offer_choice choice, bool got_nothing)
+{
+    struct offer *best = offers_best(offers, choice);
+    struct offer *largest = best != NULL && got_nothing ? offers_best(offers, OFFER_MOST_UNCLAIMED) : NULL;
+    return largest != NULL && largest->known.level == best->known.level ? largest : best;
+}
+
 void offer_asked(struct node *n, struct offer *offer)
 {
     offer->offers->n_asked++;

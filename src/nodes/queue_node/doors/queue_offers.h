@@ -58,6 +58,11 @@ enum offer_choice { OFFER_OLDEST, OFFER_OLDEST_UNCLAIMED, OFFER_MOST_UNCLAIMED }
 /* Returns the Raft group with the most urgent messages, or NULL if none offers any that `choice` accepts. */
 struct offer *offers_best(struct offers *offers, enum offer_choice choice);
 
+/* Returns the Raft group for a command's next claim, or NULL, as offers_best() does. All nodes compete for the oldest
+ * messages, and the slowest could lose every time. If the command's last claim got nothing, it therefore prefers the
+ * equally urgent offer with the most unclaimed messages. */
+struct offer *offers_choose(struct offers *offers, enum offer_choice choice, bool got_nothing);
+
 /* Notes that a claim is about to be sent for offered messages, or has failed. The offer is doubted unless messages
  * arrive soon. */
 void offer_asked(struct node *n, struct offer *offer);

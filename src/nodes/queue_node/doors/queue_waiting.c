@@ -105,13 +105,6 @@ static struct offer *find_unattended(struct offers *offers)
     return found;
 }
 
-/* All nodes compete for the oldest messages, and the slowest could lose every time. A claim that has got nothing
- * therefore moves to where it is most likely to succeed. */
-static struct offer *choose(struct offers *offers, const struct consume *x)
-{
-    return offers_best(offers, x->offer != NULL ? OFFER_MOST_UNCLAIMED : OFFER_OLDEST_UNCLAIMED);
-}
-
 static void claim_at(struct node *n, struct consume *x, struct offer *offer)
 {
     x->busy++;
@@ -131,7 +124,8 @@ void waiting_dispatch(struct node *n, struct offers *offers)
 {
     struct consume *x;
     struct offer *offer;
-    while (!MUTANT("Q16") && (x = find_spare(offers)) != NULL && (offer = choose(offers, x)) != NULL) {
+    while (!MUTANT("Q16") && (x = find_spare(offers)) != NULL &&
+           (offer = offers_choose(offers, OFFER_OLDEST_UNCLAIMED, x->offer != NULL)) != NULL) {
         claim_at(n, x, offer);
     }
     while ((x = first_of(&offers->idle)) != NULL && (offer = find_unattended(offers)) != NULL) {
