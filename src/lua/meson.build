@@ -41,6 +41,7 @@ scripts_files = files(
   'metered_libc.c',
   'metered_memory.c',
   'resp_convert.c',
+  'script_calls.c',
   'script_format.c',
   'scripts.c',
   'shebang.c',

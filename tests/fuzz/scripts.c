@@ -1,6 +1,7 @@
 /* A libFuzzer target that runs arbitrary bytes as a script, with its first eight bytes as the key. Two engines must
  * give the same, complete reply, and scripts_compile must predict whether running the script gives a compile error. */
 #include "communication/resp.h"
+#include "lua/script_calls.h"
 #include "scripts/fake_host.h"
 #include "utils/assert.h"
 
@@ -31,6 +32,12 @@ static void run_from_image(slice_t text, const slice_t args[2], struct ceiling c
     buf_fini(&reply);
 }
 
+static void check_listed_name(void *arg, slice_t name)
+{
+    const slice_t *text = arg;
+    syn_assert(name.ptr > text->ptr && name.ptr + name.len < text->ptr + text->len);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char compiling[] = "-ERR Error compiling script";
@@ -46,6 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     syn_assert(slice_eq(buf_slice(&reply[0]), buf_slice(&reply[1])));
     run_from_image(text, args, (struct ceiling){0});
     run_from_image(text, args, (struct ceiling){SCRIPT_WORK / 8, SCRIPT_MEMORY_BYTES});
+    script_list_calls(text, check_listed_name, &text);
     bool compiles = scripts_compile(scripts[0], text, &error);
     syn_assert(compiles == (error.len == 0));
     syn_assert(compiles || slice_eq(buf_slice(&error), buf_slice(&reply[0])));

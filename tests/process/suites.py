@@ -108,7 +108,7 @@ FULL_ONLY = [
     'test_full_disks',
     'test_draining.test_bullmq_starts_after_a_neighbour_has_written',
     'test_draining.test_bullmq_starts_beyond_the_reserve_for_scripts',
-    'test_draining.test_scripts_renew_and_release_beyond_the_allowance_for_upkeep',
+    'test_draining.test_scripts_renew_and_release_without_any_allowance',
     'test_draining.test_laravel_drains_without_an_allowance_for_results',
     'test_draining.test_celery_loses_no_task_when_keys_are_full',
     'test_draining.test_celery_loses_no_task_when_the_disk_is_full',

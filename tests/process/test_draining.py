@@ -89,7 +89,7 @@ def test_bullmq_starts_beyond_the_reserve_for_scripts() -> None:
         db.lower('maxmemory-db3')
 
 
-def test_scripts_renew_and_release_beyond_the_allowance_for_upkeep() -> None:
+def test_scripts_renew_and_release_without_any_allowance() -> None:
     renew = ('if redis.call("GET", KEYS[1]) == "me" then redis.call("SET", KEYS[1], "me", "PX", 600000) '
              'redis.call("SREM", "stalled", 1) end ')
     for quota in QUOTAS:
@@ -105,20 +105,13 @@ def test_scripts_renew_and_release_beyond_the_allowance_for_upkeep() -> None:
             assert not db.refusal(('EVAL', renew, 1, 'lock')), quota
             for command in ('SET', 'RPUSH', 'SADD', 'APPEND'):
                 assert db.refusal(('EVAL', renew + 'redis.call(ARGV[1], "new", 1)', 1, 'lock', command)), (quota, command)
-            move = 'redis.call( ARGV[1], "new", redis.call("RPOP", KEYS[1]))'
-            assert db.refusal(('EVAL', move, 1, 'waiting', 'LPUSH')) and db.client.cmd('LLEN', 'waiting') == 1, quota
-            assert db.refusal(('EVAL', renew + 'redis.call("SET", "new", 1)', 1, 'lock')), quota
+            assert not db.refusal(('EVAL', 'redis.call("SET", KEYS[1], "me", "PX", 600000) ' * 2, 1, 'lock')), quota
+            for store in ('redis.call( ARGV[1]', 'local run = redis.call; run(ARGV[1]', 'redis.call("LP" .. "USH"',
+                          renew + 'redis.call(ARGV[1]', renew + 'redis.call("SET"'):
+                assert db.refusal(('EVAL', store + ', "new", redis.call("RPOP", "waiting"))', 1, 'lock', 'LPUSH')), (quota, store)
+                assert db.client.cmd('LLEN', 'waiting') == 1, (quota, store)
             for call in ('"PEXPIRE", KEYS[1], 600000', '"DEL", KEYS[1]'):
                 assert db.client.cmd('EVAL', f'return redis.call({call})', 1, 'lock') == 1
-            check_hidden_write(db)
-
-
-def check_hidden_write(db: Database) -> None:
-    """A script that pops a job and hides its other writes keeps the job, and cannot store without bound."""
-    script = ('local run = redis.call; local job = run("RPOP", KEYS[1]); '
-              'run(ARGV[1], KEYS[2], 8000000, "x"); run(ARGV[2], KEYS[1], job)')
-    assert any(db.refusal(('EVAL', script, 2, 'waiting', f'hidden{i}', 'SETRANGE', 'LPUSH')) for i in range(40))
-    assert db.client.cmd('LLEN', 'waiting') == 1
 
 
 def test_laravel_drains_without_an_allowance_for_results() -> None:

@@ -3,6 +3,7 @@ fake_host_dep = declare_dependency(link_with : fake_host, dependencies : scripts
 test('scripts', executable('test_scripts', 'test_scripts.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_bounds', executable('test_bounds', 'test_bounds.c', dependencies : [fake_host_dep, cmocka_dep]), suite : ['scripts', 'slow'], env : unfilled, timeout : 120)
 test('scripts_determinism', executable('test_determinism', 'test_determinism.c', dependencies : [fake_host_dep, cmocka_dep, threads_dep]), suite : 'scripts', env : unfilled, timeout : 120)
+test('scripts_calls', executable('test_script_calls', 'test_script_calls.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts')
 test('scripts_arena', executable('test_arena', 'test_arena.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_deterministic_math', executable('test_deterministic_math', 'test_deterministic_math.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_no_libc', executable('test_no_libc', 'test_no_libc.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled, timeout : 120)

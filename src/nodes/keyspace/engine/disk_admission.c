@@ -65,10 +65,11 @@ static bool may_begin_exhausted(const struct command_context *c, slice_t script,
     if (x->current.disk_refused != 0) {
         return false;
     }
-    bool stores = grows(x, c->cmd, c->argv, c->argc) || script_names_command(c, script, may_grow);
-    bool admitted = drain_admits(x, RESOURCE_DISK, db, stores ? drain_class_of_script(c, script) : DRAIN_ESSENTIAL, 0);
-    *cleaning |= (uint32_t)admitted << db;
-    return admitted;
+    if (drain_admits(x, RESOURCE_DISK, db, drain_class_of_script(c, script), 0)) {
+        *cleaning = 1u << db;
+        return true;
+    }
+    return !script_may_store(c, script, may_grow);
 }
 
 void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)

@@ -1,6 +1,7 @@
 /* Implements draining.h. */
 #include "nodes/keyspace/engine/draining.h"
 
+#include "lua/script_calls.h"
 #include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/space_need.h"
@@ -102,40 +103,33 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
     return renews_member ? DRAIN_WORK : DRAIN_NONE;
 }
 
-/* Returns true if the script visibly calls a command whose name is not in quotes. BullMQ abbreviates to `rcall`. */
-static bool computes_command(slice_t script)
+struct call_survey {
+    const struct execution *run;
+    const struct command *renewal; /* the command of the script's first write, if that is a renewal */
+    bool (*may_grow)(const struct command *);
+    uint32_t n_renewals;
+    bool stores, deletes;
+};
+
+static void survey_call(void *arg, slice_t name)
 {
-    static const char *const CALLS[] = {".call(", ".pcall(", "rcall("};
-    bool expects_name = false;
-    for (size_t i = 0; i < script.len; i++) {
-        uint8_t byte = script.ptr[i];
-        if (expects_name && byte > ' ' && byte != '\'' && byte != '"') {
-            return true;
-        }
-        expects_name &= byte <= ' ';
-        for (size_t k = 0; byte == '(' && k < sizeof CALLS / sizeof *CALLS; k++) {
-            size_t len = strlen(CALLS[k]);
-            expects_name |= i + 1 >= len && memcmp(script.ptr + i + 1 - len, CALLS[k], len) == 0;
-        }
+    struct call_survey *survey = arg;
+    const struct command *cmd = execution_find_command(survey->run, name);
+    if (cmd != NULL && survey->may_grow(cmd)) {
+        survey->n_renewals += cmd == survey->renewal;
+        survey->stores |= cmd != survey->renewal;
+    } else if (cmd != NULL) {
+        survey->deletes |= (cmd->traits & TRAIT_FREES) != 0;
     }
-    return false;
 }
 
-bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *))
+bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *))
 {
     bool renews = command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
-    for (size_t start = 0, i = 0; i < script.len; i++) {
-        if (script.ptr[i] == '\'' || script.ptr[i] == '"') {
-            const struct command *cmd = execution_find_command(c->run, slice_of(script.ptr + start, i - start));
-            if (renews && cmd == c->cmd) {
-                renews = false;
-            } else if (cmd != NULL && matches(cmd)) {
-                return true;
-            }
-            start = i + 1;
-        }
-    }
-    return computes_command(script);
+    struct call_survey survey = {.run = c->run, .renewal = renews ? c->cmd : NULL, .may_grow = may_grow};
+    /* A second SET may store what the script has deleted. Without a deletion, refusing that SET loses nothing. */
+    return !script_list_calls(script, survey_call, &survey) || survey.stores ||
+           (survey.n_renewals > 1 && survey.deletes);
 }
 
 enum drain_class drain_class_of_transaction(const struct execution *x)

@@ -13,10 +13,9 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 /* Classifies the script with this text by its first write. */
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);
 
-/* Returns true if the script's text has the name of a matching command in quotes, or visibly computes a name. If its
- * first write, `c`, is a renewal, one mention of that command does not count. A script can hide a name, so the result
- * may only choose an allowance. */
-bool script_names_command(const struct command_context *c, slice_t script, bool (*matches)(const struct command *));
+/* Returns false only if the script's text shows that it calls no command that may grow the data, except to repeat a
+ * renewal. `c` is its first write. */
+bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *));
 
 /* Classifies the current unit, a valid transaction, by the commands that store data. */
 enum drain_class drain_class_of_transaction(const struct execution *x);

@@ -133,8 +133,8 @@ static bool may_grow(const struct command *cmd)
 static bool adds_nothing(const struct command_context *c, slice_t script)
 {
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
-    return (need == SPACE_RENEWS || (need == SPACE_FREES && !may_grow(c->cmd))) &&
-           !script_names_command(c, script, may_grow);
+    return c->run->version >= FEATURE_TENANTS && (need == SPACE_RENEWS || (need == SPACE_FREES && !may_grow(c->cmd))) &&
+           !script_may_store(c, script, may_grow);
 }
 
 /* `c` is the first write of the script with this text, or the command that runs it. */
@@ -152,8 +152,9 @@ static bool admits_script(struct command_context *c, slice_t script, bool needs_
         admitted = needs_room
                        ? class != DRAIN_NONE && (has_reserve(x, database) || has_script_allowance(x, database, class))
                        : has_script_allowance(x, database, class);
-        admitted = admitted || (c->in_script && adds_nothing(c, script) &&
-                                drain_admits(x, RESOURCE_KEYS, database, DRAIN_ESSENTIAL, 0));
+        if (!admitted && c->in_script && adds_nothing(c, script)) {
+            return true; /* It is not admitted to the database, so may_finish() refuses any growth. */
+        }
         x->current.memory_granted = admitted;
     }
     x->current.admitted_databases |= (uint16_t)(admitted << database);
