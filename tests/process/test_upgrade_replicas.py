@@ -38,18 +38,19 @@ def ask(node, commands, keys):
 
 
 def differ(commands, one, other, names):
+    """Describes the replies that differ. `one` must come from the older release, because a newer one may add fields."""
     return [f'{" ".join(map(str, command))}\n    {names[0]} {json.dumps(a)}\n    {names[1]} {json.dumps(b)}'
             for command, a, b in zip(commands, one, other) if not matches(steady(command, a, {}), b)]
 
 
-def replicas_agree(cluster, tags, times):
+def replicas_agree(cluster, older, tags, times):
     say = speaker(cluster.nodes[0])
     commands = compat_contents.questions(say, tags, times) + [command for when in times for command in compat_contents.passed(when, tags)]
     keys = {command[1] for command in commands if command[0] in ('GET', 'CACHE.GET')}
     answers = {node.name: ask(node, commands, keys) for node in cluster.nodes}
-    first = answers.pop(cluster.nodes[0].name)
+    first = answers.pop(older.name)
     for name, those in answers.items():
-        wrong = differ(commands, first, those, (cluster.nodes[0].name, name))
+        wrong = differ(commands, first, those, (older.name, name))
         assert not wrong, f'{len(wrong)} answers differ\n' + '\n'.join(wrong[:10])
 
 
@@ -71,7 +72,7 @@ def test_upgrade_replicas_of_two_programs_agree():
                 lead_all(leader)
                 write(speaker(asked), when, tags)
             times += (when,)
-            replicas_agree(cluster, tags, times)
+            replicas_agree(cluster, older, tags, times)
 
 
 def test_replicas_of_two_programs_agree_on_pauses():
@@ -156,6 +157,7 @@ def test_upgrade_and_back_with_every_record():
             node.start(binary)
             cluster.wait_ready()
             with node.client(proto=3, timeout=30) as client:
-                wrong = differ(commands, answers, [answer(client, command) for command in commands], ('before', binary))
+                after = [answer(client, command) for command in commands]
+            wrong = differ(commands, after, answers, (old, 'before')) if binary == old else differ(commands, answers, after, ('before', binary))
             assert not wrong, f'{len(wrong)} answers differ\n' + '\n'.join(wrong[:10])
             assert node.terminate() == 0
