@@ -6,6 +6,7 @@
  * Invariants: S1 EV_LOG_DONE(seq) is given only after store_sync covered every append up to seq. S2 a store that failed ends its
  * process at once (W5). */
 #include "faults/recovery_faults.h"
+#include "replies/greedy_forms.h"
 #include "sim_internal.h"
 #include "nodes/disk_job.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -79,7 +80,7 @@ bool sim_disk_open(struct sim *s, struct sim_node *n)
         .node_name = slice_str(name),
         .cluster_key = n->opt.cluster_key,
         .groups = s->n_groups,
-        .segment_bytes = SEGMENT_BYTES,
+        .segment_bytes = greedy_segment_bytes(s, SEGMENT_BYTES),
         .hold_bytes = s->on[FAULT_OP_SNAPSHOT] ? prng_range(&s->prng, 1, 4000) : 1 << 20,
         .backlog_check = queue_log_check_bytes,
     };

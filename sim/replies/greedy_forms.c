@@ -13,6 +13,9 @@ enum {
     PADDED_ITEMS = 128, /* The padding of so many items fills a budget. */
     /* This is to a simulated log segment what the largest message is to a real one. */
     PADDING_BYTES_MAX = 16 * 1024,
+    /* Each segment begins with a copy of PBFT's window, in which 32 of the 64 batches may hold an item. As on a real
+     * node, that must take only about half of the segment, or else every write would begin a new one. */
+    PBFT_SEGMENT_BYTES = 64 * PADDING_BYTES_MAX,
 };
 
 #define CREATE_HOARD "QUEUE.CREATE hoard PARTITIONS 1 VISIBILITY 3600000"
@@ -51,6 +54,13 @@ struct greedy_plan greedy_plan_of(const struct sim *s)
     plan.padding_bytes = strchr(plan.form->grow, '#') != NULL ? (uint32_t)(plan.budget_bytes / PADDED_ITEMS) : 0;
     plan.padding_bytes = plan.padding_bytes < PADDING_BYTES_MAX ? plan.padding_bytes : PADDING_BYTES_MAX;
     return plan;
+}
+
+uint32_t greedy_segment_bytes(const struct sim *s, uint32_t usual_bytes)
+{
+    struct greedy_plan plan = greedy_plan_of(s);
+    bool fills_disk = replies_are_greedy(&s->o) && plan.form->resource == GREEDY_DISK && !plan.has_quota;
+    return fills_disk && consensus_is_bft(s->o.protocol) ? PBFT_SEGMENT_BYTES : usual_bytes;
 }
 
 void greedy_options(const struct sim *s, struct sim_node *n)

@@ -36,6 +36,9 @@ struct greedy_plan {
 /* Returns the plan of a run that has this scenario. */
 struct greedy_plan greedy_plan_of(const struct sim *s);
 
+/* Returns the size of a log segment, which is `usual_bytes` unless the scenario needs larger ones. */
+uint32_t greedy_segment_bytes(const struct sim *s, uint32_t usual_bytes);
+
 /* Sets the budgets and the disk size of a node that is about to start. It does nothing in other scenarios. */
 void greedy_options(const struct sim *s, struct sim_node *n);
 
