@@ -142,7 +142,8 @@ def test_an_old_cluster_is_named_as_the_reason_for_a_refusal():
             assert 'cluster version 11' in refusal, refusal
 
     with Cluster(1, CALM, start=False) as cluster:
-        cluster.nodes[0].start(released('0f1b047'))
+        for node in cluster.all:
+            node.start(released('0f1b047'))
         cluster.wait_ready()
         wait_raised(cluster)
         play(scenario, cluster.nodes[0])

@@ -1,6 +1,6 @@
 """Workers of all four client APIs, with handlers that are slow or hang, and processes that stop, pause or die."""
 from c_client import addresses
-from harness import retry, wait_for
+from harness import needs_raft, retry, wait_for
 from scenarios.drivers import PATIENCE
 from scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 
@@ -284,6 +284,8 @@ def test_a_commit_that_stops_halfway_is_not_repeated() -> None:
 
 
 def test_a_commit_on_an_untagged_topic_says_how_to_name_it():
+    needs_raft('there is only one group')
+
     def scenario(stage):
         stage.create(partitions=6, max_deliveries=1)
         worker = stage.work()

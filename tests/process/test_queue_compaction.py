@@ -57,10 +57,11 @@ def test_delayed_dead_and_starved_messages_keep_only_their_own_bytes():
 
 
 def test_compaction_frees_a_full_disk_without_using_up_its_reserve():
-    with small_tmpfs('300m') as place, Cluster(1, env={'GROUPS': '3'}, start=False) as cluster:
-        node = cluster.all[0]
-        node.data = node.env['DATA_DIR'] = os.path.join(place, 'data')
+    with contextlib.ExitStack() as disks, Cluster(1, env={'GROUPS': '3'}, start=False) as cluster:
+        for node in cluster.all:  # Under PBFT there are four nodes, and three of them would outvote one full disk.
+            node.data = node.env['DATA_DIR'] = os.path.join(disks.enter_context(small_tmpfs('300m')), 'data')
         cluster.start()
+        node = cluster.all[0]
         client, jobs = node.client(timeout=60), 0
 
         def accepts(*command):
