@@ -314,7 +314,8 @@ void four_run(struct four *f, uint64_t ms)
 static bool begin(struct four *f, int n)
 {
     struct four_node *x = &f->nodes[n];
-    struct store_options so = {.node_uuid_seed = (uint64_t)n + 5 + FOUR * x->wipes,
+    /* Seeds as small as the start counts could give two nodes the same origin, and one would get no replies. */
+    struct store_options so = {.node_uuid_seed = (uint64_t)n + 1000000 + FOUR * x->wipes,
                                .self = (node_id_t)n + 1,
                                .node_name = slice_str(x->options.members[n].name),
                                .groups = 1,

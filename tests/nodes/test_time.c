@@ -16,6 +16,8 @@ enum {
     HOUR_MS = 3600000,
     /* The most that one leader change may delay a deadline, in addition to the time without a leader. */
     ADDED_MS_MAX = 1000,
+    /* A new leader extends the TTL of a key by its safety margin of 100 ms, and by the uncertainty of the clocks. */
+    KEY_ADDED_MS_MAX = 110,
 };
 
 static int on_raft(void **state)
@@ -230,17 +232,19 @@ static void one_wrong_clock_changes_no_ttl(void **state)
 {
     struct four *f = *state;
     assert_true(reply_has(f, "SET key v PX 1800000", "+OK"));
-    uint64_t deadline = now_ms(f) + 1800000;
+    uint64_t deadline = now_ms(f) + 1800000, first_term = four_node(f, 0)->groups[0].term;
     for (int round = 0; round < 2 * FOUR; round++) {
         four_set_clock(f, round / 2, round % 2 == 0 ? HOUR_MS : -HOUR_MS);
         four_run(f, 3000);
         restart_leader(f);
+        await_service(f);
         kill_all(f);
         four_run(f, 10000);
         restart_all(f);
         await_service(f);
         uint64_t left = (uint64_t)number(f, "PTTL key");
-        assert_in_range(now_ms(f) + left, deadline - 50, deadline + 400 * (uint64_t)(round + 1));
+        uint64_t changes = four_node(f, 0)->groups[0].term - first_term;
+        assert_in_range(now_ms(f) + left, deadline - 50, deadline + KEY_ADDED_MS_MAX * changes);
         four_set_clock(f, round / 2, 0);
     }
 }
