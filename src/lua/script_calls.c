@@ -72,11 +72,11 @@ static slice_t next_token(slice_t *text)
     return SLICE_NONE;
 }
 
-/* Returns true if the text begins with a list of arguments whose first is a string without escapes. */
-static bool read_quoted_name(slice_t text, slice_t *name)
+/* Returns true if the text begins with `separator` and a whole argument that is a string without escapes. */
+static bool read_quoted_name(slice_t text, const char *separator, slice_t *name)
 {
-    slice_t open = next_token(&text), string = next_token(&text), after = next_token(&text);
-    if (!is(open, "(") || !(is(after, ",") || is(after, ")")) || string.len < 2) {
+    slice_t before = next_token(&text), string = next_token(&text), after = next_token(&text);
+    if (!is(before, separator) || !(is(after, ",") || is(after, ")")) || string.len < 2) {
         return false;
     }
     *name = slice_of(string.ptr + 1, string.len - 2);
@@ -105,34 +105,38 @@ static bool take_alias(slice_t *text, slice_t *name)
     return true;
 }
 
-bool script_list_calls(slice_t text, void (*found)(void *arg, slice_t name), void *arg)
+bool script_list_calls(slice_t text, void (*found)(void *arg, slice_t name, bool may_repeat), void *arg)
 {
-    slice_t aliases[ALIASES_MAX], name;
+    slice_t aliases[ALIASES_MAX], name, previous = SLICE_NONE, before_previous = SLICE_NONE;
     size_t n_aliases = 0;
+    bool is_complete = true, may_repeat = false, pcall_is_standard = true;
     while (text.len > 0) {
         slice_t token = next_token(&text);
         bool calls = false;
         for (size_t i = 0; i < n_aliases; i++) {
             calls |= slice_eq(token, aliases[i]);
         }
-        if (is(token, "_G") || is(token, "load") || is(token, "loadstring")) {
-            return false;
+        is_complete &= !is(token, "_G") && !is(token, "load") && !is(token, "loadstring");
+        may_repeat |= is(token, "function") || is(token, "for") || is(token, "while") || is(token, "repeat");
+        if (is(previous, "pcall")) { /* The script may have its own variable, function or field with this name. */
+            pcall_is_standard &= is(token, "(") && !is(before_previous, "function") && !is(before_previous, ".") &&
+                                 !is(before_previous, ":");
         }
         if (is(token, "redis")) {
             slice_t dot = next_token(&text), field = next_token(&text);
-            if (!is(dot, ".") || !is_word(byte_at(field, 0))) {
-                return false;
-            }
+            is_complete &= is(dot, ".") && is_word(byte_at(field, 0));
             calls = is_call_field(field);
         } else if (is(token, "local") && n_aliases < ALIASES_MAX && take_alias(&text, &name)) {
             aliases[n_aliases++] = name;
         }
-        if (calls) {
-            if (!read_quoted_name(text, &name)) {
-                return false;
-            }
-            found(arg, name);
+        bool in_pcall = pcall_is_standard && is(before_previous, "pcall");
+        if (calls && read_quoted_name(text, in_pcall ? "," : "(", &name)) {
+            found(arg, name, may_repeat);
+        } else if (calls) {
+            is_complete = false;
         }
+        before_previous = previous;
+        previous = token;
     }
-    return true;
+    return is_complete;
 }

@@ -32,8 +32,9 @@ static void run_from_image(slice_t text, const slice_t args[2], struct ceiling c
     buf_fini(&reply);
 }
 
-static void check_listed_name(void *arg, slice_t name)
+static void check_listed_name(void *arg, slice_t name, bool may_repeat)
 {
+    (void)may_repeat;
     const slice_t *text = arg;
     syn_assert(name.ptr > text->ptr && name.ptr + name.len < text->ptr + text->len);
 }

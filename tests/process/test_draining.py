@@ -2,6 +2,7 @@
 import contextlib
 import json
 import pathlib
+import subprocess
 import uuid
 from collections.abc import Iterator
 from typing import Any
@@ -11,7 +12,7 @@ from queue_help import consume
 from resp import RespError
 from support.disks import MIB, send_all
 from support.memory import connect
-from support.programs import Process, celery_worker, javascript, need_php, python
+from support.programs import HERE, Process, celery_worker, javascript, need_php, python
 
 QUOTAS = ('maxmemory-db3', 'disk-db3')
 Command = tuple[Any, ...]
@@ -89,6 +90,19 @@ def test_bullmq_starts_beyond_the_reserve_for_scripts() -> None:
         db.lower('maxmemory-db3')
 
 
+def check_repeated_renewals(db: Database) -> None:
+    put = 'local function put(key, value) redis.call("SET", key, value, "PX", 600000) end put("lock", "me") '
+    for rest in ('put("new", redis.call("RPOP", "waiting"))', 'put("lock", "I") put("new", "me")'):
+        assert db.refusal(('EVAL', put + rest, 0)), rest
+        assert send_all(db.client, [('LLEN', 'waiting'), ('STRLEN', 'lock')]) == [1, 2], rest
+    assert not db.refusal(('EVAL', put + 'put("q:1:lock", "me")', 0))
+    source = 'require("bullmq/dist/cjs/scripts").extendLocks.content'
+    extend_locks = subprocess.check_output(javascript('--print', source), cwd=HERE)
+    tokens, ids = b'\x92\xa2me\xa2me', b'\x92\xa11\xa12'  # These are arrays in MessagePack.
+    assert db.client.cmd('EVAL', extend_locks, 1, 'stalled', 'q:', tokens, ids, 6000000) == []
+    assert db.client.cmd('PTTL', 'q:2:lock') > 600000
+
+
 def test_scripts_renew_and_release_without_any_allowance() -> None:
     renew = ('if redis.call("GET", KEYS[1]) == "me" then redis.call("SET", KEYS[1], "me", "PX", 600000) '
              'redis.call("SREM", "stalled", 1) end ')
@@ -96,9 +110,11 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
         with database(1, CACHE_MEMORY='1gb') as db:
             for key in range(5 if quota == 'maxmemory-db3' else 0):  # This exceeds the reserve for scripts.
                 retry(db.client.cmd, 'SETRANGE', key, 52 * MIB, 'x', words=('OOM',))
-            send_all(db.client, [('SET', 'lock', 'me', 'PX', 600000), ('SADD', 'stalled', 1), ('RPUSH', 'waiting', 'job')])
+            send_all(db.client, [('SET', key, 'me', 'PX', 600000) for key in ('lock', 'mutex', 'q:1:lock', 'q:2:lock')])
+            send_all(db.client, [('SADD', 'stalled', 1), ('RPUSH', 'waiting', 'job')])
             db.lower(quota)
             db.exhaust()
+            assert not db.refusal(('EVAL', 'redis.call("DEL", "mutex") redis.call(ARGV[1], "released", 1)', 0, 'PUBLISH')), quota
             grow = ('EVAL', renew + 'redis.call("RPUSH", "results", ARGV[1])', 1, 'lock', 'x' * 50000)
             assert any(db.refusal(grow) for _ in range(20))
             assert not db.refusal(('SET', 'lock', 'me', 'PX', 600000))
@@ -110,6 +126,8 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
                           renew + 'redis.call(ARGV[1]', renew + 'redis.call("SET"'):
                 assert db.refusal(('EVAL', store + ', "new", redis.call("RPOP", "waiting"))', 1, 'lock', 'LPUSH')), (quota, store)
                 assert db.client.cmd('LLEN', 'waiting') == 1, (quota, store)
+            check_repeated_renewals(db)
+            assert db.client.cmd('EVAL', 'return select(2, pcall(redis.call, "DEL", "q:1:lock"))', 0) == 1
             for call in ('"PEXPIRE", KEYS[1], 600000', '"DEL", KEYS[1]'):
                 assert db.client.cmd('EVAL', f'return redis.call({call})', 1, 'lock') == 1
 

@@ -9,10 +9,10 @@
 #include "lua/script_calls.h"
 #include "utils/buf.h"
 
-static void append_name(void *arg, slice_t name)
+static void append_name(void *arg, slice_t name, bool may_repeat)
 {
     buf_append_slice(arg, name);
-    buf_put_u8(arg, ' ');
+    buf_append_slice(arg, slice_str(may_repeat ? "* " : " "));
 }
 
 /* `expected` is NULL for a script whose calls cannot be listed. */
@@ -34,6 +34,16 @@ static void test_quoted_names(void **state)
     check("local run = redis.call\nlocal try = redis.pcall; run('DEL', try('TIME')[1])", "DEL TIME ");
     check("local n = redis.call('DEL', 'k') return redis.status_reply('x'..redis.call('PING'))", "DEL PING ");
     check("#!lua flags=allow-oom\nredis.call('DEL', 'k')", "DEL ");
+    check("local run = redis.call return pcall(redis.call, 'DEL', 'k'), pcall(run, 'PING')", "DEL PING ");
+}
+
+static void test_calls_that_may_repeat(void **state)
+{
+    (void)state;
+    check("-- for\nredis.call('A', 'while') for i = 1, 2 do redis.call('B') end", "A B* ");
+    check("local function f() redis.call('A') end", "A* ");
+    check("while redis.call('A') do end", "A* ");
+    check("repeat redis.call('A') until true", "A* ");
 }
 
 static void test_comments_and_strings_hide_nothing(void **state)
@@ -52,7 +62,12 @@ static void test_other_ways_to_call(void **state)
         "redis.call('\\83ET')",
         "redis.call([[SET]])",
         "redis['call']('SET')",
-        "pcall(redis.call, 'SET')",
+        "pcall(redis.call, ARGV[1])",
+        "pcall(other, redis.call, 'DEL')",
+        "other(redis.call, 'DEL')",
+        "other.pcall(redis.call, 'DEL')",
+        "local pcall = other pcall(redis.call, 'DEL')",
+        "local function pcall(f) f('SET') end pcall(redis.call, 'DEL')",
         "local r = redis r.call('SET')",
         "local run = redis.call run(ARGV[1])",
         "local run = redis.call local other = run other('SET')",
@@ -70,8 +85,8 @@ static void test_other_ways_to_call(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_quoted_names),
-                                       cmocka_unit_test(test_comments_and_strings_hide_nothing),
-                                       cmocka_unit_test(test_other_ways_to_call)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_quoted_names), cmocka_unit_test(test_calls_that_may_repeat),
+        cmocka_unit_test(test_comments_and_strings_hide_nothing), cmocka_unit_test(test_other_ways_to_call)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

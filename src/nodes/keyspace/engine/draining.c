@@ -85,6 +85,43 @@ static bool begins_cleanup(const struct command_context *c, slice_t script)
     return item.exists && item.type != 0 && !contains(script, "RPOPLPUSH");
 }
 
+struct call_survey {
+    const struct execution *run;
+    const struct command *renewal; /* the command of the script's first write, if that is a renewal */
+    bool (*may_grow)(const struct command *);
+    bool has_renewal, repeats_renewal, stores, has_other_writes;
+};
+
+static void survey_call(void *arg, slice_t name, bool may_repeat)
+{
+    struct call_survey *survey = arg;
+    const struct command *cmd = execution_find_command(survey->run, name);
+    if (cmd == NULL) {
+        return;
+    }
+    if (!survey->may_grow(cmd)) {
+        survey->has_other_writes |= cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_EXPIRY_ONLY);
+    } else if (cmd == survey->renewal) {
+        survey->repeats_renewal |= may_repeat || survey->has_renewal;
+        survey->has_renewal = true;
+    } else {
+        survey->stores = true;
+    }
+}
+
+bool command_may_grow_keys(const struct command *cmd)
+{
+    return cmd->traits & TRAIT_GROWS;
+}
+
+/* Returns true if a script begins by deleting a key, and could store data only in calls that cannot be listed. */
+static bool seems_to_release(const struct command_context *c, slice_t script)
+{
+    static const char *const DELETIONS[] = {"DEL", "UNLINK", NULL};
+    struct call_survey survey = {.run = c->run, .may_grow = command_may_grow_keys};
+    return command_is_among(c->cmd, DELETIONS) && !script_list_calls(script, survey_call, &survey) && !survey.stores;
+}
+
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script)
 {
     if (c->run->version < FEATURE_TENANTS) {
@@ -94,7 +131,8 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
     if (class != DRAIN_NONE) {
         return class;
     }
-    if (command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS || begins_cleanup(c, script)) {
+    if (command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS || begins_cleanup(c, script) ||
+        seems_to_release(c, script)) {
         return DRAIN_UPKEEP;
     }
     /* Semaphores and job schedulers look up their member, and then give it a later score. */
@@ -103,33 +141,19 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
     return renews_member ? DRAIN_WORK : DRAIN_NONE;
 }
 
-struct call_survey {
-    const struct execution *run;
-    const struct command *renewal; /* the command of the script's first write, if that is a renewal */
-    bool (*may_grow)(const struct command *);
-    uint32_t n_renewals;
-    bool stores, deletes;
-};
-
-static void survey_call(void *arg, slice_t name)
+/* BullMQ renews many locks in one loop. It compares each token first, so that every SET is a renewal. */
+static bool renews_bullmq_locks(const struct command_context *c, slice_t script)
 {
-    struct call_survey *survey = arg;
-    const struct command *cmd = execution_find_command(survey->run, name);
-    if (cmd != NULL && survey->may_grow(cmd)) {
-        survey->n_renewals += cmd == survey->renewal;
-        survey->stores |= cmd != survey->renewal;
-    } else if (cmd != NULL) {
-        survey->deletes |= (cmd->traits & TRAIT_FREES) != 0;
-    }
+    return contains(c->argv[1], ":lock") && contains(script, "rcall(\"SREM\", stalledKey, jobId)");
 }
 
 bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *))
 {
     bool renews = command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
     struct call_survey survey = {.run = c->run, .renewal = renews ? c->cmd : NULL, .may_grow = may_grow};
-    /* A second SET may store what the script has deleted. Without a deletion, refusing that SET loses nothing. */
+    /* A later SET may turn out to store data. Refusing it is harmless only if all earlier writes were renewals. */
     return !script_list_calls(script, survey_call, &survey) || survey.stores ||
-           (survey.n_renewals > 1 && survey.deletes);
+           (survey.repeats_renewal && survey.has_other_writes && !renews_bullmq_locks(c, script));
 }
 
 enum drain_class drain_class_of_transaction(const struct execution *x)

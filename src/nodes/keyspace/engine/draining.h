@@ -13,6 +13,9 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 /* Classifies the script with this text by its first write. */
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script);
 
+/* Returns true if the command can enlarge the memory of keys. */
+bool command_may_grow_keys(const struct command *cmd);
+
 /* Returns false only if the script's text shows that it calls no command that may grow the data, except to repeat a
  * renewal. `c` is its first write. */
 bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *));

@@ -45,6 +45,7 @@ struct unit_state {
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
     bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
+    bool must_not_store;     /* its script was admitted to full memory only to renew or delete */
     bool disk_granted;       /* it drains, and may write to a database that lacks disk space (disk_admission.h) */
     uint8_t disk_refused;    /* 1 plus the database for which its script was refused disk space, or 0 */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */

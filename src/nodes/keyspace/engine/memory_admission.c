@@ -124,17 +124,13 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
     return true;
 }
 
-static bool may_grow(const struct command *cmd)
-{
-    return cmd->traits & TRAIT_GROWS;
-}
-
 /* Returns true if a script, judging by its first write and its text, only renews or deletes. */
 static bool adds_nothing(const struct command_context *c, slice_t script)
 {
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
-    return c->run->version >= FEATURE_TENANTS && (need == SPACE_RENEWS || (need == SPACE_FREES && !may_grow(c->cmd))) &&
-           !script_may_store(c, script, may_grow);
+    return c->run->version >= FEATURE_TENANTS &&
+           (need == SPACE_RENEWS || (need == SPACE_FREES && !command_may_grow_keys(c->cmd))) &&
+           !script_may_store(c, script, command_may_grow_keys);
 }
 
 /* `c` is the first write of the script with this text, or the command that runs it. */
@@ -153,6 +149,7 @@ static bool admits_script(struct command_context *c, slice_t script, bool needs_
                        ? class != DRAIN_NONE && (has_reserve(x, database) || has_script_allowance(x, database, class))
                        : has_script_allowance(x, database, class);
         if (!admitted && c->in_script && adds_nothing(c, script)) {
+            x->current.must_not_store = true;
             return true; /* It is not admitted to the database, so may_finish() refuses any growth. */
         }
         x->current.memory_granted = admitted;
@@ -181,6 +178,11 @@ bool memory_admits_call(struct command_context *c, slice_t script)
 {
     if (strcmp(c->cmd->group, "pubsub") == 0) {
         return true;
+    }
+    /* A new value that needs no room is refused too, because a later refusal would leave the script half done. */
+    if (c->run->current.must_not_store && command_may_grow_keys(c->cmd) &&
+        command_space_need(c->run, c->cmd, c->argv, c->argc) != SPACE_RENEWS) {
+        return refuse(c, memory_charged_database(c->cmd, c->argv, c->argc, c->db), SCRIPT_ROOM_BYTES);
     }
     bool grows = needs_memory(c), admitted = admits_script(c, script, grows);
     c->run->current.memory_granted |= admitted && !grows;

@@ -326,9 +326,10 @@ static void execute_call(struct invocation *v, struct command_context *c)
     if (c->db != 0) {
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
+    bool is_admitted = c->run->current.changed && !c->run->current.must_not_store;
     if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (!disk_is_short(c->run) || disk_admits_call(c, v->text, &v->cleaning)) &&
-        (c->run->current.changed || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c, v->text))) {
+        (is_admitted || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c, v->text))) {
         (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
         v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
         if (c->run->n->layout.n_classes > 0) {
