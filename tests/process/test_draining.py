@@ -15,6 +15,8 @@ from support.memory import connect
 from support.programs import HERE, Process, celery_worker, javascript, need_php, python
 
 QUOTAS = ('maxmemory-db3', 'disk-db3')
+RENEW_SEMAPHORE = ('redis.call("zremrangebyscore", KEYS[1], "-inf", 0) '
+                   'return redis.call("zscore", KEYS[1], "me") and redis.call("zadd", KEYS[1], "CH", 2, "me")')
 Command = tuple[Any, ...]
 
 
@@ -92,7 +94,8 @@ def test_bullmq_starts_beyond_the_reserve_for_scripts() -> None:
 
 def check_repeated_renewals(db: Database) -> None:
     put = 'local function put(key, value) redis.call("SET", key, value, "PX", 600000) end put("lock", "me") '
-    for rest in ('put("new", redis.call("RPOP", "waiting"))', 'put("lock", "I") put("new", "me")'):
+    for rest in ('put("new", redis.call("RPOP", "waiting"))', 'put("lock", "I") put("new", "me")',
+                 'redis.call("PEXPIRE", "lock", 0) put("new", "me")'):
         assert db.refusal(('EVAL', put + rest, 0)), rest
         assert send_all(db.client, [('LLEN', 'waiting'), ('STRLEN', 'lock')]) == [1, 2], rest
     assert not db.refusal(('EVAL', put + 'put("q:1:lock", "me")', 0))
@@ -111,10 +114,14 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
             for key in range(5 if quota == 'maxmemory-db3' else 0):  # This exceeds the reserve for scripts.
                 retry(db.client.cmd, 'SETRANGE', key, 52 * MIB, 'x', words=('OOM',))
             send_all(db.client, [('SET', key, 'me', 'PX', 600000) for key in ('lock', 'mutex', 'q:1:lock', 'q:2:lock')])
-            send_all(db.client, [('SADD', 'stalled', 1), ('RPUSH', 'waiting', 'job')])
+            send_all(db.client, [('SADD', 'stalled', 1), ('RPUSH', 'waiting', 'job'), ('ZADD', 'semaphore', 1, 'me'),
+                                 ('XGROUP', 'CREATE', 'events', 'g', 0, 'MKSTREAM'), ('XADD', 'events', '*', 'f', 1)])
             db.lower(quota)
             db.exhaust()
-            assert not db.refusal(('EVAL', 'redis.call("DEL", "mutex") redis.call(ARGV[1], "released", 1)', 0, 'PUBLISH')), quota
+            release = ('EVAL', 'redis.call("DEL", "mutex") redis.call(ARGV[1], "released", ARGV[2])', 0)
+            assert not db.refusal((*release, 'PUBLISH', 1)), quota
+            assert any(db.refusal((*release, 'RPUSH', 'x' * 50000)) for _ in range(3)), 'a producer uses the allowance for upkeep'
+            assert db.client.cmd('EVAL', RENEW_SEMAPHORE, 1, 'semaphore') == 1, quota
             grow = ('EVAL', renew + 'redis.call("RPUSH", "results", ARGV[1])', 1, 'lock', 'x' * 50000)
             assert any(db.refusal(grow) for _ in range(20))
             assert not db.refusal(('SET', 'lock', 'me', 'PX', 600000))
@@ -128,6 +135,11 @@ def test_scripts_renew_and_release_without_any_allowance() -> None:
                 assert db.client.cmd('LLEN', 'waiting') == 1, (quota, store)
             check_repeated_renewals(db)
             assert db.client.cmd('EVAL', 'return select(2, pcall(redis.call, "DEL", "q:1:lock"))', 0) == 1
+            assert db.client.cmd('EVAL', '#!lua flags=allow-oom\nreturn redis.call("DEL", "q:2:lock")', 0) == 1
+            read = 'return #redis.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">")'
+            if quota == 'maxmemory-db3':  # Pending entries need memory, so the read could fail after the pop.
+                assert db.refusal(('EVAL', 'redis.call("RPOP", "waiting") ' + read, 0)) and db.client.cmd('LLEN', 'waiting') == 1
+            assert db.client.cmd('EVAL', read, 0) == 1
             for call in ('"PEXPIRE", KEYS[1], 600000', '"DEL", KEYS[1]'):
                 assert db.client.cmd('EVAL', f'return redis.call({call})', 1, 'lock') == 1
 

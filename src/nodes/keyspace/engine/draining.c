@@ -71,6 +71,14 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
     return indexes_task ? DRAIN_ESSENTIAL : classify(cmd, argv, argc, IN_TRANSACTION);
 }
 
+static struct cache_item first_key(const struct command_context *c)
+{
+    struct cache_item item = {0};
+    struct store_position position;
+    cache_sm_read(cache_machine(c->run->g), c->argv[1], c->run->now_ms, &item, &position);
+    return item;
+}
+
 /* Returns true if a script's first write deletes or marks a job, or pauses a queue. A worker instead deletes its lock,
  * which is a string, or goes on to take a job. */
 static bool begins_cleanup(const struct command_context *c, slice_t script)
@@ -78,18 +86,17 @@ static bool begins_cleanup(const struct command_context *c, slice_t script)
     static const char *const FIRST_WRITES[] = {"DEL", "UNLINK", "ZREM", "LREM", NULL};
     static const char *const MARKS[] = {"LSET", "RENAME", NULL};
     struct cache_item item = {0};
-    struct store_position position;
     if (command_is_among(c->cmd, FIRST_WRITES) || (command_is_among(c->cmd, MARKS) && command_is_bookkeeping(c))) {
-        cache_sm_read(cache_machine(c->run->g), c->argv[1], c->run->now_ms, &item, &position);
+        item = first_key(c);
     }
     return item.exists && item.type != 0 && !contains(script, "RPOPLPUSH");
 }
 
 struct call_survey {
     const struct execution *run;
-    const struct command *renewal; /* the command of the script's first write, if that is a renewal */
+    const struct command *first; /* the command of the script's first write, if that renews or consumes */
     bool (*may_grow)(const struct command *);
-    bool has_renewal, repeats_renewal, stores, has_other_writes;
+    bool has_first, repeats_first, stores, has_other_writes;
 };
 
 static void survey_call(void *arg, slice_t name, bool may_repeat)
@@ -100,10 +107,10 @@ static void survey_call(void *arg, slice_t name, bool may_repeat)
         return;
     }
     if (!survey->may_grow(cmd)) {
-        survey->has_other_writes |= cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_EXPIRY_ONLY);
-    } else if (cmd == survey->renewal) {
-        survey->repeats_renewal |= may_repeat || survey->has_renewal;
-        survey->has_renewal = true;
+        survey->has_other_writes |= (cmd->flags & CMD_WRITE) != 0;
+    } else if (cmd == survey->first) {
+        survey->repeats_first |= may_repeat || survey->has_first;
+        survey->has_first = true;
     } else {
         survey->stores = true;
     }
@@ -111,15 +118,28 @@ static void survey_call(void *arg, slice_t name, bool may_repeat)
 
 bool command_may_grow_keys(const struct command *cmd)
 {
-    return cmd->traits & TRAIT_GROWS;
+    static const char *const DELIVERIES[] = {"XREADGROUP", "XCLAIM", "XAUTOCLAIM", NULL};
+    return cmd->traits & TRAIT_GROWS || command_is_among(cmd, DELIVERIES);
 }
 
-/* Returns true if a script begins by deleting a key, and could store data only in calls that cannot be listed. */
+/* Returns true if a script first deletes a key with a TTL, and could store data only in calls that cannot be listed. */
 static bool seems_to_release(const struct command_context *c, slice_t script)
 {
     static const char *const DELETIONS[] = {"DEL", "UNLINK", NULL};
     struct call_survey survey = {.run = c->run, .may_grow = command_may_grow_keys};
-    return command_is_among(c->cmd, DELETIONS) && !script_list_calls(script, survey_call, &survey) && !survey.stores;
+    struct cache_item lock = command_is_among(c->cmd, DELETIONS) ? first_key(c) : (struct cache_item){0};
+    return lock.exists && lock.expire_ms != 0 && !script_list_calls(script, survey_call, &survey) && !survey.stores;
+}
+
+static bool looks_up_member(slice_t script)
+{
+    return contains(script, "ZSCORE") || contains(script, "zscore");
+}
+
+/* A semaphore removes its expired holders before it looks up the one to renew. */
+static bool renews_semaphore(const struct command_context *c, slice_t script)
+{
+    return strcmp(c->cmd->name, "ZREMRANGEBYSCORE") == 0 && first_key(c).exists && looks_up_member(script);
 }
 
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script)
@@ -132,12 +152,11 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
         return class;
     }
     if (command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS || begins_cleanup(c, script) ||
-        seems_to_release(c, script)) {
+        seems_to_release(c, script) || renews_semaphore(c, script)) {
         return DRAIN_UPKEEP;
     }
     /* Semaphores and job schedulers look up their member, and then give it a later score. */
-    bool renews_member = strcmp(c->cmd->name, "ZADD") == 0 && command_is_bookkeeping(c) &&
-                         (contains(script, "ZSCORE") || contains(script, "zscore"));
+    bool renews_member = strcmp(c->cmd->name, "ZADD") == 0 && command_is_bookkeeping(c) && looks_up_member(script);
     return renews_member ? DRAIN_WORK : DRAIN_NONE;
 }
 
@@ -149,11 +168,11 @@ static bool renews_bullmq_locks(const struct command_context *c, slice_t script)
 
 bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *))
 {
-    bool renews = command_space_need(c->run, c->cmd, c->argv, c->argc) == SPACE_RENEWS;
-    struct call_survey survey = {.run = c->run, .renewal = renews ? c->cmd : NULL, .may_grow = may_grow};
+    bool drains = command_space_need(c->run, c->cmd, c->argv, c->argc) >= SPACE_RENEWS;
+    struct call_survey survey = {.run = c->run, .first = drains ? c->cmd : NULL, .may_grow = may_grow};
     /* A later SET may turn out to store data. Refusing it is harmless only if all earlier writes were renewals. */
     return !script_list_calls(script, survey_call, &survey) || survey.stores ||
-           (survey.repeats_renewal && survey.has_other_writes && !renews_bullmq_locks(c, script));
+           (survey.repeats_first && survey.has_other_writes && !renews_bullmq_locks(c, script));
 }
 
 enum drain_class drain_class_of_transaction(const struct execution *x)

@@ -17,7 +17,7 @@ enum drain_class drain_class_of_script(const struct command_context *c, slice_t 
 bool command_may_grow_keys(const struct command *cmd);
 
 /* Returns false only if the script's text shows that it calls no command that may grow the data, except to repeat a
- * renewal. `c` is its first write. */
+ * renewal or delivery. `c` is its first write, or the command that runs it. */
 bool script_may_store(const struct command_context *c, slice_t script, bool (*may_grow)(const struct command *));
 
 /* Classifies the current unit, a valid transaction, by the commands that store data. */

@@ -124,13 +124,12 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
     return true;
 }
 
-/* Returns true if a script, judging by its first write and its text, only renews or deletes. */
+/* Returns true if a script, judging by its text and by its first write if it has begun, only renews or deletes. */
 static bool adds_nothing(const struct command_context *c, slice_t script)
 {
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
-    return c->run->version >= FEATURE_TENANTS &&
-           (need == SPACE_RENEWS || (need == SPACE_FREES && !command_may_grow_keys(c->cmd))) &&
-           !script_may_store(c, script, command_may_grow_keys);
+    bool may_begin = !c->in_script || need == SPACE_RENEWS || (need == SPACE_FREES && !(c->cmd->traits & TRAIT_GROWS));
+    return c->run->version >= FEATURE_TENANTS && may_begin && !script_may_store(c, script, command_may_grow_keys);
 }
 
 /* `c` is the first write of the script with this text, or the command that runs it. */
@@ -148,7 +147,7 @@ static bool admits_script(struct command_context *c, slice_t script, bool needs_
         admitted = needs_room
                        ? class != DRAIN_NONE && (has_reserve(x, database) || has_script_allowance(x, database, class))
                        : has_script_allowance(x, database, class);
-        if (!admitted && c->in_script && adds_nothing(c, script)) {
+        if (!admitted && (c->in_script || !needs_room) && adds_nothing(c, script)) {
             x->current.must_not_store = true;
             return true; /* It is not admitted to the database, so may_finish() refuses any growth. */
         }
@@ -158,9 +157,9 @@ static bool admits_script(struct command_context *c, slice_t script, bool needs_
     return admitted || refuse(c, database, bytes);
 }
 
-bool memory_admits_script(struct command_context *c, bool allows_oom)
+bool memory_admits_script(struct command_context *c, slice_t script, bool allows_oom)
 {
-    bool admitted = admits_script(c, SLICE_NONE, !allows_oom);
+    bool admitted = admits_script(c, script, !allows_oom);
     c->run->current.memory_granted |= admitted;
     return admitted;
 }
@@ -180,7 +179,7 @@ bool memory_admits_call(struct command_context *c, slice_t script)
         return true;
     }
     /* A new value that needs no room is refused too, because a later refusal would leave the script half done. */
-    if (c->run->current.must_not_store && command_may_grow_keys(c->cmd) &&
+    if (c->run->current.must_not_store && c->cmd->traits & TRAIT_GROWS &&
         command_space_need(c->run, c->cmd, c->argv, c->argc) != SPACE_RENEWS) {
         return refuse(c, memory_charged_database(c->cmd, c->argv, c->argc, c->db), SCRIPT_ROOM_BYTES);
     }

@@ -27,7 +27,7 @@ bool memory_admits_transaction(struct execution *x, struct transaction_growth gr
 bool memory_needs_leader(const struct command_context *c, slice_t name);
 
 /* Returns true if a script that has a "#!lua" line and may write can begin. Otherwise the reply has an error. */
-bool memory_admits_script(struct command_context *c, bool allows_oom);
+bool memory_admits_script(struct command_context *c, slice_t script, bool allows_oom);
 
 /* Returns true if the script with this text may call this write command. Otherwise the reply has an error. */
 bool memory_admits_call(struct command_context *c, slice_t script);

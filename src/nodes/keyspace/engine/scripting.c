@@ -504,7 +504,7 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
                            .lua = cache_scripts(c->run->n),
                            .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
-    if (flags != 0 && !v.read_only && !memory_admits_script(c, flags & SHEBANG_ALLOW_OOM)) {
+    if (flags != 0 && !v.read_only && !memory_admits_script(c, s->text, flags & SHEBANG_ALLOW_OOM)) {
         return false;
     }
     slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;
