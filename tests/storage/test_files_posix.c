@@ -90,7 +90,8 @@ static void test_what_cannot_be_direct_is_written_all_the_same(void **state)
     put(p, 'b', p->aligned, 1, 2 * SECTOR - 1);
     put(p, 'c', p->aligned, SECTOR, 2 * SECTOR);
     assert_sectors(p, "abczzzzz");
-    assert_int_equal(fcntl(p->fd, F_GETFL) & O_DIRECT, 0);
+    /* O_DIRECT may stay set only where unaligned writes succeed with it, as on tmpfs. */
+    assert_int_equal(pwrite(p->fd, "z", 1, FILES_ALIGN - 1), 1);
 }
 
 int main(void)
