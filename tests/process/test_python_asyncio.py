@@ -3,6 +3,8 @@ import asyncio
 import functools
 import gc
 import itertools
+import pathlib
+import subprocess
 import sys
 import threading
 from unittest import mock
@@ -211,3 +213,21 @@ def test_the_end_of_the_event_loop_releases_locks_and_messages():
         assert asyncio.run(main()).cancelled()
         wait_for('the release', lambda: not ask(node, 'LOCK.INFO', 'nightly')['holders'])
         wait_for('the return of the message', lambda: ask(node, 'QUEUE.LAG', 'mail', 'GROUP', 'workers')['in_flight'] == 0)
+
+
+def test_a_clean_up_that_never_starts_causes_no_warning_at_exit():
+    program = """
+import asyncio
+from synaxis._asyncio_runtime import AsyncioRuntime
+
+async def main():
+    asyncio.create_task(AsyncioRuntime().clean_up(asyncio.sleep(0)))
+    await asyncio.sleep(0)
+    task, = [task for task in asyncio.all_tasks() if task.get_name() == 'synaxis-cleanup']
+    task.cancel()
+    return task
+
+kept_until_exit = asyncio.run(main())
+"""
+    done = subprocess.run([sys.executable, '-Bc', program], cwd=pathlib.Path(synaxis.__file__).parents[1], capture_output=True, check=False)
+    assert (done.returncode, done.stderr) == (0, b''), done.stderr

@@ -116,7 +116,7 @@ class Runtime(abc.ABC):
 
         finishing = finish()
         # The end of asyncio.run() may cancel the task before it starts, and Python would warn of the unused work.
-        weakref.finalize(finishing, work.close).atexit = False
+        weakref.finalize(finishing, work.close).atexit = not self.is_blocking  # A thread may still be running it.
         try:
             self.spawn(finishing, 'synaxis-cleanup')
         except RuntimeError:  # The interpreter or the event loop is shutting down.
