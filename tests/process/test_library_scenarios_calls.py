@@ -158,8 +158,10 @@ def test_a_call_needs_the_rules_of_the_manual():
                 worker.stop()
 
     manual = pathlib.Path(ROOT, 'docs/jobs.md').read_text('utf-8')
+    commands = re.findall(r'synaxis user add \w+ (render --role (\w+) .*)', manual)
+    assert [role for _, role in commands] == ['producer', 'consumer'], f'docs/jobs.md has other commands for adding users: {commands}'
     with steady_node() as (node, _):
-        for line, role in re.findall(r'^synaxis user add \w+ (render --role (\w+) .*)$', manual, re.MULTILINE):
+        for line, role in commands:
             options = shlex.split(line.replace('render', 'render?'))  # The APIs share the users, because passwords are slow to hash.
             for with_rules in False, True:
                 subprocess.run([BINARY, 'user', 'add', f'{role}-{with_rules}', *(options if with_rules else options[:3]), '--nodes', addresses(node)],
