@@ -196,7 +196,7 @@ def expect_error(words, call, *args, **kwargs):
 
 
 # Below the ephemeral range, so that no outgoing connection of the system takes a port between our probe and the bind.
-_ports = iter(random.SystemRandom().sample(range(20000, 32000), 4000))
+_PORTS = range(20000, 32000)
 # Byte n of it is locked by the test that took port n, until it ends: its nodes may not listen yet.
 _taken = open(os.path.join(tempfile.gettempdir(), 'synaxis-test-ports'), 'ab')
 
@@ -219,7 +219,8 @@ def take_if_free(port):
 
 
 def free_port():
-    for port in _ports:
+    for _ in _PORTS:
+        port = random.SystemRandom().choice(_PORTS)
         if take_if_free(port):
             return port
     raise RuntimeError('no free port')

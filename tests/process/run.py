@@ -41,8 +41,8 @@ BROWSER_JOBS = 3
 REPORT_SECONDS = 20
 LONG_FACTOR = 5  # multiplies the time limit of the tests in suites.LONG
 OUTPUT_LINES_MAX = 300
-# The runner imports these once, and each test inherits them through fork().
-PRELOADED = ('asyncio', 'concurrent.futures', 'ctypes', 'http.client', 'json', 'random', 'ssl', 'urllib.request')
+# The runner imports these once, and each test inherits them through fork(). The harness reads the variables that main() sets.
+PRELOADED = ('asyncio', 'concurrent.futures', 'harness', 'urllib.request')
 
 
 class TimedOut(BaseException):
