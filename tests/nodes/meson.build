@@ -41,7 +41,7 @@ foreach t : [
   'write_pacer',
 ]
   test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]),
-    suite : t in ['audit', 'doors', 'snapshot_install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
+    suite : t in ['audit', 'doors', 'snapshot_install', 'script_work', 'service_layout', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
 endforeach
 test('recorded_log', executable('test_recorded_log', 'test_recorded_log.c', link_with : one_node_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]),
   args : [meson.project_source_root() / 'tests' / 'transcripts' / 'engine'], suite : 'nodes', env : unfilled)
@@ -74,11 +74,11 @@ test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('replaced_disk', executable('test_replaced_disk', 'test_replaced_disk.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('link_health', executable('test_link_health', 'test_link_health.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
-test('successor', executable('test_successor', 'test_successor.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('successor', executable('test_successor', 'test_successor.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('new_cluster', executable('test_new_cluster', 'test_new_cluster.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('processors', executable('test_processors', 'test_processors.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('replica_moves', executable('test_replica_moves', 'test_replica_moves.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('two_voters', executable('test_two_voters', 'test_two_voters.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('two_voters', executable('test_two_voters', 'test_two_voters.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('stale_links', executable('test_stale_links', 'test_stale_links.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('master_choice', executable('test_master_choice', 'test_master_choice.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('overdue_snapshot', executable('test_overdue_snapshot', 'test_overdue_snapshot.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
@@ -87,19 +87,19 @@ test('late_resend', executable('test_late_resend', 'test_late_resend.c', link_wi
 test('many_connections', executable('test_many_connections', 'test_many_connections.c', 'one_node.c', c_args : '-DONE_CONNS_MAX=50001', dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('slow_link', executable('test_slow_link', 'test_slow_link.c', 'one_node.c', c_args : '-DONE_CONNS_MAX=100', dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('dead_data', executable('test_dead_data', 'test_dead_data.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
-test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmation.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('pop_confirmation', executable('test_pop_confirmation', 'test_pop_confirmation.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('edited_strings', executable('test_edited_strings', 'test_edited_strings.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('lying_peer', executable('test_lying_peer', 'test_lying_peer.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('publish_counts', executable('test_publish_counts', 'test_publish_counts.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('attached_pops', executable('test_attached_pops', 'test_attached_pops.c', 'one_node.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
-test('pipelined_pops', executable('test_pipelined_pops', 'test_pipelined_pops.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+test('pipelined_pops', executable('test_pipelined_pops', 'test_pipelined_pops.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 blocked_commands = executable('test_blocked_commands', 'test_blocked_commands.c', link_with : four_nodes_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep])
 test('blocked_commands', blocked_commands, args : 'raft*', suite : ['nodes', 'slow'], timeout : 600)
 test('blocked_commands_bft', blocked_commands, args : 'pbft', suite : ['nodes', 'slow'], timeout : 600)
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('members', executable('test_members', 'test_members.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('state_transfer_bft', executable('test_state_transfer_bft', 'test_state_transfer_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('pauses', executable('test_pauses', 'test_pauses.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('pauses', executable('test_pauses', 'test_pauses.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'])
 test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('slow_primary', executable('test_slow_primary', 'test_slow_primary.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
