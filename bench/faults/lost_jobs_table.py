@@ -6,7 +6,6 @@ import collections
 import json
 import os
 import pathlib
-import statistics
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -24,8 +23,9 @@ def total(result: dict[str, Any], kind: str) -> str:
 
 
 def pauses(result: dict[str, Any], field: str) -> str:
-    seconds = [fault[field] for fault in result['faults']]
-    return f'{statistics.median(seconds):.1f} s, {max(seconds):.1f} s'
+    """Returns the longest pause for each kind of fault. A median of all faults would jump between the kinds from run to run."""
+    by_kind = [[fault[field] for fault in result['faults'] if fault['kind'] == kind] for kind in ('cut', 'kill', 'freeze', 'restart')]
+    return ', '.join(f'{max(seconds):.1f}' if seconds else 'none' for seconds in by_kind)
 
 
 ROWS: dict[str, Callable[[dict[str, Any]], str]] = {
@@ -37,8 +37,8 @@ ROWS: dict[str, Callable[[dict[str, Any]], str]] = {
     'of those, in the rolling restart': lambda result: total(result, 'restart'),
     'jobs that ran more than once': lambda result: f'{result["repeated"]:,}',
     'exceptions in programs that were not cut off': lambda result: f'{result["exceptions"]:,}',
-    'pause of the slowest producer, median and longest': lambda result: pauses(result, 'producer_pause_s'),
-    'pause in which no job ran, median and longest': lambda result: pauses(result, 'worker_pause_s'),
+    'longest pause of a producer (s): cut, kill, freeze, restart': lambda result: pauses(result, 'producer_pause_s'),
+    'longest pause in which no job ran (s), in the same order': lambda result: pauses(result, 'worker_pause_s'),
     'programs that exited and were restarted': lambda result: str(result['crashes']),
 }
 
