@@ -4,12 +4,13 @@
 #include "communication/resp_fields.h"
 #include "utils/hash.h"
 
-#include <openssl/sha.h>
 #include <poll.h>
 #include <stdio.h>
 
 extern const unsigned char schedule_lua[];
 extern const size_t schedule_lua_bytes;
+/* The build computes this digest, because OpenSSL crashes in a thread that calls it while the program exits. */
+extern const char schedule_lua_sha1[];
 
 enum { RETRY_MS = 200, SCHEDULES_PER_INTERVAL = 10, INTERVALS_MAX = 60 };
 #define TIME_MS_MAX INT64_C(99999999999999)
@@ -161,15 +162,9 @@ bool scheduler_can_skip(struct scheduler *s)
 static bool call_by_sha(struct scheduler *s, const struct words *w)
 {
     if (!s->sends_text) {
-        uint8_t digest[SHA_DIGEST_LENGTH] = {0};
-        char hex[2 * SHA_DIGEST_LENGTH + 1];
-        SHA1(schedule_lua, schedule_lua_bytes, digest);
-        for (size_t i = 0; i < sizeof digest; i++) {
-            snprintf(hex + 2 * i, 3, "%02x", digest[i]);
-        }
         struct words by_sha = *w;
         by_sha.v[0] = SLICE_LIT("EVALSHA");
-        by_sha.v[1] = slice_str(hex);
+        by_sha.v[1] = slice_str(schedule_lua_sha1);
         bool ok = scheduler_call_with_topics(s, by_sha.v, by_sha.n);
         s->sends_text = scheduler_failed_with(s, "NOPERM");
         if (!s->sends_text && !scheduler_failed_with(s, "NOSCRIPT")) {

@@ -16,7 +16,11 @@
  * installs no signal handler and raises no SIGPIPE. Its descriptors are closed on exec, and its connections also in the
  * child of a fork(). There, calls on the parent's objects fail with SYNAXIS_INVALID, and locks and messages count as
  * lost. The child may reconnect. A value or reply that does not fit into memory is an error, but the failure of a small
- * internal allocation aborts the process. */
+ * internal allocation aborts the process.
+ *
+ * Exit. A program may exit while the library's threads run. If it uses TLS and has initialised OpenSSL before its first
+ * connection, OpenSSL frees its state at exit. Such a program passes OPENSSL_INIT_NO_ATEXIT, or first stops its
+ * schedules and workers, releases its locks and closes its clients. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H
 

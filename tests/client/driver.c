@@ -23,6 +23,7 @@ static struct synaxis_lock *lock;
 static volatile sig_atomic_t stop;
 static const char *words[WORDS_MAX];
 static size_t count;
+static const char *exit_gate;
 
 static void on_signal(int number)
 {
@@ -320,6 +321,27 @@ static void do_fork(void)
     waitpid(child, NULL, 0);
 }
 
+/* This exit handler is the first to be registered, so it runs after those of all libraries. */
+static void delay_exit(void)
+{
+    if (exit_gate != NULL) {
+        report(SYNAXIS_OK, "exiting");
+        await_file(exit_gate);
+    }
+}
+
+/* Starts a schedule. Exits without stopping it when the file `after` exists, but lasts until the file `until` does. */
+static void do_exit(void)
+{
+    struct synaxis_schedule *schedule;
+    struct synaxis_schedule_options o = {.every_ms = number("every")};
+    enum synaxis_status status = synaxis_queue_schedule(client, words[1], "tick", &o, &schedule);
+    report(status, "");
+    await_file(text("after"));
+    exit_gate = text("until");
+    exit(0);
+}
+
 /* Reports how many of the calls with a wrong argument were not refused. */
 static void do_misuse(void)
 {
@@ -387,10 +409,11 @@ int main(void)
         {"connect", do_connect}, {"lock", do_lock}, {"lost", do_lost},     {"release", do_release},
         {"set", do_set},         {"get", do_get},   {"delete", do_delete}, {"fill", do_fill},
         {"publish", do_publish}, {"work", do_work}, {"once", do_command},  {"idempotent", do_command},
-        {"threads", do_threads}, {"fork", do_fork}, {"misuse", do_misuse},
+        {"threads", do_threads}, {"fork", do_fork}, {"misuse", do_misuse}, {"exit", do_exit},
     };
     char line[4096];
     signal(SIGUSR1, on_signal);
+    atexit(delay_exit);
     while (fgets(line, sizeof line, stdin) != NULL) {
         count = 0;
         for (char *word = strtok(line, " \n"); word != NULL && count < WORDS_MAX; word = strtok(NULL, " \n")) {

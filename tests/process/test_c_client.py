@@ -96,6 +96,28 @@ def test_threads_share_a_client_but_a_forked_child_does_not():
         app.ok('release')
 
 
+def test_a_program_may_exit_while_its_schedule_runs():
+    def exit_during_schedule(tls):
+        with single_node(tls=tls) as (node, client), Driver(node, options=f"ca={node.env['TLS_CA']}" if tls else '') as app:
+            def wait_for_two_more_messages():
+                goal = client.cmd('XLEN', 'ticks') + 2
+                wait_for('the schedule to publish', lambda: app.process.poll() is not None or client.cmd('XLEN', 'ticks') >= goal)
+                assert app.process.poll() is None, f'the program ended with {app.process.returncode}'
+
+            after, until = (pathlib.Path(node.data).with_name(name) for name in ('after', 'until'))
+            client.cmd('QUEUE.CREATE', 'ticks', 'PARTITIONS', 1)
+            app.ok(f'exit ticks every=100 after={after} until={until}')
+            wait_for_two_more_messages()
+            after.touch()
+            assert app.result() == 'exiting'
+            client.cmd('CLIENT', 'KILL', 'TYPE', 'normal')
+            wait_for_two_more_messages()
+            until.touch()
+
+    exit_during_schedule(tls=False)
+    exit_during_schedule(tls=True)
+
+
 def test_a_later_holder_fences_writes():
     with single_node() as (node, client), Driver(node) as old, Driver(node) as new:
         old.ok('lock job ttl=3600000')
