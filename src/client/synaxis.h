@@ -18,9 +18,10 @@
  * lost. The child may reconnect. A value or reply that does not fit into memory is an error, but the failure of a small
  * internal allocation aborts the process.
  *
- * Exit. A program may exit while the library's threads run. If it uses TLS and has initialised OpenSSL before its first
- * connection, OpenSSL frees its state at exit. Such a program passes OPENSSL_INIT_NO_ATEXIT, or first stops its
- * schedules and workers, releases its locks and closes its clients. */
+ * Exit. A program may exit while the library's threads run, with one exception. If it calls OpenSSL before its first
+ * TLS connection, OpenSSL frees its state at exit, which can crash a thread that reconnects. Such a program must begin
+ * with OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL), or else stop its schedules and workers, release its locks and
+ * close its clients before it exits. */
 #ifndef SYNAXIS_H
 #define SYNAXIS_H
 

@@ -321,7 +321,7 @@ static void do_fork(void)
     waitpid(child, NULL, 0);
 }
 
-/* This exit handler is the first to be registered, so it runs after those of all libraries. */
+/* This exit handler is the first to be registered, so it runs after OpenSSL's. */
 static void delay_exit(void)
 {
     if (exit_gate != NULL) {
@@ -330,7 +330,8 @@ static void delay_exit(void)
     }
 }
 
-/* Starts a schedule. Exits without stopping it when the file `after` exists, but lasts until the file `until` does. */
+/* Starts a schedule, and calls exit() once the file `after` exists. delay_exit() then keeps the process alive until
+ * the file `until` exists. */
 static void do_exit(void)
 {
     struct synaxis_schedule *schedule;

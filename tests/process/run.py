@@ -41,7 +41,7 @@ BROWSER_JOBS = 3
 REPORT_SECONDS = 20
 LONG_FACTOR = 5  # multiplies the time limit of the tests in suites.LONG
 OUTPUT_LINES_MAX = 300
-# The runner imports these once, and each test inherits them through fork(). The harness reads the variables that main() sets.
+# The runner imports these once, and each test inherits them through fork(). It does so after main() has set the harness's variables.
 PRELOADED = ('asyncio', 'concurrent.futures', 'harness', 'urllib.request')
 
 
