@@ -34,7 +34,7 @@ static uint64_t next_token(const char **replies)
 static void a_pipeline_fills_one_entry_after_another(struct four *f, int node)
 {
     enum { COUNT = LOCK_BATCH_OPS_MAX + 2 };
-    char line[64];
+    char line[96];
     for (int i = 0; i < COUNT; i++) {
         snprintf(line, sizeof line, "LOCK.ACQUIRE p%d.%d EXCLUSIVE %s i%d.%d", node, i, i % 2 ? "IDEM" : "META", node,
                  i);
