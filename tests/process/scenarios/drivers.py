@@ -16,6 +16,8 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 APIS = os.environ.get('SYN_APIS', 'c,python,asyncio,node').split(',')
 PATIENCE = 40 * SLOW
 LONG = 3_600_000  # This many milliseconds do not pass during a test.
+# A driver exits with its client open, so the library cannot join its threads. tests/client/driver.c closes its client, and checks that.
+ENV = {'TSAN_OPTIONS': 'report_thread_leaks=0'}
 
 
 def program(api):
@@ -117,7 +119,7 @@ class Driver:
 
     def __init__(self, api, env=None):
         self.api, self._calls, self._numbers = api, {}, itertools.count(1)
-        self._process = subprocess.Popen(program(api), stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, **(env or {})})
+        self._process = subprocess.Popen(program(api), stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**ENV, **os.environ, **(env or {})})
         start(self._read)
 
     def __enter__(self):
