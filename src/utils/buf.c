@@ -63,8 +63,10 @@ void buf_consume(struct buf *b, size_t n)
         b->len = 0;
         return;
     }
-    memmove(b->ptr, b->ptr + n, b->len - n);
-    b->len -= n;
+    if (n > 0) { /* ThreadSanitizer would check every byte even if none moves. */
+        memmove(b->ptr, b->ptr + n, b->len - n);
+        b->len -= n;
+    }
 }
 
 void buf_swap(struct buf *a, struct buf *b)
