@@ -23,7 +23,7 @@ from ._schedule import ScheduleInfo
 from ._status import Counts, MessageState
 from ._time import Duration
 
-__version__ = '0.9.0'
+__version__ = '0.10.0'
 __all__ = ['Cache', 'Client', 'CommitError', 'Counts', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration',
            'Election', 'Error', 'JobError', 'JobTimeoutError', 'Leader', 'Lock', 'LockLostError', 'LockedError',
            'Message', 'MessageState', 'Postpone', 'Queue', 'RefusedError', 'Retry', 'Schedule', 'ScheduleInfo',
