@@ -31,7 +31,7 @@ import suites
 HERE = os.path.dirname(os.path.abspath(__file__))
 SKIPPED = 77
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'testing', 'released.py')
-RELEASES = ('3d04532', 'a027c02', '68e3423', 'f38ca02', '0f1b047')  # oldest first
+RELEASES = ('3d04532', 'a027c02', '68e3423', 'f38ca02', '0f1b047', '5c298e9')  # oldest first
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 # A test waits for most of its time, so a core is busy only with several of them.
 JOBS_PER_CORE, JOBS_MAX = 4, 16
@@ -76,7 +76,8 @@ def tier_of(name):
     lists = {'long': suites.LONG_ONLY, 'full': suites.FULL_ONLY, 'browser': suites.BROWSER, 'extended': suites.EXTENDED}
     tiers = [tier for entry in (name, module) for tier, entries in lists.items() if entry in entries]
     tier = tiers[0] if tiers else 'extended' if releases else 'default'
-    return 'secondary' if tier == 'extended' and (listed(name, suites.SECONDARY) or releases - {RELEASES[-1]}) else tier
+    is_too_old = releases - {RELEASES[-1]} and not listed(name, suites.OLDER_RELEASES_IN_CI)
+    return 'secondary' if tier == 'extended' and (listed(name, suites.SECONDARY) or is_too_old) else tier
 
 
 def in_tiers(name, tiers):

@@ -72,7 +72,7 @@ USES_ALL_CORES = """
 EXTENDED = [line for line in pathlib.Path(__file__).with_name('extended.txt').read_text('utf-8').splitlines() if not line.startswith('#')]
 
 # CI has no time for the extended tests among these, so only ./test --full runs them. A module's default tests stay in CI.
-# The same applies to any extended test that builds a release before the last one.
+# The same applies to any extended test that builds a release before the last one, unless OLDER_RELEASES_IN_CI lists it.
 SECONDARY = """
     test_access_rules test_acl test_acl_databases test_archiver test_backup_pbft test_cache test_cache_bcast test_cache_coherence
     test_cache_drivers test_cache_faults test_cache_memory test_cache_metrics test_cache_ops test_cache_replaced_disk test_cache_state
@@ -89,6 +89,9 @@ SECONDARY = """
     test_sentinel_port test_settings test_setup_script test_shared_memory test_shop test_short_writes test_sick_disks test_strict_redis
     test_switch test_switch_checks test_tls test_tracking_own_writes test_user_commands test_verify test_web_applications test_zones
 """.split()
+
+# The libraries support clusters of these tests' releases, so CI builds those too.
+OLDER_RELEASES_IN_CI = ['test_library_releases.test_the_libraries_work_at_cluster_version_10']
 
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
@@ -348,6 +351,8 @@ FULL_ONLY = [
     'test_upgrade_switch.test_clients_do_not_notice_the_switch_with_write_back',
     'test_upgrade.test_upgrade_from_version_10_by_snapshots',
     'test_upgrade.test_upgrade_from_version_10_under_pbft',
+    'test_upgrade.test_upgrade_from_version_11_by_snapshots',
+    'test_upgrade.test_upgrade_from_version_11_under_pbft',
     # These build release f38ca02. CI checks its stored data and interfaces instead, and simulates upgrades from its version.
     'test_upgrade.test_upgrade_from_version_9',
     'test_upgrade.test_upgrade_from_version_9_by_snapshots',
@@ -394,7 +399,7 @@ PBFT_SAMPLE = [
     'test_transactions.test_a_changed_watched_key_aborts_the_transaction',
 ]
 
-# The tiers below --full select only these under --beside. ./test --full runs them beside the previous release, and beside one that needs src/nodes/legacy/.
+# The tiers below --full select only these under --beside. ./test --full runs them beside the last three releases, and beside one that needs src/nodes/legacy/.
 BESIDE_SAMPLE = """
     test_cache test_cache_coherence test_cache_lease test_cache_scripts test_cache_track test_databases test_eval test_large_values
     test_locks test_queue_fence test_released_limits test_stream_keys test_streams test_transactions test_transactions_drivers

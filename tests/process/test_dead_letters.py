@@ -98,7 +98,7 @@ def test_one_order_under_pbft():
         check_discard_by_id(client, check_one_order(client))
 
 
-def test_one_order_beside_the_previous_release_and_after_the_upgrade():
+def test_one_order_at_version_10_and_after_the_upgrade():
     needs_one_program('the test chooses its own releases', ANY_RELEASE)
     needs_raft('the cluster version rises by itself')
     with Cluster(3, ENV, start=False) as cluster:

@@ -2,7 +2,7 @@
 import contextlib
 from collections.abc import Iterator
 
-from harness import BINARY, Node, acquire, cluster_version, needs_raft, released, wait_for, wait_raised
+from harness import BINARY, RELEASE_VERSIONS, Node, acquire, cluster_version, needs_raft, released, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from support.blocking import info
 from support.gateway_links import ProxiedGatewayCluster
@@ -45,10 +45,10 @@ class Application:
         assert self.writer.cmd('GET', name) == number
 
 
-def start_old_members(cluster: GatewayCluster) -> str:
-    """Starts the members as the earlier release, and returns its program."""
+def start_old_members(cluster: GatewayCluster, release: str) -> str:
+    """Starts the members as an earlier release, and returns its program."""
     needs_raft('there are no gateways')
-    old: str = released('0f1b047')
+    old: str = released(release)
     start_as(cluster, old)
     wait_raised(cluster)
     return old
@@ -67,9 +67,9 @@ def try_upgrade(member: Node) -> str:
             return str(error)
 
 
-def test_gateways_of_both_releases_serve_through_an_upgrade_and_a_rollback() -> None:
+def serve_through_an_upgrade_and_a_rollback(release: str) -> None:
     with GatewayCluster(3, SETTINGS, start=False) as cluster:
-        old = start_old_members(cluster)
+        old = start_old_members(cluster, release)
         at_old, at_new = (Application(cluster.gateway(binary, **SECRET)) for binary in (old, BINARY))
         with at_old.waiting(), at_new.waiting():
             assert info(at_new.gateway, 'memory', 'used_memory')
@@ -84,14 +84,22 @@ def test_gateways_of_both_releases_serve_through_an_upgrade_and_a_rollback() -> 
         assert [node.refused('forward') for node in cluster.nodes if node.alive()] == [0, 0]
 
 
-def test_the_cluster_version_waits_for_an_old_gateway() -> None:
+def test_gateways_serve_through_an_upgrade_from_version_10_and_a_rollback() -> None:
+    serve_through_an_upgrade_and_a_rollback('0f1b047')
+
+
+def test_gateways_serve_through_an_upgrade_from_version_11_and_a_rollback() -> None:
+    serve_through_an_upgrade_and_a_rollback('5c298e9')
+
+
+def wait_for_an_old_gateway(release: str) -> None:
     with GatewayCluster(1, SETTINGS, start=False) as cluster:
-        old, member = start_old_members(cluster), cluster.nodes[0]
+        old, member = start_old_members(cluster, release), cluster.nodes[0]
         restart(cluster, member, BINARY)
         at_old, at_new = (Application(cluster.gateway(binary, **SECRET)) for binary in (old, BINARY))
         with at_old.waiting():
             assert f'upgrade them first: {at_old.name}' in try_upgrade(member)
-            assert cluster_version(member) == 10
+            assert cluster_version(member) == RELEASE_VERSIONS[release]
         with at_new.waiting():
             at_old.gateway.kill()
             wait_for('the version to rise', lambda: try_upgrade(member) == 'OK', 60)
@@ -99,10 +107,18 @@ def test_the_cluster_version_waits_for_an_old_gateway() -> None:
         wait_for('the refusal', lambda: 'upgrade the gateway' in refused.log())
 
 
+def test_the_cluster_version_waits_for_a_gateway_of_version_10() -> None:
+    wait_for_an_old_gateway('0f1b047')
+
+
+def test_the_cluster_version_waits_for_a_gateway_of_version_11() -> None:
+    wait_for_an_old_gateway('5c298e9')
+
+
 def test_a_new_gateway_recovers_from_a_broken_link_to_old_members() -> None:
-    """Old members cannot relay, so the clients wait until the link is repaired."""
+    """Members of release 0.8.0 cannot relay, so the clients wait until the link is repaired."""
     with ProxiedGatewayCluster(3, SETTINGS, start=False) as cluster:
-        start_old_members(cluster)
+        start_old_members(cluster, '0f1b047')
         application, leader = Application(cluster.gateway(**SECRET)), cluster.preferred_leader()
         with application.waiting():
             cluster.break_link(application.gateway, leader)

@@ -71,9 +71,13 @@ def test_upgrade_from_version_10():
     there_and_back({'GROUPS': '2'}, kill, '0f1b047')
 
 
-def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
+def test_upgrade_from_version_11():
+    there_and_back({'GROUPS': '2'}, kill, '5c298e9')
+
+
+def upgrade_behind_gateways(release):
     """Gateways of both releases serve throughout, and the new archiver continues the old one's archive."""
-    old = released('0f1b047')
+    old = released(release)
     with GatewayCluster(3, {'GROUPS': '2', 'REQUEST_TIMEOUT': '30s'}, start=False) as cluster, Cluster(1, start=False) as restored:
         start_as(cluster, old)
         wait_raised(cluster)
@@ -101,6 +105,14 @@ def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
         assert speaker(restored.nodes[0])('GET', 'last') == 'write'
 
 
+def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
+    upgrade_behind_gateways('0f1b047')
+
+
+def test_upgrade_from_version_11_behind_gateways_and_with_an_archive():
+    upgrade_behind_gateways('5c298e9')
+
+
 def upgrade_under_pbft(release):
     """Under PBFT the cluster raises its version by itself when the last node is upgraded, so there is no way back."""
     old = released(release)
@@ -124,6 +136,10 @@ def test_upgrade_from_version_9_under_pbft():
 
 def test_upgrade_from_version_10_under_pbft():
     upgrade_under_pbft('0f1b047')
+
+
+def test_upgrade_from_version_11_under_pbft():
+    upgrade_under_pbft('5c298e9')
 
 
 def replace_disks(cluster, clients, binary, what):
@@ -159,3 +175,7 @@ def test_upgrade_from_version_9_by_snapshots():
 
 def test_upgrade_from_version_10_by_snapshots():
     upgrade_by_snapshots(released('0f1b047'))
+
+
+def test_upgrade_from_version_11_by_snapshots():
+    upgrade_by_snapshots(released('5c298e9'))

@@ -121,3 +121,7 @@ def test_upgrade_leaves_the_command_line_of_version_9_useful():
 
 def test_upgrade_leaves_the_command_line_of_version_10_useful():
     check_command_line(released('0f1b047'))
+
+
+def test_upgrade_leaves_the_command_line_of_version_11_useful():
+    check_command_line(released('5c298e9'))

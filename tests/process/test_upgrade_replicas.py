@@ -96,9 +96,9 @@ def test_replicas_of_two_programs_agree_on_pauses():
         assert not wrong, '\n'.join(wrong)
 
 
-def test_replicas_of_two_programs_agree_on_queues():
-    """At cluster version 10, each release forwards the commands of workers and operators to the other."""
-    old = released('0f1b047')
+def agree_on_records(release, *contents):
+    """At the older cluster version, each release forwards the commands of workers and operators to the other."""
+    old = released(release)
     with Cluster(2, env={**CALM, 'GROUPS': '1'}, start=False) as cluster:
         start_as(cluster, old)
         wait_raised(cluster)
@@ -107,10 +107,19 @@ def test_replicas_of_two_programs_agree_on_queues():
         cluster.start()
         for when, asked, leader in (('early', older, newer), ('late', newer, older)):
             lead_all(leader)
-            compat_version_10.fill(speaker(asked), when)
-        commands = compat_version_10.questions()
+            for module in contents:
+                module.fill(speaker(asked), when)
+        commands = [command for module in contents for command in module.questions()]
         wrong = differ(commands, *(ask(node, commands, []) for node in cluster.nodes), (old, BINARY))
         assert not wrong, '\n'.join(wrong)
+
+
+def test_replicas_of_two_programs_agree_on_queues_at_version_10():
+    agree_on_records('0f1b047', compat_version_10)
+
+
+def test_replicas_of_two_programs_agree_on_queues_at_version_11():
+    agree_on_records('5c298e9', compat_version_10)
 
 
 def test_numsub_whole_scans_and_switches_wait_for_version_10():

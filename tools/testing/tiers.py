@@ -8,7 +8,7 @@ from shell import ROOT
 from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
                    Structure, ToolTest, Unit)
 
-LAST_RELEASE = '0f1b047'
+LAST_RELEASE = '5c298e9'
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
@@ -162,7 +162,8 @@ FULL: list[Step] = [
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
     Processes('process-beside', f'--tier default extended secondary --beside {LAST_RELEASE}'),
-    Processes('process-beside-older', '--tier default extended secondary --beside f38ca02'),
+    Processes('process-beside-version-10', '--tier default extended secondary --beside 0f1b047'),
+    Processes('process-beside-version-9', '--tier default extended secondary --beside f38ca02'),
     Processes('process-beside-legacy', '--tier default extended secondary --beside a027c02'),
     Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
     Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
