@@ -187,7 +187,7 @@ static void delivery_add(struct sim *s, const struct model_topic *t, struct mode
         syn_assert(p->deliveries != NULL);
     }
     p->deliveries[p->n_deliveries++] = (struct model_delivery){.offset = d->receipt.offset, .generation = d->receipt.generation, .consumer = consumer,
-                                                               .group = group, .deliveries = d->deliveries};
+                                                               .group = group, .deliveries = d->deliveries, .previous = d->previous};
 }
 
 /* Q5, Q6, Q7. */
@@ -207,6 +207,8 @@ static void check_deliverable(struct entry_of *e, const struct model_topic *t, s
         wrong = "Q7: it is delayed";
     } else if (wrong == NULL && d->deliveries != x->deliveries + 1) {
         wrong = "Q7: its count does not go up by one";
+    } else if (wrong == NULL && d->previous != x->ending && (d->previous != ENDING_UNKNOWN || !e->s->queue->had_older_rules)) {
+        wrong = "Q7: its previous delivery ended otherwise";
     } else if (wrong == NULL && d->receipt.generation != pos->generation) {
         wrong = "Q5: its generation is not the position's";
     }
@@ -228,6 +230,7 @@ static void on_delivered(struct entry_of *e, struct model_topic *t, const struct
     struct model_pend *back = model_pend(pos, d->receipt.offset);
     if (back->deliveries == 0) {
         back->deliveries = back->was_passed = back->must_count || (back->may_count && d->deliveries == 2);
+        back->ending = back->was_passed ? ENDING_RETURNED : ENDING_UNKNOWN;
     }
     back->may_count = back->must_count = false;
     check_deliverable(e, t, p, pos, d);
@@ -338,6 +341,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     } else if (it->mode == NACK_FATAL) {
         model_die(pos, x);
     } else if (it->mode == NACK_FAIL) {
+        x->ending = ENDING_FAILED;
         model_fail(t, pos, x, e->time_ms, it->delay_ms);
     } else {
         bool holds_key = t->config.ordered && p->messages[it->receipt.offset].key != 0;
@@ -407,21 +411,27 @@ static void on_release(struct entry_of *e, struct reader *r)
 {
     struct queue_release o;
     uint32_t number, group;
-    struct model_topic *t = queue_get_release(r, &o) ? model_topic_of(e->s, o.topic, &number) : NULL;
+    struct model_topic *t = queue_get_release(r, e->rules, &o) ? model_topic_of(e->s, o.topic, &number) : NULL;
     if (t == NULL || (group = group_number(o.group)) == QSIM_NONE) {
         return;
     }
     uint64_t consumer = hash_bytes(3, o.consumer);
+    struct settle_item it;
+    for (struct reader items = reader_of(o.kept); reader_left(&items) > 0 && queue_get_settle_item(&items, e->rules, &it);) {
+        struct model_pend *x = model_pend(&t->parts[it.receipt.partition].positions[group], it.receipt.offset);
+        x->is_kept |= x->delivery == it.receipt.delivery;
+    }
     for (uint32_t k = 0; k < t->config.partitions; k++) {
         struct model_partition *p = &t->parts[k];
         struct model_position *pos = &p->positions[group];
         for (uint64_t i = 0; p->group == e->group && i < p->count && i < pos->cap; i++) {
             struct model_pend *x = &pos->pends[i];
-            if (x->state == MODEL_OUT && x->consumer == consumer) {
+            if (x->state == MODEL_OUT && x->consumer == consumer && !x->is_kept) {
                 x->deliveries -= x->deliveries > 0;
                 model_set_out(pos, x, false);
                 x->not_before_ms = 0;
             }
+            x->is_kept = false;
         }
         if (p->group == e->group && pos->owner == consumer) {
             pos->owner = 0;
@@ -536,6 +546,7 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
         return;
     }
     queue_note_limits(s, group);
+    s->queue->had_older_rules |= h.kind == QUEUE_OP_CLAIM && e.rules < FEATURE_DELIVERY_ENDINGS;
     if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK) {
         model_due(s, group, time_ms, horizon_read(&r, e.rules >= FEATURE_BOUNDED_PAUSES, time_ms));
     }

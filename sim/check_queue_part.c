@@ -140,6 +140,7 @@ static void position_due(struct model_topic *t, struct model_partition *p, struc
             continue;
         }
         if (x->deadline_ms <= horizon_ms) {
+            x->ending = ENDING_TIMEOUT;
             model_fail(t, pos, x, now_ms, SETTLE_DELAY_DEFAULT);
         } else {
             *next = x->deadline_ms < *next ? x->deadline_ms : *next;

@@ -116,6 +116,13 @@ void queue_check_message(struct sim *s, struct sim_client *c, uint64_t op, slice
                  (unsigned long long)deliveries);
         return;
     }
+    static const char *const ENDINGS[] = {"unknown", "failed", "timeout", "returned"};
+    struct resp_value previous;
+    if (!resp_map_get(map, "previous", &previous) ||
+        !(deliveries == 1 ? previous.type == RT_NULL : slice_eq(previous.str, slice_str(ENDINGS[d->previous])))) {
+        sim_fail(s, "Q7: a client is not told how the delivery before %llu ended", (unsigned long long)r.delivery);
+        return;
+    }
     struct model_pend *x = model_pend(&p->positions[a->group], offset);
     if (x->seen && s->queue->polite && s->r->reached[BOUND_PARKED] == 0) { /* else an acknowledgement may have been refused with BUSY */
         sim_fail(s, "Q13: %s:%u:%llu is shown twice to g%u in a run without faults", s->queue->topics[a->topic].name, partition,

@@ -138,6 +138,7 @@ static void settle_words(struct words *w, const struct queue_ask *a)
 static void consume_words(struct words *w, const struct queue_ask *a)
 {
     group_words(w, a, true);
+    word(w, "PREVIOUS");
     named(w, "COUNT", a->count);
     if (a->ms != UINT64_MAX) {
         named(w, "BLOCK", a->ms);
@@ -177,7 +178,13 @@ void queue_ask_write(struct sim *s, uint64_t op, struct buf *out)
             named(&w, "TTL", a->ms);
         }
         break;
-    case ASK_LEAVE: group_words(&w, a, true); break;
+    case ASK_LEAVE:
+        group_words(&w, a, true);
+        if (a->keeps) {
+            word(&w, "KEEP");
+            receipt_words(&w, a);
+        }
+        break;
     case ASK_REDRIVE:
     case ASK_DLQ:
         group_words(&w, a, false);
@@ -292,7 +299,8 @@ void queue_on_error(struct sim *s, struct sim_op *o, slice_t text)
     const struct queue_ask *a = queue_ask_of(s, o);
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    if (!known || w == ERROR_GROUPMODE || (w == ERROR_ERR && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
+    bool is_too_new = a->keeps && memmem(text.ptr, text.len, "KEEP needs", 10) != NULL;
+    if (!known || w == ERROR_GROUPMODE || (w == ERROR_ERR && !is_too_new && !client_was_cut_short(s, text)) || (w == ERROR_TOPICEXISTS && a->topic != QSIM_SCRATCH)) {
         surprise(s, a, text);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;

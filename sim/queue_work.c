@@ -399,6 +399,19 @@ void queue_hold(struct sim *s, struct sim_client *c)
         return;
     }
     uint64_t r = polite ? 0 : prng_below(&c->prng, 100);
+    if (r == 73 || r == 74) { /* It leaves with only its first deliveries, as if it had never seen the last one. */
+        const struct sim_held first = c->held[0];
+        uint64_t op = ask_new(s, c, ASK_LEAVE, first.topic, first.group);
+        struct queue_ask *a = queue_ask_of(s, &s->ops[op]);
+        a->keeps = true;
+        a->consumer = first.consumer;
+        for (const struct sim_held *h = c->held; h + 1 < c->held + c->n_held && a->n_receipts < QSIM_RECEIPTS; h++) {
+            a->receipts[a->n_receipts] = (struct receipt){h->partition, h->generation, h->offset, h->delivery};
+            a->n_receipts += h->topic == first.topic && h->group == first.group;
+        }
+        wait_for(s, c, op);
+        return;
+    }
     settle(s, c, r < 75 ? ASK_ACK : r < 93 ? ASK_NACK : ASK_EXTEND);
 }
 

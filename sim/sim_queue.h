@@ -31,6 +31,7 @@ struct queue_ask {
     uint8_t mode;              /* NACK: enum nack_mode */
     uint8_t priority;
     bool shared;
+    bool keeps;                /* LEAVE has KEEP. */
     bool has_id, acked;        /* PUBLISH ID; */
     uint32_t consumer;         /* number of its name */
     uint32_t partition, key;   /* key QSIM_NONE: none */
@@ -64,6 +65,8 @@ struct model_pend {
     bool died;
     bool may_count, must_count; /* Its first delivery was given back, after a later message was claimed, or is still counted. */
     bool was_passed;           /* `deliveries` includes that delivery, which is not an attempt. */
+    bool is_kept;              /* The release that is being checked lists its receipt. */
+    uint8_t ending;            /* an enum delivery_ending */
     uint32_t deliveries;
     uint64_t delivery, generation, consumer, deadline_ms, not_before_ms;
 };
@@ -72,6 +75,7 @@ struct model_pend {
 struct model_delivery {
     uint64_t offset, generation, consumer;
     uint32_t group, deliveries;
+    uint8_t previous;          /* an enum delivery_ending */
     uint32_t settles;          /* requests of clients to acknowledge or refuse it */
     bool acked;
 };
@@ -112,6 +116,7 @@ struct model_topic {
 
 struct sim_queue {
     bool on, locks;            /* which workloads this seed has */
+    bool had_older_rules;      /* A claim was applied before FEATURE_DELIVERY_ENDINGS. */
     bool polite;               /* Q13: no faults at all, and nobody misbehaves */
     bool drained;
     uint64_t messages, messages_max;  /* published by clients */

@@ -117,6 +117,7 @@ enum {
     LIMIT_DELAYED_PER_PARTITION = 100 * 1000,      /* up to cluster version 8; each has a timer; PUBLISH_LIMIT beyond */
     LIMIT_DELAYED_FACTOR = 20,                     /* later versions allow so many times more: about 500 MB */
     LIMIT_DELAY_DAYS = 366,                        /* the DELAY of a message */
+    LIMIT_KEPT_RECEIPTS = 30 * 1000,               /* QUEUE.LEAVE KEEP; these take 870 KB of a log entry */
     LIMIT_PRIORITY = 3,                            /* the highest PRIORITY of a message; each level has its own index */
     LIMIT_ERASED_PER_PARTITION = 1000 * 1000,      /* deleted in the middle, 8 bytes each */
     LIMIT_CHECKPOINT_CHUNKS = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */

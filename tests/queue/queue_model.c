@@ -82,6 +82,7 @@ void model_time(struct model *m, uint64_t now)
                 if (c->state == M_WAITING && c->at_ms <= now) {
                     c->state = M_AVAILABLE;
                 } else if (c->state == M_IN_FLIGHT && c->at_ms <= now) {
+                    c->ending = ENDING_TIMEOUT;
                     fail(m, &m->parts[k], g, c, SETTLE_DELAY_DEFAULT);
                 }
             }
@@ -107,7 +108,8 @@ static void deliver(struct model *m, struct model_group *g, uint64_t offset, uin
     c->generation = g->generation;
     c->at_ms = m->now + m->config.visibility_ms;
     c->consumer = consumer;
-    *d = (struct delivery){{part, g->generation, offset, 0}, c->deliveries, {0, 0}};
+    *d = (struct delivery){{part, g->generation, offset, 0}, c->deliveries, {0, 0}, ENDING_UNKNOWN};
+    d->previous = c->deliveries > 1 && test_cluster_version() >= FEATURE_DELIVERY_ENDINGS ? c->ending : ENDING_UNKNOWN;
 }
 
 static void set_aside(struct model *m, struct model_part *p, struct model_group *g, uint64_t offset)
@@ -241,6 +243,7 @@ bool model_settle(struct model *m, uint32_t part, int group, const struct settle
         ready(m, c, it->delay_ms == SETTLE_DELAY_DEFAULT ? 0 : m->now + it->delay_ms);
         prefer_earliest(m, p, g, c);
     } else {
+        c->ending = ENDING_FAILED;
         fail(m, p, g, c, it->delay_ms);
     }
     return true;
@@ -251,11 +254,12 @@ void model_release(struct model *m, int group, int consumer)
     for (int k = 0; k < MODEL_PARTS; k++) {
         struct model_group *g = &m->parts[k].groups[group];
         for (uint64_t i = 0; i < g->next; i++) {
-            if (g->copy[i].state == M_IN_FLIGHT && g->copy[i].consumer == consumer) {
+            if (g->copy[i].state == M_IN_FLIGHT && g->copy[i].consumer == consumer && !g->copy[i].is_kept) {
                 g->copy[i].deliveries--;
                 ready(m, &g->copy[i], 0);
                 prefer_earliest(m, &m->parts[k], g, &g->copy[i]);
             }
+            g->copy[i].is_kept = false;
         }
         g->owner = g->owner == consumer ? -1 : g->owner;
     }

@@ -13,6 +13,8 @@ struct model_copy {
     uint32_t deliveries;
     uint64_t delivery, generation, at_ms /* deadline, or not before */;
     int consumer;
+    uint8_t ending;                /* an enum delivery_ending */
+    bool is_kept;                  /* The next model_release() leaves it in flight. */
 };
 struct model_group {
     bool made;

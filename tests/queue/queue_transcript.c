@@ -183,7 +183,7 @@ static void do_leave(struct script *s)
     topic_world_leave(&s->t, WORLD_TOPIC, s->words[1], s->words[2]);
     print_topics(s);
     world_begin(&s->q, QUEUE_OP_RELEASE);
-    queue_put_release(&s->q.op, &(struct queue_release){WORLD_TOPIC, group, consumer});
+    queue_put_release(&s->q.op, &(struct queue_release){WORLD_TOPIC, group, consumer, SLICE_NONE});
     apply(s);
 }
 

@@ -171,7 +171,7 @@ static void put_rare(struct buf *b, enum queue_op_kind kind)
     enum seek_to to = (enum seek_to)(1 + below(3));
     switch (kind) {
     case QUEUE_OP_DROP: queue_put_drop(b, below(100) == 0 ? topic : 77); break;
-    case QUEUE_OP_RELEASE: queue_put_release(b, &(struct queue_release){topic, name(), name()}); break;
+    case QUEUE_OP_RELEASE: queue_put_release(b, &(struct queue_release){topic, name(), name(), SLICE_NONE}); break;
     case QUEUE_OP_GROUP:
         queue_put_group(b, &(struct queue_group){topic, part, name(), name(), (enum group_action)(1 + below(4 + work_queues)), to, some_offset(), work_queues ? below(3) : 0});
         break;

@@ -4,6 +4,7 @@
  * test_queue_model [SEED [STEPS]] */
 #include "queue_model.h"
 #include "queue_world.h"
+#include "test_cluster_version.h"
 
 #include "utils/assert.h"
 #include "utils/prng.h"
@@ -131,7 +132,7 @@ static void do_claim(void)
     syn_assert(run.w.code == QUEUE_DONE && run.w.n == (uint32_t)n);
     for (int i = 0; i < n; i++) {
         const struct delivery *d = &run.w.got[i];
-        syn_assert(d->receipt.offset == want[i].receipt.offset && d->deliveries == want[i].deliveries);
+        syn_assert(d->receipt.offset == want[i].receipt.offset && d->deliveries == want[i].deliveries && d->previous == want[i].previous);
         syn_assert(d->receipt.generation == want[i].receipt.generation && d->receipt.partition == part);
         run.m.parts[part].groups[group].copy[d->receipt.offset].delivery = d->receipt.delivery;
         uint64_t at = prng_below(&run.g, HELD);
@@ -164,7 +165,16 @@ static void do_release(void)
 {
     int group = (int)prng_below(&run.g, MODEL_GROUPS), consumer = (int)prng_below(&run.g, CONSUMERS);
     world_begin(&run.w, QUEUE_OP_RELEASE);
-    queue_put_release(&run.w.op, &(struct queue_release){WORLD_TOPIC, slice_str(groups[group]), slice_str(consumers[consumer])});
+    queue_put_release(&run.w.op, &(struct queue_release){WORLD_TOPIC, slice_str(groups[group]), slice_str(consumers[consumer]), SLICE_NONE});
+    /* The kept receipts include stale ones, and those of other consumers. */
+    for (int i = 0; i < HELD && test_cluster_version() >= FEATURE_DELIVERY_ENDINGS; i++) {
+        const struct receipt *r = &run.held[i].r;
+        if (r->delivery != 0 && run.held[i].group == group && chance(50)) {
+            struct model_copy *c = &run.m.parts[r->partition].groups[group].copy[r->offset];
+            c->is_kept |= c->delivery == r->delivery;
+            queue_put_settle_item(&run.w.op, &(struct settle_item){.kind = SETTLE_EXTEND, .receipt = *r});
+        }
+    }
     model_release(&run.m, group, consumer);
     world_apply(&run.w);
 }

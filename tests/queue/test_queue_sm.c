@@ -306,7 +306,7 @@ static void a_released_consumer_gives_back_uncounted(void **state)
     publish(3);
     world_claim(&w, "g", "a", 0, 1, 2);
     world_begin(&w, QUEUE_OP_RELEASE);
-    queue_put_release(&w.op, &(struct queue_release){WORLD_TOPIC, SLICE_LIT("g"), SLICE_LIT("a")});
+    queue_put_release(&w.op, &(struct queue_release){WORLD_TOPIC, SLICE_LIT("g"), SLICE_LIT("a"), SLICE_NONE});
     world_apply(&w);
     assert_true(world_woken(&w, 0) && w.code == QUEUE_DONE);
     assert_int_equal(world_group(&w, 0, "g").consumers, 0);
@@ -469,7 +469,7 @@ static void what_is_unknown_is_refused(void **state)
     world_apply(&w);
     assert_int_equal(w.code, QUEUE_NO_TOPIC);
     world_begin(&w, QUEUE_OP_RELEASE);
-    queue_put_release(&w.op, &(struct queue_release){99, SLICE_LIT("g"), SLICE_LIT("a")});
+    queue_put_release(&w.op, &(struct queue_release){99, SLICE_LIT("g"), SLICE_LIT("a"), SLICE_NONE});
     world_apply(&w);
     assert_int_equal(w.code, QUEUE_NO_TOPIC);
     world_begin(&w, QUEUE_OP_SETTLE);

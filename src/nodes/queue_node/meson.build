@@ -113,6 +113,7 @@ service_files += files(
   'doors/queue_publish.c',
   'doors/queue_reassignment.c',
   'doors/queue_refusals.c',
+  'doors/queue_release.c',
   'doors/queue_settle_by_id.c',
   'doors/queue_subscription.c',
   'doors/queue_topic_metrics.c',

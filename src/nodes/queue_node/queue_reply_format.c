@@ -12,6 +12,7 @@
 #define FORMAT(FIELDS) FIELDS(FORMAT_OF_FIELD, unused)
 #define FORMAT_OF_FIELD(type, member) FORMAT_##type
 #define FORMAT_u8 "b"
+#define FORMAT_u16 "bb"
 #define FORMAT_u32 "w"
 #define FORMAT_u64 "q"
 #define FORMAT_bytes "s"

@@ -144,7 +144,8 @@ enum {
     FEATURE_JOBS = 11,              /* QUEUE.LIMIT, QUEUE.STATE, QUEUE.SCAN and QUEUE.CANCEL with FORCE exist. */
     FEATURE_SINCE = 11,             /* SET and DELEX have the option SINCE. */
     FEATURE_BATCHED_IDS = 11,       /* The operations of a lock batch may have IDEM ids. */
-    FEATURE_DELIVERY_ENDINGS = 12,  /* A message remembers how its previous delivery ended. */
+    /* A message remembers how its previous delivery ended, and QUEUE.LEAVE has the option KEEP. */
+    FEATURE_DELIVERY_ENDINGS = 12,
     CLUSTER_VERSION_NEWEST = 12,
 };
 

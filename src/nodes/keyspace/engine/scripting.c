@@ -247,12 +247,14 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
     const struct access_entry *e = existing_command(x, argv[0]);
     /* Older cluster versions know no such subcommand, and so check SCRIPT itself. */
     bool is_too_new = x->version < FEATURE_SCRIPT_CONTROL && argc > 1 && access_controls_scripts(argv[0], argv[1]);
+    /* In older cluster versions, QUEUE.LEAVE has a fixed number of arguments. */
+    bool is_too_long = x->version < FEATURE_DELIVERY_ENDINGS && argc > 6 && slice_ieq(argv[0], "QUEUE.LEAVE");
     struct access_refusal refusal;
     uint64_t work = (uint64_t)caller->rule_bytes * argc;
     scripts_add_work(v->lua, work);
     if (e == NULL) {
         resp_error(reply, "ERR", "Invalid command passed to redis.acl_check_cmd()");
-    } else if (!command_arity_ok(e->cmd, argc)) {
+    } else if (!command_arity_ok(e->cmd, argc) || is_too_long) {
         resp_error(reply, "ERR", "Wrong number of args for redis.acl_check_cmd()");
     } else {
         /* A script that cannot pay for the check ends before it sees the result. */

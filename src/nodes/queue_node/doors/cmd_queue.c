@@ -3,6 +3,7 @@
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/engine/disk_admission.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/queue_node/doors/queue_release.h"
 
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/engine/execution.h"
@@ -528,12 +529,14 @@ static bool local_member_option(struct call *c, uint32_t i, struct local_member_
     return arg_unknown(c, word);
 }
 
-static bool local_member_options(struct call *c, struct local_member_options *m, bool consume)
+static bool local_member_options(struct call *c, struct local_member_options *m, uint32_t end, bool consume)
 {
     *m = (struct local_member_options){.o = {.count = 1}};
-    for (uint32_t i = 2; i < c->argc; i++) {
+    for (uint32_t i = 2; i < end; i++) {
         if (slice_ieq(c->argv[i], "SHARED")) {
             m->shared = true;
+        } else if (consume && slice_ieq(c->argv[i], "PREVIOUS")) {
+            m->o.shows_previous = true;
         } else if (!local_member_option(c, i++, m, consume)) {
             return false;
         }
@@ -557,7 +560,7 @@ static struct local_member *member_of(struct node *n, struct topic_ref *t, const
 static void handle_queue_consume(struct call *c)
 {
     struct local_member_options m;
-    if (!local_member_options(c, &m, true)) {
+    if (!local_member_options(c, &m, c->argc, true)) {
         return;
     }
     if (m.o.block) {
@@ -579,7 +582,7 @@ static void handle_queue_consume(struct call *c)
 static void handle_queue_join(struct call *c)
 {
     struct local_member_options o;
-    if (!local_member_options(c, &o, false)) {
+    if (!local_member_options(c, &o, c->argc, false)) {
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
@@ -597,7 +600,9 @@ static void handle_queue_join(struct call *c)
 /* What it has in flight is available at once, in every group of the topic. */
 static void left(struct multi *m, uint32_t part, slice_t reply)
 {
-    (void)part;
+    if (part == PART_OF_RELEASE) {
+        return;
+    }
     if (reply.ptr[0] != TOPIC_DONE && reply.ptr[0] != TOPIC_NO_MEMBER) {
         multi_fail_code(m, reply.ptr[0], topic_name(m->topic));
         return;
@@ -608,7 +613,7 @@ static void left(struct multi *m, uint32_t part, slice_t reply)
 static void handle_queue_leave(struct call *c)
 {
     struct local_member_options o;
-    struct topic_ref *t = local_member_options(c, &o, false) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
+    struct topic_ref *t = local_member_options(c, &o, LEAVE_KEEP_AT, false) && release_check_arguments(c) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
     if (t == NULL) {
         return;
     }
@@ -629,13 +634,7 @@ static void handle_queue_leave(struct call *c)
         topic_put_member(&r->payload, &(struct topic_member){.topic = t->id, .group = o.group, .consumer = o.consumer});
         request_submit(n, r);
     }
-    for (uint32_t g = 0; g < n->opt.groups; g++) {
-        if (topic_has_group(t, g)) {
-            struct request *rel = queue_request(n, g, QUEUE_OP_RELEASE, request_done_ignore);
-            queue_put_release(&rel->payload, &(struct queue_release){.topic = t->id, .group = o.group, .consumer = o.consumer});
-            request_submit(n, rel);
-        }
-    }
+    release_submit(c, m, o.group, o.consumer);
     multi_begin(m);
 }
 
@@ -656,10 +655,10 @@ static const struct command ROWS[] = {
      "topic numpayloads payload [payload ...] [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Delivers messages to a consumer, which joins its consumer group automatically. A message is delivered again unless it is acknowledged in time. With SHARED, any idle consumer gets the next message, instead of each having its own partitions.",
-     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"), .traits = TRAIT_TAKES_TURN},
+     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds] [SHARED] [PREVIOUS]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"), .traits = TRAIT_TAKES_TURN},
     {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Adds a consumer to its consumer group, and returns the partitions assigned to it.",
      "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds] [SHARED]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Removes a consumer from its consumer group. Its unacknowledged messages become available at once.",
-     "topic GROUP group CONSUMER consumer", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.LEAVE", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Removes a consumer from its consumer group. Its unacknowledged messages become available at once, except those that KEEP lists.",
+     "topic GROUP group CONSUMER consumer [KEEP [receipt [receipt ...]]]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_rows = COMMAND_TABLE(ROWS);

@@ -405,7 +405,7 @@ static void take_peek(struct multi *m, uint32_t partition, slice_t reply)
     uint32_t n = reply_head_get(&r).count;
     struct queue_message msg;
     for (uint32_t i = 0; i < n && reply_get_message(&r, &msg); i++) {
-        put_message(&m->out, m->topic, NULL, partition, &msg);
+        put_message(&m->out, m->topic, NULL, partition, &msg, false);
         m->rows++;
     }
 }

@@ -123,6 +123,7 @@ static const struct http_field CONSUME_FIELDS[] = {
     {"visibility_ms", "VISIBILITY", .type = http_duration, .min = 10, .max = LIMIT_TTL_MS, .error_rank = 2},
     {"max_poll_ms", "MAXPOLL", .type = http_duration, .min = 100, .max = LIMIT_TTL_MS, .error_rank = 1},
     {"shared", "SHARED", .type = http_flag},
+    {"previous", "PREVIOUS", .type = http_flag},
     {0}};
 
 /* Which delivery: by its receipt, which message_id may be as well, or by its message, where topic and consumer group need not be said. */
@@ -203,7 +204,7 @@ static bool receipts(struct json_in *in, const struct http_field *f, struct http
 
 /* What else /consume says of a message: it may be sent back as it is. */
 #define OF_A_MESSAGE {.name = "partition"}, {.name = "offset"}, {.name = "key"}, {.name = "payload"}, \
-                     {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}
+                     {.name = "encoding"}, {.name = "headers"}, {.name = "timestamp"}, {.name = "deliveries"}, {.name = "previous"}
 
 static const struct http_field ACK_FIELDS[] = {
     {"topic", .type = delivery},

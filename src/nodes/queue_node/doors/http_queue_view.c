@@ -120,6 +120,7 @@ static void put_message_head(struct buf *b, slice_t message)
     put_rest(b, message, "headers");
     put_rest(b, message, "timestamp");
     put_rest(b, message, "deliveries");
+    put_rest(b, message, "previous");
 }
 
 void view_messages(struct http_answer *a, slice_t reply)

@@ -47,7 +47,7 @@ static void put_claimed(struct node *n, struct consume *x, uint32_t group, slice
         if (x->o.view == VIEW_STREAM) {
             put_stream_entry(b, &m);
         } else {
-            put_message(b, x->topic, &d, d.receipt.partition, &m);
+            put_message(b, x->topic, &d, d.receipt.partition, &m, x->o.shows_previous);
         }
         /* A topic would delete a message that is claimed with NOACK before the reply is built, so this node acknowledges it. */
         if (x->o.no_ack && !x->topic->config.stream) {

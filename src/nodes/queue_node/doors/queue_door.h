@@ -274,7 +274,7 @@ void local_members_fini(struct queue_doors *d);
 /* queue_consume.c */
 /* Streams: XREADGROUP's view of the same. */
 enum consume_view { VIEW_QUEUE, VIEW_STREAM, VIEW_JOIN /* QUEUE.JOIN, which ends where a CONSUME would ask for messages */ };
-struct consume_options { uint32_t count, max_bytes /* see queue_claim */; uint64_t block_ms; bool block; uint64_t visibility_ms; bool no_ack; enum consume_view view; };
+struct consume_options { uint32_t count, max_bytes /* see queue_claim */; uint64_t block_ms; bool block; uint64_t visibility_ms; bool no_ack, shows_previous; enum consume_view view; };
 void consume_begin(struct call *c, struct local_member *m, const struct consume_options *o);
 void consumes_of_member(struct node *n, struct local_member *m, slice_t error); /* its assignment is new, or (error) it cannot join */
 void consumes_topic_gone(struct node *n, struct local_member *m);               /* by the id that it has: they begin anew, or are told */
@@ -305,7 +305,7 @@ bool get_receipt(slice_t s, struct receipt *r);
 void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
 void put_headers(struct buf *b, const struct message *msg); /* the field "headers" and its map */
 /* The map of one message as QUEUE.CONSUME and QUEUE.PEEK show it. */
-void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m);
+void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m, bool shows_previous);
 
 /* queue_multi.c: one call, requests to several groups */
 struct multi;

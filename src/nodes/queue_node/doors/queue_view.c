@@ -72,14 +72,15 @@ void put_headers(struct buf *b, const struct message *msg)
     }
 }
 
-void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m)
+void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m, bool shows_previous)
 {
+    static const char *const ENDINGS[] = {[ENDING_UNKNOWN] = "unknown", [ENDING_FAILED] = "failed", [ENDING_TIMEOUT] = "timeout", [ENDING_RETURNED] = "returned"};
     struct message msg = {0};
     bool fields = m->flags != 255 && (m->flags & MESSAGE_FIELDS) != 0;
     if (!fields && m->flags != 255) {
         message_get(m->body, &msg);
     }
-    resp_map(b, d != NULL ? 7 : 5);
+    resp_map(b, d != NULL ? 7u + shows_previous : 5);
     resp_bulk_str(b, "id");
     put_message_id(b, topic_name(t), partition, m->offset);
     resp_bulk_str(b, "key");
@@ -102,5 +103,13 @@ void put_message(struct buf *b, const struct topic_ref *t, const struct delivery
         resp_int(b, d->deliveries);
         resp_bulk_str(b, "receipt");
         put_receipt(b, &d->receipt);
+    }
+    if (d != NULL && shows_previous) {
+        resp_bulk_str(b, "previous");
+        if (d->deliveries > 1) {
+            resp_bulk_str(b, ENDINGS[d->previous <= ENDING_RETURNED ? d->previous : ENDING_UNKNOWN]);
+        } else {
+            resp_null(b);
+        }
     }
 }

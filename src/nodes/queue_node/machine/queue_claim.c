@@ -52,10 +52,10 @@ static void count_delivery(struct queue_sm *sm, struct position *pos, struct str
     }
 }
 
-static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery, uint32_t deliveries, struct stream_id id)
+static void put_delivery(struct claiming *cl, uint64_t offset, uint64_t delivery, uint32_t deliveries, struct stream_id id, uint8_t previous)
 {
     struct receipt receipt = {cl->pos->part->number, cl->pos->generation, offset, delivery};
-    queue_put_delivery(cl->out, &(struct delivery){receipt, deliveries, id});
+    queue_put_delivery(cl->out, &(struct delivery){receipt, deliveries, id, previous});
     cl->consumer->active_ms = cl->consumer->seen_ms;
     cl->taken = cl->with_next;
     cl->n++;
@@ -67,6 +67,7 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
 {
     bool again = r->deliveries > 0;
     r->was_overtaken &= again;
+    r->ending = again ? r->ending : ENDING_UNKNOWN;
     r->deliveries += MUTANT("Q7") && again ? 0 : 1;
     r->delivery = ++cl->pos->part->deliveries;
     r->generation = cl->pos->generation;
@@ -74,7 +75,7 @@ static void deliver(struct queue_sm *sm, struct claiming *cl, struct pend *r)
     r->visibility_ms = cl->visibility_ms;
     r->not_before_ms = 0;
     count_delivery(sm, cl->pos, r->id, again);
-    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id);
+    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending);
     if (cl->op->no_ack) {
         pend_drop_key(sm, r);
         pend_free(sm, r);
@@ -137,7 +138,7 @@ static void claim_message(struct queue_sm *sm, struct claiming *cl, uint64_t off
     struct message_key key = part_message_key(p, offset);
     if (cl->op->no_ack && d == NULL && key.hash == 0) {
         count_delivery(sm, pos, id, false);
-        put_delivery(cl, offset, ++p->deliveries, 1, id);
+        put_delivery(cl, offset, ++p->deliveries, 1, id, ENDING_UNKNOWN);
         return;
     }
     struct pend *r = pend_new(sm, pos, offset, id);
@@ -162,7 +163,7 @@ static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r
     cl->pos->next++;
     if (r->state == PEND_IN_FLIGHT && cl->op->no_ack && sm->cluster_version >= FEATURE_REDELIVERY) { /* it stays pending, with whoever has it */
         count_delivery(sm, cl->pos, r->id, true);
-        put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id);
+        put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id, ENDING_UNKNOWN);
     } else if (r->state == PEND_IN_FLIGHT) {
         pend_leave(sm, r);
         r->deliveries = 0;
@@ -425,7 +426,9 @@ static bool takeable(const struct queue_sm *sm, const struct queue_take *o, cons
 static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queue_take *o, struct pend *r)
 {
     struct consumer *former = r->consumer;
+    bool is_taken_away = r->state == PEND_IN_FLIGHT;
     pend_leave(sm, r);
+    r->ending = is_taken_away ? ENDING_UNKNOWN : r->ending;
     if (o->retries != UINT32_MAX) {
         r->deliveries = o->retries;
     } else {
@@ -436,7 +439,7 @@ static void take_one(struct queue_sm *sm, struct claiming *cl, const struct queu
     r->delivered_ms = sm->time_ms - (o->idle_ms == UINT64_MAX ? 0 : o->idle_ms);
     r->visibility_ms = cl->visibility_ms;
     pend_set_in_flight(sm, r, cl->consumer, cl->deadline_ms);
-    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id);
+    put_delivery(cl, r->offset, r->delivery, r->deliveries, r->id, r->ending);
     consumer_rest(sm, cl->pos, former);
     if (cl->pos->limiter != NULL) {
         limiter_charge(sm, cl->pos->limiter, 1);

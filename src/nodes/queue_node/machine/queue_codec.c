@@ -279,14 +279,21 @@ void queue_put_release(struct buf *out, const struct queue_release *o)
     buf_put_u64(out, o->topic);
     put_short(out, o->group);
     put_short(out, o->consumer);
+    buf_append_slice(out, o->kept);
 }
 
-bool queue_get_release(struct reader *r, struct queue_release *o)
+bool queue_get_release(struct reader *r, uint32_t cluster_version, struct queue_release *o)
 {
     o->topic = reader_u64(r);
     o->group = get_name(r);
     o->consumer = get_name(r);
-    return reader_done(r);
+    o->kept = reader_take(r, cluster_version >= FEATURE_DELIVERY_ENDINGS ? reader_left(r) : 0);
+    struct settle_item item;
+    bool ok = reader_done(r);
+    for (struct reader items = reader_of(o->kept); ok && reader_left(&items) > 0;) {
+        ok = queue_get_settle_item(&items, cluster_version, &item) && !item.by_id;
+    }
+    return ok;
 }
 
 void queue_put_group(struct buf *out, const struct queue_group *o)
@@ -494,6 +501,7 @@ bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o)
 
 /* Every replica encodes every delivery, so this reserves the space once instead of using ROW_PUT. */
 #define STORE(type, member) STORE_##type(member);
+#define STORE_u16(member) le16_put(p, (uint16_t)(member)), p += sizeof(uint16_t)
 #define STORE_u32(member) le32_put(p, member), p += sizeof(uint32_t)
 #define STORE_u64(member) le64_put(p, member), p += sizeof(uint64_t)
 

@@ -79,7 +79,9 @@ struct pend {
     uint32_t deliveries;
     uint32_t key;              /* 0: none, or the topic is not ORDERED */
     uint32_t saved;            /* as in struct snap_item */
-    uint8_t state;
+    uint8_t state : 5;
+    uint8_t ending : 2;        /* an enum delivery_ending */
+    bool is_kept : 1;          /* The QUEUE_OP_RELEASE that is being applied leaves it in flight. */
     uint8_t priority;
     uint16_t size : 15;        /* see queue_claim_size.h */
     bool was_overtaken : 1;       /* `deliveries` includes a first one that was given back, and that is not an attempt. */

@@ -23,8 +23,10 @@ static uint64_t backoff_ms(const struct pend *r)
     return ms < c->backoff_ms_max ? ms : c->backoff_ms_max;
 }
 
-static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t reason)
+static void fail(struct queue_sm *sm, struct pend *r, uint64_t delay_ms, slice_t reason, enum delivery_ending ending)
 {
+    queue_snap_pend(sm, r);
+    r->ending = (sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ending : ENDING_UNKNOWN) & 3u;
     if (pend_exhausted(r)) {
         pend_die(sm, r, reason);
     } else {
@@ -56,12 +58,13 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     if (it->mode == NACK_FATAL) {
         pend_die(sm, r, reason);
     } else if (it->mode == NACK_FAIL) {
-        fail(sm, r, it->delay_ms, reason);
+        fail(sm, r, it->delay_ms, reason, ENDING_FAILED);
     } else {
         bool at_once = it->delay_ms == SETTLE_DELAY_DEFAULT || it->delay_ms == 0;
         queue_snap_pend(sm, r);
         bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r);
         r->was_overtaken |= stays_counted;
+        r->ending = stays_counted && sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ENDING_RETURNED : r->ending;
         r->deliveries -= r->deliveries > 0 && !stays_counted;
         pend_return(sm, r, at_once ? 0 : add_sat(sm->time_ms, it->delay_ms));
     }
@@ -174,8 +177,12 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
 void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer *c)
 {
     c->held = true;
-    while (!list_empty(&c->pends)) {
-        struct pend *r = CONTAINER_OF(c->pends.next, struct pend, in_consumer);
+    list_each_safe(it, &c->pends) {
+        struct pend *r = CONTAINER_OF(it, struct pend, in_consumer);
+        if (r->is_kept) {
+            r->is_kept = false;
+            continue;
+        }
         queue_snap_pend(sm, r);
         r->deliveries -= r->deliveries > 0;
         pend_return(sm, r, 0);
@@ -188,10 +195,18 @@ void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer
 void queue_op_release(struct queue_sm *sm, struct reader *r)
 {
     struct queue_release o;
-    if (!queue_get_release(r, &o)) {
+    if (!queue_get_release(r, sm->cluster_version, &o)) {
         return;
     }
     struct topic *t = topic_live(sm, o.topic);
+    struct settle_item it;
+    for (struct reader items = reader_of(o.kept); t != NULL && reader_left(&items) > 0;) {
+        queue_get_settle_item(&items, sm->cluster_version, &it);
+        struct pend *kept = (struct pend *)queue_settles(sm, t, o.group, &it);
+        if (kept != NULL && kept->consumer != NULL && slice_eq(consumer_name(kept->consumer), o.consumer)) {
+            kept->is_kept = true;
+        }
+    }
     for (uint32_t i = 0; t != NULL && i < t->n_parts; i++) {
         struct position *pos = position_find(sm, t->parts[i], o.group);
         struct consumer *c = pos != NULL ? consumer_find(sm, pos, o.consumer) : NULL;
@@ -254,7 +269,7 @@ static void due_one(struct queue_sm *sm, struct queue_due *d)
     } else {
         struct pend *r = CONTAINER_OF(d, struct pend, due);
         if (r->state == PEND_IN_FLIGHT) {
-            fail(sm, r, SETTLE_DELAY_DEFAULT, SLICE_LIT("visibility timeout"));
+            fail(sm, r, SETTLE_DELAY_DEFAULT, SLICE_LIT("visibility timeout"), ENDING_TIMEOUT);
         } else {
             pend_leave(sm, r);
             pend_ready(sm, r);

@@ -158,7 +158,8 @@ struct queue_claim {
     slice_t parts;         /* u32 partition, u64 generation each */
 };
 struct queue_settle { uint64_t topic; slice_t group; uint32_t n; slice_t items; };
-struct queue_release { uint64_t topic; slice_t group, consumer; };
+/* `kept` has settle items that name the deliveries which stay in flight. It is empty before FEATURE_DELIVERY_ENDINGS. */
+struct queue_release { uint64_t topic; slice_t group, consumer, kept; };
 /* `as_of` orders GROUP_SUBSCRIBE and GROUP_DESTROY: it is the index of the directory's entry that they follow from. It is 0
  * for other operations, for streams, and before FEATURE_SHARED_GROUPS. */
 struct queue_group { uint64_t topic; uint32_t partition; slice_t group, consumer; enum group_action action; enum seek_to start; uint64_t offset, as_of; };
@@ -202,7 +203,7 @@ uint32_t queue_reason_limit(uint32_t cluster_version);
 /* Truncates a reason to `limit` bytes, without splitting a UTF-8 character. */
 slice_t queue_truncate_reason(slice_t reason, uint32_t limit);
 void queue_put_release(struct buf *out, const struct queue_release *o);
-bool queue_get_release(struct reader *r, struct queue_release *o);
+bool queue_get_release(struct reader *r, uint32_t cluster_version, struct queue_release *o);
 void queue_put_group(struct buf *out, const struct queue_group *o);
 bool queue_get_group(struct reader *r, uint32_t cluster_version, struct queue_group *o);
 void queue_put_seek(struct buf *out, const struct queue_seek *o);
@@ -239,10 +240,15 @@ enum queue_code {
 /* The text of QUEUE_LIMIT if CACHE_MEMORY is the limit. Clients get OOM for it. */
 #define QUEUE_LIMIT_MEMORY "pending entries or consumers for the available memory: use XACK or XGROUP DELCONSUMER, or free memory"
 
+/* How the last counted delivery of a message ended. It is always ENDING_UNKNOWN before FEATURE_DELIVERY_ENDINGS.
+ * ENDING_RETURNED is for a first delivery that was given back and stayed counted. */
+enum delivery_ending { ENDING_UNKNOWN = 0, ENDING_FAILED, ENDING_TIMEOUT, ENDING_RETURNED };
+
 struct delivery {
     struct receipt receipt;
     uint32_t deliveries;   /* this one included */
     struct stream_id id;
+    uint8_t previous;      /* an enum delivery_ending */
 };
 void queue_put_delivery(struct buf *out, const struct delivery *d);
 bool queue_get_delivery(struct reader *r, struct delivery *d);

@@ -302,7 +302,9 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     uint16_t tail = reader_left(in) > 0 ? reader_u16(in) : 0;
     r->size = tail >> 1 & SIZE_MAX_UNITS;
     r->was_overtaken = tail & 1;
-    return ok && reader_done(in);
+    uint8_t ending = reader_left(in) > 0 ? reader_u8(in) : ENDING_UNKNOWN;
+    r->ending = ending & 3u;
+    return ok && ending == r->ending && reader_done(in);
 }
 
 static bool load_upgraded(const struct queue_restore *re, struct reader *r)

@@ -178,8 +178,11 @@ static void put_pend(const struct pend *r, struct buf *out)
         buf_put_u64(out, r->note->wall_ms);
         buf_put_bytes(out, slice_of(r->note->reason, r->note->len));
     }
-    if (r->size > 0 || r->was_overtaken) {
+    if (r->size > 0 || r->was_overtaken || r->ending != ENDING_UNKNOWN) {
         buf_put_u16(out, (uint16_t)(r->size << 1 | r->was_overtaken));
+    }
+    if (r->ending != ENDING_UNKNOWN) {
+        buf_put_u8(out, r->ending);
     }
     record_end(out, at);
 }

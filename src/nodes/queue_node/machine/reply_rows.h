@@ -2,8 +2,8 @@
  *
  * Each layout is declared once, as a list that calls F(type, member) for every field in its order on the wire. The
  * row's encoder, its decoder and the format that validates a peer's reply (queue_reply_format.c) all expand that list.
- * A type is u8, u32, u64, bytes, or repeats: a u32 that counts the items after the row. Decoded slices point into the
- * reply. */
+ * A type is u8, u16, u32, u64, bytes, or repeats: a u32 that counts the items after the row. Decoded slices point into
+ * the reply. */
 #ifndef SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
 #define SYN_NODES_QUEUE_NODE_MACHINE_REPLY_ROWS_H
 
@@ -53,10 +53,11 @@ struct publish_row {
 #define PUBLISH_ROW(F, p) F(u8, p->status) F(u64, p->offset) ID_FIELDS(F, p->id)
 ROW_CODEC(publish_row_put, publish_row_get, publish_row, PUBLISH_ROW)
 
-/* A struct delivery, for queue_put_delivery() and queue_get_delivery(). */
+/* A struct delivery, for queue_put_delivery() and queue_get_delivery(). Older releases read the first two fields as one
+ * u32, which works because `previous` is 0 at their cluster versions. */
 #define DELIVERY_ROW(F, d) \
-    F(u32, d->receipt.partition) F(u64, d->receipt.generation) F(u64, d->receipt.offset) F(u64, d->receipt.delivery) \
-    F(u32, d->deliveries) ID_FIELDS(F, d->id)
+    F(u16, d->receipt.partition) F(u16, d->previous) F(u64, d->receipt.generation) F(u64, d->receipt.offset) \
+    F(u64, d->receipt.delivery) F(u32, d->deliveries) ID_FIELDS(F, d->id)
 
 /* A NACK_SILENT with this reason gives back a delivery that no client has seen. Those of one claim come in reverse
  * order. Cluster versions before FEATURE_SIZED_CLAIMS ignore the reason. */
