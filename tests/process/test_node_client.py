@@ -8,9 +8,9 @@ from support import node_library
 
 
 @contextlib.contextmanager
-def one_node(**options):
+def one_node(env=None, **options):
     needs_one_program('the library needs the newest cluster version')
-    with Cluster(1, env=CALM, **options) as cluster:
+    with Cluster(1, env=CALM | (env or {}), **options) as cluster:
         wait_raised(cluster)
         yield cluster.nodes[0]
 
@@ -89,6 +89,22 @@ def test_a_thousand_calls_share_a_connection_and_a_stream():
 
 def test_a_failure_has_a_stack_trace_and_a_consumer_names_its_process():
     run_cases('traces')
+
+
+def test_binary_data_arrives_as_bytes_and_no_result_is_silently_emptied():
+    run_cases('binaryData', 'emptiedResults')
+
+
+def test_a_reason_has_the_causes_and_an_aggregate_counts_as_its_most_severe_member():
+    run_cases('causes', 'aggregates')
+
+
+def test_every_sign_of_a_lost_message_appears_without_a_turn_of_the_event_loop():
+    run_cases('signsOfLoss')
+
+
+def test_a_commit_waits_for_room_when_strict_redis_aborts_the_transaction():
+    run_cases('strictCommit', env={'STRICT_REDIS': 'yes'})
 
 
 def test_a_shutdown_uses_up_no_delivery():

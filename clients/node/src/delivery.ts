@@ -2,25 +2,30 @@
 import { types } from 'node:util';
 
 import { CommitError, failedCommands, stoppedHalfway, withNamingAdvice } from './commit';
-import { describe, hasCode, RefusedError, UnknownOutcomeError } from './errors';
-import { formatFailure } from './failure';
+import { describe, ignore, lacksRoom, RefusedError, UnknownOutcomeError } from './errors';
+import { type Extender, type Extension, extensionInterval } from './extension';
+import { decisive, formatFailure, leavesOf } from './failure';
 import type { Group } from './group';
 import { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
 import {
-  applicationCommand, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, field, type Reply,
+  applicationCommand, type Argument, asBytes, asHeaders, asList, asNumber, asText, type Command, encode, field,
+  type Reply,
 } from './protocol';
-import { exchange, request, transact, UPKEEP } from './request';
+import { exchange, transact } from './request';
 import { Caller, withoutReplyHeader } from './result';
-import { at, type Cancel, now, RETRY_PAUSE } from './time';
+import { at, type Cancel, checkingController, longerPause, now, pause, RETRY_PAUSE } from './time';
 
 const FALLBACK_VISIBILITY = 30_000;
 const FIRST_EXTEND_DELAY = 500; // how long a handler runs before a delivery of unknown age is extended
-const EXTEND_INTERVAL_MAX = 10_000; // Only an extension shows that a message was cancelled.
-const EXTEND_TIMEOUT = 3000;
+const OVERDUE_GRACE = 500; // how long after its time limit a handler is abandoned
+const ROOM_PAUSE = 3000; // how long a message is kept after its handler has found a database full
 
 /** What the deliveries of one QUEUE.CONSUME have in common. */
 export interface Terms {
   group: Group;
+  extender: Extender;
+  /** This is aborted when the worker begins to stop. */
+  stopping: AbortSignal;
   /** The visibility timeout began no earlier than this. It is -Infinity if that timeout may have been altered. */
   askedAt: number;
   receivedAt: number;
@@ -34,7 +39,7 @@ export interface Terms {
   onFailure: (id: string) => void;
   /** Returns true if the worker's shutdown has caused a handler's error. */
   isShutdown: (error: unknown) => boolean;
-  /** A handler has outlasted both its time limit and its delivery, and is no longer awaited. */
+  /** A handler has ignored its time limit, and is no longer awaited. */
   onAbandoned: (ended: Promise<unknown>) => void;
 }
 
@@ -48,6 +53,12 @@ function rejection(error: unknown): [Command, string] {
   return [['FAIL'], formatFailure(error)];
 }
 
+function timeoutError(text: string): Error {
+  const error = new Error(text);
+  error.name = 'TimeoutError';
+  return error;
+}
+
 export class Delivery<T> implements Message<T> {
   readonly id: string;
   readonly key: string | null;
@@ -55,20 +66,28 @@ export class Delivery<T> implements Message<T> {
   readonly headers: Record<string, string>;
   readonly deliveries: number;
   readonly #terms: Terms;
-  readonly #receipt: string;
-  readonly #visibility: number;
+  readonly #previous: string;
+  readonly #extension: Extension;
   readonly #caller: Caller | undefined;
   /** Most handlers never use the signal, which is slow to create. */
   #controller: AbortController | undefined;
   #result: unknown;
   #expiresAt: number;
-  #extensionDueAt = Infinity;
   #limitAt = Infinity;
+  /** This is the first reason for which the delivery was lost. */
+  #loss: Failure;
+  /** These two losses are final. After an expiry on our own clock, the server may still accept the receipt. */
+  #overdue: Failure;
+  #stale: Failure;
   #isHandled = false;
-  #isReported = false;
+  /** The receipt may be stale because of this delivery's own report. */
+  #isSettling = false;
+  /** A commit has stopped waiting for room, which is not the job's fault. */
+  #isExcused = false;
   #commit: Promise<Failure> | undefined;
-  #cancelExtension: Cancel | undefined;
-  #cancelLimit: Cancel | undefined;
+  #commitAttempt: Promise<unknown> | undefined;
+  #abandon: ((failure: Failure) => void) | undefined;
+  #cancelAlarm: Cancel | undefined;
 
   /** The delivery is extended from now on, so the caller must call process() or handBack(). */
   constructor(reply: Reply, terms: Terms) {
@@ -81,31 +100,49 @@ export class Delivery<T> implements Message<T> {
     this.#caller = Caller.from(headers, terms.group);
     this.deliveries = asNumber(field(reply, 'deliveries'));
     this.#terms = terms;
-    this.#receipt = asText(field(reply, 'receipt'));
-    this.#visibility = terms.visibility ?? FALLBACK_VISIBILITY;
-    const { askedAt, receivedAt, visibility } = terms;
-    this.#expiresAt = receivedAt + this.#visibility;
-    // A long command can hold up the reply, so the delivery may be as old as the request.
-    const interval = Math.min((visibility ?? 0) / 3, EXTEND_INTERVAL_MAX);
-    this.#extendAt(Math.max(askedAt + interval, receivedAt + Math.min(interval, FIRST_EXTEND_DELAY)));
+    const previous = this.deliveries > 1 && field(reply, 'previous');
+    this.#previous = previous ? asText(previous) : 'unknown';
+    const { askedAt, receivedAt, visibility = FALLBACK_VISIBILITY } = terms;
+    this.#expiresAt = receivedAt + visibility;
+    const interval = extensionInterval(terms.visibility ?? 0);
+    this.#extension = {
+      id: this.id,
+      receipt: asText(field(reply, 'receipt')),
+      visibility,
+      // A long command can hold up the reply, so the delivery may be as old as the request.
+      dueAt: Math.max(askedAt + interval, receivedAt + Math.min(interval, FIRST_EXTEND_DELAY)),
+      onExtended: (expiresAt) => this.#keepUntil(expiresAt),
+      onStale: (error) => void this.#noteStale(error),
+    };
+    terms.extender.add(this.#extension);
+  }
+
+  get receipt(): string {
+    return this.#extension.receipt;
   }
 
   get visibility(): number {
-    return this.#visibility;
+    return this.#extension.visibility;
+  }
+
+  /** This is how the previous delivery ended, in the words of QUEUE.CONSUME. */
+  get previous(): string {
+    return this.#previous;
   }
 
   get lost(): boolean {
-    return this.isCancelled || now() >= this.#expiresAt;
+    this.#checkClock();
+    return this.#loss !== undefined;
   }
 
   get signal(): AbortSignal {
-    this.#checkLimit();
-    return (this.#controller ??= new AbortController()).signal;
-  }
-
-  get isCancelled(): boolean {
-    this.#checkLimit();
-    return this.#controller?.signal.aborted ?? false;
+    if (!this.#controller) {
+      this.#controller = checkingController(() => this.#checkClock());
+      if (this.#loss) this.#controller.abort(this.#loss.error);
+      this.#setAlarm();
+    }
+    this.#checkClock();
+    return this.#controller.signal;
   }
 
   json(): T {
@@ -125,35 +162,27 @@ export class Delivery<T> implements Message<T> {
   /** Runs the handler and reports its outcome. It never rejects. */
   async process(handler: Handler<T>, onAckSent: () => void): Promise<void> {
     const { timeLimit, onAbandoned } = this.#terms;
-    this.#limitAt = now() + timeLimit;
+    const hung = timeLimit < Infinity && new Promise<Failure>((resolve) => (this.#abandon = resolve));
+    this.#setLimit(timeLimit);
     const handled = this.#runHandler(handler);
-    const failure = await (timeLimit === Infinity ? handled : Promise.race([handled, this.#expiryAfterLimit()]));
-    this.#cancelLimit?.();
+    const failure = await (hung ? Promise.race([handled, hung]) : handled);
     if (!this.#isHandled) onAbandoned(handled);
     await this.#finish(this.#report(failure, onAckSent));
   }
 
   /** Returns the message to its topic without using up a delivery. It never rejects. */
   handBack(delay = 0): Promise<void> {
-    return this.#finish(this.#terms.group.reject(this.#receipt, ['DELAY', delay, 'SILENT'], 'handed back'));
-  }
-
-  /** Sends an extension that is due at `time`, without waiting for a timer or for the reply to the previous one. */
-  extendIfDue(time: number): void {
-    if (time >= this.#extensionDueAt) void this.#extend();
-  }
-
-  #cancel(reason: unknown): void {
-    (this.#controller ??= new AbortController()).abort(reason);
+    return this.#finish(this.#reject(['DELAY', delay, 'SILENT'], 'handed back'));
   }
 
   async #finish(report: Promise<void>): Promise<void> {
     await report.catch(this.#terms.onError);
-    this.#isReported = true;
-    this.#cancelExtension?.();
+    this.#isSettling = true;
+    this.#terms.extender.remove(this.#extension);
+    this.#cancelAlarm?.();
   }
 
-  /** failure.ts ends a stack trace at the name of this method, or of #checkLimit. */
+  /** failure.ts ends a stack trace at the name of this method, or of #checkClock. */
   async #runHandler(handler: Handler<T>): Promise<Failure> {
     let failure: Failure;
     try {
@@ -162,53 +191,122 @@ export class Delivery<T> implements Message<T> {
     } catch (error) {
       failure = { error };
     }
-    failure = this.#checkLimit() ?? failure;
+    this.#checkClock();
     this.#isHandled = true;
     this.#terms.onHandled();
-    return failure;
+    return this.#overdue ?? failure;
   }
 
-  /** If the running handler has exceeded its time limit, signals cancellation and returns the failure. */
-  #checkLimit(): Failure {
-    if (this.#isHandled || now() < this.#limitAt) return undefined;
-    const error = new Error(`the handler exceeded its time limit of ${this.#terms.timeLimit} ms`);
-    error.name = 'TimeoutError';
-    this.#cancel(error);
-    return { error };
+  #lose(error: unknown): void {
+    if (this.#loss) return;
+    this.#loss = { error };
+    this.#controller?.abort(error);
   }
 
-  #expiryAfterLimit(): Promise<Failure> {
-    return new Promise((resolve) => {
-      this.#cancelLimit = at(this.#limitAt, () => {
-        const failure = this.#checkLimit();
-        this.#cancelLimit = at(this.#expiresAt, () => resolve(failure));
-      });
+  /** Records a loss that is due. Every sign of a loss calls this first, because a blocked event loop runs no timers. */
+  #checkClock(): void {
+    const time = now();
+    if (time >= this.#limitAt && !this.#overdue && !this.#isHandled) {
+      this.#overdue = { error: timeoutError(`the handler exceeded its time limit of ${this.#terms.timeLimit} ms`) };
+      this.#lose(this.#overdue.error);
+    }
+    if (time >= this.#expiresAt && !this.#loss) this.#lose(timeoutError('the delivery could not be extended in time'));
+  }
+
+  /** Sets a timer for the moment at which the signal must be aborted, or the handler abandoned. */
+  #setAlarm(): void {
+    this.#cancelAlarm?.();
+    const limitAt = this.#isHandled ? Infinity : this.#limitAt;
+    const abandonAt = limitAt + OVERDUE_GRACE;
+    const time = this.#controller && !this.#loss ? Math.min(this.#expiresAt, limitAt) : abandonAt;
+    if (time === Infinity || this.#isSettling) return;
+    this.#cancelAlarm = at(time, () => {
+      const isHung = now() >= abandonAt;
+      this.#checkClock();
+      if (isHung) this.#abandon?.(this.#overdue);
+      else this.#setAlarm();
     });
   }
 
+  #setLimit(timeLeft: number): void {
+    this.#limitAt = now() + timeLeft;
+    this.#setAlarm();
+  }
+
+  /** Moves the expiry. A confirmation that arrives too late does not undo the loss. */
+  #keepUntil(expiresAt: number): void {
+    this.#checkClock();
+    this.#expiresAt = Math.max(this.#expiresAt, expiresAt);
+  }
+
+  async #noteStale(error: unknown): Promise<void> {
+    await this.#commitAttempt; // The receipt is also stale after the handler's own commit.
+    if (this.#isSettling || this.#expiresAt === Infinity) return;
+    this.#stale = { error };
+    this.#lose(error);
+  }
+
   async #report(handlerFailure: Failure, onAckSent: () => void): Promise<void> {
-    const { group, isShutdown, onFailure } = this.#terms;
+    const { group, receivedAt } = this.#terms;
     const commitFailure = await this.#commit;
     const cause = commitFailure?.error;
     const failure = stoppedHalfway(cause) ? { error: new DeadLetter(cause.message) } : handlerFailure ?? commitFailure;
-    const isCommitted = this.#commit && !commitFailure;
-    if (failure && !isCommitted && isShutdown(failure.error)) return this.handBack();
-    if (failure?.error instanceof Postpone && !isCommitted) return this.handBack(failure.error.delay);
-    if (failure?.error instanceof DeadLetter) {
-      group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${failure.error.message}`);
-    } else if (failure && !(failure.error instanceof Retry)) {
-      const text = describe(failure.error, { withStack: true });
+    const isCommitted = this.#commit !== undefined && !commitFailure;
+    if (failure) return this.#reportFailure(failure.error, isCommitted);
+    if (this.#caller && !this.#stale) await this.#caller.sendResult(this.#result);
+    if (isCommitted) return;
+    await this.#settle(() => group.acknowledge(this.receipt, receivedAt, onAckSent));
+    this.#expiresAt = Infinity; // No other worker can get the message any more.
+  }
+
+  async #reportFailure(thrown: unknown, isCommitted: boolean): Promise<void> {
+    const { group, isShutdown, onFailure, stopping } = this.#terms;
+    const error = decisive(thrown);
+    if (!isCommitted) {
+      if (this.#isExcused || isShutdown(thrown) || leavesOf(thrown).every(isShutdown)) return this.handBack();
+      if (error instanceof Postpone) return this.handBack(error.delay);
+      if (lacksRoom(error) && await group.allowsRetries()) {
+        group.warnOfNoRoom(error);
+        await pause(ROOM_PAUSE, [stopping]);
+        return this.handBack();
+      }
+    }
+    if (error instanceof DeadLetter) {
+      group.cluster.warn(`the handler made the message ${this.id} a dead letter: ${error.message}`);
+    } else if (!(error instanceof Retry)) {
+      const text = describe(error, { withStack: true });
       group.cluster.warn(`the handler failed on delivery ${this.deliveries} of the message ${this.id}: ${text}`);
     }
-    if (!failure) {
-      if (this.#caller && !this.isCancelled) await this.#caller.sendResult(this.#result);
-      return isCommitted ? undefined : group.acknowledge(this.#receipt, this.#terms.receivedAt, onAckSent);
+    const [mode, reason] = rejection(error);
+    if (!isCommitted) {
+      onFailure(this.id);
+      await this.#reject(mode, reason);
     }
-    const [mode, reason] = rejection(failure.error);
-    if (isCommitted) return this.#caller?.send('error', reason);
-    onFailure(this.id);
-    await group.reject(this.#receipt, mode, reason);
-    await this.#caller?.send('nacked');
+    await (isCommitted ? this.#caller?.send('error', reason) : this.#caller?.send('nacked'));
+  }
+
+  #reject(mode: Command, reason: string): Promise<void> {
+    return this.#settle(() => this.#terms.group.reject(this.receipt, mode, reason));
+  }
+
+  /** Sends QUEUE.ACK or QUEUE.NACK, and repeats it while the disk is full. */
+  async #settle(send: () => Promise<void>): Promise<void> {
+    this.#isSettling = true;
+    for (let delay = RETRY_PAUSE; ; delay = longerPause(delay)) {
+      try {
+        return await send();
+      } catch (error) {
+        if (!lacksRoom(error) || !(await this.#waitForRoom(error, delay))) throw error;
+      }
+    }
+  }
+
+  /** Pauses after a refusal. Returns false if the request must not be repeated. */
+  async #waitForRoom(refusal: unknown, delay: number): Promise<boolean> {
+    const { group, stopping } = this.#terms;
+    group.warnOfNoRoom(refusal);
+    await pause(delay, [stopping, this.signal]);
+    return !this.lost && !stopping.aborted;
   }
 
   async #transact(given: (Command | CommitOptions)[]): Promise<Reply[]> {
@@ -218,56 +316,65 @@ export class Delivery<T> implements Message<T> {
     const [unknown] = Object.keys(others);
     if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}': the only option is throwOnError`);
     const commands = (given as Command[]).map(applicationCommand);
-    const ack = group.command('QUEUE.ACK', this.#receipt).map(encode);
-    const all = [...commands, ack];
-    if (this.#caller && !this.isCancelled) await this.#caller.send('committing');
-    if (this.isCancelled) {
-      throw new RefusedError(`nothing was committed: ${describe(this.signal.reason)}`, 'STALERECEIPT');
-    }
-    const options = { lane: 'exclusive', outlivesClient: true } as const;
-    const replies = asList(await exchange(group.cluster, 'idempotent', ack, options, (link) => transact(link, all))
-      .catch((error: unknown) => {
-        throw withNamingAdvice(error, group.topic, commands);
-      }));
-    const acknowledgement = replies.pop();
-    if (acknowledgement instanceof Error) {
-      const { message, code } = acknowledgement;
-      throw new UnknownOutcomeError(`the commands were executed without the acknowledgement: ${message}`, code);
-    }
-    this.#isReported = true;
-    this.#expiresAt = Math.max(this.#expiresAt, this.#limitAt); // No other worker can get the message any more.
+    const replies = await this.#executeWhenRoom(commands);
     const errors = failedCommands(this.id, commands, replies);
     for (const { message } of errors) group.cluster.warn(message);
     if (throwOnError && errors[0]) throw errors[0];
     return replies;
   }
 
-  #extendAt(time: number): void {
-    this.#cancelExtension?.();
-    this.#extensionDueAt = time;
-    if (!this.#isReported) this.#cancelExtension = at(time, () => void this.#extend());
+  /** Repeats a commit until the database has room. From the first refusal on, the time limit stands still. */
+  async #executeWhenRoom(commands: Argument[][]): Promise<Reply[]> {
+    let isAnnounced = false;
+    let timeLeft: number | undefined;
+    let uncertainty: UnknownOutcomeError | undefined;
+    try {
+      for (let delay = RETRY_PAUSE; ; delay = longerPause(delay)) {
+        this.#checkClock();
+        if (this.#caller && !isAnnounced && !this.#overdue && !this.#stale) {
+          isAnnounced = await this.#caller.send('committing', '', { isQuiet: timeLeft !== undefined });
+        }
+        const attempt = this.#execute(commands);
+        this.#commitAttempt = attempt.catch(ignore);
+        const outcome = await attempt;
+        if (Array.isArray(outcome)) return outcome;
+        // After an attempt without a reply, any refusal may be the effect of that attempt.
+        if (!lacksRoom(outcome.error)) throw uncertainty ?? outcome.error;
+        if (outcome.error instanceof UnknownOutcomeError) uncertainty = outcome.error;
+        if (timeLeft === undefined && !this.lost) {
+          timeLeft = this.#limitAt - now();
+          this.#setLimit(Infinity);
+        }
+        this.#isExcused = !(await this.#waitForRoom(outcome.error, delay)) && !this.#overdue;
+        if (this.#isExcused || this.#overdue) throw uncertainty ?? outcome.error;
+      }
+    } finally {
+      if (timeLeft !== undefined) this.#setLimit(timeLeft);
+    }
   }
 
-  async #extend(): Promise<void> {
-    if (this.#isReported || this.isCancelled) return;
-    const { group, onError } = this.#terms;
-    const sentAt = now();
-    const interval = Math.min(this.#visibility / 3, EXTEND_INTERVAL_MAX);
-    this.#cancelExtension?.();
-    this.#extensionDueAt = sentAt + interval;
-    const command = group.command('QUEUE.EXTEND', this.#receipt, this.#visibility);
+  /** Returns the commands' replies, or the failure of the transaction. It throws if only the acknowledgement fails. */
+  async #execute(commands: Argument[][]): Promise<Reply[] | { error: unknown }> {
+    const { group, extender } = this.#terms;
+    this.#checkClock();
+    const loss = this.#overdue ?? this.#stale;
+    if (loss) return { error: new RefusedError(`nothing was committed: ${describe(loss.error)}`, 'STALERECEIPT') };
+    const ack = group.command('QUEUE.ACK', this.receipt).map(encode);
+    const options = { lane: 'exclusive', outlivesClient: true } as const;
+    let replies: Reply[];
     try {
-      await request(group.cluster, 'read', command, { ...UPKEEP, timeout: Math.min(interval, EXTEND_TIMEOUT) });
-      this.#expiresAt = Math.max(this.#expiresAt, sentAt + this.#visibility);
-      this.#extendAt(sentAt + interval);
+      replies = asList(
+        await exchange(group.cluster, 'idempotent', ack, options, (link) => transact(link, [...commands, ack])));
     } catch (error) {
-      if (!hasCode(error, 'STALERECEIPT', 'NOTOPIC', 'NOGROUP')) {
-        onError(error);
-        this.#extendAt(now() + RETRY_PAUSE);
-        return;
-      }
-      await this.#commit; // The receipt is also stale after the handler's own commit.
-      if (!this.#isHandled && !this.#isReported) this.#cancel(error);
+      return { error: withNamingAdvice(error, group.topic, commands) };
     }
+    const acknowledgement = replies.pop();
+    if (acknowledgement instanceof Error) {
+      const { message, code } = acknowledgement;
+      throw new UnknownOutcomeError(`the commands were executed without the acknowledgement: ${message}`, code);
+    }
+    extender.remove(this.#extension);
+    this.#keepUntil(Infinity); // No other worker can get the message any more.
+    return replies;
   }
 }

@@ -53,6 +53,9 @@ const CLASS_OF_CODE = new Map([
 const TOO_OLD = /^ERR (unknown command 'QUEUE\.(LIMIT|STATE|SCAN)'|'FORCE' is not a message ID)/;
 const UPGRADE_ADVICE = 'ERR this call needs cluster version 11: upgrade the cluster. The server said: ';
 
+// With STRICT_REDIS, EXEC wraps its refusal like this.
+const ABORTED_FOR_ROOM = /EXECABORT Transaction discarded because of: OOM /;
+
 /** Returns the error for the text of an error reply. */
 export function errorFromReply(text: string): SynaxisError {
   const [code = ''] = text.split(' ', 1);
@@ -67,6 +70,16 @@ export function isTransient(error: unknown): boolean {
 
 export function hasCode(error: unknown, ...codes: string[]): boolean {
   return error instanceof SynaxisError && codes.includes(error.code);
+}
+
+/** Returns true if the server has replied with one of these errors, and no earlier attempt may have been executed. */
+export function isRefusal(error: unknown, ...codes: string[]): boolean {
+  return error instanceof RefusedError && codes.includes(error.code);
+}
+
+/** Returns true if the server refuses a request until its database has more memory or disk space. */
+export function lacksRoom(error: unknown): boolean {
+  return hasCode(error, 'OOM', 'FULL') || (hasCode(error, 'EXECABORT') && ABORTED_FOR_ROOM.test(describe(error)));
 }
 
 /** Returns a text for anything that can be thrown. */

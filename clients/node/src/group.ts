@@ -15,6 +15,9 @@ const ACK_BATCH_MAX = 1000;
 // The Raft group of an older delivery may have failed since, so that its acknowledgement would hold up other replies.
 const PIPELINED_AGE_MAX = 1000;
 const REASON_LENGTH_MAX = 4096;
+const NO_ROOM_LOG_INTERVAL = 10_000;
+const TOPIC_BYTES_MAX = 1024;
+const GROUP_BYTES_MAX = 128;
 
 type Receipts = Map<string, () => void>;
 
@@ -30,8 +33,10 @@ interface Batch {
 export class Group {
   private batch: Batch | undefined;
   private visibility: number | undefined;
-  private maxDeliveries = FALLBACK_MAX_DELIVERIES;
+  private maxDeliveries: number | undefined;
   private infoReadAt = -Infinity;
+  private reading: Promise<void> | undefined;
+  private noRoomLoggedAt = -Infinity;
 
   /** `onBatch` is called when a batch of acknowledgements begins. An immediate that it sets runs before it is sent. */
   constructor(
@@ -41,6 +46,11 @@ export class Group {
   /** The number of acknowledgements that sendAcknowledgements() would write to a link. */
   get readyToPipeline(): number {
     return this.batch?.mayPipeline ? this.batch.receipts.size : 0;
+  }
+
+  /** A name that is too long gets LIMIT, which no waiting can cure. */
+  get hasValidNames(): boolean {
+    return Buffer.byteLength(this.topic) <= TOPIC_BYTES_MAX && Buffer.byteLength(this.name) <= GROUP_BYTES_MAX;
   }
 
   command(name: string, ...rest: Command): Command {
@@ -56,7 +66,13 @@ export class Group {
   /** Returns the topic's latest known limit on deliveries, which is Infinity if it has none. */
   async topicMaxDeliveries(): Promise<number> {
     await this.readInfo(PATIENT_INFO_TIMEOUT);
-    return this.maxDeliveries || Infinity;
+    return (this.maxDeliveries ?? FALLBACK_MAX_DELIVERIES) || Infinity;
+  }
+
+  /** Returns true if the topic is known to let a handler run twice. All handlers may ask at once. */
+  async allowsRetries(): Promise<boolean> {
+    await (this.reading ??= this.readInfo(PATIENT_INFO_TIMEOUT).finally(() => (this.reading = undefined)));
+    return this.maxDeliveries !== undefined && this.maxDeliveries !== 1;
   }
 
   /**
@@ -88,6 +104,14 @@ export class Group {
 
   warn(error: unknown): void {
     this.cluster.warn(`the worker of '${this.topic}' continues after an error: ${describe(error)}`);
+  }
+
+  /** Logs that a request is refused until there is room. All handlers may meet that at once, so repeats are skipped. */
+  warnOfNoRoom(error: unknown): void {
+    if (now() < this.noRoomLoggedAt + NO_ROOM_LOG_INTERVAL) return;
+    this.noRoomLoggedAt = now();
+    this.cluster.warn(
+      `the worker of '${this.topic}' keeps its jobs, and waits until the database has room: ${describe(error)}`);
   }
 
   private async readInfo(timeout: number): Promise<void> {

@@ -15,7 +15,7 @@ export {
 } from './errors';
 export { Lock } from './lock';
 export { type CommitOptions, DeadLetter, type Handler, type Message, Postpone, Retry } from './message';
-export type { Command, Reply, Value } from './protocol';
+export type { Bytes, Command, Reply, Value } from './protocol';
 export type { PublishOptions } from './publish';
 export {
   type AlterOptions, type DeadMessage, type GroupOptions, type LimitOptions, type ListedDeadMessage, Queue,

@@ -1,5 +1,5 @@
 /**
- * Runs the last delivery of a message alone if its earlier ones may have crashed a process.
+ * Runs the last delivery of a message alone if its previous one may have crashed a process.
  *
  * A crash also uses up a delivery of the messages that the process merely holds. Those that cannot run yet are
  * therefore handed back, and only one last delivery waits here.
@@ -17,7 +17,7 @@ const MARGIN_ABOVE = 3;
 const NOTES_MAX = 4096;
 
 interface Note {
-  /** A handler of this worker has failed on the message without a crash. */
+  /** A handler of this worker has failed on the message, which matters only if the server cannot say so. */
   hasFailed?: boolean;
   /** From then on, its last delivery no longer avoids other suspects. */
   deferredUntil?: number;
@@ -74,9 +74,9 @@ export class LastDeliveries<T> {
     if (this.last?.delivery === delivery) this.last = undefined;
   }
 
-  /** Returns true if an earlier delivery may have ended in a crash. */
-  private readonly isSuspect = ({ id, deliveries }: Delivery<T>): boolean =>
-    deliveries > 1 && !this.notes.get(id)?.hasFailed;
+  /** Returns true if the previous delivery may have ended in a crash. */
+  private readonly isSuspect = ({ id, deliveries, previous }: Delivery<T>): boolean =>
+    deliveries > 1 && (previous === 'timeout' || (previous === 'unknown' && !this.notes.get(id)?.hasFailed));
 
   /** Returns true if a last delivery is waiting, or has run for less than `time`. */
   private hasLast(time: number): boolean {

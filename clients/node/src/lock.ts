@@ -8,7 +8,7 @@ import type { Cluster } from './cluster';
 import { describe, ignore, LockLostError } from './errors';
 import { type Command, randomId } from './protocol';
 import { request, UPKEEP } from './request';
-import { at, type Cancel, keepAlive, now, pause, RETRY_PAUSE } from './time';
+import { at, type Cancel, checkingController, keepAlive, now, pause, RETRY_PAUSE } from './time';
 
 // These are fractions of the TTL.
 const RENEW_AFTER = 1 / 4;
@@ -73,7 +73,7 @@ export class Lock {
 
   /** This is aborted with a LockLostError when `lost` becomes true. */
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
+    this.#controller ??= checkingController(() => this.lost);
     if (this.lost) this.#abort();
     return this.#controller.signal;
   }

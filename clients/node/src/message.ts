@@ -17,15 +17,21 @@ export interface Message<T = unknown> {
   readonly headers: Readonly<Record<string, string>>;
   /** The number of deliveries, including this one. */
   readonly deliveries: number;
-  /** True if the time limit has passed, or if another worker may have the message. It is read from the clock. */
+  /**
+   * True once the time limit has passed, the message was cancelled or taken back, or its visibility timeout has passed
+   * without a confirmed extension. It is read from the clock, and stays true.
+   */
   readonly lost: boolean;
-  /** This is aborted at the time limit, and when the server reports that the delivery has ended or was cancelled. */
+  /** This is aborted when `lost` becomes true. */
   readonly signal: AbortSignal;
   /** Returns the parsed payload. */
   json(): T;
   /**
    * Executes the commands and the acknowledgement in one transaction, and returns the commands' replies. It may be
    * called once. If it rejects, except with a CommitError, the delivery has failed even if the handler returns.
+   *
+   * In a full database it waits until there is room. If the worker stops or the message is lost first, it rejects with
+   * the server's error, and the message is returned without using up a delivery.
    *
    * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error, which is
    * logged. The message is not delivered again, because the other commands took effect.

@@ -7,11 +7,13 @@ import { types } from 'node:util';
 import { checkArray, nonEmpty } from './arguments';
 import { SynaxisError } from './errors';
 
+/** Binary data: an ArrayBuffer, a SharedArrayBuffer, a DataView or any typed array, including a Buffer. */
+export type Bytes = ArrayBufferLike | ArrayBufferView;
 /**
  * A value, a payload or an argument. `{ json: value }` stands for the JSON text of the value. Bytes are not copied, so
  * they must not change until the call has ended.
  */
-export type Value = string | number | bigint | Uint8Array | { json: unknown };
+export type Value = string | number | bigint | Bytes | { json: unknown };
 /** The name of a command, and its arguments. */
 export type Command = readonly Value[];
 /** A RESP2 reply. Only an integer beyond 2^53 is a bigint, and only an element of an array can be an error. */
@@ -28,16 +30,19 @@ const STATEFUL_COMMANDS = new Set([
   'CLIENT TRACKING',
 ]);
 
+export const isBytes = (value: unknown): value is Bytes => ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
+
 /** Returns what the server receives for a value. */
 export function encode(value: Value): Argument {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
-  if (types.isUint8Array(value)) {
-    if (value.length > ARGUMENT_BYTES_MAX) throw new RangeError(`a value has at most ${ARGUMENT_BYTES_MAX} bytes`);
-    return Buffer.from(value.buffer, value.byteOffset, value.length);
+  if (isBytes(value)) {
+    if (value.byteLength > ARGUMENT_BYTES_MAX) throw new RangeError(`a value has at most ${ARGUMENT_BYTES_MAX} bytes`);
+    if (!ArrayBuffer.isView(value)) return Buffer.from(value);
+    return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   }
   const json = value && Object.keys(value).length === 1 && JSON.stringify(value.json);
-  if (!json) throw new TypeError('expected a string, a number, a Uint8Array, or { json: value } with no other member');
+  if (!json) throw new TypeError('expected a string, a number, binary data, or { json: value } with no other member');
   return json;
 }
 

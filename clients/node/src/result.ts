@@ -1,9 +1,10 @@
 /** The worker's side of Queue.call(). docs/internals/libraries.md describes the format, which Python shares. */
+import { Blob } from 'node:buffer';
 import { types } from 'node:util';
 
 import { describe, isTransient } from './errors';
 import type { Group } from './group';
-import { type Argument, asList, checked, encode } from './protocol';
+import { type Argument, asList, checked, encode, isBytes } from './protocol';
 import { exchange, transact } from './request';
 
 export const REPLY_HEADER = 'synaxis-reply';
@@ -22,15 +23,39 @@ export function withoutReplyHeader(headers: Record<string, string>): Record<stri
   return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== REPLY_HEADER));
 }
 
-function encodeResult(result: unknown): [Kind, Argument] {
+/** Returns true if JSON would drop an object's contents, because they are not in its own properties. */
+function isEmptiedByJson(value: object): boolean {
+  if (types.isMap(value) || types.isSet(value) || value instanceof Blob) return true;
+  if (Array.isArray(value) || types.isTypedArray(value) || types.isBoxedPrimitive(value)) return false;
+  if (Object.keys(value).length > 0) return false;
+  if (Object.prototype.toString.call(value) !== '[object Object]') return true;
+  // The getters of a class show that it has hidden contents. That of Object.prototype does not.
+  const members = Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {}));
+  return members.some(([name, member]) => name !== '__proto__' && member.get !== undefined);
+}
+
+/** This replacer for JSON.stringify() sees each value after its toJSON(), so a Date or a Buffer passes. */
+function refuseEmptied(key: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !isEmptiedByJson(value)) return value;
+  const kind = (value as { constructor?: { name: string } }).constructor?.name || 'object';
+  throw new TypeError(`JSON would drop the contents of ${key ? `the ${kind} in '${key}'` : `this ${kind}`}`);
+}
+
+function checkSize(bytes: number): void {
+  if (bytes > RESULT_BYTES_MAX) throw new RangeError(`a result has at most ${RESULT_BYTES_MAX} bytes`);
+}
+
+async function encodeResult(result: unknown): Promise<[Kind, Argument]> {
   try {
-    const isBytes = types.isUint8Array(result);
-    const value = isBytes ? encode(result) : (JSON.stringify(result ?? null) as string | undefined);
-    if (value === undefined) throw new TypeError(`this ${typeof result} has no JSON form`);
-    if (Buffer.byteLength(value) > RESULT_BYTES_MAX) {
-      throw new RangeError(`a result has at most ${RESULT_BYTES_MAX} bytes`);
+    if (result instanceof Blob) {
+      checkSize(result.size);
+      return ['bytes', encode(await result.arrayBuffer())];
     }
-    return [isBytes ? 'bytes' : 'json', value];
+    const value: Argument | undefined =
+      isBytes(result) ? encode(result) : JSON.stringify(result ?? null, refuseEmptied);
+    if (value === undefined) throw new TypeError(`this ${typeof result} has no JSON form`);
+    checkSize(Buffer.byteLength(value));
+    return [isBytes(result) ? 'bytes' : 'json', value];
   } catch (error) {
     return ['invalid', describe(error)];
   }
@@ -46,12 +71,15 @@ export class Caller {
     return inbox && call && name === group.name ? new Caller(group, inboxKey(group.topic, inbox), call) : undefined;
   }
 
-  sendResult(result: unknown): Promise<void> {
-    return this.send(...encodeResult(result));
+  async sendResult(result: unknown): Promise<void> {
+    await this.send(...await encodeResult(result));
   }
 
-  /** Stores an entry. It rejects only during an outage, because a producer must not be able to stop a worker. */
-  async send(kind: Kind, value: Argument = ''): Promise<void> {
+  /**
+   * Stores an entry, and returns false if that is refused. It rejects only during an outage, because a producer must
+   * not be able to stop a worker.
+   */
+  async send(kind: Kind, value: Argument = '', { isQuiet = false } = {}): Promise<boolean> {
     const { key, call, group: { cluster } } = this;
     const commands = [
       ['XADD', key, '*', 'call', call, 'kind', kind, 'value', value],
@@ -61,9 +89,11 @@ export class Caller {
     try {
       await exchange(cluster, 'read', [], options, async (link) =>
         asList(await transact(link, commands)).map(checked));
+      return true;
     } catch (error) {
       if (isTransient(error)) throw error;
-      cluster.warn(`the result of a call cannot be stored in '${key}': ${describe(error)}`);
+      if (!isQuiet) cluster.warn(`the result of a call cannot be stored in '${key}': ${describe(error)}`);
+      return false;
     }
   }
 }

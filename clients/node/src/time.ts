@@ -11,6 +11,7 @@ import { Registry } from './registry';
 export const DAY = 86_400_000;
 export const RETRY_PAUSE = 50;
 export const TICK = 50;
+const PAUSE_MAX = 1000;
 const TIMER_MAX = 250;
 const CLOCK_JUMP_MIN = 20;
 
@@ -62,6 +63,23 @@ export function keepAlive<T>(promise: Promise<T>): Promise<T> {
   if (keptAlive++ === 0) aliveTimer = setInterval(() => undefined, DAY);
   promise.then(endKeepAlive, endKeepAlive);
   return promise;
+}
+
+/**
+ * Returns a controller whose signal calls `check` before it is read. A blocked event loop runs no timers, so this is
+ * the only way to abort a signal in time for code that polls it.
+ */
+export function checkingController(check: () => unknown): AbortController {
+  const controller = new AbortController();
+  const { signal } = controller;
+  for (const name of ['aborted', 'reason', 'throwIfAborted']) {
+    const get = (): unknown => {
+      check();
+      return Reflect.get(Object.getPrototypeOf(signal) as object, name, signal);
+    };
+    Object.defineProperty(signal, name, { get, configurable: true });
+  }
+  return controller;
 }
 
 type AbortAction = (reason: unknown) => void;
@@ -139,6 +157,9 @@ export function watch<T>(
     }));
   });
 }
+
+/** Returns the pause that follows this one if a request keeps failing. */
+export const longerPause = (duration: number): number => Math.min(2 * duration, PAUSE_MAX);
 
 /** Waits for that long, or until one of the signals is aborted. It never rejects. */
 export async function pause(duration: number, signals: Signals = []): Promise<void> {

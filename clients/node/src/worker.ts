@@ -8,23 +8,23 @@
 import { type Abortable, checkFunction, checkOptions, duration, integer, nonEmpty } from './arguments';
 import type { Cluster } from './cluster';
 import { Delivery, type Terms } from './delivery';
-import { hasCode, ignore, isTransient, StoppedError, UnknownOutcomeError } from './errors';
+import { hasCode, ignore, isRefusal, isTransient, lacksRoom, StoppedError, UnknownOutcomeError } from './errors';
+import { Extender } from './extension';
 import { DEFAULT_GROUP, Group } from './group';
 import { LastDeliveries } from './last_delivery';
+import { type Consumer, JOIN_INTERVAL, Membership, ownConnection } from './membership';
 import type { Handler } from './message';
 import { TURN_TIME, turnToStart } from './pacing';
-import { asList, consumerName, encode, option, type Reply } from './protocol';
-import { exchange, type Link, onlyReply, request, type RequestOptions } from './request';
-import { at, DAY, nextTurn, now, onAbort, pause, RETRY_PAUSE } from './time';
+import { asList, encode, option, type Reply } from './protocol';
+import { exchange, type Link, onlyReply } from './request';
+import { at, DAY, longerPause, nextTurn, now, onAbort, pause, RETRY_PAUSE, watch } from './time';
 
 const CONCURRENCY_MAX = 10_000;
 const ABANDONED_MAX = 64;
 const BLOCK_TIME = 20_000;
-const JOIN_INTERVAL = 3000;
-const LEAVE_TIMEOUT = 3000;
-const PAUSE_MAX = 1000;
+const OLD_SERVER_TIME = 60_000; // how long PREVIOUS is omitted after a server has refused it
 // A worker continues after these errors. The next QUEUE.CONSUME creates a deleted topic or consumer group again.
-const PASSING_CODES = ['STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM'];
+const PASSING_CODES = ['STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP'];
 
 export interface WorkOptions extends Abortable {
   /** The shared consumer group. The default is `workers`. */
@@ -33,8 +33,16 @@ export interface WorkOptions extends Abortable {
   concurrency?: number;
   /** How soon a message is delivered again if this process dies. The default is the topic's visibility timeout. */
   visibility?: number;
-  /** After this time, a delivery has failed: it is no longer extended, and its signal is aborted. */
+  /**
+   * After this time, a delivery has failed, and its signal is aborted. A handler that still runs half a second later is
+   * left alone, and another takes its place.
+   */
   timeLimit?: number;
+  /**
+   * A message whose previous delivery timed out may have crashed its worker. Unless this is false, its last delivery
+   * runs alone, so that another crash makes no other message a dead letter.
+   */
+  isolate?: boolean;
   /**
    * When this is aborted, the worker lets its running handlers finish, and its promise is fulfilled. A handler that
    * this signal interrupts does not use up a delivery.
@@ -42,30 +50,22 @@ export interface WorkOptions extends Abortable {
   signal?: AbortSignal;
 }
 
-/** One name in the consumer group, and the deliveries that it has not reported yet. */
-class Consumer {
-  readonly name: string;
-  readonly deliveries = new Set<Promise<void>>();
-
-  constructor({ clientName }: Cluster) {
-    this.name = consumerName(clientName);
-  }
-}
-
 export class Worker<T> {
   private readonly group: Group;
   private readonly lastDeliveries: LastDeliveries<T>;
+  private readonly membership: Membership;
+  private readonly extender: Extender;
+  private readonly isolates: boolean;
   private readonly concurrency: number;
   private readonly visibility: number | undefined;
   private readonly timeLimit: number;
   private readonly stopping = new AbortController();
-  private readonly leaving = new Set<Promise<unknown>>();
-  private consumer: Consumer;
   private readonly running = new Set<Delivery<T>>();
   private unreported = 0;
   private abandoned = 0;
   private joinAt = now() + JOIN_INTERVAL;
   private overdueCheckedAt = -Infinity;
+  private previousRefusedAt = -Infinity;
   private lastError: unknown;
   private failure: { error: unknown } | undefined;
   private wake: () => void = ignore;
@@ -75,12 +75,15 @@ export class Worker<T> {
     private readonly options: WorkOptions,
   ) {
     checkFunction('handler', handler);
-    checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit');
-    const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity } = options;
+    checkOptions(options, 'group', 'concurrency', 'visibility', 'timeLimit', 'isolate');
+    const { group = DEFAULT_GROUP, concurrency = 1, visibility, timeLimit = Infinity, isolate = true } = options;
+    if (typeof isolate !== 'boolean') throw new TypeError('isolate must be true or false');
     this.group = new Group(cluster, topic, nonEmpty('group', group), () => this.wake());
-    this.consumer = new Consumer(cluster);
+    this.membership = new Membership(this.group);
+    this.extender = new Extender(this.group, this.report);
     this.lastDeliveries = new LastDeliveries(this.group, this.stopping.signal);
     this.concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    this.isolates = isolate && concurrency > 1;
     this.visibility = visibility === undefined ? undefined : duration('visibility', visibility, 100, DAY);
     this.timeLimit = timeLimit === Infinity ? timeLimit : duration('timeLimit', timeLimit, 1);
   }
@@ -96,17 +99,21 @@ export class Worker<T> {
         await (this.idle > 0 ? this.receive() : this.stayMember());
         delay = RETRY_PAUSE;
       } catch (error) {
-        if (signal.aborted) break;
-        if (error instanceof UnknownOutcomeError) this.replaceConsumer();
-        this.report(error);
+        if (signal.aborted) {
+          void this.membership.retire();
+          break;
+        }
+        if (isRefusal(error, 'LIMIT') && this.group.hasValidNames) this.group.warnOfNoRoom(error);
+        else this.report(error);
+        // Waiting for the old name to leave keeps its messages ahead of those that the next request takes.
+        if (error instanceof UnknownOutcomeError) await watch(this.membership.retire(), [signal]).catch(ignore);
         await pause(delay, [signal]);
-        delay = Math.min(2 * delay, PAUSE_MAX);
+        delay = longerPause(delay);
       }
     }
     unsubscribe();
     while (this.unreported > 0) await this.stayMember();
-    this.replaceConsumer();
-    await Promise.all(this.leaving);
+    await this.membership.end();
     if (this.failure) throw this.failure.error;
   }
 
@@ -126,7 +133,9 @@ export class Worker<T> {
   private readonly report = (error: unknown): void => {
     if (error === this.lastError) return; // All deliveries of a batch report the same failed acknowledgement.
     this.lastError = error;
-    if (isTransient(error) || hasCode(error, ...PASSING_CODES)) {
+    if (lacksRoom(error)) {
+      this.group.warnOfNoRoom(error);
+    } else if (isTransient(error) || hasCode(error, ...PASSING_CODES)) {
       this.group.warn(error);
     } else {
       this.failure ??= { error };
@@ -136,8 +145,10 @@ export class Worker<T> {
 
   /** Waits for messages, and starts their handlers. */
   private async receive(): Promise<void> {
-    const { cluster, group, consumer, timeLimit, onAbandoned, isShutdown, lastDeliveries } = this;
-    const options = { ...this.ownConnection(BLOCK_TIME + cluster.timeout), signal: this.stopping.signal };
+    const { cluster, group, extender, timeLimit, onAbandoned, isShutdown, lastDeliveries } = this;
+    const { current: consumer } = this.membership;
+    const { signal: stopping } = this.stopping;
+    const options = { ...ownConnection(BLOCK_TIME + cluster.timeout), signal: stopping };
     const route = ['QUEUE.CONSUME', group.topic];
     const askedAt = this.visibility === undefined ? -Infinity : now();
     const messages = asList((await exchange(cluster, 'once', route, options, this.consume)) ?? []);
@@ -146,14 +157,14 @@ export class Worker<T> {
     this.joinAt = receivedAt + JOIN_INTERVAL;
     const visibility = this.visibility ?? (await group.topicVisibility());
     const terms: Terms = {
-      group, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned, isShutdown,
-      onFailure: (id) => lastDeliveries.noteFailure(id), onHandled: this.extendOverdue,
+      group, extender, stopping, askedAt, receivedAt, visibility, timeLimit, onError: this.report, onAbandoned,
+      isShutdown, onFailure: (id) => lastDeliveries.noteFailure(id), onHandled: this.extendOverdue,
     };
     const batch: Delivery<T>[] = [];
     try {
       for (const message of messages) batch.push(new Delivery<T>(message, terms));
     } finally { // The deliveries before a malformed one are already being extended.
-      for (const delivery of this.concurrency > 1 ? await lastDeliveries.admit(batch) : batch) {
+      for (const delivery of this.isolates ? await lastDeliveries.admit(batch) : batch) {
         this.start(delivery, consumer);
       }
     }
@@ -163,13 +174,18 @@ export class Worker<T> {
   }
 
   private readonly consume = async (link: Link): Promise<Reply> => {
-    const { group, consumer, idle } = this;
+    const { group, idle, membership: { current: consumer } } = this;
     if (idle <= 0) return null; // Acknowledgements that were counted on are waiting for another connection.
+    const asksPrevious = this.isolates && now() >= this.previousRefusedAt + OLD_SERVER_TIME;
     // The server overlaps this command with QUEUE.ACK only if it has both BLOCK and SHARED.
     const command = group.command('QUEUE.CONSUME', 'CONSUMER', consumer.name, 'COUNT', idle, 'BLOCK', BLOCK_TIME,
-      ...option('VISIBILITY', this.visibility), 'SHARED');
+      ...option('VISIBILITY', this.visibility), 'SHARED', ...(asksPrevious ? ['PREVIOUS'] : []));
+    consumer.isUsed = true;
     group.sendAcknowledgements(link);
-    return onlyReply(await link.send([command.map(encode)]));
+    const replies = await link.send([command.map(encode)]);
+    if (!asksPrevious || !isRefusal(replies[0], 'ERR')) return onlyReply(replies);
+    this.previousRefusedAt = now();
+    return null;
   };
 
   private start(delivery: Delivery<T>, consumer: Consumer): void {
@@ -181,17 +197,17 @@ export class Worker<T> {
     };
     const reported = this.process(delivery, freePlace).then(() => {
       this.lastDeliveries.noteReported(delivery);
-      consumer.deliveries.delete(reported);
+      consumer.deliveries.delete(delivery.receipt);
       this.unreported--;
       freePlace();
     });
-    consumer.deliveries.add(reported);
+    consumer.deliveries.set(delivery.receipt, reported);
   }
 
   private async process(delivery: Delivery<T>, onAckSent: () => void): Promise<void> {
     await this.lastDeliveries.waitUntilAlone(delivery);
     await turnToStart();
-    const mayStart = !this.stopping.signal.aborted && !delivery.isCancelled;
+    const mayStart = !this.stopping.signal.aborted && !delivery.lost;
     await (mayStart ? delivery.process(this.handler, onAckSent) : delivery.handBack());
   }
 
@@ -200,7 +216,7 @@ export class Worker<T> {
     const time = now();
     if (time < this.overdueCheckedAt + TURN_TIME) return;
     this.overdueCheckedAt = time;
-    for (const delivery of this.running) delivery.extendIfDue(time);
+    this.extender.sendDue(true);
   };
 
   private readonly isShutdown = (error: unknown): boolean => {
@@ -233,26 +249,6 @@ export class Worker<T> {
     });
     if (!isDue) return;
     this.joinAt = now() + JOIN_INTERVAL;
-    const command = this.group.command('QUEUE.JOIN', 'CONSUMER', this.consumer.name, 'SHARED');
-    // Receipts stay valid without a membership, so a failure does no harm.
-    await request(this.cluster, 'read', command, this.ownConnection(JOIN_INTERVAL)).catch(ignore);
-  }
-
-  /** Takes a new name. The old one leaves once its handlers end, which returns the messages that never arrived. */
-  private replaceConsumer(): void {
-    const { name, deliveries } = this.consumer;
-    this.consumer = new Consumer(this.cluster);
-    const command = this.group.command('QUEUE.LEAVE', 'CONSUMER', name);
-    const leave = (options: RequestOptions): Promise<unknown> => request(this.cluster, 'read', command, options);
-    const left = Promise.all(deliveries)
-      .then(() => leave({ ...this.ownConnection(this.cluster.timeout), signal: this.stopping.signal }))
-      .catch(() => leave(this.ownConnection(LEAVE_TIMEOUT))) // A worker that stops tries only briefly.
-      .catch(ignore) // The membership and its deliveries then expire.
-      .finally(() => this.leaving.delete(left));
-    this.leaving.add(left);
-  }
-
-  private ownConnection(timeout: number): RequestOptions {
-    return { lane: 'waiting', outlivesClient: true, timeout };
+    await this.membership.join();
   }
 }

@@ -14,7 +14,7 @@ import { inspect } from 'node:util';
 
 const [folder, address, chosen, ...given] = process.argv.slice(2);
 const require = createRequire(import.meta.url);
-const { connect, DeniedError, LockLostError, StoppedError } = require(folder);
+const { connect, DeadLetter, DeniedError, LockLostError, Postpone, Retry, StoppedError } = require(folder);
 
 const LONG = 3_600_000; // A TTL or visibility timeout of this length does not expire during a test.
 const port = address.split(':').at(-1);
@@ -66,6 +66,17 @@ async function workUntil(queue, options, handler, condition) {
   await Promise.all([working, until(condition).then(() => stop.abort())]);
 }
 
+/** Returns the outcome of a call for each value that a handler returns. The handler calls a function instead. */
+async function resultsOf(topic, values) {
+  const queue = client.queue(topic);
+  let outcomes;
+  await queue.create({ partitions: 1, maxDeliveries: 1 });
+  Promise.all(values.map((_, index) => queue.call(index, { timeout: LONG }).catch((error) => error))).then((all) => (outcomes = all));
+  const handler = ({ payload }) => (typeof values[payload] === 'function' ? values[payload]() : values[payload]);
+  await workUntil(queue, {}, handler, () => outcomes);
+  return outcomes;
+}
+
 const cases = {
   async thousandLocks() {
     const { signal } = new AbortController();
@@ -86,7 +97,9 @@ const cases = {
       throw new Error('This must not become an unhandled rejection.');
     };
     const lock = await client.lock('blocked', { ttl, onLost });
+    const { signal } = lock;
     block(ttl * 0.81);
+    assert.equal(signal.aborted, true);
     assert.throws(() => lock.check(), LockLostError);
     await assert.rejects(client.cache.set('fenced', 1, { fence: lock }), LockLostError);
     await assert.rejects(lock.release(), LockLostError);
@@ -313,6 +326,111 @@ const cases = {
     }
   },
 
+  async binaryData() {
+    const { buffer } = new Uint8Array([1, 2, 3, 4]);
+    const shared = new SharedArrayBuffer(2);
+    new Uint8Array(shared).set([5, 6]);
+    const values = [buffer, shared, new DataView(buffer, 1, 2), new Uint16Array(buffer, 2), new Blob([buffer])];
+    const expected = [[1, 2, 3, 4], [5, 6], [2, 3], [3, 4], [1, 2, 3, 4]].map((bytes) => Buffer.from(bytes));
+    assert.deepEqual(await resultsOf('binary', values), expected);
+    const [queue, payloads] = [client.queue('binary-payloads'), []];
+    await queue.create({ partitions: 1 });
+    await queue.publishBatch(values.slice(0, 4));
+    await workUntil(queue, {}, ({ payload }) => payloads.push(payload), () => payloads.length === 4);
+    assert.deepEqual(payloads, expected.slice(0, 4));
+  },
+
+  async emptiedResults() {
+    class Hidden {
+      #value = 1;
+      get value() { return this.#value; }
+    }
+    const emptied = [
+      new Map([[1, 2]]), new Set([1]), new Response('body'), new Hidden(), /pattern/, new Blob([Buffer.alloc(2 << 20)]),
+      { file: new ArrayBuffer(1) }, [new Blob(['a'])], { unawaited: Promise.resolve(1) }, { error: new Error('lost') },
+    ];
+    assert.deepEqual((await resultsOf('emptied', emptied)).map(({ code }) => code), emptied.map(() => 'BADRESULT'));
+    const carried = [
+      {}, Object.create(null), new (class Empty {})(), new Date(0), new URL('http://localhost/'), Object(7),
+      { file: Buffer.from('a'), numbers: new Float32Array([0.5]), none: [] }, Object.assign(new Map(), { toJSON: () => 1 }),
+    ];
+    assert.deepEqual(await resultsOf('carried', carried), JSON.parse(JSON.stringify(carried)));
+  },
+
+  async causes() {
+    const cyclic = new AggregateError([], 'loop');
+    cyclic.errors.push(cyclic.cause = cyclic);
+    const endless = () => Object.defineProperty(new Error('again'), 'cause', { get: endless });
+    const unreadable = { get: assert.fail };
+    const reasons = new Map([
+      [new TypeError('fetch failed', { cause: new AggregateError([new Error('refused'), 7], 'all') }),
+        'TypeError: fetch failed; caused by AggregateError: all; including Error: refused; including 7'],
+      [new Error('quoted\n    at somewhere', { cause: new Error('inner') }), 'Error: quoted; caused by Error: inner'],
+      [cyclic, 'AggregateError: loop'],
+      [endless(), times(8, () => 'Error: again').join('; caused by ')],
+      [Object.defineProperties(new AggregateError([], 'shy'), { cause: unreadable, errors: unreadable }), 'AggregateError: shy'],
+    ]);
+    const failures = await resultsOf('causes', [...reasons.keys()].map((error) => () => Promise.reject(error)));
+    assert.deepEqual(failures.map(({ reason }) => reason), [...reasons.values()]);
+  },
+
+  async aggregates() {
+    const [queue, rejections] = [client.queue('aggregates'), record('QUEUE.NACK')];
+    const groups = [
+      [[new Postpone(LONG), new AggregateError([new Postpone(2 * LONG)])], `DELAY ${2 * LONG} SILENT`],
+      [[new Retry(LONG), new Postpone(3 * LONG), new Retry(2 * LONG)], `DELAY ${2 * LONG} FAIL`],
+      [[new Retry(LONG), new Error('bug')], 'FAIL'],
+      [[new Error('bug'), new DeadLetter('hopeless')], 'FATAL'],
+      [[], 'FAIL'],
+    ];
+    await queue.create({ partitions: 1, backoff: LONG, backoffMax: LONG });
+    await queue.publishBatch(times(groups.length, String));
+    await workUntil(queue, {}, ({ payload }) => Promise.reject(new AggregateError(groups[payload][0])), () => rejections[4]);
+    assert.deepEqual(rejections.map(({ args }) => args.slice(4, -2).join(' ')), groups.map(([, mode]) => mode));
+  },
+
+  async signsOfLoss() {
+    const signs = {
+      lost: (message) => message.lost,
+      'later-signal': (message) => message.signal.aborted,
+      aborted: (message, signal) => signal.aborted,
+      reason: (message, signal) => signal.reason instanceof Error,
+      throwIfAborted: (message, signal) => !assert.throws(() => signal.throwIfAborted(), { name: 'TimeoutError' }),
+    };
+    for (const name of [...Object.keys(signs), 'event']) {
+      const [queue, seen] = [client.queue(`loss-${name}`), []];
+      await queue.create({ partitions: 1 });
+      await queue.publish('job');
+      await workUntil(queue, {}, async (message) => {
+        const signal = name === 'later-signal' ? undefined : message.signal;
+        const event = name === 'event' && once(signal, 'abort');
+        seen.push(message.lost);
+        jump(2 * LONG, 2 * LONG);
+        seen.push(event ? Boolean(await event) : signs[name](message, signal), message.lost, message.signal.aborted);
+      }, () => seen.length > 1);
+      assert.deepEqual(seen, [false, true, true, true], name);
+      // The server has not taken the message back, so it accepts the acknowledgement.
+      assert.equal(field(await client.command(['QUEUE.LAG', queue.topic, 'GROUP', 'workers']), 'lag'), 0);
+    }
+  },
+
+  async strictCommit() {
+    const [queue, attempts, deliveries] = [client.queue('{full}jobs'), record('EXEC'), []];
+    const isRefused = (error) => /OOM/.test(error?.message) || assert.ifError(error);
+    await queue.create({ partitions: 1, maxDeliveries: 1 });
+    await queue.publish('job');
+    await client.command(['SETRANGE', 'ballast', 1_000_000, 'x']);
+    await client.command(['CONFIG', 'SET', 'maxmemory-db0', '100kb']);
+    await until(() => client.command(['SET', 'probe', 1]).then(() => undefined, (error) => error).then(isRefused));
+    const room = until(() => attempts.length >= 3).then(() => client.command(['CONFIG', 'SET', 'maxmemory-db0', 0]));
+    await workUntil(queue, {}, async (message) => {
+      await message.commit(['INCR', '{full}count'], ['SET', '{full}result', Buffer.alloc(900_000)]).finally(() => deliveries.push(message.deliveries));
+    }, () => deliveries.length > 0);
+    assert.deepEqual([deliveries, String(await client.cache.get('{full}count'))], [[1], '1']);
+    assert.match(warnings[0], /waits until the database has room/);
+    await room;
+  },
+
   async failedCommit() {
     const [queue, rejections, results] = [client.queue('{shop}payments'), record('QUEUE.NACK'), []];
     await queue.create({ partitions: 1 });
@@ -383,6 +501,7 @@ const cases = {
       () => queue.publish({ json: 1, delay: 5 }),
       () => queue.publishBatch([...times(1000, String), undefined]),
       () => queue.redrive([]),
+      () => queue.work(() => {}, { isolate: 'no' }),
       () => queue.schedule('a', { cron: '@daily', every: 1000 }),
     ];
     await assert.rejects(client.queue('jobs').discardDeadLetters(undefined, { group: 'g' }), TypeError);
