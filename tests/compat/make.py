@@ -31,6 +31,7 @@ import compat_logs  # noqa: E402
 import compat_streams  # noqa: E402
 import compat_version_9  # noqa: E402
 import compat_version_10  # noqa: E402
+import compat_version_11  # noqa: E402
 from redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from support.archiver import Archiver  # noqa: E402
@@ -231,8 +232,17 @@ def with_pauses(cluster: harness.Cluster) -> Made:
     return cluster, [], list(compat_version_9.PAUSE_SETTINGS)
 
 
-def with_queues(cluster: harness.Cluster) -> Made:
-    """Fills an unstarted cluster with topics and schedules, and kills it. Under Raft it also leaves an archive.
+def fill_queues(node: harness.Node, say: fill.Say, when: str) -> None:
+    compat_version_10.fill(say, when)
+    compat_version_10.schedule(harness.BINARY, node, when)
+
+
+def fill_tenants(_: harness.Node, say: fill.Say, when: str) -> None:
+    compat_version_11.fill(say, when)
+
+
+def with_archive(cluster: harness.Cluster, write_records: Callable[[harness.Node, fill.Say, str], None]) -> Made:
+    """Fills an unstarted cluster with write_records(), and kills it. Under Raft it also leaves an archive.
 
     The late records are in no snapshot, and not in the archive's base.
     """
@@ -240,22 +250,37 @@ def with_queues(cluster: harness.Cluster) -> Made:
     groups = 1 if is_pbft else 2
     say = start_with(cluster, {'GROUPS': str(groups)})
     tags = compat_data.tags_of(say, groups)
-    compat_version_10.fill(say, 'early')
-    compat_version_10.schedule(harness.BINARY, cluster.nodes[0], 'early')
+    write_records(cluster.nodes[0], say, 'early')
     # Under PBFT, the first snapshot may be of an earlier checkpoint.
     compat_data.make_snapshots(say, cluster.nodes, tags * 2 if is_pbft else tags)
+    # Raft groups share the log, so another group's snapshot may be almost due. It must not cover the late records.
+    for _ in range(0 if is_pbft else 10):
+        say('SET', 'filler', 'x' * 200000)
+        say('DEL', 'filler')
     with contextlib.nullcontext() if is_pbft else Archiver(cluster, binary=harness.BINARY) as archiver:
         if archiver:
             archiver.catch_up()
         snapshots = [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
-        compat_version_10.fill(say, 'late')
-        compat_version_10.schedule(harness.BINARY, cluster.nodes[0], 'late')
+        write_records(cluster.nodes[0], say, 'late')
         if archiver:
             archiver.stop()
     assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
     for node in cluster.nodes:
         node.kill()
     return cluster, tags, ['GROUPS']
+
+
+def with_full_memory(cluster: harness.Cluster) -> Made:
+    """Fills the memory of an unstarted cluster, and kills it. The refused writes are in no snapshot."""
+    say = start_with(cluster, compat_version_11.FULL_SETTINGS)
+    compat_version_11.fill_node(say, 'early')
+    compat_data.snapshot_each_node(say, cluster.nodes)
+    snapshots = [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    compat_version_11.fill_node(say, 'late')
+    assert snapshots == [node.metric('synaxis_snapshots_total') for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.kill()
+    return cluster, [], list(compat_version_11.FULL_SETTINGS)
 
 
 def in_redis(fill_cluster: Callable[[harness.Cluster], Made]) -> Made:
@@ -328,6 +353,10 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
         return compat_version_9.pause_questions(), []
     if name.startswith('queues'):
         return compat_version_10.questions(), compat_version_10.acts(say)
+    if name.startswith('tenants'):
+        return compat_version_11.questions(), compat_version_11.acts()
+    if name == 'full':
+        return compat_version_11.full_questions(), []
     if name.startswith('streams'):
         return compat_streams.questions(tags, generic), compat_streams.acts(tags, generic)
     reads, acts = fill.questions(say, tags, has_locks=has_locks), (fill.lock_acts(say) if has_locks else []) + fill.acts(tags)
@@ -427,8 +456,11 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'limits_pbft': lambda: with_limits(unstarted(4, pbft=True)),
     'pauses': lambda: with_pauses(unstarted(3)),
     'pauses_pbft': lambda: with_pauses(unstarted(4, pbft=True)),
-    'queues': lambda: with_queues(unstarted(3, sharded=True)),
-    'queues_pbft': lambda: with_queues(unstarted(4, pbft=True)),
+    'queues': lambda: with_archive(unstarted(3, sharded=True), fill_queues),
+    'queues_pbft': lambda: with_archive(unstarted(4, pbft=True), fill_queues),
+    'tenants': lambda: with_archive(unstarted(3, sharded=True), fill_tenants),
+    'tenants_pbft': lambda: with_archive(unstarted(4, pbft=True), fill_tenants),
+    'full': lambda: with_full_memory(unstarted(1)),
     **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
 }
 LOG_MEMBERS = ','.join(f'{name}@127.0.0.1:{port}' for name, port in LOG_PORTS.items())
@@ -451,6 +483,8 @@ RELEASES: dict[str, tuple[list[str], list[str]]] = {
                 ['engine', 'engine_pbft']),
     '0f1b047': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft'],
                 ['engine', 'engine_pbft']),
+    '5c298e9': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft',
+                 'tenants', 'tenants_pbft', 'full'], ['engine', 'engine_pbft']),
 }
 
 

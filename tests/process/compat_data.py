@@ -20,7 +20,7 @@ from redis_state import RedisState
 from resp import RespError, encode
 
 FOLDER = os.path.join(ROOT, 'tests', 'compat')
-ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'oldest_ready_ms', 'age_ms', 'idle', 'inactive')
+ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'oldest_ready_ms', 'age_ms', 'idle', 'inactive', 'remaining_ms')
 # The tolerance of "about N ms". It covers a test on a slow machine plus the time taken to write the data set.
 NEAR_MS = 15 * 60 * 1000
 
@@ -95,7 +95,7 @@ def steady(command, reply, tokens):
     """
     command = split_database(command)[1]
     if isinstance(reply, dict):
-        return {name: f'about {value} ms' if name in ELAPSED else
+        return {name: f'about {value} ms' if name in ELAPSED and value is not None else
                 f'above {tokens[command[1]]}' if name in ('token', 'lock_id') and int(value) > tokens.get(command[1], int(value)) else
                 steady(command, value, tokens) for name, value in reply.items()}
     if command[0] == 'PTTL' and reply > 0:

@@ -78,6 +78,7 @@ SECONDARY = """
     test_cache_drivers test_cache_faults test_cache_memory test_cache_metrics test_cache_ops test_cache_replaced_disk test_cache_state
     test_cache_track test_can_stop test_catch_up test_ceiling test_certificates test_chart test_checkout test_command_sizes
     test_compat_data.test_a_replay_keeps_the_pauses_of_its_version_under_pbft test_compat_queues.test_workers_continue_before_the_upgrade
+    test_compat_tenants.test_quotas_limits_and_retries_outlast_the_upgrade_under_pbft
     test_compose test_console_jobs test_crash test_databases test_disk test_disk_space test_downtime test_drivers test_dump test_eval
     test_eviction test_examples_go test_export test_gateway_deployment test_geo test_growth test_hashes_zsets test_huge_arguments
     test_import test_import_append_only test_import_file test_import_follow test_inspect test_job_sizes test_keyspace_events

@@ -7,6 +7,7 @@ import json
 import compat_contents
 import compat_version_9
 import compat_version_10
+import compat_version_11
 from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
@@ -119,7 +120,7 @@ def test_replicas_of_two_programs_agree_on_queues_at_version_10():
 
 
 def test_replicas_of_two_programs_agree_on_queues_at_version_11():
-    agree_on_records('5c298e9', compat_version_10)
+    agree_on_records('5c298e9', compat_version_10, compat_version_11)
 
 
 def test_numsub_whole_scans_and_switches_wait_for_version_10():
