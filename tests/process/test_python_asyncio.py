@@ -25,7 +25,7 @@ def with_client(test):
 
     @functools.wraps(test)
     def run():
-        with one_node() as (node, _), mock.patch('synaxis._worker.LEAVE_TIMEOUT', PATIENCE):
+        with one_node() as (node, _), mock.patch('synaxis._worker.LEAVE_TIMEOUT', PATIENCE), mock.patch('synaxis._membership.LEAVE_TIMEOUT', PATIENCE):
             asyncio.run(main(node))
     return run
 

@@ -75,7 +75,8 @@ def test_failures_are_retried_and_become_dead_letters():
 
 def test_a_delivery_is_extended_until_its_receipt_is_stale():
     with (one_node() as (node, client), mock.patch('synaxis._worker.now', return_value=0) as clock,
-          mock.patch('synaxis._delivery.now', clock), mock.patch('synaxis._worker.EXTEND_TIMEOUT', LONG)):
+          mock.patch('synaxis._delivery.now', clock), mock.patch('synaxis._consumer.now', clock),
+          mock.patch('synaxis._extension.now', clock), mock.patch('synaxis._extension.TIMEOUT_MAX', LONG)):
         relay, received, finish = Relay(node), SimpleQueue(), threading.Event()
         mail = create(synaxis.connect(addresses(relay)), 'mail')
         mail.publish('slow')

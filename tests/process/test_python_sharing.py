@@ -123,8 +123,8 @@ def test_a_client_renews_locks_in_one_event_loop_after_another():
             asyncio.run(hold())
 
 
-@mock.patch('synaxis._worker.GATHER_TIME', PATIENCE)
-@mock.patch('synaxis._worker.SHARED_ACK_AGE_MAX', LONG)
+@mock.patch('synaxis._consumer.GATHER_TIME', PATIENCE)
+@mock.patch('synaxis._consumer.SHARED_ACK_AGE_MAX', LONG)
 def test_one_acknowledgement_travels_with_the_next_request():
     async def with_tasks(address, topic, *arguments, **options):
         async with synaxis.asyncio.connect(address) as other:
@@ -157,7 +157,7 @@ def test_a_refused_acknowledgement_is_repeated_while_the_next_request_waits():
         relay.hold('QUEUE.ACK').deliver(b'-BUSY try again\r\n')
         repeat = relay.hold('QUEUE.ACK')
         client.queue('mail').publish('text')
-        with mock.patch('synaxis._worker.BLOCK_TIME', LONG), working(synaxis.connect(addresses(relay)).queue('mail'), id):
+        with mock.patch('synaxis._consumer.BLOCK_TIME', LONG), working(synaxis.connect(addresses(relay)).queue('mail'), id):
             repeat.wait()
             repeat.deliver()
 

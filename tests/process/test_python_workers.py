@@ -66,6 +66,7 @@ def test_a_failed_command_of_a_commit_is_logged_and_can_raise():
 
 
 @mock.patch('synaxis._worker.LEAVE_TIMEOUT', PATIENCE)
+@mock.patch('synaxis._membership.LEAVE_TIMEOUT', PATIENCE)
 def test_an_ordinary_shutdown_uses_up_no_delivery():
     async def main(how):
         async def handler(message):
@@ -102,6 +103,7 @@ def test_an_ordinary_shutdown_uses_up_no_delivery():
 
 
 @mock.patch('synaxis._worker.LEAVE_TIMEOUT', PATIENCE)
+@mock.patch('synaxis._membership.LEAVE_TIMEOUT', PATIENCE)
 def test_a_shutdown_still_acknowledges_finished_work():
     async def main(turns):
         client, finished = await synaxis.asyncio.connect(addresses(node)), asyncio.Event()
@@ -119,6 +121,7 @@ def test_a_shutdown_still_acknowledges_finished_work():
 
 
 @mock.patch('synaxis._worker.LEAVE_TIMEOUT', PATIENCE)
+@mock.patch('synaxis._membership.LEAVE_TIMEOUT', PATIENCE)
 def test_an_exit_in_a_subtask_fails_no_other_delivery():
     async def main():
         async def job(message):
@@ -142,8 +145,8 @@ def test_an_exit_in_a_subtask_fails_no_other_delivery():
 
 @mock.patch('synaxis._asyncio_worker.CATCH_UP_MAX', PATIENCE)
 @mock.patch('synaxis._asyncio_runtime.TURN_TIME_MAX', PATIENCE)
-@mock.patch('synaxis._worker.EXTEND_TIMEOUT', PATIENCE)
-@mock.patch('synaxis._worker.FIRST_EXTEND_DELAY', 0.1)
+@mock.patch('synaxis._extension.TIMEOUT_MAX', PATIENCE)
+@mock.patch('synaxis._consumer.FIRST_EXTEND_DELAY', 0.1)
 @mock.patch('synaxis._lock.RENEW_AFTER', 0.1 / LONG)
 def test_acknowledgements_and_renewals_go_out_between_blocking_handlers():
     async def main():

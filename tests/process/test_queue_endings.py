@@ -98,7 +98,7 @@ def test_version_11_behaves_as_its_release_until_the_upgrade() -> None:
                 expect_error('ERR', client.cmd, *LEAVE, 'KEEP')
                 replies.append(client.cmd('EVAL', 'return {pcall(redis.acl_check_cmd, unpack(ARGV))}', 0, *LEAVE, 'KEEP'))
             if program != BINARY:
-                node.stop()
+                node.terminate()
         assert replies[0] == replies[1], replies
         with node.client(timeout=60) as client:
             publish(client, 'jobs', 'job')

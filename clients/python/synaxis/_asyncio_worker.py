@@ -99,6 +99,9 @@ class AsyncioWorker(Worker):
             result, failure = task.result()
         except (asyncio.CancelledError, KeyboardInterrupt) as error:
             result, failure = None, error
+            if isinstance(error, asyncio.CancelledError) and delivery.lost and not (delivery.is_overdue or delivery.stale):
+                failure = TimeoutError('the delivery could not be extended in time')
+                failure.__cause__ = error
         if delivery.has_exited:
             delivery.is_excused = False
             return None, RuntimeError('the event loop was shut down')
@@ -126,7 +129,7 @@ class AsyncioWorker(Worker):
         """Waits if other handlers have just blocked the event loop. Returns False if this one should not start."""
         while spent := self._spent_slice():
             await spent.may_start.wait()
-            if delivery.stale or self.should_stop():
+            if delivery.lost or self.should_stop():
                 return False
         return True
 

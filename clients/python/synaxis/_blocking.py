@@ -106,6 +106,8 @@ class Message(BaseMessage):
         Give the topic and the keys the same hash tag, as in '{shop}orders', so that they are in one Raft group.
         If the transaction itself fails, so does the delivery. The code STALERECEIPT means that the message was lost.
         If a ceiling such as WORK_CEILING stops the transaction after a write, the message becomes a dead letter.
+        In a full database, the call waits until there is room. If the worker stops first, it raises the server's error,
+        and the message is returned without using up a delivery.
 
         As in Redis, a command that fails does not undo the others, so the message is not delivered again. The failure
         is logged, and its reply is an Error. With `raise_on_error`, the call raises CommitError instead of returning.
@@ -173,7 +175,7 @@ class Queue:
 
     def work(self, handler: Callable[[Message], object], *, group: str = 'workers', concurrency: int = 1,
              visibility: Duration | None = None, time_limit: Duration | None = None,
-             stop: threading.Event | None = None) -> None:
+             stop: threading.Event | None = None, isolate: bool = True) -> None:
         """Runs `handler` for each message until it is stopped. It outlasts any outage of the cluster.
 
         A message is acknowledged when the handler returns, and retried after the topic's backoff when it raises
@@ -187,10 +189,12 @@ class Queue:
             concurrency: The number of threads that run the handler.
             visibility: How soon a message is delivered again if this process dies. It is extended for as long as the
                 handler runs. The default is the topic's.
-            time_limit: After this time, the delivery has failed: it is not extended, and Message.lost is true. A thread
-                that still runs when the delivery expires is left alone, and another takes its place.
+            time_limit: After this time, the delivery has failed, and Message.lost is true. A thread that still runs
+                half a second later is left alone, and another takes its place.
             stop: The worker stops when this is set. Without it, a worker on the main thread stops at the first SIGINT
                 or SIGTERM, and a second signal has its usual effect.
+            isolate: A message whose previous delivery timed out may have crashed its worker. Unless this is False, its
+                last delivery runs alone, so that another crash makes no other message a dead letter.
         """
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise TypeError('handler must be a function that is not async: use synaxis.asyncio for those')
@@ -205,7 +209,7 @@ class Queue:
         handles_signals = stop is None and threading.current_thread() is threading.main_thread()
         # This event is only polled. A signal handler that sets an Event deadlocks if it interrupts that Event's wait().
         stop = stop or threading.Event()
-        worker = Worker(self._cluster, self.topic, group, invoke, concurrency, visibility, time_limit, stop.is_set)
+        worker = Worker(self._cluster, self.topic, group, invoke, concurrency, visibility, time_limit, isolate, stop.is_set)
         with set_on_signal(stop) if handles_signals else contextlib.nullcontext():
             run(worker.run())
 

@@ -3,11 +3,12 @@ import contextlib
 import logging
 import math
 import re
+import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ._channel import Channel, Kind, Lane
-from ._errors import CommitError, Error, RefusedError, UnknownOutcomeError
+from ._channel import RETRY_PAUSE, Channel, Kind, Lane
+from ._errors import CommitError, Error, RefusedError, UnknownOutcomeError, lacks_room
 from ._protocol import Command, Value, encode, transaction_command
 from ._result import ReplyAddress
 from ._runtime import BlockingEvent
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 log = logging.getLogger('synaxis')
 
 SHOWN_BYTES_MAX = 200
+ROOM_PAUSE_MAX = 1.0  # the longest pause between the attempts to commit in a full database
 CLOCK_INTERVAL = 1.0  # A wait reads the clock this often, because its timer stops while the machine is suspended.
 
 
@@ -67,19 +69,28 @@ class Delivery:
     """A worker's claim to a message. The defaults are for a message that a test has constructed."""
 
     def __init__(self, worker: 'Worker | None' = None, id: str = '', receipt: bytes = b'', visibility: float = math.inf,
-                 expires_at: float = math.inf, extend_at: float = math.inf, number: int = 1) -> None:
+                 expires_at: float = math.inf, extend_at: float = math.inf, number: int = 1,
+                 previous: bytes | None = None) -> None:
         self.worker = worker
         self.id = id
         self.number = number  # The first delivery of a message is number 1.
+        self.previous = previous  # This is how the previous delivery ended, in the server's words.
         self.receipt = receipt
         self.visibility = visibility
         self.expires_at = expires_at
         self.extend_at = extend_at
+        self.is_extension_late = False  # The last extension got no reply.
         self.limit_at = math.inf
+        self.thread_id = 0  # This thread runs the handler.
         self.cancel: Callable[[], object] | None = None  # This cancels the handler's task.
         self._cancelled = BlockingEvent()
         self.stale = self.abandoned = self.committing = self.committed = False
         self.has_started = self.has_returned = self.is_settling = False
+        self.is_waiting_for_room = False  # A full database has refused the commit, which is being repeated.
+        self.is_hang_reported = False  # The handler has ignored its time limit, and the server has been told.
+        self._reports = [True]  # Whoever pops this reports the outcome. Unlike a mutex, it can be pickled.
+        self._was_lost = False
+        self._time_left = math.inf  # This remains of the time limit while the commit waits for room.
         self.has_exited = False  # A subtask of its handler has ended the event loop.
         self.is_excused = False  # The message is returned, and the delivery does not count as a failed one.
         self.return_delay = 0.0
@@ -91,7 +102,7 @@ class Delivery:
         """Applies the time limit to the block, which runs the handler."""
         assert self.worker
         self.limit_at = min(self.limit_at, now() + self.worker.time_limit)
-        self.has_started = True
+        self.has_started, self.thread_id = True, threading.get_ident()
         try:
             yield
             self.has_returned = True
@@ -104,8 +115,35 @@ class Delivery:
         return now() >= self.limit_at
 
     @property
+    def lost_at(self) -> float:
+        """The time at which the delivery is lost, unless it is extended. Only the time limit applies after a commit."""
+        return min(self.limit_at, math.inf if self.committed else self.expires_at)
+
+    @property
     def lost(self) -> bool:
-        return self.is_overdue or (not self.committed and (self.stale or now() >= self.expires_at))
+        """Once this is true it stays so, because a cancellation cannot be undone."""
+        if (self.stale and not self.committed) or now() >= self.lost_at:
+            self._was_lost = True
+        return self._was_lost
+
+    def note_extension(self, expires_at: float) -> None:
+        """Records the server's new deadline. One that arrives too late does not undo the loss."""
+        if now() >= self.lost_at:
+            self._was_lost = True
+        self.expires_at, self.is_extension_late = expires_at, False
+
+    def note_stale_receipt(self) -> None:
+        """Records that the server has taken the message back, unless this delivery's own report may be the cause."""
+        if not (self.committing or self.committed or self.is_settling):
+            self.stale = True
+            self.signal_cancellation()
+
+    def take_report(self) -> bool:
+        """Returns True to the first caller, who must report the outcome."""
+        try:
+            return self._reports.pop()
+        except IndexError:
+            return False
 
     def __getstate__(self) -> dict[str, Any]:
         """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
@@ -115,12 +153,11 @@ class Delivery:
         """Blocks its thread until `lost` is true, for at most `timeout` seconds, and returns `lost`."""
         deadline = now() + timeout
         while not self.lost and now() < deadline:
-            until = min(deadline, self.limit_at, math.inf if self.committed else self.expires_at)
-            event = BlockingEvent() if self.committed else self._cancelled  # Only the time limit applies after a commit.
-            await event.wait(min(until - now(), CLOCK_INTERVAL))
+            await self._cancelled.wait(min(min(deadline, self.lost_at) - now(), CLOCK_INTERVAL))
         return self.lost
 
     def signal_cancellation(self) -> None:
+        self._was_lost = True
         self._cancelled.set()
         cancel, self.cancel = self.cancel, None
         if cancel:
@@ -128,7 +165,7 @@ class Delivery:
 
     def commit(self, commands: Sequence[Command], raise_on_error: bool) -> Coroutine[Any, Any, list[Any]]:
         """Returns a coroutine that executes commands with the acknowledgement. Unless it succeeds, the delivery fails."""
-        if not self.worker or self.committed or self.committing:
+        if not self.worker or self.committed or self.committing or self.is_waiting_for_room:
             raise ValueError('only a message from a worker can be committed, and only once')
         self.commit_failure = RuntimeError('the commit was not awaited')
         return self._commit(self.worker, commands, raise_on_error)
@@ -152,8 +189,40 @@ class Delivery:
         return replies
 
     async def _execute(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
-        """Sends the transaction, and returns the replies to the application's commands."""
-        await worker.answer(self, 'committing')  # The caller would otherwise take the acknowledgement for the end.
+        """Repeats the transaction until the database has room, and returns the replies to the application's commands."""
+        pause, is_announced, uncertainty = RETRY_PAUSE, False, None
+        try:
+            while True:
+                # The caller would otherwise take the acknowledgement for the end.
+                is_announced = is_announced or await worker.answer(self, 'committing')
+                try:
+                    return await self._transact(worker, commands)
+                except Error as error:
+                    if not lacks_room(error):
+                        raise uncertainty or error from None  # A refusal may be the effect of an earlier attempt.
+                    if isinstance(error, UnknownOutcomeError):
+                        uncertainty = error
+                    worker.report_no_room(error)
+                    if not await self._wait_for_room(worker, pause):
+                        raise uncertainty or error from None
+                pause = min(2 * pause, ROOM_PAUSE_MAX)
+        finally:
+            if self.is_waiting_for_room:
+                self.is_waiting_for_room = False
+                self.limit_at = min(self.limit_at, now() + self._time_left)
+
+    async def _wait_for_room(self, worker: 'Worker', pause: float) -> bool:
+        """Pauses, with the time limit suspended. Returns False if the message must be returned instead."""
+        if not self.is_waiting_for_room and not self.lost:
+            self.is_waiting_for_room, self._time_left, self.limit_at = True, self.limit_at - now(), math.inf
+        self.committing, self.is_excused = False, True  # A cancellation during the pause is not the job's fault.
+        await worker.stopping.wait(pause)
+        if self.lost or worker.should_stop():
+            return False
+        self.committing, self.is_excused = True, False
+        return True
+
+    async def _transact(self, worker: 'Worker', commands: Sequence[Command]) -> list[Any]:
         if self.is_overdue:
             raise RefusedError('STALERECEIPT the handler has exceeded its time limit', 'STALERECEIPT')
         transaction = [*commands, worker.command('QUEUE.ACK', self.receipt)]

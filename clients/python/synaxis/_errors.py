@@ -82,7 +82,7 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
 # These failures can pass without any change to the request.
 TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
-_PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP', 'FULL', 'OOM')
+_PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
 # A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
 _TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",
             "ERR 'FORCE' is not a message ID")
@@ -90,7 +90,12 @@ _TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STA
 
 def may_pass(error: Error) -> bool:
     """Returns True if work in the background should continue after this error."""
-    return isinstance(error, TRANSIENT) or error.code in _PASSING_CODES
+    return isinstance(error, TRANSIENT) or error.code in _PASSING_CODES or lacks_room(error)
+
+
+def lacks_room(error: BaseException) -> bool:
+    """Returns True if the server refuses a request until its database has more memory or disk space."""
+    return isinstance(error, (RefusedError, UnknownOutcomeError)) and error.code in ('OOM', 'FULL')
 
 
 def error_from_reply(text: str) -> Error:

@@ -1,20 +1,25 @@
 """Runs the handler of one delivery, and reports every outcome except the acknowledgement, which deliveries share."""
+import contextlib
 import logging
 import os
+import sys
 import threading
 from typing import TYPE_CHECKING, Any
 
+from ._channel import Channel, Lane
 from ._delivery import Delivery
-from ._errors import Error
-from ._outcome import DeadLetter, Postpone, check_result, exit_child, failure_reason, nack_options
+from ._errors import Error, lacks_room
+from ._outcome import DeadLetter, Postpone, check_result, decisive, exit_child, failure_reason, nack_options, traceback_of
 from ._result import encode_result, reply_address
 from ._sockets import fork_guard
-from ._time import milliseconds
+from ._time import TICK, milliseconds
 
 if TYPE_CHECKING:
     from ._worker import Worker
 
 log = logging.getLogger('synaxis')
+
+ROOM_PAUSE = 3.0  # how long a worker keeps a message whose handler has found a database full
 
 
 async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -> bool:
@@ -31,7 +36,10 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
             exit_child(failure)
         await worker.park_in_child()
     check_result(result)
-    if delivery.committed and failure is None:
+    if not delivery.take_report():
+        while not delivery.is_hang_reported:  # A worker that ended before the report would return the message.
+            await worker.cluster.runtime.sleep(TICK)
+    elif delivery.committed and failure is None:
         await _store_result(worker, delivery, result)
     elif delivery.committed and failure is not None:
         log.error('the handler of the message %s failed after its commit', delivery.id, exc_info=failure)
@@ -48,20 +56,49 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
     return False
 
 
+async def reject_hung(worker: 'Worker', delivery: Delivery) -> None:
+    """Reports the failure of a handler that still runs after its time limit, with the place where its thread is."""
+    frame = sys._current_frames().get(delivery.thread_id) if worker.cluster.runtime.is_blocking else None
+    try:
+        await _reject(worker, delivery, _time_limit_error().with_traceback(traceback_of(frame)))
+    except Error as error:
+        worker.report(error)
+    finally:
+        delivery.is_hang_reported = True
+
+
+def _time_limit_error() -> TimeoutError:
+    return TimeoutError('the handler exceeded its time limit')
+
+
 async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure: BaseException | None) -> bool:
     if delivery.is_overdue and (failure is None or not worker.is_cancelled):
-        cause, failure = failure, TimeoutError('the handler exceeded its time limit')
+        cause, failure = failure, _time_limit_error()
         failure.__cause__ = cause
     if failure is None:
         failure = delivery.commit_failure
     if failure is None:
         await _store_result(worker, delivery, result)
-    elif isinstance(failure, Postpone):
+        return True
+    failure = decisive(failure)
+    if isinstance(failure, Postpone):
         delivery.return_delay = failure.delay
+        await _give_back(worker, delivery)
+    elif isinstance(failure, Error) and lacks_room(failure) and await _allows_retries(worker):
+        worker.report_no_room(failure)
+        delivery.is_settling = False
+        await worker.stopping.wait(ROOM_PAUSE)
         await _give_back(worker, delivery)
     else:
         await _reject(worker, delivery, failure)
-    return failure is None
+    return False
+
+
+async def _allows_retries(worker: 'Worker') -> bool:
+    """Returns True if the topic is known to let a handler run twice."""
+    with contextlib.closing(Channel(worker.cluster, Lane.ORDINARY)) as channel:
+        await worker.read_topic_options(channel)
+    return worker.max_deliveries not in (None, 1)
 
 
 def _stopped_halfway(failure: BaseException | None) -> bool:

@@ -18,6 +18,7 @@ PAUSE_MAX = 60.0  # how long a running last delivery keeps the worker from takin
 EXCLUSION_MAX = 600.0  # how long it keeps the worker from taking another last delivery
 RETURN_DELAY = 1.0  # This keeps a returned message from coming straight back to a worker that is still consuming.
 MARGIN_ABOVE = 3  # With a higher limit, two deliveries count as last, since a crash can strike one that is only held.
+FALLBACK_MAX_DELIVERIES = 5  # the server's default, which is assumed if the topic's limit cannot be read
 POLL_INTERVAL = 0.01
 REMEMBERED_MAX = 4096
 
@@ -62,17 +63,19 @@ class Isolation:
             self._requests -= 1
 
     def note_failure(self, delivery: Delivery) -> None:
-        """Records that a message has failed without a crash, which explains its later deliveries."""
+        """Records that a message has failed without a crash, in case the server is too old to say so."""
         with self._mutex:
             _remember(self._failed, delivery.id)
 
-    def admit(self, deliveries: list[Delivery], max_deliveries: int) -> None:
+    def admit(self, deliveries: list[Delivery], max_deliveries: int | None) -> None:
         """Registers the deliveries of one reply, and excuses those that must be returned. A limit of 0 means none."""
+        max_deliveries = FALLBACK_MAX_DELIVERIES if max_deliveries is None else max_deliveries
         last_from = max_deliveries - 1 if max_deliveries > MARGIN_ABOVE else max_deliveries
         with self._mutex:
             for delivery in sorted(deliveries, key=lambda delivery: -delivery.number):
                 self._held.add(delivery)
-                is_suspect = delivery.number > 1 and delivery.id not in self._failed
+                is_unexplained = delivery.previous == b'unknown' and delivery.id not in self._failed
+                is_suspect = delivery.number > 1 and (delivery.previous == b'timeout' or is_unexplained)
                 is_last = is_suspect and delivery.number >= last_from > 0
                 if self.is_paused or (is_last and self._must_postpone(delivery)):
                     delivery.is_excused = True
@@ -89,14 +92,14 @@ class Isolation:
         deadline = now() + min(delivery.visibility, WAIT_MAX)
         while self._must_wait(delivery) and now() < deadline:
             await self._runtime.sleep(POLL_INTERVAL)
-            if stop() or delivery.stale:
+            if stop() or delivery.lost:
                 return False
         if delivery is self._last:
             self._last_started_at = now()
             if self._must_wait(delivery):
                 log.warning('the last delivery of the message %s starts beside other handlers, which did not finish '
                             'in time', delivery.id)
-        return not delivery.is_excused
+        return not (delivery.is_excused or delivery.lost)
 
     def release(self, delivery: Delivery) -> None:
         """Forgets a delivery that is settled or abandoned."""

@@ -1,12 +1,16 @@
 """Interprets the ways in which a handler can end."""
 import contextlib
 import inspect
+import itertools
 import logging
 import os
 import sys
 import traceback
+from collections.abc import Iterator
+from types import FrameType, TracebackType
 from typing import NoReturn
 
+from ._errors import lacks_room
 from ._protocol import Command
 from ._time import DAY, Duration, milliseconds, seconds
 
@@ -14,6 +18,8 @@ log = logging.getLogger('synaxis')
 
 REASON_LENGTH_MAX = 1024
 REASON_BYTES_MAX = 4096  # including the stack trace
+DESCRIPTION_LENGTH_MAX = 2048  # including the causes
+ERRORS_MAX = 8  # the most exceptions that a reason describes
 FRAME_PREFIX = '\n    at '
 RETRY_DELAY_MAX = 365 * DAY
 
@@ -55,21 +61,77 @@ def _text(failure: BaseException) -> str:
         return 'the exception has no text'
 
 
+def _members(failure: BaseException) -> tuple[BaseException, ...]:
+    """Returns the exceptions in a group. Before Python 3.11, the class comes from the package exceptiongroup."""
+    is_group = any(base.__name__ == 'BaseExceptionGroup' for base in type(failure).__mro__)
+    return tuple(getattr(failure, 'exceptions', ())) if is_group else ()
+
+
+def _leaves(failure: BaseException) -> list[BaseException]:
+    """Returns the exceptions in a group and in its subgroups, or the exception itself if it is not a group."""
+    leaves, pending = [], [failure]
+    while pending:
+        members = _members(error := pending.pop())
+        pending += reversed(members)
+        leaves += [] if members else [error]
+    return leaves
+
+
+def _severity(failure: BaseException) -> tuple[int, float]:
+    if isinstance(failure, (Postpone, Retry)):
+        return 0 if isinstance(failure, Postpone) else 2, failure.delay
+    return 1 if lacks_room(failure) else 4 if isinstance(failure, DeadLetter) else 3, 0
+
+
+def decisive(failure: BaseException) -> BaseException:
+    """Returns the most severe member of a group, or the group itself if that member is an ordinary error."""
+    worst = max(_leaves(failure), key=_severity)
+    return worst if isinstance(worst, (DeadLetter, Retry, Postpone)) or lacks_room(worst) else failure
+
+
+def _descriptions(failure: BaseException) -> Iterator[str]:
+    """Describes an exception, the exceptions inside it, and their causes. A cancellation is not worth a mention."""
+    pending, seen = [('', failure)], set()
+    while pending:
+        relation, error = pending.pop()
+        if id(error) in seen or (relation and not isinstance(error, Exception) and not _members(error)):
+            continue
+        seen.add(id(error))
+        yield f'{relation}{type(error).__name__}: {_text(error)}'
+        if error.__cause__ is not None:
+            pending.append(('; caused by ', error.__cause__))
+        elif error.__context__ is not None and not error.__suppress_context__:
+            pending.append(('; while handling ', error.__context__))
+        pending += [('; including ', member) for member in reversed(_members(error))]
+
+
+def traceback_of(frame: FrameType | None) -> TracebackType | None:
+    """Returns the frames that a running thread has entered since the library started it."""
+    stack = whole = None
+    while frame:
+        stack = TracebackType(stack, frame, frame.f_lasti, frame.f_lineno or 0)
+        whole = stack if frame.f_globals.get('__package__') == __package__ else whole
+        frame = frame.f_back
+    return whole
+
+
 def _trace(failure: BaseException) -> str:
     """Returns the application's frames. The innermost comes first, because the server truncates a reason."""
     # The error for a time limit was never raised, but its cause shows where the handler was waiting.
-    stack = failure.__traceback__ or (failure.__cause__.__traceback__ if failure.__cause__ else None)
+    stacks = [failure.__traceback__ or (failure.__cause__.__traceback__ if failure.__cause__ else None)]
+    if _members(failure):
+        stacks.insert(0, max(_leaves(failure), key=_severity).__traceback__)
     return ''.join(f'{FRAME_PREFIX}{frame.f_code.co_name} ({frame.f_code.co_filename}:{line})'
-                   for frame, line in reversed(list(traceback.walk_tb(stack)))
+                   for stack in stacks for frame, line in reversed(list(traceback.walk_tb(stack)))
                    if frame.f_globals.get('__package__') != __package__)
 
 
 def failure_reason(failure: BaseException) -> bytes:
-    """Describes a handler's exception, with its stack trace unless it was raised to settle the message."""
+    """Describes a handler's exception, with its causes and stack trace unless it was raised to settle the message."""
     if isinstance(failure, (Retry, DeadLetter)):
         reason = _text(failure) or 'the handler failed'
     else:
-        reason = f'{type(failure).__name__}: {_text(failure)}{_trace(failure)}'
+        reason = ''.join(itertools.islice(_descriptions(failure), ERRORS_MAX))[:DESCRIPTION_LENGTH_MAX] + _trace(failure)
     return reason.encode('utf-8', 'backslashreplace')[:REASON_BYTES_MAX].decode('utf-8', 'ignore').encode()
 
 

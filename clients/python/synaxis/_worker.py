@@ -1,68 +1,47 @@
-"""Implements Queue.work().
-
-A consumer asks for as many messages as it has idle slots, so no message waits in this process while another worker is
-idle. The acknowledgements that have freed those slots travel with the request, and share its commit. The caller of
-work() extends the deliveries.
-"""
+"""Implements Queue.work(). Its caller supervises the consumers (_consumer.py) and their deliveries."""
 import contextlib
 import functools
 import logging
 import math
 import os
-import threading
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
+from ._channel import Channel, Kind, Lane
 from ._cluster import Cluster
 from ._connection import checked
+from ._consumer import Consumer
 from ._delivery import Delivery
-from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError, may_pass
-from ._handling import handle
+from ._errors import TRANSIENT, Error, StoppedError, lacks_room, may_pass
+from ._extension import extend
+from ._handling import reject_hung
 from ._isolation import Isolation
-from ._protocol import Command, Value, as_dict, check_integer, decode, program_name, unique_name
+from ._membership import LEAVE_TIMEOUT
+from ._protocol import Command, Value, as_dict, check_integer, program_name
 from ._runtime import Stop, Work
-from ._thread_pool import ThreadPool
-from ._time import DAY, TICK, Duration, milliseconds, now, seconds
+from ._time import DAY, TICK, Duration, now, seconds
 
 log = logging.getLogger('synaxis')
 
 CONCURRENCY_MAX = 1024
 SLOTS_MAX = 64  # the most handlers that share a consumer
 ABANDONED_MAX = 64  # the most handlers that may run beyond `concurrency` because they ignore their time limit
-BLOCK_TIME = 20.0
-GATHER_TIME = 0.002  # how long a request may wait for further handlers to end
-# An older delivery is acknowledged alone. Its Raft group may have failed since, which would hold up the next messages.
-SHARED_ACK_AGE_MAX = 1.0
-JOIN_INTERVAL = 3.0  # how often a busy consumer confirms its membership
-LEAVE_TIMEOUT = 3.0  # how long a worker that stops keeps trying to leave
-EXTEND_INTERVAL_MAX = 10.0  # Only an extension shows that a message was cancelled.
-EXTEND_TIMEOUT = 3.0  # how long one extension may hold up the others
-FIRST_EXTEND_DELAY = 0.5  # how long a handler runs before a delivery of unknown age is extended
+OVERDUE_GRACE = 0.5  # how long a handler has to end after its time limit
 VISIBILITY_MIN = 0.1
 OPTIONS_AGE_MAX = 5.0  # how long a reading of the topic's options is used
-FALLBACK_VISIBILITY = 30.0  # the length of extensions if the topic's visibility timeout cannot be read
-FALLBACK_MAX_DELIVERIES = 5  # the server's default, which is assumed if the topic's limit cannot be read
-PAUSE_MAX = 1.0  # the longest pause between errors
+OPTIONS_TIMEOUT = 1.0
+FIRST_OPTIONS_TIMEOUT = 3.0
+NO_ROOM_LOG_INTERVAL = 10.0
 
 # This runs the application's handler on the fields of a message, and returns its result and its exception.
 Invoke: TypeAlias = Callable[[dict[str, Any], Delivery], Awaitable[tuple[object, BaseException | None]]]
-
-
-@dataclass(eq=False)
-class _Member:
-    """A name in the consumer group, and the deliveries to that name."""
-    name: str
-    deliveries: set[Delivery] = field(default_factory=set)
-    join_at: float = math.inf
 
 
 class Worker:
     """One call of Queue.work()."""
 
     def __init__(self, cluster: Cluster, topic: str, group: str, invoke: Invoke, concurrency: int,
-                 visibility: Duration | None, time_limit: Duration | None, stop: Stop | None) -> None:
+                 visibility: Duration | None, time_limit: Duration | None, isolate: bool, stop: Stop | None) -> None:
         self._concurrency = check_integer('concurrency', concurrency, 1, CONCURRENCY_MAX)
         self.given_visibility = None if visibility is None else seconds('visibility', visibility, VISIBILITY_MIN, DAY)
         self.time_limit = math.inf if time_limit is None else seconds('time_limit', time_limit, 0.001)
@@ -72,17 +51,18 @@ class Worker:
         self.pid = os.getpid()
         self.stopping = cluster.runtime.event()
         self.is_cancelled = False
+        self.isolates = bool(isolate) and self._concurrency > 1
         self.isolation = Isolation(cluster.runtime)
-        self.consumers: set[_Consumer] = set()
+        self.consumers: set[Consumer] = set()
         self.topic = topic
         self.group = group
         self.program = program_name(cluster.current.endpoint.client_name)
         self._stop = stop
         self._is_stopping = False
         self._failure: BaseException | None = None
-        self._visibility = self.given_visibility
-        self._max_deliveries = FALLBACK_MAX_DELIVERIES
-        self._options_read_at = -math.inf
+        self.visibility = self.given_visibility  # This and the next are None until the topic's options are read.
+        self.max_deliveries: int | None = None  # The value 0 means that there is no limit.
+        self._options_read_at = self._no_room_logged_at = -math.inf
         self._give_up_at = math.inf
 
     async def run(self) -> None:
@@ -122,10 +102,18 @@ class Worker:
 
     def report(self, error: Error) -> None:
         """Logs an error that will pass, and stops the worker after any other."""
-        if may_pass(error):
+        if lacks_room(error):
+            self.report_no_room(error)
+        elif may_pass(error):
             log.warning('the worker of %r continues after an error: %s', self.topic, error)
         elif not isinstance(error, StoppedError):
             self.fail(error)
+
+    def report_no_room(self, error: Error) -> None:
+        """Logs that the server refuses a request until it has room. All slots may do so at once, so it skips repeats."""
+        if now() >= self._no_room_logged_at + NO_ROOM_LOG_INTERVAL:
+            self._no_room_logged_at = now()
+            log.warning('the worker of %r keeps its jobs, and waits until the database has room: %s', self.topic, error)
 
     def cancel(self) -> None:
         """Stops the worker and its handlers, and has their messages returned without counting the deliveries."""
@@ -153,22 +141,18 @@ class Worker:
         """Is like spawn(), but the caller does the work if the process cannot start a thread."""
         self.cluster.runtime.spawn_or_run(work, name)
 
-    async def topic_options(self, channel: Channel, has_redelivery: bool) -> tuple[float | None, int]:
-        """Returns the visibility timeout and the delivery limit for the messages that have just arrived.
-
-        The timeout is None if it is not known. The limit is 0 if none of them can need to be isolated.
-        """
-        needs_limit = has_redelivery and self._concurrency > 1
-        if (needs_limit or not self.given_visibility) and now() >= self._options_read_at + OPTIONS_AGE_MAX:
-            timeout = min(self._visibility / 6, PAUSE_MAX) if self._visibility else EXTEND_TIMEOUT
-            try:
-                info = as_dict(await channel.request(Kind.READ, ['QUEUE.INFO', self.topic], timeout=timeout))
-                visibility = max(info['visibility_ms'] / 1000, VISIBILITY_MIN) if info['visibility_ms'] else None
-                self._visibility, self._max_deliveries = self.given_visibility or visibility, info['max_deliver']
-            except Error as error:
-                log.info('the options of %r could not be read: %s', self.topic, error)
-            self._options_read_at = now()
-        return self._visibility, self._max_deliveries if needs_limit else 0
+    async def read_topic_options(self, channel: Channel) -> None:
+        """Updates `visibility` and `max_deliveries`, unless they are recent or cannot be read."""
+        if now() < self._options_read_at + OPTIONS_AGE_MAX:
+            return
+        timeout = min(self.visibility / 6, OPTIONS_TIMEOUT) if self.visibility else FIRST_OPTIONS_TIMEOUT
+        try:
+            info = as_dict(await channel.request(Kind.READ, ['QUEUE.INFO', self.topic], timeout=timeout))
+            visibility = max(info['visibility_ms'] / 1000, VISIBILITY_MIN) if info['visibility_ms'] else None
+            self.visibility, self.max_deliveries = self.given_visibility or visibility, info['max_deliver']
+        except Error as error:
+            log.info('the options of %r could not be read: %s', self.topic, error)
+        self._options_read_at = now()
 
     async def send(self, channel: Channel, kind: Kind, *commands: Command) -> Any:
         """Reports on a delivery, without delaying a cancelled worker for long."""
@@ -180,21 +164,25 @@ class Worker:
         with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
             await self.send(channel, Kind.IDEMPOTENT, self.command(name, *arguments))
 
-    async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> None:
-        """Sends an entry to the Queue.call() that has published the message, if there is one.
+    async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> bool:
+        """Sends an entry to the Queue.call() that has published the message, if any. Returns False if it is refused.
 
         A refusal is only logged. Otherwise a producer could stop the worker, or make it repeat a job that succeeded.
         """
         if not delivery.reply_to:
-            return
+            return True
         try:
             with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
                 for reply in await self.send(channel, Kind.TRANSACTION, *delivery.reply_to.commands(kind, value)):
                     checked(reply)
+            return True
         except Error as error:
             if isinstance(error, (*TRANSIENT, StoppedError)):
                 raise
-            log.error('the result of the message %s cannot be stored in %s:results:*: %s', delivery.id, self.topic, error)
+            if not delivery.is_waiting_for_room:
+                log.error('the result of the message %s cannot be stored in %s:results:*: %s', delivery.id, self.topic,
+                          error)
+            return False
 
     async def park_in_child(self) -> None:
         """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
@@ -206,7 +194,7 @@ class Worker:
         self.stopping.set()
 
     def _start_consumer(self, slots: int) -> None:
-        consumer = _Consumer(self, slots)
+        consumer = Consumer(self, slots)
         self.consumers.add(consumer)
         try:
             self.spawn(consumer.run(), 'synaxis-consumer')
@@ -216,335 +204,38 @@ class Worker:
 
     async def _supervise(self) -> None:
         """Maintains deliveries and memberships until only abandoned handlers remain."""
-        runtime = self.cluster.runtime
         # The sets are copied, because the consumers' threads change them.
         while self.pid == os.getpid() and self.consumers:
+            self.should_stop()
+            time, due = now(), []
+            wake_at = time + min(TICK, self.time_limit, (self.visibility or 5 * VISIBILITY_MIN) / 10)
             for consumer in list(self.consumers):
-                self.should_stop()
+                consumer.membership.maintain()
                 for delivery in list(consumer.deliveries):
-                    await self._maintain(consumer, delivery)
-                if now() >= (member := consumer.member).join_at and not self.is_cancelled:
-                    member.join_at = now() + JOIN_INTERVAL
-                    await runtime.dispatch(self._stay_joined(member), 'synaxis-join')
-            await runtime.sleep(min(TICK, self.time_limit, (self._visibility or 5 * VISIBILITY_MIN) / 10))
+                    if delivery.lost:
+                        delivery.signal_cancellation()
+                    else:
+                        wake_at = min(wake_at, delivery.lost_at)
+                    if delivery.is_overdue:
+                        self._deal_with_overdue(consumer, delivery)
+                    elif time >= delivery.extend_at and not (delivery.stale or delivery.committed):
+                        due.append(delivery)
+            extend(self, due)
+            await self.cluster.runtime.sleep(max(wake_at - now(), 0))
         await self.park_in_child()
 
-    async def _maintain(self, consumer: '_Consumer', delivery: Delivery) -> None:
-        if delivery.is_overdue:
-            delivery.signal_cancellation()
-            if not delivery.abandoned and now() >= delivery.expires_at:
-                self._abandon(consumer, delivery)
-        elif delivery.stale:
-            delivery.signal_cancellation()
-        elif now() >= delivery.extend_at and not delivery.committed:
-            delivery.extend_at = math.inf
-            await self.cluster.runtime.dispatch(self._extend(delivery), 'synaxis-extend')
+    def _deal_with_overdue(self, consumer: Consumer, delivery: Delivery) -> None:
+        """Stops waiting for a handler that ignores its time limit or the worker's cancellation."""
+        if delivery.abandoned or delivery.committing or now() < delivery.limit_at + OVERDUE_GRACE:
+            return
+        if not (delivery.committed or delivery.is_excused or delivery.stale) and delivery.take_report():
+            self.spawn_or_run(functools.partial(reject_hung, self, delivery), 'synaxis-timeout')
+        elif delivery.committed or delivery.is_hang_reported or now() >= delivery.expires_at:
+            self._abandon(consumer, delivery)
 
-    def _abandon(self, consumer: '_Consumer', delivery: Delivery) -> None:
-        """Frees the slot of a handler that ignores its time limit."""
+    def _abandon(self, consumer: Consumer, delivery: Delivery) -> None:
+        """Frees the slot of a handler that still runs."""
         count = sum(other.abandoned for other in self.deliveries())
         if (count < ABANDONED_MAX or self._is_stopping) and consumer.abandon(delivery):
             log.error('the handler of the message %s still runs after its time limit, and is abandoned', delivery.id)
             self.isolation.release(delivery)
-
-    async def _extend(self, delivery: Delivery) -> None:
-        sent_at, interval = now(), min(delivery.visibility / 3, EXTEND_INTERVAL_MAX)
-        command = self.command('QUEUE.EXTEND', delivery.receipt, milliseconds(delivery.visibility))
-        try:
-            await request(self.cluster, Kind.READ, command, timeout=min(interval, EXTEND_TIMEOUT), lane=Lane.URGENT)
-            delivery.expires_at, delivery.extend_at = sent_at + delivery.visibility, sent_at + interval
-        except Error as error:
-            delivery.extend_at = now()
-            # The receipt is also stale if the handler has just finished. If it has not, its consumer logs the loss.
-            if error.code not in ('STALERECEIPT', 'NOTOPIC', 'NOGROUP'):
-                self.report(error)
-            elif not (delivery.committing or delivery.committed):
-                delivery.stale = True
-
-    async def _stay_joined(self, member: _Member) -> None:
-        """Keeps a busy consumer listed. Its deliveries do not depend on that, so a failure is ignored."""
-        command = self.command('QUEUE.JOIN', 'CONSUMER', member.name, 'SHARED')
-        timeout = min((self._visibility or FALLBACK_VISIBILITY) / 6, PAUSE_MAX)
-        try:
-            await request(self.cluster, Kind.READ, command, timeout=timeout, lane=Lane.URGENT)
-        except Error:
-            for consumer in list(self.consumers):  # More failures in a row would delay the extensions.
-                consumer.member.join_at = max(consumer.member.join_at, now() + JOIN_INTERVAL)
-
-
-class _Consumer:
-    """A connection and a name in the consumer group, which receive the messages for some slots."""
-
-    def __init__(self, worker: Worker, slots: int) -> None:
-        self.member = _Member(unique_name(worker.program))
-        self.deliveries: dict[Delivery, _Member] = {}
-        self._slots = slots
-        self._worker = worker
-        self._runtime = runtime = worker.cluster.runtime
-        self._channel = Channel(worker.cluster, Lane.WAITING)
-        self._pool = ThreadPool(runtime) if runtime.is_blocking else None
-        self._mutex = threading.Lock()  # It guards the member, the deliveries and the fields below.
-        self._busy: set[Delivery] = set()  # These occupy a slot.
-        self._abandoned: set[Delivery] = set()
-        self._finished: list[Delivery] = []  # The next QUEUE.ACK takes these.
-        self._latest: set[Delivery] = set()  # These are from the latest reply, and still occupy a slot.
-        self._is_about_to_ask = False  # The consumer sends its next request as soon as a slot is idle.
-        self._is_flush_planned = False
-        self._acknowledged_at = -math.inf
-        self._changed, self._latest_ended = runtime.event(), runtime.event()
-
-    async def run(self) -> None:
-        worker = self._worker
-        try:
-            with contextlib.closing(self._channel):
-                await self._consume()
-                if worker.pid != os.getpid():
-                    return
-                self._is_about_to_ask = False
-                await self._flush()
-                while self._has_unsettled() and worker.pid == os.getpid():
-                    await self._changed.wait(TICK)
-                await self._leave(self._channel, self.member, LEAVE_TIMEOUT)
-        finally:
-            if self._pool:
-                self._pool.resize(0)
-            worker.consumers.discard(self)
-
-    def abandon(self, delivery: Delivery) -> bool:
-        """Frees the slot of a handler that still runs. Returns False if it has just ended."""
-        with self._mutex:
-            if delivery in self._busy:
-                delivery.abandoned = True
-                self._abandoned.add(delivery)
-                self.member.deliveries.discard(delivery)
-                self._free_slot(delivery)
-        return delivery.abandoned
-
-    def _has_unsettled(self) -> bool:
-        with self._mutex:
-            self._changed = self._runtime.event()
-            return len(self.deliveries) > len(self._abandoned)
-
-    def _free_slot(self, delivery: Delivery) -> None:
-        """Wakes the consumer. The caller holds the mutex."""
-        self._busy.discard(delivery)
-        self._latest.discard(delivery)
-        self._changed.set()
-        if not self._latest:
-            self._latest_ended.set()
-
-    async def _consume(self) -> None:
-        worker, pause = self._worker, RETRY_PAUSE
-        while not worker.should_stop():
-            try:
-                await self._fill_slots()
-                pause = RETRY_PAUSE
-            except Error as error:
-                worker.report(error)
-                await worker.stopping.wait(pause)
-                pause = min(2 * pause, PAUSE_MAX)
-            except Exception as error:
-                worker.fail(error)
-
-    async def _fill_slots(self) -> None:
-        """Starts the handlers of one reply, or waits for a change if the consumer may not ask for messages."""
-        isolation = self._worker.isolation
-        with self._mutex:
-            self._changed = self._runtime.event()
-            abandoned = len(self._abandoned)
-            # The second bound stops a consumer whose acknowledgements get no replies.
-            count = self._slots - max(len(self._busy), len(self.deliveries) - abandoned - self._slots)
-            self._is_about_to_ask = count <= 0
-            finished = self._take_finished()
-        is_current = all(self.deliveries[delivery] is self.member for delivery in finished)
-        if count <= 0 or not is_current or not isolation.begin_request():
-            self._acknowledge_separately(finished)
-            await self._changed.wait(TICK)
-            return
-        try:
-            if self._pool:
-                self._pool.resize(self._slots + abandoned)
-            received = await self._receive(count, finished)
-        finally:
-            isolation.end_request()
-            self._acknowledge_separately(finished)  # These remain if the acknowledgement was not answered.
-        for delivery, fields in received:
-            if self._pool:
-                self._pool.submit(self._process(delivery, fields))
-            else:
-                self._worker.spawn(self._process(delivery, fields), 'synaxis-delivery')
-        if received:
-            await self._latest_ended.wait(GATHER_TIME)
-
-    async def _ask(self, consume: Command, finished: list[Delivery]) -> Any:
-        """Sends QUEUE.CONSUME behind the acknowledgement of `finished`. It empties that list when the reply arrives."""
-        worker = self._worker
-        timeout = BLOCK_TIME + worker.cluster.timeout
-        if not finished:
-            return await self._channel.request(Kind.ONCE, consume, timeout=timeout, stop=self._should_withdraw)
-
-        def on_reply(index: int, reply: object) -> None:
-            if index or not finished:
-                return
-            if isinstance(reply, TRANSIENT):
-                self._acknowledge_separately(finished.copy())
-            else:
-                if isinstance(reply, Error):
-                    worker.report(reply)
-                self._forget(finished)
-            finished.clear()
-
-        ack = worker.command('QUEUE.ACK', *(delivery.receipt for delivery in finished))
-        return await self._channel.request(Kind.SERIES, ack, consume, timeout=timeout, stop=self._should_withdraw,
-                                           on_reply=on_reply)
-
-    async def _receive(self, count: int, finished: list[Delivery]) -> list[tuple[Delivery, dict[str, Any]]]:
-        """Waits for at most `count` messages, and returns the delivery and the fields of each."""
-        worker, member, asked_at = self._worker, self.member, now()
-        option: Command = ['VISIBILITY', milliseconds(worker.given_visibility)] if worker.given_visibility else []
-        command = worker.command('QUEUE.CONSUME', 'CONSUMER', member.name, 'COUNT', count,
-                                 'BLOCK', milliseconds(BLOCK_TIME), *option, 'SHARED')
-        member.join_at = math.inf
-        try:
-            reply = await self._ask(command, finished)
-        except (UnknownOutcomeError, StoppedError) as error:
-            if isinstance(error, StoppedError) and worker.should_stop():
-                raise
-            await self._replace_member()
-            return []
-        finally:
-            if member.deliveries:
-                member.join_at = now() + JOIN_INTERVAL
-        if not reply:
-            return []
-        received_at = now()
-        member.join_at = received_at + JOIN_INTERVAL
-        messages = [as_dict(fields) for fields in reply]
-        known, limit = await worker.topic_options(self._channel, any(fields['deliveries'] > 1 for fields in messages))
-        if worker.is_cancelled:
-            return []
-        visibility = known or FALLBACK_VISIBILITY
-        # The delivery may be as old as the request, because another client's long command can hold up the reply. The
-        # topic's timeout may also have been lowered since it was read.
-        extend_at = received_at + (min(visibility / 3, FIRST_EXTEND_DELAY) if known else 0)
-        if worker.given_visibility:
-            extend_at = max(extend_at, asked_at + min(visibility / 3, EXTEND_INTERVAL_MAX))
-        deliveries = [Delivery(worker, decode(fields['id']), fields['receipt'], visibility, received_at + visibility,
-                               extend_at, fields['deliveries']) for fields in messages]
-        worker.isolation.admit(deliveries, limit)
-        with self._mutex:
-            self.deliveries.update(dict.fromkeys(deliveries, member))
-            member.deliveries.update(deliveries)
-            self._busy.update(deliveries)
-            self._latest, self._latest_ended = set(deliveries), self._runtime.event()
-            self._is_about_to_ask = True
-        return list(zip(deliveries, messages))
-
-    async def _replace_member(self) -> None:
-        """Takes a new name, so that a delayed copy of QUEUE.LEAVE cannot take back a later message."""
-        worker = self._worker
-        successor = _Member(unique_name(worker.program))
-        with self._mutex:
-            if self.member.deliveries:  # The old name leaves when the last of these is settled.
-                self.member = successor
-                return
-        await self._leave(self._channel, self.member, worker.cluster.timeout, worker.should_stop)
-        self.member = successor
-
-    def _should_withdraw(self) -> bool:
-        """Returns True if the wait for messages should end. QUEUE.LEAVE would also return those that are running."""
-        return self._worker.should_stop() or (self._worker.isolation.is_paused and not self.member.deliveries)
-
-    async def _process(self, delivery: Delivery, fields: dict[str, Any]) -> None:
-        """Handles a delivery, and then frees its slot."""
-        began, has_succeeded = now(), False
-        try:
-            has_succeeded = await handle(self._worker, delivery, fields)
-        except Error as error:
-            self._worker.report(error)
-        except Exception as error:
-            self._worker.fail(error)
-        if not has_succeeded:
-            await self._conclude([delivery])
-        elif now() > began + SHARED_ACK_AGE_MAX:
-            await self._acknowledge([delivery])
-        else:
-            self._finish(delivery)
-
-    def _finish(self, delivery: Delivery) -> None:
-        """Leaves an acknowledgement to the next request. If the current one may be blocked, it plans one of its own."""
-        with self._mutex:
-            self._finished.append(delivery)
-            self._free_slot(delivery)
-            if self._is_about_to_ask or self._is_flush_planned:
-                return
-            self._is_flush_planned = True
-        self._worker.spawn_or_run(self._flush, 'synaxis-ack')
-
-    def _take_finished(self) -> list[Delivery]:
-        """Returns the deliveries that the caller, who holds the mutex, must now acknowledge."""
-        finished, self._finished = self._finished, []
-        if finished:
-            self._acknowledged_at = now()
-        return finished
-
-    async def _flush(self) -> None:
-        """Acknowledges the finished deliveries, unless a request for messages is about to."""
-        if self._busy and (pause := self._acknowledged_at + GATHER_TIME - now()) > 0:
-            await self._runtime.sleep(pause)
-        with self._mutex:
-            self._is_flush_planned = False
-            finished = [] if self._is_about_to_ask else self._take_finished()
-        if finished:
-            await self._acknowledge(finished)
-
-    def _acknowledge_separately(self, deliveries: list[Delivery]) -> None:
-        """Sends QUEUE.ACK in the background. Meanwhile, the deliveries occupy their slots again."""
-        if deliveries:
-            with self._mutex:
-                self._busy.update(deliveries)
-            self._worker.spawn_or_run(functools.partial(self._acknowledge, deliveries), 'synaxis-ack')
-
-    async def _acknowledge(self, deliveries: list[Delivery]) -> None:
-        await self._worker.park_in_child()
-        try:
-            await self._worker.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries))
-        except Error as error:
-            self._worker.report(error)
-        except Exception as error:
-            self._worker.fail(error)
-        await self._conclude(deliveries)
-
-    async def _conclude(self, deliveries: list[Delivery]) -> None:
-        """Forgets deliveries that have been reported, after the former names that they have kept have left."""
-        await self._worker.park_in_child()
-        with self._mutex:
-            members = {self.deliveries[delivery] for delivery in deliveries}
-            for member in members:
-                member.deliveries.difference_update(deliveries)
-            unused = [member for member in members if member is not self.member and not member.deliveries]
-        try:
-            for member in unused:
-                with contextlib.closing(Channel(self._worker.cluster, Lane.ORDINARY)) as channel:
-                    await self._leave(channel, member, LEAVE_TIMEOUT)
-        finally:
-            self._forget(deliveries)
-
-    def _forget(self, deliveries: list[Delivery]) -> None:
-        with self._mutex:
-            for delivery in deliveries:
-                self._worker.isolation.release(delivery)
-                self.deliveries.pop(delivery).deliveries.discard(delivery)
-                self._abandoned.discard(delivery)
-                self._free_slot(delivery)
-
-    async def _leave(self, channel: Channel, member: _Member, timeout: float, stop: Stop | None = None) -> None:
-        """Leaves the consumer group, which withdraws a waiting request and returns a message that was not received."""
-        member.join_at = math.inf
-        command = self._worker.command('QUEUE.LEAVE', 'CONSUMER', member.name)
-        try:
-            await channel.request(Kind.IDEMPOTENT, command, timeout=timeout, stop=stop)
-        except Error as error:
-            if stop and isinstance(error, StoppedError):
-                raise  # The consumer leaves under this name when it ends.
-            log.info('the consumer %s could not leave, and will expire: %s', member.name, error)

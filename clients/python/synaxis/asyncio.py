@@ -159,11 +159,11 @@ class Queue(BaseQueue):
 
     async def work(self, handler: Callable[[Message], Awaitable[object]], *, group: str = 'workers',
                    concurrency: int = 1, visibility: Duration | None = None, time_limit: Duration | None = None,
-                   stop: asyncio.Event | None = None) -> None:
+                   stop: asyncio.Event | None = None, isolate: bool = True) -> None:
         """Runs `handler` in a task for each message, as synaxis.Queue.work() does on threads. It handles no signals.
 
-        A handler is cancelled at `time_limit`, or when its message is cancelled or taken back. Setting `stop` lets the
-        running handlers finish. Cancelling this call, or all tasks, cancels them and returns their messages uncounted.
+        A handler is cancelled when Message.lost becomes true, as it does at `time_limit`. Setting `stop` lets the running
+        handlers finish. Cancelling this call, or all tasks, cancels them and returns their messages uncounted.
         """
         if not callable(handler):
             raise TypeError('handler must be an async function')
@@ -172,7 +172,7 @@ class Queue(BaseQueue):
             return await worker.run_handler(lambda: handler(message_from_reply(Message, fields, delivery)), delivery)
 
         worker: AsyncioWorker = AsyncioWorker(self._cluster, self.topic, group, invoke, concurrency, visibility,
-                                              time_limit, stop.is_set if stop else None)
+                                              time_limit, isolate, stop.is_set if stop else None)
         await worker.run()
 
 
