@@ -83,6 +83,11 @@ def describe_declarations(*paths):
     return [json.loads(line) for line in subprocess.check_output(command).splitlines()]
 
 
+def with_subtypes(types):
+    """Returns the names of the types, and of the built-in types that they include."""
+    return {*types, *(('Uint8Array', 'Buffer') if 'ArrayBufferView' in types else ())}
+
+
 def node_breaks(old, new):
     """Returns a sentence for each incompatible change. An input may accept more types, and an output may have fewer."""
     breaks = [f'{place} is gone' for place in old if place not in new]
@@ -90,7 +95,7 @@ def node_breaks(old, new):
         outer, _, name = place.rpartition('/')
         if place in old:
             narrow, wide = (old[place], now) if now['is_input'] else (now, old[place])
-            if not set(narrow['types']) <= set(wide['types']):
+            if not set(narrow['types']) <= with_subtypes(wide['types']):
                 breaks.append(f"{place} has changed from {old[place]['types']} to {now['types']}")
         elif now['is_input'] and outer in old and name.isalnum() and 'undefined' not in now['types']:
             breaks.append(f'{place} is new and required')

@@ -63,10 +63,11 @@ def test_python_breaks_are_told_from_additions():
 
 
 def test_node_breaks_are_told_from_additions():
-    text = 'export class Queue extends Error { list(name: string, options?: { count?: number }): Promise<{ id: string }[]> }'
-    additions = [('count?', 'after?: string, count?'), ('id:', 'key: string, id:'), ('name: string', 'name: string | string[]'), ('})', '}, more?: 1)')]
+    text = 'export class Queue extends Error { list(name: string, options?: { data?: Uint8Array, count?: number }): Promise<{ id: string }[]> }'
+    additions = [('count?', 'after?: string, count?'), ('id:', 'key: string, id:'), ('name: string', 'name: string | string[]'), ('})', '}, more?: 1)'),
+                 ('Uint8Array', 'ArrayBufferView')]
     breaks = [('Queue', 'Topic'), (' extends Error', ''), ('list', 'page'), ('count?', 'limit?'), ('count?', 'count'), ('options?', 'options'),
-              ('count?', 'after: string, count?'), ('id:', 'id?:'), ('name: string', 'name: number'), ('[]', '')]
+              ('count?', 'after: string, count?'), ('id:', 'id?:'), ('name: string', 'name: number'), ('[]', ''), ('Uint8Array', 'DataView')]
     with tempfile.TemporaryDirectory() as folder:
         paths = {change: pathlib.Path(folder, f'{number}.d.ts') for number, change in enumerate([('', ''), *additions, *breaks])}
         for change, path in paths.items():
