@@ -84,6 +84,7 @@ test('master_choice', executable('test_master_choice', 'test_master_choice.c', l
 test('overdue_snapshot', executable('test_overdue_snapshot', 'test_overdue_snapshot.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('long_commands', executable('test_long_commands', 'test_long_commands.c', link_with : four_nodes_lib, dependencies : [sim_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('late_resend', executable('test_late_resend', 'test_late_resend.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
+test('numbered_writes', executable('test_numbered_writes', 'test_numbered_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('many_connections', executable('test_many_connections', 'test_many_connections.c', 'one_node.c', c_args : '-DONE_CONNS_MAX=50001', dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('slow_link', executable('test_slow_link', 'test_slow_link.c', 'one_node.c', c_args : '-DONE_CONNS_MAX=100', dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
 test('dead_data', executable('test_dead_data', 'test_dead_data.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)

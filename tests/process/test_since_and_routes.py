@@ -48,6 +48,22 @@ def test_since_refuses_a_write_only_if_its_key_has_changed():
         assert (client.cmd('HELLO', 3, 'ROUTES')['leads'] is None) == bool(PBFT)
 
 
+def test_a_numbered_write_is_recognised_in_its_database():
+    needs_one_program('numbered writes need cluster version 12', since=12)
+    with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(3) as client:
+        wait_raised(cluster)
+        for database in 0, 1:
+            client.cmd('SELECT', database)
+            mark = write(client, 'SET', 'k', 'old')
+            assert client.cmd('SET', 'k', 'new', 'SINCE', '0/2/me')[::2] == [0, 60_000]
+            assert client.cmd('SET', 'k', 'new', 'SINCE', f'{mark}/2/me')[0] == 1 and client.cmd('GETDEL', 'k') == 'new'
+            done, mark = client.cmd('SET', 'k', 'new', 'SINCE', f'{mark}/2/me')
+            assert done and client.cmd('SET', 'k', 'late', 'SINCE', f'{mark}/1/me')[::2] == [0, 0]
+        for suffix in '/', '/3', '/3/', '//me', '/0/me', '/-3/me', '/3me', f'/{2 ** 64}/me', '/3/' + 'x' * 33:
+            expect_error('ERR', client.cmd, 'SET', 'k', 'v', 'SINCE', mark + suffix)
+        assert not client.cmd('EXISTS', 'k')
+
+
 def test_since_sees_the_unflushed_writes_of_another_node():
     needs_one_program('SINCE needs cluster version 11', since=11)
     needs_raft('PBFT has no write-back')

@@ -109,6 +109,11 @@ static void idem_free(struct dedup *d, struct idem *i)
     free(i);
 }
 
+void dedup_remove_idem(struct dedup *d, struct idem *take_i)
+{
+    idem_free(d, take_i);
+}
+
 static bool too_many(const struct dedup *d, uint64_t n)
 {
     return n > d->window_count && (d->bounds == NULL || bound_reached(d->bounds, BOUND_IDEM_ENTRIES, n));

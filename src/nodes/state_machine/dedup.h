@@ -125,6 +125,7 @@ struct idem *dedup_find_idem(struct dedup *d, struct idem_key key);             
 /* Adds; the caller has looked that it is not there. Used by applies and when restoring. */
 void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t code, slice_t reply);
 void dedup_remove(struct dedup *d, struct record *take_r);
+void dedup_remove_idem(struct dedup *d, struct idem *take_i);
 /* With separates_databases, this may evict other IDs. */
 void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply);
 /* Equal on replicas with equal histories. */

@@ -146,6 +146,7 @@ enum {
     FEATURE_BATCHED_IDS = 11,       /* The operations of a lock batch may have IDEM ids. */
     /* A message remembers how its previous delivery ended, and QUEUE.LEAVE has the option KEEP. */
     FEATURE_DELIVERY_ENDINGS = 12,
+    FEATURE_NUMBERED_WRITES = 12, /* The mark of SINCE may name a writer, whose last write is remembered. */
     CLUSTER_VERSION_NEWEST = 12,
 };
 

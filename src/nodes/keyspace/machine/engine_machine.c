@@ -69,8 +69,9 @@ static uint64_t state_hash(const void *machine)
 static uint64_t snapshot_bytes(const void *machine)
 {
     const struct engine_machine *m = machine;
-    return m->dedup.n_records * sizeof(struct record) + m->scripts.classes[SCRIPTS_LOADED].bytes +
-           m->scripts.classes[SCRIPTS_EVALUATED].bytes + m->handovers.bytes + m->uploads.bytes;
+    return m->dedup.n_records * sizeof(struct record) + m->dedup.n_idems * sizeof(struct idem) +
+           m->scripts.classes[SCRIPTS_LOADED].bytes + m->scripts.classes[SCRIPTS_EVALUATED].bytes + m->handovers.bytes +
+           m->uploads.bytes;
 }
 
 static void begin_snapshot(void *machine, uint32_t version, struct buf *head, struct buf *files)

@@ -1,12 +1,17 @@
-/* Implements since_option.h. The text of a mark is INDEX@GROUP, or 0 for the start of any log. */
+/* Implements since_option.h. The text of a mark is INDEX@GROUP, or 0 for the start of any log, and /NUMBER/WRITER may
+ * follow it. A writer is a client ID of the engine's deduplication table, whose request is its last write's number. */
 #include "nodes/keyspace/commands/strings/since_option.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
+#include "nodes/keyspace/machine/engine_machine.h"
 #include "utils/settings/units.h"
 
 #include <stdio.h>
+#include <string.h>
+
+enum { WRITER_BYTES_MAX = 32 };
 
 bool since_is_at(const struct command_context *c, uint32_t i)
 {
@@ -18,12 +23,21 @@ static uint64_t current_index(const struct execution *x)
     return x->entry != NULL ? x->entry->index : x->g->applied;
 }
 
-static void reply_with_mark(struct command_context *c, bool done)
+/* Returns a period such that every writer who has written within it is still remembered. It is half of what log time
+ * shows, which allows for clocks that run at different rates. */
+static uint64_t remembered_ms(const struct engine_machine *m)
+{
+    const struct dedup *d = &m->dedup;
+    bool is_full = d->n_idems >= d->window_count;
+    return (is_full ? m->now_ms - CONTAINER_OF(d->idems_all.next, struct idem, in_age)->time_ms : d->window_ms) / 2;
+}
+
+static void reply_with_mark(struct command_context *c, bool done, uint32_t elements)
 {
     char mark[32];
     snprintf(mark, sizeof mark, "%llu@%u", (unsigned long long)current_index(c->run), c->run->g->id);
     c->reply->len = c->reply_start;
-    resp_array(c->reply, 2);
+    resp_array(c->reply, elements);
     resp_int(c->reply, done);
     resp_bulk_str(c->reply, mark);
 }
@@ -36,29 +50,65 @@ static bool parse_mark(slice_t mark, uint64_t *index, uint64_t *group)
                           : rest.ptr[0] == '@' && digits_u64(slice_of(rest.ptr + 1, rest.len - 1), group));
 }
 
-bool since_holds(struct command_context *c, slice_t mark)
+static bool parse_since(const struct command_context *c, slice_t arg, struct since *s)
+{
+    const uint8_t *slash = arg.len > 0 ? memchr(arg.ptr, '/', arg.len) : NULL;
+    *s = (struct since){0};
+    if (slash == NULL || c->run->version < FEATURE_NUMBERED_WRITES) {
+        return parse_mark(arg, &s->index, &s->group);
+    }
+    size_t len = (size_t)(slash - arg.ptr);
+    return parse_mark(slice_of(arg.ptr, len), &s->index, &s->group) &&
+           units_digits(slice_of(slash + 1, arg.len - len - 1), &s->number, &s->writer) && s->number != 0 &&
+           s->writer.len > 1 && s->writer.len <= 1 + WRITER_BYTES_MAX && s->writer.ptr[0] == '/';
+}
+
+/* Each database has its own writers. */
+static struct idem_key writer_key(const struct command_context *c, const struct since *s)
+{
+    return (struct idem_key){.id = s->writer, .scope = {.user = c->db + 1, .request = s->number}};
+}
+
+bool since_holds(struct command_context *c, slice_t arg, struct since *s)
 {
     const struct execution *x = c->run;
-    uint64_t index, group = 0;
     struct key key;
-    if (!parse_mark(mark, &index, &group)) {
+    if (!parse_since(c, arg, s)) {
         return command_error(c, "ERR", "the mark of SINCE must be 0, or come from the reply to an earlier write");
     }
     if (!command_needs_store(c) || !key_open_read(c, c->argv[1], KEY_ANY, &key)) {
         return false;
     }
+    struct engine_machine *m = engine_machine(x->g);
+    const struct idem *last = s->number != 0 ? dedup_find_idem(&m->dedup, writer_key(c, s)) : NULL;
+    bool is_new = last == NULL || last->scope.request < s->number;
     /* A position in another log says nothing about this one. */
-    index = group == x->g->id && index <= current_index(x) ? index : 0;
-    bool holds = cache_sm_version(cache_machine(x->g), key.name, &key.position) <= index;
-    if (!holds) {
-        reply_with_mark(c, false);
+    uint64_t index = s->group == x->g->id && s->index <= current_index(x) ? s->index : 0;
+    if (is_new && cache_sm_version(cache_machine(x->g), key.name, &key.position) <= index) {
+        return true;
     }
-    return holds;
+    bool done = !is_new && last->scope.request == s->number, tells_period = !done && s->number != 0;
+    reply_with_mark(c, done, 2 + tells_period);
+    if (tells_period) {
+        resp_int(c->reply, is_new ? (int64_t)remembered_ms(m) : 0);
+    }
+    return false;
 }
 
-void since_reply_done(struct command_context *c)
+void since_finish(struct command_context *c, const struct since *s)
 {
-    if (c->reply->len > c->reply_start && c->reply->ptr[c->reply_start] != '-') {
-        reply_with_mark(c, true);
+    if (c->reply->len == c->reply_start || c->reply->ptr[c->reply_start] == '-') {
+        return;
+    }
+    reply_with_mark(c, true, 2);
+    /* A unit that has changed nothing may be running outside the log, and is harmless to repeat. */
+    if (s->number != 0 && c->run->current.changed) {
+        struct engine_machine *m = engine_machine(c->run->g);
+        struct idem *last = dedup_find_idem(&m->dedup, writer_key(c, s));
+        if (last != NULL) {
+            dedup_remove_idem(&m->dedup, last);
+        }
+        dedup_add_idem(&m->dedup, writer_key(c, s), m->now_ms, 0, SLICE_NONE);
+        dedup_advance(&m->dedup, (struct request_id){0}, 0, m->now_ms);
     }
 }

@@ -8,10 +8,18 @@
 /* Returns true if argv[i] is SINCE, a mark follows it, and the cluster version has the option. */
 bool since_is_at(const struct command_context *c, uint32_t i);
 
-/* Returns true if the key argv[1] has not changed after the mark. Otherwise it completes the command's reply. */
-bool since_holds(struct command_context *c, slice_t mark);
+/* The argument of SINCE. */
+struct since {
+    uint64_t index, group;
+    uint64_t number; /* the write's number among those of its writer, or 0 if the argument names no writer */
+    slice_t writer;  /* its name, with the slash before it */
+};
 
-/* Replaces the reply of a write for which since_holds() was true, unless that reply is an error. */
-void since_reply_done(struct command_context *c);
+/* Parses `arg` into *s. Returns true if the key argv[1] has not changed after the mark, and the write is not a repeat.
+ * Otherwise it completes the command's reply. */
+bool since_holds(struct command_context *c, slice_t arg, struct since *s);
+
+/* Remembers a write for which since_holds() was true, and replaces its reply, unless that reply is an error. */
+void since_finish(struct command_context *c, const struct since *s);
 
 #endif

@@ -211,14 +211,15 @@ static void set_key(struct command_context *c, struct set_options *o)
 static void set_command(struct command_context *c)
 {
     struct set_options o = {.value_arg = 2};
+    struct since since;
     if (!parse_set_options(c, &o)) {
         return;
     }
     if (o.since_arg == 0) {
         set_key(c, &o);
-    } else if (since_holds(c, c->argv[o.since_arg + 1])) {
+    } else if (since_holds(c, c->argv[o.since_arg + 1], &since)) {
         set_key(c, &o);
-        since_reply_done(c);
+        since_finish(c, &since);
     }
 }
 
@@ -369,12 +370,13 @@ static void delete_if(struct command_context *c, const struct set_options *o)
 
 static void delete_since(struct command_context *c, slice_t mark)
 {
+    struct since since;
     /* The reply would claim that the key is gone, although another group may have a stream of that name. */
     if (c->run->n->layout.streams_apart) {
         command_error(c, "ERR", "syntax error: DELEX has no SINCE where streams are stored apart, use WATCH and DEL");
-    } else if (since_holds(c, mark)) {
+    } else if (since_holds(c, mark, &since)) {
         delete_if(c, &(struct set_options){0});
-        since_reply_done(c);
+        since_finish(c, &since);
     }
 }
 
