@@ -45,6 +45,7 @@ struct synaxis {
     struct routes routes;
     struct write_mark marks[ROUTE_GROUPS_MAX];
     uint64_t watches_until_ms[2]; /* Until then SET and DEL, respectively, use WATCH because SINCE was refused. */
+    uint64_t unnumbered_until_ms; /* Until then, writes name no writer because that was refused. */
     struct list fill_calls;       /* the running calls of synaxis_cache_get_or_fill() */
     uint64_t fill_calls_begun;    /* This numbers those calls. */
     uint64_t fill_probe_at_ms;    /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */
@@ -58,6 +59,8 @@ struct connection {
     uint32_t taken_at;  /* resp.at when it was last chosen; a difference means a failover */
     struct route route; /* that of the latest command with arguments, which a MULTI therefore follows */
     bool is_unused;     /* It has sent nothing since it was taken from the pool. */
+    char writer[17];    /* the name under which it numbers its writes of keys (guarded_write.c) */
+    uint64_t writes;    /* the number of the latest */
 };
 
 /* What may be done with a request whose reply is lost. */

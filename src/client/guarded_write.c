@@ -1,15 +1,22 @@
 /* Writes a key at most once (client.h).
  *
  * A node that was cut off may still execute an abandoned attempt, and so undo a later write. With the option SINCE, an
- * attempt has no effect once any other write has changed the key, so it can also be resent. Where SINCE is refused, the
- * write is a transaction that watches the key, and is not resent. */
+ * attempt has no effect once any other write has changed the key, so it can also be resent. The server recognises a
+ * resend by the write's number (docs/internals/libraries.md, "Writing a key"). Where SINCE is refused, the write is a
+ * transaction that watches the key, and is not resent. */
 #include "client/client.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 /* A transaction needs copies of its value, here and in the server. */
 enum { GUARDED_BYTES_MAX = 16 * 1024 * 1024 };
 
-/* After a refusal of SINCE, the client tries it again this much later, in case the cluster has been upgraded. */
-enum { WATCH_MS = 60000 };
+/* The client tries SINCE or a write's number again this long after a refusal, in case the cluster has been upgraded. */
+enum { UNSUPPORTED_MS = 60000 };
+
+/* After this many conflicts, the key has other writers, which could starve a conditional write. */
+enum { CONFLICTS_MAX = 2 };
 
 /* The result of one attempt. */
 struct attempt {
@@ -91,30 +98,64 @@ static enum synaxis_status write_watched(struct connection *c, const struct word
     return status;
 }
 
-/* Sends the write with SINCE. On SYNAXIS_OK, *mark is the new mark, and *done is false after a conflict. */
+/* The state of a write that is sent with SINCE. */
+struct marked_write {
+    struct write_mark mark;
+    bool is_numbered, done;
+    uint64_t remembered_ms; /* After a conflict, the server knows that the write was not done within this period. */
+};
+
+/* Sends the write with SINCE. On SYNAXIS_OK, *m is updated from the reply. */
 static enum synaxis_status write_since(struct connection *c, struct words w, uint64_t deadline_ms,
-                                       struct write_mark *mark, bool *done)
+                                       struct marked_write *m)
 {
+    char since[sizeof m->mark + sizeof "/18446744073709551615/" + sizeof c->writer];
+    const char *mark = m->mark.text[0] != '\0' ? m->mark.text : "0";
     slice_t reply;
+    snprintf(since, sizeof since, "%s/%" PRIu64 "/%s", mark, c->writes, c->writer);
     w.v[0] = w.n == 2 ? SLICE_LIT("DELEX") : w.v[0];
-    words_text_option(&w, "SINCE", mark->text[0] != '\0' ? mark->text : "0");
+    words_text_option(&w, "SINCE", m->is_numbered ? since : mark);
     enum synaxis_status status = connection_request(c, REQUEST_IDEMPOTENT, time_until(deadline_ms), w.v, w.n, &reply);
     if (status != SYNAXIS_OK) {
         return status;
     }
     struct reader r = reader_of(reply);
-    struct resp_value array, outcome, text;
+    struct resp_value array, outcome, text, period;
     if (!resp_next(&r, &array) || !resp_next(&r, &outcome) || outcome.type != RT_INT || !resp_next(&r, &text) ||
-        text.type != RT_BULK || text.str.len >= sizeof mark->text) {
+        text.type != RT_BULK || text.str.len >= sizeof m->mark.text) {
         return client_bad_reply("a write");
     }
-    memcpy(mark->text, text.str.ptr, text.str.len);
-    mark->text[text.str.len] = '\0';
-    *done = outcome.num != 0;
-    if (!*done && c->resp.maybe_executed) {
-        return client_fail(
-            SYNAXIS_UNKNOWN,
-            "the request may or may not have been executed: its reply was lost, and the key has changed");
+    memcpy(m->mark.text, text.str.ptr, text.str.len);
+    m->mark.text[text.str.len] = '\0';
+    m->done = outcome.num != 0;
+    m->remembered_ms = resp_next(&r, &period) && period.type == RT_INT && period.num > 0 ? (uint64_t)period.num : 0;
+    return SYNAXIS_OK;
+}
+
+/* Repeats write_since() with each new mark. On SYNAXIS_OK, the write is either done or has had no effect. */
+static enum synaxis_status write_marked(struct connection *c, const struct words *w, uint64_t deadline_ms,
+                                        struct marked_write *m)
+{
+    uint64_t began_ms = now_ms();
+    bool in_doubt = false; /* An attempt with the current mark may have been executed. */
+    if (c->writes++ == 0) {
+        random_id(c->writer);
+    }
+    for (int conflicts = 0; conflicts < CONFLICTS_MAX && !m->done;) {
+        enum synaxis_status status = write_since(c, *w, deadline_ms, m);
+        in_doubt |= c->resp.maybe_executed;
+        if (status != SYNAXIS_OK && m->is_numbered && strstr(synaxis_error(), "ERR the mark of SINCE") != NULL) {
+            m->is_numbered = false;
+        } else if (status != SYNAXIS_OK) {
+            return in_doubt && status != SYNAXIS_UNKNOWN ? client_partly_done() : status;
+        } else if (!m->done && in_doubt && now_ms() - began_ms >= m->remembered_ms) {
+            return client_fail(
+                SYNAXIS_UNKNOWN,
+                "the request may or may not have been executed: its reply was lost, and the key has changed");
+        } else {
+            conflicts += !in_doubt;
+            in_doubt = false;
+        }
     }
     return SYNAXIS_OK;
 }
@@ -122,32 +163,34 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
 static enum synaxis_status write_key(struct connection *c, const struct words *w, uint64_t deadline_ms)
 {
     struct synaxis *client = c->client;
-    bool deletes = w->n == 2, done = false;
+    bool deletes = w->n == 2;
+    uint64_t now = now_ms();
     route_of_command(w->v, w->n, &c->route);
     pthread_mutex_lock(&client->mutex);
-    struct write_mark *shared = &client->marks[routes_group(&client->routes, c->route)], mark = *shared;
-    bool watches = now_ms() < client->watches_until_ms[deletes];
+    struct write_mark *shared = &client->marks[routes_group(&client->routes, c->route)];
+    bool watches = now < client->watches_until_ms[deletes], numbers = now >= client->unnumbered_until_ms;
+    struct marked_write m = {.mark = *shared, .is_numbered = numbers};
     pthread_mutex_unlock(&client->mutex);
     if (watches) {
         return write_watched(c, w, deadline_ms);
     }
-    enum synaxis_status status = write_since(c, *w, deadline_ms, &mark, &done);
-    if (status == SYNAXIS_OK && !done) {
-        status = write_since(c, *w, deadline_ms, &mark, &done);
-    }
+    enum synaxis_status status = write_marked(c, w, deadline_ms, &m);
     watches = (status == SYNAXIS_REFUSED && strstr(synaxis_error(), "ERR syntax error") != NULL) ||
               (status == SYNAXIS_DENIED && deletes && client_failed_with("NOPERM"));
     pthread_mutex_lock(&client->mutex);
+    if (numbers && !m.is_numbered) {
+        client->unnumbered_until_ms = now_ms() + UNSUPPORTED_MS;
+    }
     if (watches) {
-        client->watches_until_ms[deletes] = now_ms() + WATCH_MS;
+        client->watches_until_ms[deletes] = now_ms() + UNSUPPORTED_MS;
     } else if (status == SYNAXIS_OK) {
-        *shared = mark;
+        *shared = m.mark;
     }
     pthread_mutex_unlock(&client->mutex);
     if (watches) {
         return write_watched(c, w, deadline_ms);
     }
-    return status == SYNAXIS_OK && !done ? write_unguarded(c, w, deadline_ms) : status;
+    return status == SYNAXIS_OK && !m.done ? write_unguarded(c, w, deadline_ms) : status;
 }
 
 enum synaxis_status client_write_key(struct synaxis *client, const struct words *w)

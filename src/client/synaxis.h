@@ -183,7 +183,8 @@ struct synaxis_set_options {
     uint64_t reserved[8];
 };
 
-/* Stores `len` bytes under `key`. The write takes effect at most once, so a lost reply may give SYNAXIS_UNKNOWN. */
+/* Stores `len` bytes under `key`. The write takes effect at most once, and is resent after a lost reply. It gives
+ * SYNAXIS_UNKNOWN if the cluster cannot tell in time whether it was done. */
 enum synaxis_status synaxis_cache_set(struct synaxis *client, const char *key, const void *value, size_t len,
                                       const struct synaxis_set_options *options);
 

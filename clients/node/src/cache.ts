@@ -42,7 +42,7 @@ export class Cache {
     return reply === null ? null : asBytes(reply);
   }
 
-  /** Stores a value, at most once. After a lost reply, it may reject with UnknownOutcomeError. */
+  /** Stores a value, at most once. It rejects with UnknownOutcomeError if the cluster cannot tell in time. */
   async set(key: string, value: Value, options: SetOptions = {}): Promise<void> {
     checkOptions(options, 'ttl', 'fence');
     const command = ['SET', key, value, ...ttlOption(options.ttl), ...fenceOption(options.fence)];

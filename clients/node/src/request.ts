@@ -47,6 +47,8 @@ export interface Link {
   discard(): void;
   /** Records that a part of the request may have been executed, even if the attempt ends with a refusal. */
   notePartialEffect(): void;
+  /** An earlier attempt may have been executed. */
+  readonly inDoubt: boolean;
 }
 
 /** Returns the reply to a command, or throws its error. */
@@ -173,6 +175,7 @@ class Attempts {
         },
         discard: () => connection.retire(),
         notePartialEffect: () => (this.maybeExecuted = true),
+        inDoubt: this.maybeExecuted,
       });
     } finally {
       if (isOrdered) router.endOrdered();

@@ -3,27 +3,32 @@
  *
  * A write is conditional on its key being unchanged since before it was sent, so an attempt that was abandoned at a
  * failed node cannot undo a later write. It is sent without a condition only if other writers could starve it, or if
- * the cluster has no condition that the user may use.
+ * the cluster has no condition that the user may use. The server recognises a resend by the write's number
+ * (docs/internals/libraries.md, "Writing a key").
  */
 import type { Cluster } from './cluster';
 import { DeniedError, hasCode, RefusedError, SynaxisError } from './errors';
-import { type Argument, asList, asNumber, asText, checked } from './protocol';
+import { type Argument, asList, asNumber, asText, checked, randomId } from './protocol';
 import { exchange, onlyReply, request, type RequestOptions, transact } from './request';
 import { now } from './time';
 
 const FIRST_MARK = '0';
-const MARKED_ATTEMPTS = 2;
-const UNSUPPORTED_TIME = 60_000; // how long SINCE is not tried again after it was refused
+const CONFLICTS_MAX = 2;
+const UNSUPPORTED_TIME = 60_000; // how long SINCE, or a write's number, is not tried again after it was refused
 const PIPELINED_LENGTH_MAX = 1 << 20; // A larger value would hold up the writes behind it.
 const WATCHED_BYTES_MAX = 16 << 20; // A transaction needs copies of its value in the server.
 
-/** As with any refusal, exchange() reports an unknown outcome instead if an earlier attempt may have been executed. */
-class KeyChanged extends SynaxisError {}
+/** A name under which writes are numbered. Each write must end before the next begins. */
+interface Series {
+  readonly name: string;
+  writes: number;
+}
 
 export class Writer {
   /** This holds the latest position in each Raft group's log that a write has returned. */
   private readonly marks = new Map<number | undefined, string>();
-  private readonly unsupportedUntil = { SET: -Infinity, DELEX: -Infinity };
+  private readonly unsupportedUntil = { SET: -Infinity, DELEX: -Infinity, numbers: -Infinity };
+  private readonly idleSeries: Series[] = [];
 
   constructor(private readonly cluster: Cluster) {}
 
@@ -34,8 +39,10 @@ export class Writer {
     const deadline = began + cluster.timeout;
     const name = command[0] === 'SET' ? 'SET' : 'DELEX';
     let hasSince = began >= this.unsupportedUntil[name];
+    const series = this.idleSeries.pop() ?? { name: randomId(), writes: 0 };
+    const suffix = began >= this.unsupportedUntil.numbers ? `/${++series.writes}/${series.name}` : '';
     try {
-      if (hasSince && await this.writeSince(name, command, deadline, signal)) return;
+      if (hasSince && await this.writeSince([name, ...command.slice(1)], suffix, began, signal)) return;
     } catch (error) {
       const isOldCluster = error instanceof RefusedError && error.message.startsWith('ERR syntax error');
       // An unknown outcome can have the same code, and must not be followed by another attempt.
@@ -43,6 +50,8 @@ export class Writer {
       if (!isOldCluster && !lacksDelex) throw error;
       this.unsupportedUntil[name] = now() + UNSUPPORTED_TIME;
       hasSince = false;
+    } finally {
+      this.idleSeries.push(series);
     }
     const options = (): RequestOptions => ({ lane: 'exclusive', timeout: deadline - now(), signal });
     if (!hasSince && await this.writeWatched(command, options())) return;
@@ -51,26 +60,31 @@ export class Writer {
 
   /** Returns false if nothing was done, because the key kept changing. */
   private async writeSince(
-    name: string, command: Argument[], deadline: number, signal: AbortSignal | undefined,
+    command: Argument[], suffix: string, began: number, signal: AbortSignal | undefined,
   ): Promise<boolean> {
-    const group = this.cluster.router.groupOf(command);
+    const { cluster } = this;
+    const group = cluster.router.groupOf(command);
     const lane = (command[2]?.length ?? 0) > PIPELINED_LENGTH_MAX ? 'exclusive' : 'writes';
     let mark = this.marks.get(group) ?? this.marks.get(undefined) ?? FIRST_MARK; // Groups are unknown at first.
-    for (let count = 0; count < MARKED_ATTEMPTS; count++) {
-      const marked = [...command, 'SINCE', mark];
-      marked[0] = name;
-      const options = { lane, timeout: deadline - now(), signal } as const;
-      try {
-        // Of all attempts with one mark, at most one can succeed.
-        return await exchange(this.cluster, 'idempotent', marked, options, async (link) => {
-          const reply = asList(onlyReply(await link.send([marked])));
-          this.marks.set(group, (mark = asText(reply[1])));
-          if (asNumber(reply[0]) !== 1) throw new KeyChanged('the key has changed');
-          return true;
-        });
-      } catch (error) {
-        if (!(error instanceof KeyChanged)) throw error;
-      }
+    for (let conflicts = 0; conflicts < CONFLICTS_MAX;) {
+      const options = { lane, timeout: began + cluster.timeout - now(), signal } as const;
+      // Of all attempts with one mark, at most one can succeed.
+      const isDone = await exchange(cluster, 'idempotent', command, options, async (link) => {
+        let replies = await link.send([[...command, 'SINCE', mark + suffix]]);
+        if (suffix && replies[0] instanceof RefusedError && replies[0].message.startsWith('ERR the mark of SINCE')) {
+          this.unsupportedUntil.numbers = now() + UNSUPPORTED_TIME;
+          suffix = '';
+          replies = await link.send([[...command, 'SINCE', mark]]);
+        }
+        const [done, newMark, remembered = 0] = asList(onlyReply(replies));
+        this.marks.set(group, (mark = asText(newMark)));
+        if (asNumber(done) === 1) return true;
+        if (!link.inDoubt) conflicts++;
+        // The write was not done within the remembered period. exchange() reports this error as an unknown outcome.
+        else if (now() - began >= asNumber(remembered)) throw new SynaxisError('the key has changed');
+        return false;
+      });
+      if (isDone) return true;
     }
     return false;
   }

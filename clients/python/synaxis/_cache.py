@@ -1,23 +1,32 @@
 """Reads, writes and fills keys."""
 import contextlib
+import itertools
 import math
 import os
-from collections.abc import Awaitable, Callable
+import time
+from collections.abc import Awaitable, Callable, Iterator
 
 from ._channel import Channel, Kind, Lane, request
 from ._cluster import Cluster
-from ._errors import DeniedError, RefusedError
+from ._errors import DeniedError, RefusedError, UnknownOutcomeError
 from ._fill import FillCall, Fills
 from ._lock import BaseLock, fence_option
-from ._protocol import Command, Value, encode
+from ._protocol import Command, Value, encode, random_id
 from ._time import Duration, milliseconds, now, seconds
 
-CONDITIONAL_ATTEMPTS = 2  # After these, the key has other writers, which could starve a conditional write.
-WATCH_TIME = 60  # how long writes use WATCH after the cluster has refused SINCE
+CONFLICTS_MAX = 2  # After these, the key has other writers, which could starve a conditional write.
+UNSUPPORTED_TIME = 60  # how long SINCE, or a write's number, is not tried again after the cluster has refused it
 
 
 def _ttl_option(ttl: Duration | None) -> Command:
     return [] if ttl is None else ['PX', milliseconds(seconds('ttl', ttl, least=0.001))]
+
+
+def _new_writer() -> Iterator[bytes]:
+    """Returns the suffixes that number the marks of a series of writes. Each write must end before the next begins."""
+    name = random_id().encode()
+    # With the clock in it, not even a copy of this process can repeat a number, which would pass for a resend.
+    return (b'/%d/%b' % (time.monotonic_ns() + count, name) for count in itertools.count(1))
 
 
 class Cache:
@@ -28,6 +37,8 @@ class Cache:
         self._fills: dict[int, Fills] = {}  # The child of a fork must not wait for the loads of its parent.
         self._marks: dict[int | None, bytes] = {}  # This has the log position that each Raft group last reported.
         self._watch_until: dict[Value, float] = {}  # by command
+        self._unnumbered_until = -math.inf
+        self._idle_writers: dict[int, list[Iterator[bytes]]] = {}  # The child of a fork needs its own.
 
     async def get(self, key: str) -> bytes | None:
         """Returns the value of `key`, or None if it does not exist."""
@@ -38,7 +49,8 @@ class Cache:
         """Stores `value` for `ttl`, by default without limit.
 
         With `fence`, it raises LockLostError if that lock is lost, or if a later holder has written the key.
-        The write takes effect at most once, so a lost reply may raise UnknownOutcomeError.
+        The write takes effect at most once, and is resent after a lost reply. It raises UnknownOutcomeError if the
+        cluster cannot tell in time whether it was done.
         """
         await self._write(b'SET', b'SET', [encode(key), encode(value), *_ttl_option(ttl), *fence_option(fence)])
 
@@ -63,27 +75,46 @@ class Cache:
         cluster = self._cluster
         cluster.check_open()
         deadline = now() + cluster.timeout
+        writers = self._idle_writers.get(pid := os.getpid()) or self._idle_writers.setdefault(pid, [])
+        try:
+            writer = writers.pop()
+        except IndexError:
+            writer = _new_writer()
         with contextlib.closing(Channel(cluster, Lane.ORDINARY)) as channel:
-            if kind := await self._write_since(channel, [conditional, *arguments], deadline):
+            if kind := await self._write_since(channel, [conditional, *arguments], next(writer), deadline):
                 await channel.request(kind, [plain, *arguments], timeout=deadline - now())
+        writers.append(writer)
         await cluster.runtime.wait_to_resume()
 
-    async def _write_since(self, channel: Channel, command: Command, deadline: float) -> Kind | None:
+    async def _write_since(self, channel: Channel, command: Command, suffix: bytes, deadline: float) -> Kind | None:
         """Tries a write with the option SINCE. Returns None if it is done, or else how to send it without."""
-        if now() < self._watch_until.get(command[0], -math.inf):
+        began, conflicts = now(), 0
+        if began < self._watch_until.get(command[0], -math.inf):
             return Kind.GUARDED
+        if began < self._unnumbered_until:
+            suffix = b''
         group = self._cluster.group('keys', command[1])
         mark = self._marks.get(group, self._marks.get(None, b'0'))
-        for _ in range(CONDITIONAL_ATTEMPTS):
+        while conflicts < CONFLICTS_MAX:
             try:
-                is_done, mark = await channel.request(Kind.MARKED, [*command, b'SINCE', mark],
-                                                      timeout=deadline - now())
-            except (DeniedError, RefusedError) as error:
-                if not (str(error).startswith('ERR syntax error') or (command[0] == b'DELEX' and error.code == 'NOPERM')):
+                reply = await channel.request(Kind.MARKED, [*command, b'SINCE', mark + suffix],
+                                              timeout=deadline - now())
+            except (DeniedError, RefusedError, UnknownOutcomeError) as error:
+                if suffix and 'ERR the mark of SINCE' in str(error):
+                    suffix, self._unnumbered_until = b'', now() + UNSUPPORTED_TIME
+                    continue
+                lacks_delex = command[0] == b'DELEX' and error.code == 'NOPERM'
+                if channel.in_doubt or not (lacks_delex or str(error).startswith('ERR syntax error')):
                     raise
-                self._watch_until[command[0]] = now() + WATCH_TIME
+                self._watch_until[command[0]] = now() + UNSUPPORTED_TIME
                 return Kind.GUARDED
-            self._marks[group] = mark
-            if is_done:
+            self._marks[group] = mark = reply[1]
+            if reply[0]:
                 return None
+            remembered_ms = reply[2] if len(reply) > 2 else 0  # The write was not done within this period.
+            if channel.in_doubt and milliseconds(now() - began) >= remembered_ms:
+                raise UnknownOutcomeError(
+                    'the request may or may not have been executed: its reply was lost, and the key has changed')
+            conflicts += not channel.in_doubt
+            channel.in_doubt = False
         return Kind.ONCE

@@ -60,6 +60,7 @@ class Channel:
         self.lane = lane
         self.node = cluster.current
         self.connection: Connection | None = None
+        self.in_doubt = False  # An attempt of a MARKED request may have been executed. Only the caller clears this.
 
     async def request(self, kind: Kind, *commands: Command, timeout: float | None = None, stop: Stop | None = None,
                       on_reply: OnReply | None = None) -> Any:
@@ -131,7 +132,7 @@ class _Request:
         self._node = cluster.current
         self._is_shared = False
         self.sent = False  # The latest attempt has got as far as sending the command.
-        self._maybe_executed = False
+        self._maybe_executed = channel.in_doubt
         self._refusal: Error | None = None  # This explains a failure better than another node that is down.
 
     def start(self) -> Awaitable[Any]:
@@ -179,8 +180,6 @@ class _Request:
                     reply, = await connection.exchange(self._pieces, 1, self.on_stall)
                 else:
                     reply = await self._attempt_several()
-                if self._maybe_executed and self._kind is Kind.MARKED and not checked(reply)[0]:
-                    raise RefusedError('its reply was lost, and the key has changed')
                 return self._checked_batch(checked(reply)) if self._kind is Kind.BATCH else checked(reply)
             except StoppedError:
                 raise
@@ -306,6 +305,7 @@ class _Request:
             return
         if self._is_unsettled(error):
             self._maybe_executed = True
+            self._channel.in_doubt = self._kind is Kind.MARKED
         if error.code or isinstance(error, TlsError):
             self._refusal = error
         if isinstance(error, TlsError):

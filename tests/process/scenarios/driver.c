@@ -199,7 +199,7 @@ static enum synaxis_status do_observe(struct call *call)
 
 static enum synaxis_status do_set(struct call *call)
 {
-    struct synaxis_set_options options = {.fence = lock_of(call, "fence")};
+    struct synaxis_set_options options = {.ttl_ms = number(call, "ttl"), .fence = lock_of(call, "fence")};
     const char *value = or_empty(text(call, "value"));
     return synaxis_cache_set(client, text(call, "key"), value, strlen(value), &options);
 }

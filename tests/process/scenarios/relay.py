@@ -9,7 +9,7 @@ from pausing_relay import start
 from resp import encode, text
 from scenarios.drivers import PATIENCE
 
-ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1', b'*2\r\n:0\r\n$')  # The last is a write that SINCE has refused.
+ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1', b'*2\r\n:0\r\n$', b'*3\r\n:0\r\n$')  # The last two are refusals by SINCE.
 
 
 def read_line(stream):
