@@ -5,6 +5,7 @@
 #include "cli/resp_client.h"
 
 #include "client/dial.h"
+#include "client/process.h"
 #include "client/reply_scan.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
@@ -109,17 +110,17 @@ uint32_t endpoints_parse(const char *text, uint16_t default_port, struct endpoin
     }
 }
 
-/* True when the socket is ready for what before the deadline, and before *stop (which may be NULL) is set. */
-static bool wait_socket(int fd, short what, uint64_t deadline_ms, const volatile sig_atomic_t *stop)
+/* Returns true if the socket becomes ready for `what` before the deadline, and before the client is stopped. */
+static bool wait_socket(const struct resp_client *c, short what, uint64_t deadline_ms)
 {
-    uint64_t longest_ms = stop != NULL ? STOP_MS : ASLEEP_MS;
+    uint64_t longest_ms = c->stop != NULL ? STOP_MS : ASLEEP_MS;
     for (;;) {
         uint64_t now = now_ms();
-        if (now >= deadline_ms || (stop != NULL && __atomic_load_n(stop, __ATOMIC_RELAXED) != 0)) {
+        if (now >= deadline_ms || resp_client_is_stopped(c)) {
             return false;
         }
         uint64_t left = deadline_ms - now;
-        struct pollfd p = {.fd = fd, .events = what};
+        struct pollfd p = {.fd = c->wire.fd, .events = what};
         int n = poll(&p, 1, (int)(left > longest_ms ? longest_ms : left));
         if (n > 0 || (n < 0 && errno != EINTR)) {
             return true;
@@ -130,7 +131,7 @@ static bool wait_socket(int fd, short what, uint64_t deadline_ms, const volatile
 void resp_client_init(struct resp_client *c, const struct endpoint *endpoints, uint32_t n, struct resp_login login)
 {
     syn_assert(n > 0 && n <= ENDPOINTS_MAX);
-    *c = (struct resp_client){.n_endpoints = n, .login = login, .wire.fd = -1};
+    *c = (struct resp_client){.n_endpoints = n, .login = login, .wire.fd = -1, .process = process_identity()};
     memcpy(c->endpoints, endpoints, n * sizeof *endpoints);
     buf_init(&c->in);
 }
@@ -156,7 +157,7 @@ void resp_client_trim(struct resp_client *c)
 
 bool resp_client_is_stopped(const struct resp_client *c)
 {
-    return c->stop != NULL && __atomic_load_n(c->stop, __ATOMIC_RELAXED) != 0;
+    return (c->stop != NULL && __atomic_load_n(c->stop, __ATOMIC_RELAXED) != 0) || c->process != process_identity();
 }
 
 /* Chooses the address for the next try. */
@@ -180,7 +181,7 @@ static enum call_status await_node(struct resp_client *c, short what, uint64_t d
 {
     bool watched = c->n_endpoints > 1 && !(c->stays && c->was_asked);
     for (uint64_t check_ms = now_ms() + quiet_ms + NODE_WATCH_INTERVAL_MS;; check_ms = now_ms() + NODE_WATCH_INTERVAL_MS) {
-        if (wait_socket(c->wire.fd, what, watched && check_ms < deadline_ms ? check_ms : deadline_ms, c->stop)) {
+        if (wait_socket(c, what, watched && check_ms < deadline_ms ? check_ms : deadline_ms)) {
             return CALL_OK;
         }
         if (now_ms() >= deadline_ms || resp_client_is_stopped(c)) {
@@ -309,7 +310,7 @@ bool resp_await_push(struct resp_client *c, uint64_t deadline_ms)
             take_push(c, n);
             return true;
         }
-        if (n == 0 && !wait_socket(c->wire.fd, POLLIN, deadline_ms, c->stop)) {
+        if (n == 0 && !wait_socket(c, POLLIN, deadline_ms)) {
             return true;
         }
         if (n > 0) {

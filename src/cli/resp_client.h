@@ -52,6 +52,7 @@ struct resp_client {
     uint32_t n_endpoints, at;
     struct resp_login login;
     struct channel wire;
+    uint64_t process; /* the identity of the process that has initialised the client */
     struct sockaddr_storage peer; /* The address of the last connection. It remains valid after that is closed. */
     struct buf in;
     size_t reply_len; /* of the reply at the front of in that the last call returned */
@@ -81,7 +82,7 @@ void resp_client_leave(struct resp_client *c);
 /* Discards the last reply, and frees the memory that a large one needed. */
 void resp_client_trim(struct resp_client *c);
 
-/* Returns true if *c->stop is set. */
+/* Returns true if *c->stop is set, and in the child of a fork, which must not continue its parent's request. */
 bool resp_client_is_stopped(const struct resp_client *c);
 
 /* Sends one command, waits for its reply (RESP3 bytes, borrowed until the next call). After a connection failure the next

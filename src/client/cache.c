@@ -267,7 +267,7 @@ static void run_load(struct fill_call *call, uint64_t ttl_ms, synaxis_loader *lo
     size_t len = SIZE_MAX;
     char *loaded = load(call->key, &len, arg);
     slice_t bytes = loaded != NULL ? slice_of(loaded, len != SIZE_MAX ? len : strlen(loaded)) : SLICE_NONE;
-    if (client->pid != getpid()) { /* A child that the loader has forked has no connections and no other threads. */
+    if (client_is_inherited(client)) { /* A child of the loader has no connections and no other threads. */
         call->token = 0;
         set_outcome(call, fill(call, loaded != NULL ? &bytes : NULL, ttl_ms, &is_current), bytes);
         free(loaded);
@@ -371,7 +371,7 @@ enum synaxis_status synaxis_cache_get_or_fill_with(struct synaxis *client, const
     list_push_back(&client->fill_calls, &call->link);
     pthread_mutex_unlock(&client->mutex);
     status = read_or_load(call, options != NULL ? options : &(struct synaxis_fill_options){0}, load, arg, value, len);
-    if (client->pid == getpid()) {
+    if (!client_is_inherited(client)) {
         pthread_mutex_lock(&client->mutex);
         list_remove(&call->link);
         pthread_mutex_unlock(&client->mutex);

@@ -3,6 +3,7 @@
 #include "client/channel.h"
 
 #include "client/dial.h"
+#include "client/process.h"
 #include "tls/tls_context.h"
 #include "tls/tls.h"
 #include "utils/assert.h"
@@ -30,6 +31,12 @@ bool channel_configure_tls(const struct tls_files *f, struct buf *error)
     return f == NULL || context != NULL;
 }
 
+/* Returns true if the socket is open and belongs to this process. */
+static bool is_own(const struct channel *c)
+{
+    return c->fd >= 0 && c->process == process_identity();
+}
+
 static ssize_t flush(struct channel *c)
 {
     while (c->out.len > 0) {
@@ -44,6 +51,10 @@ static ssize_t flush(struct channel *c)
 
 ssize_t channel_send(struct channel *c, slice_t bytes)
 {
+    if (!is_own(c)) {
+        errno = EBADF;
+        return -1;
+    }
     if (c->tls == NULL) {
         return send(c->fd, bytes.ptr, bytes.len, MSG_NOSIGNAL);
     }
@@ -78,6 +89,10 @@ static ssize_t recv_tls(struct channel *c, struct buf *in)
 
 ssize_t channel_recv(struct channel *c, struct buf *in)
 {
+    if (!is_own(c)) {
+        errno = EBADF;
+        return -1;
+    }
     if (c->tls != NULL) {
         return recv_tls(c, in);
     }
@@ -89,7 +104,7 @@ ssize_t channel_recv(struct channel *c, struct buf *in)
 const char *channel_failure(struct channel *c, const char *fallback)
 {
     static _Thread_local char text[TLS_WHY_BYTES + 8];
-    if (c->tls == NULL) {
+    if (c->tls == NULL || !is_own(c)) {
         return fallback;
     }
     /* In TLS 1.3 a server refuses a client's certificate after the client's handshake is complete. A send can then fail
@@ -147,7 +162,8 @@ static bool is_this_machine(const char *host)
 
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size)
 {
-    *c = (struct channel){.fd = dial_connect(e, deadline_ms, why, why_size)};
+    *c = (struct channel){.process = process_identity()};
+    c->fd = dial_connect(e, deadline_ms, why, why_size);
     struct tls_context *tls = e->separate_tls ? e->tls : context;
     if (c->fd < 0 || tls == NULL) {
         return c->fd >= 0;
@@ -163,19 +179,19 @@ bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline
 
 void channel_abort(struct channel *c)
 {
-    if (c->fd >= 0) {
+    if (is_own(c)) {
         setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
     }
 }
 
 void channel_close(struct channel *c)
 {
-    if (c->fd >= 0 && c->tls != NULL) {
-        tls_shutdown(c->tls, &c->out);
-        flush(c);
-    }
-    if (c->fd >= 0) {
-        dial_close(c->fd);
+    if (is_own(c)) {
+        if (c->tls != NULL) {
+            tls_shutdown(c->tls, &c->out);
+            flush(c);
+        }
+        process_close_socket(c->fd);
     }
     tls_destroy(c->tls);
     buf_fini(&c->out);

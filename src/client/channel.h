@@ -17,9 +17,10 @@ enum { CHANNEL_RECV_BYTES_MAX = 128 * 1024 };
 
 /* One connection. */
 struct channel {
-    int fd;          /* -1 if closed */
-    struct tls *tls; /* NULL without TLS */
-    struct buf out;  /* encrypted bytes that have not been sent yet */
+    int fd;           /* -1 if closed */
+    uint64_t process; /* the identity of the only process that may use the socket */
+    struct tls *tls;  /* NULL without TLS */
+    struct buf out;   /* encrypted bytes that have not been sent yet */
 };
 
 /* Sets the TLS files for all later connections to endpoints that have no `separate_tls`; NULL turns TLS off. Returns

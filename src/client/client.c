@@ -3,6 +3,7 @@
 #include "client/client.h"
 
 #include "client/node_url.h"
+#include "client/process.h"
 #include "tls/tls_context.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -368,12 +369,17 @@ enum synaxis_status client_query(struct synaxis *client, enum request_kind kind,
 
 /* --- Clients */
 
+bool client_is_inherited(const struct synaxis *client)
+{
+    return client->process != process_identity();
+}
+
 enum synaxis_status client_check(const struct synaxis *client, const char *name, const char *what)
 {
     if (client == NULL || name == NULL) {
         return client_fail(SYNAXIS_INVALID, "the %s is NULL", client == NULL ? "client" : what);
     }
-    if (client->pid != getpid()) {
+    if (client_is_inherited(client)) {
         return client_fail(SYNAXIS_INVALID, "the client was created before a fork: connect again in this process");
     }
     return SYNAXIS_OK;
@@ -467,7 +473,7 @@ static struct synaxis *client_new(void)
 {
     struct synaxis *client = calloc(1, sizeof *client);
     if (client != NULL) {
-        client->pid = getpid();
+        client->process = process_identity();
         client->references = 1;
         client->routes.survey_at_ms = now_ms() + ROUTE_FIRST_SURVEY_MS;
         pthread_mutex_init(&client->mutex, NULL);
@@ -530,7 +536,7 @@ void client_retain(struct synaxis *client)
 void synaxis_close(struct synaxis *client)
 {
     /* After a fork, the mutex may be held for ever, and closing a TLS connection would end it for the parent too. */
-    if (client == NULL || client->pid != getpid()) {
+    if (client == NULL || client_is_inherited(client)) {
         return;
     }
     pthread_mutex_lock(&client->mutex);

@@ -32,7 +32,7 @@ struct synaxis {
     struct resp_login login; /* Its strings belong to the client. */
     struct tls_context *tls;
     uint64_t timeout_ms;
-    pid_t pid;
+    uint64_t process; /* the identity of the process that has created the client */
 
     pthread_mutex_t mutex; /* Guards the fields below. */
     uint32_t references;   /* one for the application, and one for each lock and schedule */
@@ -99,6 +99,9 @@ bool pause_before_retry(uint64_t deadline_ms);
 
 /* Returns true if the server's code for this thread's latest failure is `code`. */
 bool client_failed_with(const char *code);
+
+/* Returns true in a child of the process that has created the client, where nothing of it may be used. */
+bool client_is_inherited(const struct synaxis *client);
 
 /* Returns SYNAXIS_INVALID if `client` or `name` is NULL, or if the client belongs to another process. `what` says what
  * `name` is. */

@@ -191,7 +191,7 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
         return settle(c, SYNAXIS_FATAL, "XADD stored fields instead of a payload: publish with QUEUE.PUBLISH");
     }
     enum synaxis_outcome outcome = w->handler(&c->message, w->arg);
-    if (w->client->pid != getpid()) { /* This is a child that the handler has forked. It has no worker to return to. */
+    if (client_is_inherited(w->client)) { /* A child that the handler has forked has no worker to return to. */
         _exit(outcome == SYNAXIS_DONE ? EXIT_SUCCESS : EXIT_FAILURE);
     }
     return settle(c, outcome,
@@ -319,7 +319,7 @@ enum synaxis_outcome synaxis_message_postpone(struct synaxis_message *message, u
 bool synaxis_message_lost(const struct synaxis_message *message)
 {
     const struct consumer *c = (const struct consumer *)message;
-    if (c == NULL || c->worker->client->pid != getpid()) {
+    if (c == NULL || client_is_inherited(c->worker->client)) {
         return true;
     }
     struct worker_delivery d = consumer_delivery(c);
@@ -359,7 +359,7 @@ enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size
     if (replies != NULL) {
         *replies = NULL;
     }
-    if (c == NULL || c->worker->client->pid != getpid()) {
+    if (c == NULL || client_is_inherited(c->worker->client)) {
         return client_fail(SYNAXIS_INVALID, "the message is NULL, or was received before a fork");
     }
     struct worker *w = c->worker;

@@ -1,6 +1,7 @@
-/* Keeps the process's table of host names and of open sockets, and connects (dial.h). */
+/* Keeps the process's table of host names, and connects (dial.h). */
 #include "client/dial.h"
 
+#include "client/process.h"
 #include "dns/name_lookup.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -8,9 +9,7 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
-#include <unistd.h>
 
 enum {
     ADDRESSES_MAX = 16,
@@ -30,6 +29,7 @@ union address {
 struct name {
     struct name *next;
     struct name_lookup *lookup; /* NULL unless one is under way */
+    uint64_t process;           /* the identity of the process that runs that lookup's thread */
     uint64_t started_ms, ended_ms;
     const char *error; /* why the latest lookup found nothing */
     union address addresses[ADDRESSES_MAX];
@@ -37,46 +37,7 @@ struct name {
     char host[ENDPOINT_HOST_BYTES];
 };
 
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* Guards the two tables. */
-static struct name *names;
-static struct buf is_open; /* a byte for each descriptor */
-
-static void before_fork(void)
-{
-    pthread_mutex_lock(&mutex);
-}
-
-static void unlock_tables(void)
-{
-    pthread_mutex_unlock(&mutex);
-}
-
-static void reset_in_child(void)
-{
-    for (size_t fd = 0; fd < is_open.len; fd++) {
-        if (is_open.ptr[fd]) {
-            close((int)fd);
-            is_open.ptr[fd] = false;
-        }
-    }
-    for (struct name *name = names; name != NULL; name = name->next) {
-        name->lookup = NULL; /* Its thread does not exist here. */
-    }
-    unlock_tables();
-}
-
-static void watch_forks(void)
-{
-    int error = pthread_atfork(before_fork, unlock_tables, reset_in_child);
-    syn_assert(error == 0);
-}
-
-static void lock_tables(void)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, watch_forks);
-    pthread_mutex_lock(&mutex);
-}
+static struct name *names; /* process_lock() guards the list. */
 
 /* --- Names */
 
@@ -96,7 +57,7 @@ static void finish_lookup(struct name *name)
 /* Returns a copy of what is known about a host. It starts the first lookup, or with `refresh` a further one. */
 static struct name look_up(const struct endpoint *e, bool refresh)
 {
-    lock_tables();
+    process_lock();
     struct name *name = names;
     while (name != NULL && strcmp(name->host, e->host) != 0) {
         name = name->next;
@@ -105,7 +66,11 @@ static struct name look_up(const struct endpoint *e, bool refresh)
         name = xcalloc(1, sizeof *name);
         memcpy(name->host, e->host, strlen(e->host));
         name->next = names;
-        names = name;
+        __atomic_store_n(&names, name, __ATOMIC_RELEASE); /* Another thread may fork at any moment. */
+    }
+    if (name->process != process_identity()) {
+        name->lookup = NULL;
+        name->process = process_identity();
     }
     if (name->lookup == NULL && (name->ended_ms == 0 || (refresh && now_ms() >= name->ended_ms + FRESH_MS))) {
         name->lookup = name_lookup_start(name->host, e->port);
@@ -115,7 +80,7 @@ static struct name look_up(const struct endpoint *e, bool refresh)
         finish_lookup(name);
     }
     struct name copy = *name;
-    unlock_tables();
+    process_unlock();
     return copy;
 }
 
@@ -151,32 +116,14 @@ bool dial_is_resolving(const struct endpoint *endpoints, uint32_t n)
 
 /* --- Sockets */
 
-void dial_close(int fd)
-{
-    lock_tables();
-    if (is_open.ptr[fd]) {
-        close(fd);
-        is_open.ptr[fd] = false;
-    }
-    unlock_tables();
-}
-
 /* Returns a socket that is connecting, or -1 with *error set. */
 static int begin_connect(union address a, uint16_t port, int *error)
 {
-    lock_tables();
-    int fd = socket(a.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = process_open_socket(a.any.sa_family);
     if (fd < 0) {
         *error = errno;
-        unlock_tables();
         return -1;
     }
-    while (is_open.len <= (size_t)fd) {
-        buf_append(&is_open, "", 1);
-    }
-    is_open.ptr[fd] = true;
-    unlock_tables();
-
     int on = 1, idle_s = 5, every_s = 2, probes = 3;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
@@ -187,7 +134,7 @@ static int begin_connect(union address a, uint16_t port, int *error)
     *(is_v4 ? &a.v4.sin_port : &a.v6.sin6_port) = htons(port);
     if (connect(fd, &a.any, is_v4 ? sizeof a.v4 : sizeof a.v6) != 0 && errno != EINPROGRESS) {
         *error = errno;
-        dial_close(fd);
+        process_close_socket(fd);
         return -1;
     }
     return fd;
@@ -218,12 +165,12 @@ static int connect_any(const struct name *name, uint16_t port, uint64_t deadline
         if (*error == 0) {
             fd = attempts[i].fd;
         } else {
-            dial_close(attempts[i].fd);
+            process_close_socket(attempts[i].fd);
         }
         attempts[i] = attempts[--pending];
     }
     while (pending > 0) {
-        dial_close(attempts[--pending].fd);
+        process_close_socket(attempts[--pending].fd);
     }
     return fd;
 }

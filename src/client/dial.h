@@ -1,8 +1,7 @@
 /* Opens the TCP connections of clients.
  *
  * Names are looked up in the background, and the process uses a name's last addresses until new ones arrive. A slow
- * name server therefore delays only the first connection. The child of a fork() closes all these sockets, so that a
- * node notices when the parent dies. Any thread may call these functions. */
+ * name server therefore delays only the first connection. Any thread may call these functions. */
 #ifndef SYN_CLIENT_DIAL_H
 #define SYN_CLIENT_DIAL_H
 
@@ -16,10 +15,8 @@ bool dial_await_name(const struct endpoint *endpoints, uint32_t n, uint32_t at, 
 /* Starts looking up all `n` endpoints, and returns true if the first lookup of any has not ended. */
 bool dial_is_resolving(const struct endpoint *endpoints, uint32_t n);
 
-/* Connects to the first address of `e` that answers. Returns a non-blocking socket, or -1 with a sentence in `why`. */
+/* Connects to the first address of `e` that answers. Returns a socket of process_open_socket, or -1 with a sentence
+ * in `why`. */
 int dial_connect(const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size);
-
-/* Closes a socket of dial_connect. */
-void dial_close(int fd);
 
 #endif

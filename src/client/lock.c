@@ -333,7 +333,7 @@ enum synaxis_status synaxis_election_campaign(struct synaxis *client, const char
 
 static bool is_usable(const struct synaxis_lock *lock)
 {
-    return lock != NULL && lock->client->pid == getpid();
+    return lock != NULL && !client_is_inherited(lock->client);
 }
 
 uint64_t synaxis_lock_token(const struct synaxis_lock *lock)

@@ -158,7 +158,7 @@ enum synaxis_status synaxis_queue_schedule(struct synaxis *client, const char *t
 
 void synaxis_schedule_stop(struct synaxis_schedule *schedule)
 {
-    if (schedule != NULL && schedule->connection->client->pid == getpid()) {
+    if (schedule != NULL && !client_is_inherited(schedule->connection->client)) {
         __atomic_store_n(&schedule->stopping, 1, __ATOMIC_RELAXED);
         pthread_join(schedule->thread, NULL);
         schedule_free(schedule);

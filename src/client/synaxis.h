@@ -13,10 +13,13 @@
  * synaxis_lock_release(), and values and replies by free(). An output pointer is NULL after a failure.
  *
  * The process. The library prints nothing except the failed commands of a commit (see synaxis_work_options.log). It
- * installs no signal handler and raises no SIGPIPE. Its descriptors are closed on exec, and its connections also in the
- * child of a fork(). There, calls on the parent's objects fail with SYNAXIS_INVALID, and locks and messages count as
- * lost. The child may reconnect. A value or reply that does not fit into memory is an error, but the failure of a small
- * internal allocation aborts the process.
+ * installs no signal handler and raises no SIGPIPE. Its descriptors are closed on exec. A value or reply that does not
+ * fit into memory is an error, but the failure of a small internal allocation aborts the process.
+ *
+ * Forks. Every object belongs to the process that created it, also after _Fork() or clone(). In a child, calls on the
+ * parent's objects fail with SYNAXIS_INVALID and leave them as they are, and locks and messages count as lost. The
+ * child may connect again. fork() closes its copies of the parent's connections; otherwise its first use of a client
+ * does.
  *
  * Exit. A program may exit while the library's threads run, with one exception. If it calls OpenSSL before its first
  * TLS connection, OpenSSL frees its state at exit, which can crash a thread that reconnects. Such a program must begin

@@ -30,10 +30,10 @@ TIMES = re.compile(r'\d+m\S+ \S+\n(\d+)m([\d.]+)s (\d+)m([\d.]+)s\s*\Z')
 PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
                    'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool',
                    'tests/client/driver': 'client/driver', 'src/client/libsynaxis.a': r'libsynaxis\.a',
-                   'tests/client/scenario_driver': 'scenario_driver',
+                   'tests/client/scenario_driver': 'scenario_driver', 'tests/client/forks': 'client/forks',
                    'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced', 'tests/legacy/synaxis-no-handlers': 'synaxis-no-handlers'}
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
-                    'frameworks': r'fastapi|gunicorn|gevent|pytest',
+                    'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",
                     'rclone': r"need\('rclone'"}
 
