@@ -11,7 +11,7 @@
 #     drivers     Node.js and Celery
 #     more-drivers  Go, and further libraries written for Redis
 #     job-queues  RQ, Sidekiq, Symfony and Laravel, with Ruby and PHP (BullMQ and Celery come with drivers)
-#     frameworks  FastAPI, uvicorn, gunicorn, gevent and pytest, in which the Python library is tested
+#     frameworks  FastAPI, uvicorn, gunicorn, uWSGI, gevent and pytest, in which the Python library is tested
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
@@ -366,7 +366,7 @@ packages_of() {
     process) echo "$process_packages" ;;
     drivers) echo "python3-celery nodejs npm ca-certificates" ;;
     more-drivers) echo "$go_packages" ;;
-    frameworks) echo python3-fastapi python3-uvicorn python3-gunicorn python3-gevent python3-pytest ;;
+    frameworks) echo python3-fastapi python3-uvicorn python3-gunicorn python3-gevent python3-pytest uwsgi-core uwsgi-plugin-python3 ;;
     job-queues | prometheus | helm) ;;
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;

@@ -2,7 +2,6 @@
 import contextlib
 import itertools
 import math
-import os
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
@@ -11,6 +10,7 @@ from ._cluster import Cluster
 from ._errors import DeniedError, RefusedError, UnknownOutcomeError
 from ._fill import FillCall, Fills
 from ._lock import BaseLock, fence_option
+from ._process import Process, this_process
 from ._protocol import Command, Value, encode, random_id
 from ._time import Duration, milliseconds, now, seconds
 
@@ -34,11 +34,11 @@ class Cache:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._fills: dict[int, Fills] = {}  # The child of a fork must not wait for the loads of its parent.
+        self._fills: dict[Process, Fills] = {}  # The child of a fork must not wait for the loads of its parent.
         self._marks: dict[int | None, bytes] = {}  # This has the log position that each Raft group last reported.
         self._watch_until: dict[Value, float] = {}  # by command
         self._unnumbered_until = -math.inf
-        self._idle_writers: dict[int, list[Iterator[bytes]]] = {}  # The child of a fork needs its own.
+        self._idle_writers: dict[Process, list[Iterator[bytes]]] = {}  # The child of a fork needs its own.
 
     async def get(self, key: str) -> bytes | None:
         """Returns the value of `key`, or None if it does not exist."""
@@ -67,7 +67,7 @@ class Cache:
         stored, because the key was written meanwhile, it exceeds 1 MiB, or the cluster is full or has become
         unavailable. With `fallback`, it calls `load` instead of raising UnavailableError.
         """
-        fills = self._fills.get(pid := os.getpid()) or self._fills.setdefault(pid, Fills())
+        fills = self._fills.get(process := this_process()) or self._fills.setdefault(process, Fills())
         return await FillCall(self._cluster, key, load, _ttl_option(ttl), fallback).run(fills)
 
     async def _write(self, plain: bytes, conditional: bytes, arguments: Command) -> None:
@@ -75,7 +75,7 @@ class Cache:
         cluster = self._cluster
         cluster.check_open()
         deadline = now() + cluster.timeout
-        writers = self._idle_writers.get(pid := os.getpid()) or self._idle_writers.setdefault(pid, [])
+        writers = self._idle_writers.get(process := this_process()) or self._idle_writers.setdefault(process, [])
         try:
             writer = writers.pop()
         except IndexError:

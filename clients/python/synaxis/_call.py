@@ -5,7 +5,6 @@ states of their messages, because no worker reports a job that has crashed it, w
 """
 import contextlib
 import json
-import os
 import secrets
 import threading
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from ._channel import Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import DeniedError, Error, JobError, JobTimeoutError, StoppedError, may_pass
 from ._outcome import split_reason
+from ._process import this_process
 from ._protocol import Command, as_dict, decode, encode
 from ._result import REPLY_HEADER, results_key
 from ._runtime import Event, Stop
@@ -70,7 +70,7 @@ class Inbox:
         self._topic = topic
         self._id = secrets.token_hex(16).encode()
         self._key = results_key(topic, self._id)
-        self._pid = os.getpid()
+        self._process = this_process()
         self._mutex = threading.Lock()
         self._calls: dict[bytes, _Call] = {}
         self._begun = 0
@@ -151,7 +151,7 @@ class Inbox:
         check_at = now() + CHECK_INTERVAL
         finished: dict[_Call, bytes] = {}
         with self._failing_all(reader):
-            while self._reader is reader and self._pid == os.getpid():
+            while self._reader is reader and self._process is this_process():
                 try:
                     await self._read(finished, 0 if finished else check_at - now(), stop)
                     is_due = now() >= check_at

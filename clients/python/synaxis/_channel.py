@@ -1,6 +1,5 @@
 """Sends requests, with retries and failover, and decides what a failure says about the outcome."""
 import enum
-import os
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
@@ -56,7 +55,7 @@ class Channel:
 
     def __init__(self, cluster: Cluster, lane: Lane) -> None:
         self.cluster = cluster
-        self.pid = os.getpid()
+        self.process = cluster.enter()
         self.lane = lane
         self.node = cluster.current
         self.connection: Connection | None = None
@@ -65,12 +64,8 @@ class Channel:
     async def request(self, kind: Kind, *commands: Command, timeout: float | None = None, stop: Stop | None = None,
                       on_reply: OnReply | None = None) -> Any:
         """Returns the reply to a request. It keeps trying for `timeout` seconds, by default those of the client."""
-        self.check_process()
+        self.process.check()
         return await _Request(self, kind, commands, timeout, stop, on_reply).start()
-
-    def check_process(self) -> None:
-        if self.pid != os.getpid():  # Unlike threads, greenlets and tasks survive a fork.
-            raise StoppedError('the request belongs to the parent process')
 
     def reserved(self) -> int:
         """Returns how many idle connections to leave for renewals, in case no more can be opened."""
@@ -160,6 +155,7 @@ class _Request:
 
     async def _run_in_turn(self) -> Any:
         async with self._cluster.runtime.turn(self._channel.lane is Lane.URGENT, self._is_shared, self._deadline):
+            self._channel.process.check()
             return await self._run()
 
     async def _run(self) -> Any:
@@ -245,6 +241,7 @@ class _Request:
             channel.connection = await node.acquire(channel.reserved(), self._deadline, self.on_stall)
         else:
             channel.connection = await node.connect(self._deadline, self.on_stall)
+        channel.process.check()
         return channel.connection
 
     async def _try_guarded(self) -> list[Any] | None:
@@ -283,7 +280,7 @@ class _Request:
     def _check_stop(self) -> None:
         if self._stop and self._stop():
             raise StoppedError('the stop event was set')
-        self._channel.check_process()
+        self._channel.process.check()
 
     def on_stall(self, since: float) -> None:
         self._check_stop()

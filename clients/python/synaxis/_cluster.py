@@ -8,9 +8,7 @@ import contextlib
 import enum
 import logging
 import math
-import os
 import threading
-import weakref
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -18,6 +16,7 @@ from typing import TYPE_CHECKING
 from ._connection import Connection, LinkError, OnStall
 from ._endpoint import Endpoint
 from ._errors import TRANSIENT, DeniedError, Error, RefusedError
+from ._process import Process, this_process
 from ._protocol import Value, as_dict
 from ._routes import Routes
 from ._runtime import Event, Runtime
@@ -74,22 +73,25 @@ class Node:
 
     def __init__(self, endpoint: Endpoint, runtime: Runtime) -> None:
         self.endpoint = endpoint
-        self.next_check = -math.inf  # This is infinite while a check runs.
         self.failed_at = -math.inf  # This is when a check last found a better node.
         self.connect_time = math.inf  # This is the shortest time that connecting and logging in has taken.
         self.logins = 0
         self.avoided_until = -math.inf
-        self.pipelines: dict[Hashable, 'Pipeline'] = {}  # These accept further requests.
         self._runtime = runtime
         self._dialer = Dialer(endpoint.address, runtime)
         self._asks_role = False
+        self._closed = False
+
+    def begin_process(self) -> None:
+        """Creates the state that belongs to one process, as part of Cluster.enter()."""
+        self.next_check = -math.inf  # This is infinite while a check runs.
+        self.pipelines: dict[Hashable, 'Pipeline'] = {}  # These accept further requests.
         self._mutex = threading.Lock()
         self._idle: list[Connection] = []
         self._waiters: dict[_Waiter, None] = {}  # in the order of arrival
         self._handshakes: dict[_Waiter, float] = {}  # with the time at which each stops counting
         # Surveys use this connection. Taking an idle one could make a request need a login, which may be refused.
         self._spare: Connection | None = None
-        self._closed = False
 
     def take_idle(self, reserved: int = 0) -> Connection | None:
         """Returns an idle connection, if more than `reserved` are idle."""
@@ -143,8 +145,10 @@ class Node:
 
     def put(self, connection: Connection) -> None:
         """Takes back a connection, which may be closed."""
+        if not connection.is_open():
+            return
         with self._mutex:
-            if not self._closed and connection.socket.fileno() >= 0 and len(self._idle) < self._runtime.idle_connections_max:
+            if not self._closed and len(self._idle) < self._runtime.idle_connections_max:
                 self._idle.append(connection)
                 self._wake_waiters()
                 return
@@ -156,12 +160,6 @@ class Node:
 
     def close(self) -> None:
         self._closed = True
-        self.drop_idle()
-
-    def reset_after_fork(self) -> None:
-        self._mutex = threading.Lock()
-        self.next_check = -math.inf
-        self.pipelines, self._waiters, self._handshakes = {}, {}, {}
         self.drop_idle()
 
     def slack(self) -> float:
@@ -248,16 +246,32 @@ class Cluster:
         self.nodes = [Node(endpoint, runtime) for endpoint in endpoints]
         self.current = self.nodes[0]
         self.leaders: dict[int | None, Node] = {}  # by Raft group
-        self.held_locks: set[object] = set()
-        self.lock_waiters: dict[bytes, int] = {}  # the number of tasks that wait for each lock
-        self.keepers: dict[int, 'Keeper'] = {}  # by process
-        self.inboxes: dict[str, 'Inbox'] = {}  # by topic
         self.closed = False
         self._routes: Routes | None = None
-        self._next_survey = now() + FIRST_SURVEY_DELAY
         self._next_warning = -math.inf
+        self._begin_process()
+        self._process = this_process()
+
+    def enter(self) -> Process:
+        """Returns the current process, after replacing whatever belongs to its parent. Every use begins with this."""
+        process = this_process()
+        if self._process is not process:
+            with process.mutex:
+                if self._process is not process:
+                    self.runtime = type(self.runtime)()  # The parent's requests may have taken all turns.
+                    self._begin_process()
+                    self._process = process
+        return process
+
+    def _begin_process(self) -> None:
+        self.held_locks: set[object] = set()
+        self.lock_waiters: dict[bytes, int] = {}  # the number of tasks that wait for each lock
+        self.keeper: 'Keeper | None' = None
+        self.inboxes: dict[str, 'Inbox'] = {}  # by topic
+        self._next_survey = now() + FIRST_SURVEY_DELAY
         self._mutex = threading.Lock()
-        _clusters.add(self)
+        for node in self.nodes:
+            node.begin_process()
 
     @property
     def has_connected(self) -> bool:
@@ -295,33 +309,24 @@ class Cluster:
             if len(self.nodes) == 1 or now() < max(since + CHECK_INTERVAL, node.next_check):
                 return
             node.next_check = math.inf
-        try:
-            self.runtime.spawn(self._check(node), 'synaxis-check')
-        except RuntimeError:  # The process cannot start a thread now, which is no reason to fail the request.
-            node.next_check = now() + CHECK_INTERVAL
+        self.runtime.spawn_or_run(lambda: self._check(node), 'synaxis-check')
 
     def check_open(self) -> None:
         if self.closed:
             raise ValueError('the client is closed')
 
     def close(self) -> None:
+        self.enter()
         self.closed = True
         for node in self.nodes:
             node.close()
-
-    def reset_after_fork(self) -> None:
-        """Forgets the parent's connections and calls, and the mutexes that its other threads may have held."""
-        self.inboxes, self.keepers = {}, {}
-        self._next_survey = now() + FIRST_SURVEY_DELAY
-        self._mutex = threading.Lock()
-        for node in self.nodes:
-            node.reset_after_fork()
 
     def _others(self, node: Node) -> list[Node]:
         index = self.nodes.index(node)
         return self.nodes[index + 1:] + self.nodes[:index]
 
     def _start_survey(self) -> None:
+        self.enter()
         with self._mutex:
             if self.closed or now() < self._next_survey:
                 return
@@ -390,15 +395,3 @@ class Cluster:
             if await node.health(OWN_NODE_TIMEOUT + slack) is Health.READY:
                 return None
         return better
-
-
-_clusters: weakref.WeakSet[Cluster] = weakref.WeakSet()
-
-
-def _reset_after_fork() -> None:
-    for cluster in _clusters:
-        cluster.reset_after_fork()
-
-
-if hasattr(os, 'register_at_fork'):
-    os.register_at_fork(after_in_child=_reset_after_fork)

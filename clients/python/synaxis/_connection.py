@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 
 from ._endpoint import Endpoint
 from ._errors import RefusedError, UnavailableError
+from ._process import this_process
 from ._protocol import Command, encode
 from ._resp import CHUNK_BYTES, Parser, pack
 from ._runtime import Runtime
@@ -75,9 +76,13 @@ class _Tls:
 
 
 class Connection:
-    """A connection that is logged in once open() has returned. One caller, or one Pipeline, at a time may use it."""
+    """A connection that is logged in once open() has returned. One caller, or one Pipeline, at a time may use it.
+
+    In the child of a fork it counts as closed, and reading or writing raises StoppedError.
+    """
 
     def __init__(self, endpoint: Endpoint, dialer: Dialer, runtime: Runtime) -> None:
+        self._process = this_process()
         self._endpoint = endpoint
         self._dialer = dialer
         self._runtime = runtime
@@ -132,6 +137,7 @@ class Connection:
 
     def write(self, data: bytes | memoryview) -> memoryview | None:
         """Returns the bytes that the socket has not accepted without waiting, if any. It may raise OSError."""
+        self._process.check()
         try:
             count = self.socket.send(data)
         except BlockingIOError:
@@ -146,8 +152,14 @@ class Connection:
         except ValueError as error:
             raise ConnectionError('the reply is not RESP: is this a Synaxis RESP port?') from error
 
+    def is_open(self) -> bool:
+        """Returns False if this side has closed the connection, or if it belongs to another process."""
+        return self._process is this_process() and self.socket.fileno() >= 0
+
     def is_usable(self) -> bool:
         """Returns False if either side has closed the connection, so that a command's outcome would be unknown."""
+        if not self.is_open():
+            return False
         try:
             self.socket.recv(1)
         except BlockingIOError:
@@ -157,12 +169,17 @@ class Connection:
         return False
 
     def close(self) -> None:
+        """Ends the connection, even if a child of this process has a copy of the socket."""
+        if self.is_open():
+            with contextlib.suppress(OSError):
+                self.socket.shutdown(socket.SHUT_RDWR)
         self.socket.close()
 
     def abort(self) -> None:
         """Resets the connection. After close(), the kernel would still deliver a request when the network recovers."""
-        with contextlib.suppress(OSError):
-            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+        if self.is_open():
+            with contextlib.suppress(OSError):
+                self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
         self.close()
 
     def demote(self) -> None:
@@ -182,6 +199,7 @@ class Connection:
         return LinkError(f'{self._endpoint.address}: {error}') if isinstance(error, OSError) else error
 
     def _read(self) -> bytes:
+        self._process.check()
         try:
             if data := self.socket.recv(CHUNK_BYTES):
                 return data

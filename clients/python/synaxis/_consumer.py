@@ -6,7 +6,6 @@ idle. The acknowledgements that have freed those slots travel with the request, 
 import contextlib
 import functools
 import math
-import os
 import threading
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +15,7 @@ from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError
 from ._extension import FALLBACK_VISIBILITY, extension_interval
 from ._handling import handle
 from ._membership import JOIN_INTERVAL, Member, Membership
+from ._process import this_process
 from ._protocol import Command, as_dict, decode, encode
 from ._thread_pool import ThreadPool
 from ._time import TICK, milliseconds, now
@@ -59,11 +59,11 @@ class Consumer:
         try:
             with contextlib.closing(self._channel):
                 await self._consume()
-                if worker.pid != os.getpid():
+                if worker.process is not this_process():
                     return
                 self._is_about_to_ask = False
                 await self._flush()
-                while self._has_unsettled() and worker.pid == os.getpid():
+                while self._has_unsettled() and worker.process is this_process():
                     await self._changed.wait(TICK)
                 await self.membership.end(self._channel)
         finally:

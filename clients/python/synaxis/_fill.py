@@ -12,6 +12,7 @@ from typing import Any
 from ._channel import Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import TRANSIENT, Error, RefusedError, UnavailableError
+from ._process import this_process
 from ._protocol import Command, as_dict, encode
 from ._runtime import Event
 from ._time import milliseconds, now
@@ -62,6 +63,7 @@ class Fills:
     """The running calls of one client in one process."""
 
     def __init__(self) -> None:
+        self._process = this_process()
         self.mutex = threading.RLock()  # The garbage collector may close a call's coroutine at any time.
         self._by_key: dict[bytes, _Callers] = {}
         self.outage = ''  # why the latest request found the cluster unavailable, if it did
@@ -76,6 +78,8 @@ class Fills:
         return callers, number
 
     def leave(self, key: bytes, callers: _Callers) -> None:
+        if self._process is not this_process():  # The loader has forked.
+            return
         with self.mutex:
             callers.ended += 1
             if callers.ended == callers.begun:
@@ -88,6 +92,7 @@ class FillCall:
     def __init__(self, cluster: Cluster, key: str, loader: Callable[[str], Any], expiry: Command,
                  fallback: bool) -> None:
         self._cluster = cluster
+        self._process = this_process()
         self._key = key
         self._loader = loader
         self._expiry = expiry
@@ -131,6 +136,7 @@ class FillCall:
 
     async def _ask(self, fills: Fills, wait: float) -> dict[str, Any]:
         """Returns the `value`, a `token` or `wait_ms`. It returns none of them if there can be no lease."""
+        self._process.check()
         timeout = self._cluster.timeout
         if self._fallback and fills.outage and not self._outage:
             with fills.mutex:
@@ -214,6 +220,7 @@ class FillCall:
         command: Command = ['CACHE.LEASE', self._key, 'RENEW', token, 'FILL', LEASE_MS]
         while not await load.ended.wait(RENEW_INTERVAL) and now() < load.deadline and not self._cluster.closed:
             try:
+                self._process.check()
                 if not await request(self._cluster, Kind.READ, command, timeout=LEASE_MS / 1000, lane=Lane.URGENT,
                                      stop=lambda: not load.is_running):
                     return
@@ -224,6 +231,8 @@ class FillCall:
 
     async def _store(self, value: bytes, token: int) -> bool:
         """Returns whether the lease was still valid. It raises only what the application must correct."""
+        if self._process is not this_process():  # The loader has forked, and the lease stays with the parent.
+            return False
         try:
             await request(self._cluster, Kind.IDEMPOTENT, ['SET', self._key, value, *self._expiry, 'FILL', token])
         except Error as error:
@@ -238,6 +247,7 @@ class FillCall:
     async def _release(self, token: int) -> bool:
         """Gives up a lease, so that nobody need wait for it to expire. Returns whether it was still valid."""
         try:
+            self._process.check()
             return bool(await request(self._cluster, Kind.IDEMPOTENT, ['CACHE.LEASE', self._key, 'ABANDON', token],
                                       timeout=ABANDON_TIMEOUT, lane=Lane.URGENT))
         except Error:

@@ -1,17 +1,15 @@
 """Runs the handler of one delivery, and reports every outcome except the acknowledgement, which deliveries share."""
 import contextlib
 import logging
-import os
 import sys
-import threading
 from typing import TYPE_CHECKING, Any
 
 from ._channel import Channel, Lane
 from ._delivery import Delivery
 from ._errors import Error, lacks_room
 from ._outcome import DeadLetter, Postpone, check_result, decisive, exit_child, failure_reason, nack_options, traceback_of
+from ._process import is_forking_thread, this_process
 from ._result import encode_result, reply_address
-from ._sockets import fork_guard
 from ._time import TICK, milliseconds
 
 if TYPE_CHECKING:
@@ -31,8 +29,8 @@ async def handle(worker: 'Worker', delivery: Delivery, fields: dict[str, Any]) -
     delivery.reply_to = reply_address(worker.topic, worker.group, fields)
     result, failure = await worker.invoke(fields, delivery)
     delivery.is_settling = True
-    if worker.pid != os.getpid():
-        if fork_guard.forked_by == threading.get_ident():
+    if worker.process is not this_process():
+        if is_forking_thread():
             exit_child(failure)
         await worker.park_in_child()
     check_result(result)

@@ -10,16 +10,17 @@ import functools
 import inspect
 import logging
 import math
-import os
 import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from . import _uwsgi
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane, request
 from ._cluster import Cluster
 from ._errors import Error, LockedError, LockLostError, RefusedError, StoppedError, UnavailableError, UnknownOutcomeError
+from ._process import Process, this_process
 from ._protocol import Command, Value, check_integer, encode, random_id, unique_name
 from ._renewal_batch import batches
 from ._runtime import Runtime, Stop
@@ -63,6 +64,7 @@ def is_interruption(error: BaseException) -> bool:
 class Grant:
     """A lock that the server has granted. Its TTL began at `confirmed_at` or later."""
     cluster: Cluster
+    process: Process
     name: str
     id: bytes
     token: int
@@ -74,6 +76,7 @@ class Grant:
         return ['LOCK.RENEW', self.name, self.id, 'TTL', milliseconds(self.ttl)]
 
     async def release(self, timeout: float | None = None) -> None:
+        self.process.check()
         command: Command = [b'LOCK.RELEASE', self.name, self.id, b'IDEM', random_id()]
         await request(self.cluster, Kind.IDEMPOTENT, command, timeout=timeout, lane=Lane.URGENT)
 
@@ -89,6 +92,7 @@ class _Acquisition:
     def __init__(self, cluster: Cluster, name: str, mode: Command, owner: str | None, ttl: float, wait: float,
                  stop: Stop | None) -> None:
         self._cluster = cluster
+        self._process = cluster.enter()
         self._name = name
         self._key = encode(name)
         self._is_exclusive = mode[0] == b'EXCLUSIVE'
@@ -171,12 +175,13 @@ class _Acquisition:
         return [b'WAIT', milliseconds(left)] if left > 0 else []
 
     async def _send(self, lane: Lane, options: Command, timeout: float, stop: Stop | None) -> Any:
+        self._process.check()  # A child must neither repeat its parent's request nor withdraw it.
         with contextlib.closing(Channel(self._cluster, lane)) as channel:
             return await channel.request(Kind.ONCE, [*self._command, *options], timeout=timeout, stop=stop)
 
     def _grant(self, reply: Any, sent_at: float) -> Grant:
         fields = dict(zip(reply[::2], reply[1::2]))
-        return Grant(self._cluster, self._name, fields[b'lock_id'], fields[b'token'], self._ttl, sent_at)
+        return Grant(self._cluster, self._process, self._name, fields[b'lock_id'], fields[b'token'], self._ttl, sent_at)
 
     async def _withdraw(self, idem: str) -> None:
         """Repeats an interrupted request to learn whether it was granted, and then releases the lock.
@@ -225,6 +230,8 @@ async def acquire(cluster: Cluster, name: str, mode: Command, ttl: Duration, wai
     if on_lost is not None and not callable(on_lost):
         raise TypeError(f'on_lost must be a function, not {type(on_lost).__name__}')
     cluster.check_open()
+    if cluster.runtime.is_blocking:
+        _uwsgi.check_threads()
     return await _Acquisition(cluster, name, mode, owner, ttl, wait, stop).run()
 
 
@@ -236,8 +243,7 @@ class Renewer:
         self.attempts = 0  # the renewals since the last confirmed one
         self.renew_at = grant.confirmed_at + grant.ttl * RENEW_AFTER
         self._runtime = grant.cluster.runtime
-        self._pid = os.getpid()
-        self._keeper = Keeper.of(grant.cluster, self._pid)
+        self._keeper = Keeper.of(grant.cluster)
         self._ended = self._runtime.event()  # This wakes those who wait for `lost`. They notice an expiry by themselves.
         self._mutex = threading.RLock()  # It guards the fields that change, and the grant's `confirmed_at`.
         self._released = False
@@ -258,11 +264,12 @@ class Renewer:
 
     @property
     def lost(self) -> bool:
-        if self._pid != os.getpid():
+        if self.grant.process is not this_process():
             return True
         with self._mutex:
             if now() >= self.lost_at():
-                self._lose(self._last_failure or Error(_NOT_RENEWED))
+                advice = f'; {_uwsgi.ADVICE}' if _uwsgi.pauses_threads() else ''
+                self._lose(self._last_failure or Error(_NOT_RENEWED + advice))
             return self._released or self._loss is not None
 
     def check(self) -> None:
@@ -351,7 +358,7 @@ class Renewer:
 
     def _mark_released(self) -> bool:
         """Stops the renewals. Returns False if the lock was released before, or belongs to the parent process."""
-        if self._pid != os.getpid():
+        if self.grant.process is not this_process():
             return False
         with self._mutex:
             if self.lost and self._released:  # Reading `lost` records an expiry.
@@ -387,16 +394,18 @@ class Keeper:
     def __init__(self, runtime: Runtime) -> None:
         self.has_orphans = False
         self._runtime = runtime
-        self._pid = os.getpid()
+        self._process = this_process()
         self._ticker = runtime.ticker(self._step, 'synaxis-locks')
         self._mutex = threading.Lock()  # It guards the table of cohorts, and their times.
         self._cohorts: dict[int, _Cohort] = collections.defaultdict(_Cohort)
         self._was_used = False
 
     @staticmethod
-    def of(cluster: Cluster, pid: int) -> 'Keeper':
-        """Returns the client's keeper in the process `pid`."""
-        return cluster.keepers.get(pid) or cluster.keepers.setdefault(pid, Keeper(cluster.runtime))
+    def of(cluster: Cluster) -> 'Keeper':
+        """Returns the client's keeper in this process."""
+        with cluster.enter().mutex:
+            cluster.keeper = cluster.keeper or Keeper(cluster.runtime)
+            return cluster.keeper
 
     def add(self, lock: Renewer) -> None:
         with self._mutex:
@@ -419,7 +428,7 @@ class Keeper:
         self._ticker.call_within(max(0, min(lock.renew_at - now(), self._runtime.clock_interval)))
 
     def _step(self) -> float:
-        if self._pid != os.getpid():  # Unlike threads, greenlets and timers survive a fork.
+        if self._process is not this_process():  # Unlike threads, greenlets and timers survive a fork.
             return math.inf
         if has_orphans := self.has_orphans:
             self.has_orphans = False

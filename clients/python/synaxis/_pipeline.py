@@ -11,6 +11,7 @@ from typing import Any, Protocol, TypeAlias
 from ._cluster import Node
 from ._connection import Connection, LinkError
 from ._errors import Error
+from ._process import this_process
 from ._time import TICK, now
 
 IN_FLIGHT_MAX = 1024  # The server would make further commands of the connection wait.
@@ -39,6 +40,7 @@ class Pipeline:
 
     def __init__(self, node: Node, key: Hashable, reserved: int) -> None:
         self._loop = asyncio.get_running_loop()
+        self._process = this_process()
         self._node = node
         self._key = key
         self._reserved = reserved
@@ -83,6 +85,7 @@ class Pipeline:
     def _run(self, step: Callable[..., None], *arguments: object) -> None:
         """Runs a callback. After any exception, even from a signal, replies may no longer match their commands."""
         try:
+            self._process.check()
             step(*arguments)
         except Exception as error:
             self._fail(error)
@@ -198,7 +201,7 @@ class Pipeline:
 
     def _detach(self) -> Connection | None:
         connection, self._connection = self._connection, None
-        if connection:
+        if connection and self._process is this_process():  # A child shares the parent's epoll instance.
             self._loop.remove_reader(self._descriptor)
             if self._output:
                 self._loop.remove_writer(self._descriptor)

@@ -222,6 +222,7 @@ class BaseQueue:
             raise ValueError(f'call() sets the header {REPLY_HEADER} itself')
         command: Command = ['QUEUE.PUBLISH', self.topic, encode_payload(payload, json), 'ID', random_id(),
                             *_publish_options(key, None, priority, delay, headers, fence)]
+        self._cluster.enter()
         inboxes = self._cluster.inboxes
         inbox = inboxes.get(self.topic) or inboxes.setdefault(self.topic, Inbox(self._cluster, self.topic))
         return await inbox.call(command, group, timeout)

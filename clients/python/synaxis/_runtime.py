@@ -17,6 +17,7 @@ import weakref
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeAlias, TypeVar
 
+from . import _uwsgi
 from ._time import TICK, now
 
 _P = ParamSpec('_P')
@@ -221,6 +222,7 @@ class BlockingRuntime(Runtime):
 
     def spawn(self, work: Work, name: str) -> None:
         try:
+            _uwsgi.check_threads()
             threading.Thread(target=run, args=(work,), name=name, daemon=True).start()
         except RuntimeError:
             work.close()

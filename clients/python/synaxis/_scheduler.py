@@ -1,11 +1,11 @@
 """Runs a client's schedules, with one thread or task for each topic (docs/internals/schedules.md)."""
 import logging
-import os
-import threading
 from typing import Any
 
+from . import _uwsgi
 from ._cluster import Cluster
 from ._errors import Error, StoppedError, may_pass
+from ._process import Process, this_process
 from ._protocol import Command, as_dict
 from ._schedule import ScheduleStore, zone_arguments
 from ._time import now
@@ -24,14 +24,17 @@ class Schedule:
 
     def __init__(self, cluster: Cluster, topic: str, name: str) -> None:
         self.name = name
-        self._pid = os.getpid()
+        self._process = cluster.enter()
         self._entry = _Entry(cluster, name)
         self._poller = _Poller.add(cluster, topic, self._entry)
+        if _uwsgi.pauses_threads():
+            log.warning('the schedule %r may be late, because %s', name, _uwsgi.ADVICE)
 
     async def stop(self) -> None:
         """Stops publishing from this process. The definition stays, and other processes go on."""
-        self._entry.stopped = True
-        self._poller.woken.set()
+        if self._process is this_process():
+            self._entry.stopped = True
+            self._poller.woken.set()
         await self._join()
 
     async def wait(self) -> None:
@@ -41,13 +44,13 @@ class Schedule:
             raise self._entry.failure
 
     async def _join(self) -> None:
-        while self._pid == os.getpid() and not await self._entry.ended.wait(CHECK_INTERVAL_MIN):
+        while self._process is this_process() and not await self._entry.ended.wait(CHECK_INTERVAL_MIN):
             pass
 
 
 def stop_copies(cluster: Cluster, topic: str, name: str) -> None:
     """Makes this client's copies of a schedule stop."""
-    if poller := _pollers.get((cluster, topic)):
+    if poller := _pollers.get(this_process(), {}).get((cluster, topic)):
         poller.stop(name)
 
 
@@ -66,14 +69,15 @@ class _Entry:
 
 class _Poller:
     """Polls for all schedules that one client runs on one topic."""
-    _mutex = threading.Lock()  # This guards _pollers, and the replacement of their entries.
 
     def __init__(self, cluster: Cluster, topic: str) -> None:
         self.woken = cluster.runtime.event()
         self._cluster = cluster
         self._topic = topic
         self._store = ScheduleStore(cluster, topic)
-        self._pid = os.getpid()
+        self._process = this_process()
+        self._mutex = self._process.mutex  # This guards the table of pollers, and the replacement of their entries.
+        self._pollers = _pollers.setdefault(self._process, {})
         self._entries: list[_Entry] = []
         self._clock_offset = 0.0  # This is the cluster's time minus now().
         self._next_check = self._next_warning = 0.0
@@ -82,8 +86,8 @@ class _Poller:
     def add(cls, cluster: Cluster, topic: str, entry: _Entry) -> '_Poller':
         """Gives the entry to the topic's poller, which is started if there is none."""
         new = cls(cluster, topic)
-        with cls._mutex:
-            poller = _pollers.setdefault((cluster, topic), new)
+        with new._mutex:
+            poller = new._pollers.setdefault((cluster, topic), new)
             poller._entries = [*poller._entries, entry]
         poller.woken.set()
         if poller is new:
@@ -95,11 +99,6 @@ class _Poller:
                 raise
         return poller
 
-    @classmethod
-    def reset_after_fork(cls) -> None:
-        cls._mutex = threading.Lock()
-        _pollers.clear()
-
     def stop(self, name: str) -> None:
         for entry in self._entries:
             if entry.name == name:
@@ -107,7 +106,7 @@ class _Poller:
         self.woken.set()
 
     def _is_closed(self) -> bool:
-        return self._cluster.closed or self._pid != os.getpid()
+        return self._cluster.closed or self._process is not this_process()
 
     def _release(self, everything: bool) -> list[_Entry]:
         """Ends the entries that have stopped, and returns the others. A poller that has none left gets no more."""
@@ -117,8 +116,8 @@ class _Poller:
             for entry in self._entries:
                 (ended if everything or entry.stopped else kept).append(entry)
             self._entries = kept
-            if not kept and _pollers.get((self._cluster, self._topic)) is self:
-                del _pollers[self._cluster, self._topic]
+            if not kept and self._pollers.get((self._cluster, self._topic)) is self:
+                del self._pollers[self._cluster, self._topic]
         for entry in ended:
             entry.ended.set()
         return kept
@@ -141,7 +140,7 @@ class _Poller:
     async def _poll_due(self, entries: list[_Entry]) -> None:
         if now() >= self._next_check:
             with self._mutex:
-                count = sum(len(poller._entries) for poller in _pollers.values())
+                count = sum(len(poller._entries) for poller in self._pollers.values())
             self._next_check = now() + min(max(count / CHECKS_PER_SECOND, CHECK_INTERVAL_MIN), CHECK_INTERVAL_MAX)
             for entry in entries:
                 entry.due = 0
@@ -212,7 +211,4 @@ class _Poller:
                 entry.stopped, entry.failure = True, error
 
 
-_pollers: dict[tuple[Cluster, str], _Poller] = {}
-
-if hasattr(os, 'register_at_fork'):
-    os.register_at_fork(after_in_child=_Poller.reset_after_fork)
+_pollers: dict[Process, dict[tuple[Cluster, str], _Poller]] = {}

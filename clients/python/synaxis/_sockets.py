@@ -4,10 +4,11 @@ import math
 import os
 import socket
 import threading
-import weakref
 from typing import Any
 
+from . import _uwsgi
 from ._endpoint import Address, parse_ip
+from ._process import Process, this_process
 from ._runtime import Runtime
 from ._time import now
 
@@ -15,45 +16,6 @@ LOOKUP_INTERVAL = 1.0  # A name is looked up again when its addresses are this o
 LOOKUP_WAIT = 0.05  # If that takes longer than this, the old addresses are used.
 LOOKUP_POLL = 0.005
 _KEEPALIVE = {'TCP_KEEPIDLE': 5, 'TCP_KEEPINTVL': 2, 'TCP_KEEPCNT': 3}
-
-
-class _ForkGuard:
-    """Closes the library's sockets in the child of a fork, so that the nodes notice when the parent dies."""
-
-    def __init__(self) -> None:
-        self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
-        self._forking: set[int] = set()  # These threads are inside fork().
-        self._forks = 0
-        self.forked_by = 0  # In a child, this identifies the thread or greenlet that called fork().
-        if hasattr(os, 'register_at_fork'):
-            os.register_at_fork(before=self._before, after_in_parent=self._in_parent, after_in_child=self._in_child)
-
-    def new_socket(self, family: int) -> socket.socket | None:
-        """Returns a socket, or None if another thread may have forked before it was registered."""
-        forks = self._forks
-        sock = socket.socket(family, socket.SOCK_STREAM)
-        self._sockets.add(sock)
-        if not self._forking and self._forks == forks:
-            return sock
-        sock.close()
-        return None
-
-    def _before(self) -> None:
-        self._forking.add(threading.get_ident())
-
-    def _in_parent(self) -> None:
-        self._forks += 1
-        self._forking.discard(threading.get_ident())
-
-    def _in_child(self) -> None:
-        self._forking.clear()
-        self.forked_by = threading.get_ident()
-        for sock in list(self._sockets):
-            with contextlib.suppress(OSError):
-                sock.close()
-
-
-fork_guard = _ForkGuard()
 
 
 class Dialer:
@@ -65,7 +27,7 @@ class Dialer:
         self._targets: list[tuple[int, Any]] = []  # Each has an address family and a socket address.
         self._failed_at: dict[Any, float] = {}
         self._lookup_error = ''
-        self._lookup_pid = 0  # This is the ID of the process that started the running lookup, or 0.
+        self._looking_up: Process | None = None  # This process runs a lookup.
         self._lookup_began = self._resolved_at = -math.inf
         self._refresh()
 
@@ -88,23 +50,23 @@ class Dialer:
 
     async def _resolve(self, deadline: float) -> list[tuple[int, Any]]:
         self._refresh()
-        while self._lookup_pid and now() < (self._lookup_began + LOOKUP_WAIT if self._targets else deadline):
+        while self._looking_up and now() < (self._lookup_began + LOOKUP_WAIT if self._targets else deadline):
             await self._runtime.sleep(LOOKUP_POLL)
         if not self._targets:
             raise OSError(self._lookup_error or 'the name server does not answer')
         return self._targets
 
     def _refresh(self) -> None:
-        if self._lookup_pid == os.getpid() or now() < self._resolved_at + LOOKUP_INTERVAL:
+        if self._looking_up is this_process() or now() < self._resolved_at + LOOKUP_INTERVAL:
             return
-        self._lookup_pid, self._lookup_began = os.getpid(), now()
-        if parse_ip(self._address.host):
+        self._looking_up, self._lookup_began = this_process(), now()
+        if parse_ip(self._address.host) or _uwsgi.forbids_threads():
             self._look_up()
             return
         try:
             threading.Thread(target=self._look_up, name='synaxis-lookup', daemon=True).start()
         except RuntimeError as error:
-            self._lookup_pid, self._lookup_error = 0, str(error)
+            self._looking_up, self._lookup_error = None, str(error)
 
     def _look_up(self) -> None:
         try:
@@ -114,10 +76,10 @@ class Dialer:
         except OSError as error:
             self._lookup_error = str(error)
         finally:
-            self._lookup_pid = 0
+            self._looking_up = None
 
     async def _connect(self, family: int, target: Any, deadline: float) -> socket.socket:
-        while not (sock := fork_guard.new_socket(family)):
+        while not (sock := this_process().new_socket(family)):
             await self._runtime.sleep(LOOKUP_POLL)
         try:
             sock.setblocking(False)

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
+from ._process import Process, this_process
 from ._time import now
 
 RETRY_INTERVAL = 1.0  # Unchanged files are tried again, because a failure may have another cause, such as EMFILE.
@@ -21,7 +22,7 @@ class TlsFiles:
         paths = [Path(file).absolute() if file else None for file in (ca, cert, key or cert)]
         self._ca, self._cert, self._key = paths
         self._checks_name = checks_name
-        self._mutexes: dict[int, threading.RLock] = {}  # There is one per process, because a fork may copy a held one.
+        self._mutexes: dict[Process, threading.RLock] = {}  # A fork may copy a mutex that is held.
         self._retry_at = math.inf
         self._load_error = self.error = ''
         try:
@@ -34,7 +35,7 @@ class TlsFiles:
 
     def context(self, host: str) -> ssl.SSLContext:
         """Returns the context for a new connection, made from the latest usable files."""
-        with self._mutexes.setdefault(os.getpid(), threading.RLock()):
+        with self._mutexes.setdefault(this_process(), threading.RLock()):
             self._reload()
             return self._contexts[self._checks_name[host]]
 

@@ -3,7 +3,6 @@ import contextlib
 import functools
 import logging
 import math
-import os
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeAlias
 
@@ -17,6 +16,7 @@ from ._extension import extend
 from ._handling import reject_hung
 from ._isolation import Isolation
 from ._membership import LEAVE_TIMEOUT
+from ._process import this_process
 from ._protocol import Command, Value, as_dict, check_integer, program_name
 from ._runtime import Stop, Work
 from ._time import DAY, TICK, Duration, now, seconds
@@ -48,7 +48,7 @@ class Worker:
         cluster.check_open()
         self.cluster = cluster
         self.invoke = invoke
-        self.pid = os.getpid()
+        self.process = cluster.enter()
         self.stopping = cluster.runtime.event()
         self.is_cancelled = False
         self.isolates = bool(isolate) and self._concurrency > 1
@@ -90,7 +90,8 @@ class Worker:
 
     def should_stop(self) -> bool:
         """Passes a request to stop on to the waiting consumers, and returns whether the worker is stopping."""
-        if not self._is_stopping and ((self._stop and self._stop()) or self.cluster.closed or self.pid != os.getpid()):
+        is_inherited = self.process is not this_process()
+        if not self._is_stopping and ((self._stop and self._stop()) or self.cluster.closed or is_inherited):
             self._begin_stopping()
         return self._is_stopping
 
@@ -186,7 +187,7 @@ class Worker:
 
     async def park_in_child(self) -> None:
         """Never returns in the child of a fork, where a surviving greenlet must not continue the parent's program."""
-        while self.pid != os.getpid():
+        while self.process is not this_process():
             await self.cluster.runtime.sleep(DAY)
 
     def _begin_stopping(self) -> None:
@@ -205,7 +206,7 @@ class Worker:
     async def _supervise(self) -> None:
         """Maintains deliveries and memberships until only abandoned handlers remain."""
         # The sets are copied, because the consumers' threads change them.
-        while self.pid == os.getpid() and self.consumers:
+        while self.process is this_process() and self.consumers:
             self.should_stop()
             time, due = now(), []
             wake_at = time + min(TICK, self.time_limit, (self.visibility or 5 * VISIBILITY_MIN) / 10)

@@ -22,6 +22,7 @@ from ._blocking import Client
 from ._client import connected
 from ._cluster import Cluster
 from ._endpoint import Address, Endpoint, FilePath
+from ._process import this_process
 from ._runtime import BlockingRuntime, run
 from ._time import now
 
@@ -78,7 +79,7 @@ class Server:
     def close(self) -> None:
         """Ends the server and deletes its data. This also happens when the interpreter exits or is killed."""
         atexit.unregister(self.close)
-        if os.getpid() == self._owner_pid:
+        if self._owner is this_process():
             with self._supervisor:  # Leaving the block closes its pipes and waits for it.
                 self._supervisor.terminate()
 
@@ -90,12 +91,12 @@ class Server:
 
     def _start(self, program: str) -> str | None:
         """Starts the server, and returns the end of its log if it does not become ready."""
-        self._owner_pid = os.getpid()
+        self._owner = this_process()
         ports = dict(zip(('RESP_PORT', 'NODE_PORT', 'PEER_PORT'), map(str, _free_ports(3))))
         settings = {'NODE_HOST': HOST, **ports, **self._settings}
         self.port, self.http_port = int(settings['RESP_PORT']), int(settings['NODE_PORT'])
         request = {'program': program, 'settings': settings, 'temporary_root': os.path.abspath(tempfile.gettempdir()),
-                   'parent_pid': self._owner_pid}
+                   'parent_pid': self._owner.pid}
         # The supervisor has its own session so that it can clean up after a signal to the tests' whole process group.
         self._supervisor = subprocess.Popen([sys.executable, '-I', '-S', SUPERVISOR], start_new_session=True,
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
