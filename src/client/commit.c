@@ -1,4 +1,4 @@
-/* Runs a handler's commands in one transaction with its acknowledgement (worker.h). */
+/* Implements synaxis_message_commit, which runs a handler's commands in one transaction with its acknowledgement. */
 #include "client/worker.h"
 
 #include "utils/hash.h"
@@ -13,6 +13,8 @@ struct commit {
     struct buf commands; /* everything after MULTI */
     uint32_t count;
     struct buf result; /* the first error of an attempt, or else the reply to its EXEC */
+    bool no_room;      /* A full database has refused the latest attempt, and so has executed none of it. */
+    bool ended;        /* The server has ended the attempt's transaction. */
 };
 
 static void on_reply(void *arg, uint32_t i, slice_t reply)
@@ -21,6 +23,8 @@ static void on_reply(void *arg, uint32_t i, slice_t reply)
     if (t->result.len == 0 && (i + 1 == t->count || resp_is_error(reply))) {
         buf_append_slice(&t->result, reply);
     }
+    slice_t code = resp_error_word(reply);
+    t->ended = i + 1 == t->count && (slice_ieq(code, "OOM") || slice_ieq(code, "FULL") || slice_ieq(code, "EXECABORT"));
 }
 
 static enum synaxis_status attempt(struct connection *c, struct commit *t, uint64_t deadline_ms)
@@ -33,26 +37,44 @@ static enum synaxis_status attempt(struct connection *c, struct commit *t, uint6
         return status;
     }
     buf_clear(&t->result);
+    t->ended = false;
     resp_pipeline(&c->resp, deadline_ms, buf_slice(&t->commands), t->count, on_reply, t, &reply);
     reply = buf_slice(&t->result);
     if (reply.len > 0 && !resp_is_error(reply)) {
         return SYNAXIS_OK;
     }
-    resp_client_close(&c->resp); /* It may still be inside MULTI. */
+    if (!t->ended) { /* The connection may still be inside MULTI. */
+        resp_client_close(&c->resp);
+    }
     c->resp.maybe_executed = reply.len == 0 || slice_ieq(resp_error_word(reply), "UNCERTAIN");
     return connection_explain(c, REQUEST_ONCE, reply);
 }
 
-/* Repeating is safe, because the receipt lets only one attempt succeed. The caller always frees *replies. */
-static enum synaxis_status run(struct connection *c, struct commit *t, struct synaxis_reply **replies)
+/* Makes attempts for the client's timeout. *unknown receives the failure of one that may have been executed. */
+static enum synaxis_status persist(struct connection *c, struct commit *t, struct failure *unknown)
 {
     uint64_t deadline_ms = now_ms() + c->client->timeout_ms;
     enum synaxis_status status;
-    struct failure unknown = {0};
     do {
         status = attempt(c, t, deadline_ms);
-        unknown = status == SYNAXIS_UNKNOWN ? *client_failure() : unknown;
+        *unknown = status == SYNAXIS_UNKNOWN ? *client_failure() : *unknown;
     } while ((status == SYNAXIS_UNKNOWN || status == SYNAXIS_UNAVAILABLE) && pause_before_retry(deadline_ms));
+    t->no_room = status == SYNAXIS_REFUSED && failed_for_lack_of_room();
+    return status;
+}
+
+/* Repeating is safe, because the receipt lets only one attempt succeed. The caller always frees *replies. */
+static enum synaxis_status run(struct consumer *c, struct commit *t, struct synaxis_reply **replies)
+{
+    struct failure unknown = {0};
+    enum synaxis_status status = persist(c->connection, t, &unknown);
+    if (t->no_room) { /* The wait does not count against the time limit. */
+        uint64_t left_ms = consumer_move_time_limit(c, UINT64_MAX), pause_ms = 0;
+        while (t->no_room && left_ms > 0 && consumer_await_room(c, &pause_ms)) {
+            status = persist(c->connection, t, &unknown);
+        }
+        consumer_move_time_limit(c, left_ms);
+    }
     if (status != SYNAXIS_OK && unknown.text[0] != '\0') {
         *client_failure() = unknown;
         return SYNAXIS_UNKNOWN;
@@ -73,10 +95,13 @@ static slice_t shown_argument(const struct synaxis_statement *s, size_t i)
     return slice_of(len > 0 ? s->argv[i] : "", len < SHOWN_BYTES_MAX ? len : SHOWN_BYTES_MAX);
 }
 
-/* Writes a line to standard error, and discards the SIGPIPE that this may raise. */
-static void log_to_stderr(const char *text, void *arg)
+void worker_log(const struct worker *w, const char *text)
 {
-    (void)arg;
+    if (w->options.log != NULL) {
+        w->options.log(text, w->arg);
+        return;
+    }
+    /* Writing to standard error may raise SIGPIPE, which is discarded. */
     sigset_t sigpipe, before;
     sigemptyset(&sigpipe);
     sigaddset(&sigpipe, SIGPIPE);
@@ -91,7 +116,6 @@ static void log_to_stderr(const char *text, void *arg)
 static enum synaxis_status log_errors(struct consumer *c, const struct synaxis_statement *commands,
                                       const struct synaxis_reply *replies)
 {
-    const struct synaxis_work_options *o = &c->worker->options;
     struct failure first = {0}, f;
     for (size_t i = 0; i < replies->count; i++) {
         if (replies->elements[i].type == SYNAXIS_REPLY_ERROR) {
@@ -102,10 +126,10 @@ static enum synaxis_status log_errors(struct consumer *c, const struct synaxis_s
                      c->message.id, i + 1, (int)name.len, name.ptr, (int)key.len, key.ptr, error);
             snprintf(f.code, sizeof f.code, "%.*s", (int)strcspn(error, " "), error);
             first = first.text[0] == '\0' ? f : first;
-            (o->log != NULL ? o->log : log_to_stderr)(f.text, c->worker->arg);
+            worker_log(c->worker, f.text);
         }
     }
-    if (!o->strict_commit || first.text[0] == '\0') {
+    if (!c->worker->options.strict_commit || first.text[0] == '\0') {
         return SYNAXIS_OK;
     }
     *client_failure() = first;
@@ -135,13 +159,13 @@ static void add_naming_advice(struct consumer *c, slice_t key)
     }
 }
 
-enum synaxis_status consumer_commit(struct consumer *c, size_t count, const struct synaxis_statement *commands,
-                                    const struct words *acknowledgement, struct synaxis_reply **replies)
+static enum synaxis_status send_commit(struct consumer *c, struct commit *t, size_t count,
+                                       const struct synaxis_statement *commands, struct synaxis_reply **replies)
 {
     if ((commands == NULL && count > 0) || count > INT32_MAX) {
         return client_fail(SYNAXIS_INVALID, "the commands are NULL, or too many");
     }
-    struct commit t = {.count = (uint32_t)count + 2};
+    t->count = (uint32_t)count + 2;
     enum synaxis_status status = SYNAXIS_OK;
     for (size_t i = 0; i < count && status == SYNAXIS_OK; i++) {
         slice_t *argv;
@@ -149,14 +173,16 @@ enum synaxis_status consumer_commit(struct consumer *c, size_t count, const stru
         if (status == SYNAXIS_OK && (slice_ieq(argv[0], "EXEC") || slice_ieq(argv[0], "DISCARD"))) {
             status = client_fail(SYNAXIS_INVALID, "a commit cannot contain EXEC or DISCARD");
         } else if (status == SYNAXIS_OK) {
-            resp_command(&t.commands, argv, (uint32_t)commands[i].argc);
+            resp_command(&t->commands, argv, (uint32_t)commands[i].argc);
         }
         free(argv);
     }
-    resp_command(&t.commands, acknowledgement->v, acknowledgement->n);
-    resp_command(&t.commands, &SLICE_LIT("EXEC"), 1);
+    struct worker_delivery d = consumer_delivery(c);
+    struct words acknowledgement = WORDS("QUEUE.ACK", c->worker->topic, "GROUP", c->worker->group, d.receipt);
+    resp_command(&t->commands, acknowledgement.v, acknowledgement.n);
+    resp_command(&t->commands, &SLICE_LIT("EXEC"), 1);
     struct synaxis_reply *array = NULL;
-    status = status == SYNAXIS_OK ? run(c->connection, &t, &array) : status;
+    status = status == SYNAXIS_OK ? run(c, t, &array) : status;
     if (status == SYNAXIS_OK) {
         array->count--;
         status = log_errors(c, commands, array);
@@ -168,7 +194,42 @@ enum synaxis_status consumer_commit(struct consumer *c, size_t count, const stru
     } else {
         free(array);
     }
-    buf_fini(&t.commands);
-    buf_fini(&t.result);
+    buf_fini(&t->commands);
+    buf_fini(&t->result);
+    return status;
+}
+
+enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,
+                                           const struct synaxis_statement *commands, struct synaxis_reply **replies)
+{
+    struct consumer *c = (struct consumer *)message;
+    if (replies != NULL) {
+        *replies = NULL;
+    }
+    if (c == NULL || client_is_inherited(c->worker->client)) {
+        return client_fail(SYNAXIS_INVALID, "the message is NULL, or was received before a fork");
+    }
+    struct worker *w = c->worker;
+    struct worker_delivery d = consumer_delivery(c);
+    if (d.commit != COMMIT_NONE) {
+        return client_fail(SYNAXIS_INVALID, "a handler can commit only once");
+    }
+    if (now_ms() >= d.limit_at_ms) {
+        client_fail(SYNAXIS_REFUSED, REASON_LATE);
+        snprintf(client_failure()->code, sizeof client_failure()->code, "STALERECEIPT");
+        return SYNAXIS_REFUSED;
+    }
+    struct commit t = {0};
+    enum synaxis_status status = send_commit(c, &t, count, commands, replies);
+    pthread_mutex_lock(&w->mutex);
+    c->delivery.commit = status == SYNAXIS_OK || status == SYNAXIS_PARTIAL ? COMMIT_DONE
+                         : t.no_room                                       ? COMMIT_NO_ROOM
+                                                                           : COMMIT_TRIED;
+    if (c->delivery.commit == COMMIT_TRIED && client_failed_with("LIMIT") &&
+        strstr(synaxis_error(), "earlier writes remain") != NULL) {
+        c->delivery.commit = COMMIT_HALFWAY;
+    }
+    c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
+    pthread_mutex_unlock(&w->mutex);
     return status;
 }

@@ -4,6 +4,7 @@
 #include "utils/limits.h"
 
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,12 +12,14 @@
 enum {
     BLOCK_MS = 20000,
     BLOCK_MS_MIN = 200,    /* keeps idle consumers from polling while others are busy */
-    LEAVE_MS = 3000,       /* how long a worker that stops keeps trying to leave */
     FIRST_EXTEND_MS = 500, /* how long a handler runs before a delivery of unknown age is extended */
     INFO_MS = 2000,        /* how long reading the topic's visibility timeout may delay a handler */
     REREAD_MS = 5000,
     FALLBACK_VISIBILITY_MS = 30000,
     RETRY_PAUSE_MS = 50,
+    ROOM_PAUSE_MS_MAX = 1000,
+    WARNING_INTERVAL_MS = 10000,
+    OMIT_PREVIOUS_MS = 60000,
 };
 
 /* Returns a string field of a message, or NULL. */
@@ -73,6 +76,39 @@ struct worker_delivery consumer_delivery(const struct consumer *c)
     return d;
 }
 
+uint64_t consumer_move_time_limit(struct consumer *c, uint64_t ms)
+{
+    pthread_mutex_lock(&c->worker->mutex);
+    uint64_t left_ms = time_until(c->delivery.limit_at_ms);
+    if (left_ms > 0) {
+        c->delivery.limit_at_ms = ms < INT64_MAX ? now_ms() + ms : UINT64_MAX;
+    }
+    pthread_mutex_unlock(&c->worker->mutex);
+    return left_ms;
+}
+
+bool consumer_await_room(struct consumer *c, uint64_t *pause_ms)
+{
+    struct worker *w = c->worker;
+    uint64_t now = now_ms(), warn_at_ms = w->warn_at_ms;
+    if (now >= warn_at_ms && w->extras.on_failure == NULL &&
+        atomic_compare_exchange_strong(&w->warn_at_ms, &warn_at_ms, now + WARNING_INTERVAL_MS)) {
+        char text[sizeof(struct failure)];
+        struct failure cause = *client_failure();
+        snprintf(text, sizeof text, "the worker of %.200s is waiting for room: %.520s", w->topic, cause.text);
+        worker_log(w, text);
+        *client_failure() = cause; /* The application's log may have called the library. */
+    }
+    *pause_ms = *pause_ms * 2 + RETRY_PAUSE_MS < ROOM_PAUSE_MS_MAX ? *pause_ms * 2 + RETRY_PAUSE_MS : ROOM_PAUSE_MS_MAX;
+    for (;; poll(NULL, 0, WORKER_TICK_MS)) {
+        struct worker_delivery d = consumer_delivery(c);
+        bool ends = worker_is_stopping(w) || delivery_has_expired(&d);
+        if (ends || now_ms() >= now + *pause_ms) {
+            return !ends;
+        }
+    }
+}
+
 /* Tells the calling thread which delivery to extend. */
 static void set_delivery(struct consumer *c, const struct worker_delivery *d)
 {
@@ -110,12 +146,20 @@ static uint64_t read_topic(struct consumer *c)
     return ms;
 }
 
+static bool isolates(const struct worker *w)
+{
+    return w->options.concurrency > 1 && !w->options.no_isolation;
+}
+
 /* Has the delivery extended from now on. Returns true once its handler may start, or false to hand it back. */
-static bool begin_delivery(struct consumer *c, const char *receipt)
+static bool begin_delivery(struct consumer *c, const struct synaxis_reply *fields)
 {
     struct worker *w = c->worker;
+    const char *receipt = field_text(fields, "receipt"), *previous = field_text(fields, "previous");
     struct worker_delivery d = {.extended_ms = now_ms(), .joined_ms = now_ms(), .limit_at_ms = UINT64_MAX};
     memcpy(d.receipt, receipt, strlen(receipt) + 1);
+    /* An ID is topic:partition:offset. */
+    d.partition = strlen(c->message.id) > strlen(w->topic) ? strtol(c->message.id + strlen(w->topic) + 1, NULL, 10) : 0;
     d.visibility_ms = w->options.visibility_ms != 0 ? w->options.visibility_ms : read_topic(c);
     if (d.visibility_ms >= VISIBILITY_MS_MIN) {
         /* A long command can hold up the reply, so the delivery may be as old as the request. The topic's timeout
@@ -129,15 +173,13 @@ static bool begin_delivery(struct consumer *c, const char *receipt)
         d.visibility_ms = d.visibility_ms == 0 ? FALLBACK_VISIBILITY_MS : VISIBILITY_MS_MIN;
     }
     set_delivery(c, &d);
-    bool may_be_last = c->message.deliveries > 1 && w->options.concurrency > 1;
+    bool may_be_last = c->message.deliveries > 1 && isolates(w);
     if (may_be_last) {
         read_topic(c);
     }
-    bool admitted = last_delivery_admit(c, may_be_last);
-    if (admitted && w->options.time_limit_ms > 0 && w->options.time_limit_ms < INT64_MAX) {
-        pthread_mutex_lock(&w->mutex);
-        c->delivery.limit_at_ms = now_ms() + w->options.time_limit_ms;
-        pthread_mutex_unlock(&w->mutex);
+    bool admitted = last_delivery_admit(c, !may_be_last ? NULL : previous != NULL ? previous : "unknown");
+    if (admitted && w->options.time_limit_ms > 0) {
+        consumer_move_time_limit(c, w->options.time_limit_ms);
     }
     return admitted;
 }
@@ -147,29 +189,34 @@ static bool begin_delivery(struct consumer *c, const char *receipt)
 static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outcome, const char *why)
 {
     struct worker *w = c->worker;
+    bool late = consumer_move_time_limit(c, UINT64_MAX) == 0; /* A slow report does not make the handler overdue. */
     struct worker_delivery d = consumer_delivery(c);
-    bool late = now_ms() >= d.limit_at_ms, done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE;
+    bool done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE;
     slice_t reply;
     struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
-    c->gave_up = c->gave_up && !late;
+    outcome = d.commit == COMMIT_NO_ROOM ? SYNAXIS_RETRY : outcome;
+    c->gave_up = (c->gave_up || d.commit == COMMIT_NO_ROOM) && !late;
     if (!done && !c->gave_up && d.commit != COMMIT_DONE) {
         last_delivery_note_failure(c);
     }
     if (d.commit == COMMIT_HALFWAY) {
         words_add(&command, "FATAL");
-        words_text_option(&command, "REASON", "the commit was stopped at a ceiling: its earlier writes remain");
+        words_text_option(&command, "REASON", REASON_HALFWAY);
     } else if (!done) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
-        why = late ? "the handler exceeded its time limit" : d.commit == COMMIT_TRIED ? "the commit failed" : why;
+        why = late ? REASON_LATE : d.commit != COMMIT_NONE ? "the commit failed" : why;
         words_pause(&command, "DELAY", outcome == SYNAXIS_RETRY && !late ? c->retry_ms : 0);
         words_add(&command, outcome == SYNAXIS_FATAL && !late ? "FATAL" : c->gave_up ? "SILENT" : "FAIL");
         words_add(&command, "REASON");
         words_bytes(&command, reason.len > 0 ? reason : slice_str(why));
     }
     enum synaxis_status status = SYNAXIS_OK;
-    if (d.commit != COMMIT_DONE) {
+    for (uint64_t pause_ms = 0; d.commit != COMMIT_DONE;) {
         status =
             connection_request(c->connection, REQUEST_IDEMPOTENT, w->client->timeout_ms, command.v, command.n, &reply);
+        if (status == SYNAXIS_OK || !failed_for_lack_of_room() || !consumer_await_room(c, &pause_ms)) {
+            break;
+        }
     }
     set_delivery(c, &(struct worker_delivery){0});
     return status;
@@ -182,7 +229,7 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
     if (status != SYNAXIS_OK) {
         return status;
     }
-    c->received = begin_delivery(c, field_text(fields, "receipt"));
+    c->received = begin_delivery(c, fields);
     c->gave_up = !c->received;
     if (c->gave_up) {
         return settle(c, SYNAXIS_RETRY, "handed back");
@@ -198,21 +245,6 @@ static enum synaxis_status process(struct consumer *c, const struct synaxis_repl
                   outcome <= SYNAXIS_FATAL ? "the handler failed" : "the handler returned an invalid outcome");
 }
 
-/* Leaves the consumer group, which withdraws a waiting request and returns a message whose delivery was not received.
- * The consumer then has a new name, so that a delayed copy of this command cannot take back a later message. */
-static void leave(struct consumer *c, uint64_t limit_ms)
-{
-    slice_t reply;
-    while (c->joining) { /* A QUEUE.JOIN that arrived later would make it a member again. */
-        poll(NULL, 0, WORKER_TICK_MS);
-    }
-    struct words command = WORDS("QUEUE.LEAVE", c->worker->topic, "GROUP", c->worker->group, "CONSUMER", c->name);
-    if (connection_request(c->connection, REQUEST_IDEMPOTENT, limit_ms, command.v, command.n, &reply) !=
-        SYNAXIS_STOPPED) {
-        consumer_name(c->worker->client->login.name, c->name);
-    }
-}
-
 /* Waits for one message and processes it. */
 static enum synaxis_status consume(struct consumer *c)
 {
@@ -226,14 +258,22 @@ static enum synaxis_status consume(struct consumer *c)
     words_option(&command, "VISIBILITY", w->options.visibility_ms);
     words_add(&command, "SHARED");
     c->asked_ms = now_ms();
+    bool asks_previous = isolates(w) && c->asked_ms >= w->previous_at_ms;
+    if (asks_previous) {
+        words_add(&command, "PREVIOUS");
+    }
     c->connection->resp.stop = &w->paused;
     enum synaxis_status status =
         connection_request(c->connection, REQUEST_ONCE, block_ms + w->client->timeout_ms, command.v, command.n, &bytes);
     c->connection->resp.stop = &w->stopping;
     if (status == SYNAXIS_UNKNOWN || (status == SYNAXIS_STOPPED && !worker_is_stopping(w))) {
-        leave(c, w->client->timeout_ms);
+        consumer_retire_name(c, w->client->timeout_ms);
     }
     c->connection->resp.stop = NULL;
+    if (status == SYNAXIS_REFUSED && asks_previous && client_failed_with("ERR")) {
+        w->previous_at_ms = now_ms() + OMIT_PREVIOUS_MS;
+        return SYNAXIS_STOPPED; /* The next request omits the option. */
+    }
     if (status != SYNAXIS_OK) {
         return status;
     }
@@ -274,22 +314,27 @@ void *consumer_run(void *arg)
         worker_stop_if_fatal(w, settle(c, SYNAXIS_RETRY, "the handler ended its thread"));
         consumer_free_message(c);
     }
+    uint64_t pause_ms = 0;
     for (bool reserved = reserve_delivery(w); reserved && !c->abandoned && !worker_is_stopping(w);
          reserved = !c->received || reserve_delivery(w)) {
         c->received = false;
         c->activity = CONSUMER_BUSY; /* This precedes the check, so that a last delivery cannot overlook the request. */
         enum synaxis_status status = worker_update_pause(w) ? SYNAXIS_STOPPED : consume(c);
         c->activity = CONSUMER_IDLE;
+        bool is_full = status == SYNAXIS_REFUSED && (failed_for_lack_of_room() || client_failed_with("LIMIT"));
         if (!c->received && status != SYNAXIS_STOPPED && is_idle(c)) {
             worker_stop_with(w, status);
         } else {
             worker_stop_if_fatal(w, status);
         }
-        if (status != SYNAXIS_OK && !worker_is_stopping(w)) {
+        pause_ms = is_full ? pause_ms : 0;
+        if (is_full) {
+            consumer_await_room(c, &pause_ms);
+        } else if (status != SYNAXIS_OK && !worker_is_stopping(w)) {
             poll(NULL, 0, RETRY_PAUSE_MS);
         }
     }
-    leave(c, LEAVE_MS);
+    consumer_retire_name(c, UPKEEP_MS);
     return NULL;
 }
 
@@ -323,8 +368,7 @@ bool synaxis_message_lost(const struct synaxis_message *message)
         return true;
     }
     struct worker_delivery d = consumer_delivery(c);
-    uint64_t now = now_ms();
-    return now >= d.limit_at_ms || (d.commit != COMMIT_DONE && (d.stale || now >= d.extended_ms + d.visibility_ms));
+    return now_ms() >= d.limit_at_ms || (d.commit != COMMIT_DONE && delivery_has_expired(&d));
 }
 
 bool synaxis_message_wait_lost(const struct synaxis_message *message, uint64_t timeout_ms)
@@ -350,37 +394,4 @@ enum synaxis_outcome synaxis_message_retry_after(struct synaxis_message *message
                                                                          : longest_ms;
     }
     return SYNAXIS_RETRY;
-}
-
-enum synaxis_status synaxis_message_commit(struct synaxis_message *message, size_t count,
-                                           const struct synaxis_statement *commands, struct synaxis_reply **replies)
-{
-    struct consumer *c = (struct consumer *)message;
-    if (replies != NULL) {
-        *replies = NULL;
-    }
-    if (c == NULL || client_is_inherited(c->worker->client)) {
-        return client_fail(SYNAXIS_INVALID, "the message is NULL, or was received before a fork");
-    }
-    struct worker *w = c->worker;
-    struct worker_delivery d = consumer_delivery(c);
-    if (d.commit != COMMIT_NONE) {
-        return client_fail(SYNAXIS_INVALID, "a handler can commit only once");
-    }
-    if (now_ms() >= d.limit_at_ms) {
-        client_fail(SYNAXIS_REFUSED, "the handler exceeded its time limit");
-        snprintf(client_failure()->code, sizeof client_failure()->code, "STALERECEIPT");
-        return SYNAXIS_REFUSED;
-    }
-    struct words command = WORDS("QUEUE.ACK", w->topic, "GROUP", w->group, d.receipt);
-    enum synaxis_status status = consumer_commit(c, count, commands, &command, replies);
-    pthread_mutex_lock(&w->mutex);
-    c->delivery.commit = status == SYNAXIS_OK || status == SYNAXIS_PARTIAL ? COMMIT_DONE : COMMIT_TRIED;
-    if (c->delivery.commit == COMMIT_TRIED && client_failed_with("LIMIT") &&
-        strstr(synaxis_error(), "earlier writes remain") != NULL) {
-        c->delivery.commit = COMMIT_HALFWAY;
-    }
-    c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
-    pthread_mutex_unlock(&w->mutex);
-    return status;
 }

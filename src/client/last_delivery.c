@@ -1,4 +1,4 @@
-/* Runs the last delivery of a message alone if its earlier ones may have crashed a process (worker.h).
+/* Runs the last delivery of a message alone if the one before it may have crashed a process (worker.h).
  *
  * A crash also uses up a delivery of the messages that the process merely holds. Those that cannot run yet are
  * therefore handed back, and only one last delivery waits here. */
@@ -59,15 +59,17 @@ bool worker_update_pause(struct worker *w)
     return paused;
 }
 
-bool last_delivery_admit(struct consumer *c, bool may_be_last)
+bool last_delivery_admit(struct consumer *c, const char *previous)
 {
     struct worker *w = c->worker;
     pthread_mutex_lock(&w->mutex);
     uint64_t deadline_ms =
         now_ms() + (c->delivery.visibility_ms < WAIT_MS_MAX ? c->delivery.visibility_ms : WAIT_MS_MAX);
-    struct message_note *note = may_be_last && w->topic_max_deliveries > 0 ? find_note(c) : NULL;
+    bool timed_out = previous != NULL && strcmp(previous, "timeout") == 0;
+    bool unknown = previous != NULL && strcmp(previous, "unknown") == 0;
+    struct message_note *note = (timed_out || unknown) && w->topic_max_deliveries > 0 ? find_note(c) : NULL;
     uint64_t last_from = w->topic_max_deliveries - (w->topic_max_deliveries > MARGIN_ABOVE);
-    bool suspect = note != NULL && !note->failed, last = suspect && c->message.deliveries >= last_from;
+    bool suspect = note != NULL && (timed_out || !note->failed), last = suspect && c->message.deliveries >= last_from;
     bool admitted = !has_last(w, last ? EXCLUSIVE_MS : PAUSE_MS);
     if (admitted && last && has_neighbour(c, CONSUMER_SUSPECT)) {
         note->deferred_until_ms = note->deferred_until_ms != 0 ? note->deferred_until_ms : deadline_ms;

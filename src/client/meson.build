@@ -3,8 +3,8 @@ schedule_c = custom_target('schedule_lua', input : '../../share/schedule.lua', o
 
 # Connections, failover, the queue worker, schedules and the renewal of locks, which libsynaxis and the command line share.
 client_files = [schedule_c] + files('alarm_fd.c', 'channel.c', 'client.c', 'command.c', 'commit.c', 'consumer.c', 'dial.c',
-  'last_delivery.c', 'node_url.c', 'node_watch.c', 'process.c', 'reply_scan.c', 'routes.c', 'scheduler.c', 'time_zone.c', 'words.c', 'worker.c',
-  '../cli/lock_keeper.c', '../cli/resp_client.c')
+  'extension.c', 'last_delivery.c', 'membership.c', 'node_url.c', 'node_watch.c', 'process.c', 'reply_scan.c', 'routes.c', 'scheduler.c',
+  'time_zone.c', 'words.c', 'worker.c', '../cli/lock_keeper.c', '../cli/resp_client.c')
 client_deps = [communication_dep, dns_dep, tls_dep, threads_dep]
 client_lib = static_library('client', client_files, include_directories : src_inc, dependencies : client_deps)
 client_dep = declare_dependency(link_with : client_lib, include_directories : src_inc, dependencies : client_deps)

@@ -12,9 +12,9 @@
  * Ownership. Arguments are borrowed for the duration of the call. A client is freed by synaxis_close(), a lock by
  * synaxis_lock_release(), and values and replies by free(). An output pointer is NULL after a failure.
  *
- * The process. The library prints nothing except the failed commands of a commit (see synaxis_work_options.log). It
- * installs no signal handler and raises no SIGPIPE. Its descriptors are closed on exec. A value or reply that does not
- * fit into memory is an error, but the failure of a small internal allocation aborts the process.
+ * The process. The library prints nothing except a worker's warnings (see synaxis_work_options.log). It installs no
+ * signal handler and raises no SIGPIPE. Its descriptors are closed on exec. A value or reply that does not fit into
+ * memory is an error, but the failure of a small internal allocation aborts the process.
  *
  * Forks. Every object belongs to the process that created it, also after _Fork() or clone(). In a child, calls on the
  * parent's objects fail with SYNAXIS_INVALID and leave them as they are, and locks and messages count as lost. The
@@ -370,26 +370,29 @@ struct synaxis_work_options {
      * extended for as long as the handler runs. */
     uint64_t visibility_ms;
     const volatile sig_atomic_t *stop; /* Set this to 1, from a signal handler or any thread, to stop. */
-    /* After a handler has run for this long, its delivery has failed whatever it returns: it is no longer extended, and
-     * synaxis_message_lost() is true. If the handler still runs when the delivery expires, a new thread takes its
-     * place, for up to 64 such handlers. No thread is killed. The default is no limit. */
+    /* After a handler has run for this long, its delivery has failed whatever it returns, and
+     * synaxis_message_lost() is true. If the handler still runs 0.5 s later, the worker reports the failure, and a new
+     * thread takes its place, for up to 64 such handlers. No thread is killed. The default is no limit. */
     uint64_t time_limit_ms;
-    /* Receives a sentence about each failed command of a commit, and the handler's `arg`, on the handler's thread. By
-     * default the sentence goes to standard error. */
+    /* Receives a sentence about each failed command of a commit, and about a full database at most every 10 s. It runs
+     * on a handler's thread, with the handler's `arg`. By default the sentence goes to standard error. */
     void (*log)(const char *text, void *arg);
     bool strict_commit; /* Makes synaxis_message_commit() return SYNAXIS_PARTIAL if a command fails. */
-    uint64_t reserved[5];
+    /* If a message's previous delivery timed out, it may have crashed a process, so its last deliveries run while all
+     * other handlers wait. Set this to 1 to run them like any other. */
+    uint64_t no_isolation;
+    uint64_t reserved[4];
 };
 
 /* Runs `handler` for the messages of `topic`, on new threads that inherit the caller's signal mask. It outlasts any
- * outage of the cluster. Once *stop is set, it lets the running handlers finish, leaves the consumer group and returns
- * SYNAXIS_OK. An error that retrying cannot cure, such as a missing permission, ends it in the same way. It never
- * returns while a handler runs, not even one that has exceeded its time limit. */
+ * outage of the cluster, and waits while the database is full. Once *stop is set, it lets the running handlers finish,
+ * leaves the consumer group and returns SYNAXIS_OK. An error that retrying cannot cure, such as a missing permission,
+ * ends it in the same way. It never returns while a handler runs, not even one that has exceeded its time limit. */
 enum synaxis_status synaxis_queue_work(struct synaxis *client, const char *topic, synaxis_handler *handler, void *arg,
                                        const struct synaxis_work_options *options);
 
 /* Returns true if the time limit has passed or the delivery could not be extended, so that another worker may get the
- * message. A long handler should check this, and give up. */
+ * message. It then stays true. A long handler should check this, and give up. */
 bool synaxis_message_lost(const struct synaxis_message *message);
 
 /* Waits until the message may be lost, for at most timeout_ms. Returns synaxis_message_lost(). */
@@ -416,6 +419,9 @@ struct synaxis_statement {
 /* Runs `count` commands and acknowledges the message in one transaction, so that they take effect once however often it
  * is delivered. A handler may call this once. After SYNAXIS_OK its outcome is ignored, and after any other result
  * SYNAXIS_DONE counts as SYNAXIS_RETRY. A lost delivery gives SYNAXIS_REFUSED with the code STALERECEIPT.
+ * If a full database refuses the transaction, the call waits for room, which does not count against the time limit. If
+ * the worker stops or the delivery is lost meanwhile, it fails with the code OOM or FULL, and the message goes back
+ * without using up a delivery, whatever the handler returns.
  * To commit with keys, a topic needs one partition or a {tag} in its name.
  * *replies, which the caller frees, has an element for each command; `replies` may be NULL. As in Redis, a command that
  * fails has an error as its element, and does not undo the others, so the message is not delivered again. The error is

@@ -1,19 +1,14 @@
-/* Implements synaxis_queue_work (synaxis.h). The calling thread starts and replaces the handler threads, extends their
- * deliveries, and keeps those that are busy in the consumer group. */
+/* Implements synaxis_queue_work (synaxis.h). The calling thread starts and replaces the worker's other threads. It
+ * never waits for the network, so it keeps time during an outage. */
 #include "client/worker.h"
 
+#include "client/system.h"
 #include "utils/limits.h"
 
 #include <poll.h>
 #include <stdlib.h>
 
-enum {
-    CONCURRENCY_MAX = 1024,
-    ABANDONED_MAX = 64,
-    FALLBACK_MAX_DELIVERIES = 5,
-    EXTEND_MS = 3000, /* how long one request may hold up the extensions */
-    JOIN_INTERVAL_MS = 3000,
-};
+enum { CONCURRENCY_MAX = 1024, ABANDONED_MAX = 64, FALLBACK_MAX_DELIVERIES = 5 };
 
 bool worker_is_stopping(const struct worker *w)
 {
@@ -36,7 +31,7 @@ void worker_stop_with(struct worker *w, enum synaxis_status status)
 void worker_stop_if_fatal(struct worker *w, enum synaxis_status status)
 {
     /* A deleted topic or consumer group is created again by the next QUEUE.CONSUME. */
-    static const char *const passing[] = {"STALERECEIPT", "UNBLOCKED", "NOTOPIC", "NOGROUP", "FULL", "OOM"};
+    static const char *const passing[] = {"STALERECEIPT", "UNBLOCKED", "NOTOPIC", "NOGROUP", "FULL", "OOM", "LIMIT"};
     if (status == SYNAXIS_OK || status == SYNAXIS_STOPPED) {
         return;
     }
@@ -51,63 +46,17 @@ void worker_stop_if_fatal(struct worker *w, enum synaxis_status status)
     }
 }
 
-/* --- Deliveries */
-
-static enum synaxis_status send_briefly(struct connection *connection, const struct words *command,
-                                        const struct worker_delivery *d)
+enum synaxis_status worker_pipeline(struct worker *w, struct connection *connection, uint64_t limit_ms,
+                                    const struct buf *commands, uint32_t count,
+                                    void (*on_reply)(void *arg, uint32_t i, slice_t reply), void *arg)
 {
-    slice_t reply;
-    uint64_t limit_ms = d->visibility_ms / 3 < EXTEND_MS ? d->visibility_ms / 3 : EXTEND_MS;
-    return connection_request(connection, REQUEST_READ, limit_ms, command->v, command->n, &reply);
-}
-
-/* Extends the consumer's delivery if that is due. */
-static void extend_if_due(struct consumer *c, struct connection *connection)
-{
-    struct worker *w = c->worker;
-    struct worker_delivery d = consumer_delivery(c);
-    uint64_t sent_ms = now_ms();
-    if (d.receipt[0] == '\0' || d.stale || d.commit == COMMIT_DONE || sent_ms < d.extend_at_ms ||
-        sent_ms >= d.limit_at_ms) {
-        return;
-    }
-    struct words command = WORDS("QUEUE.EXTEND", w->topic, "GROUP", w->group, d.receipt);
-    words_number(&command, d.visibility_ms);
-    enum synaxis_status status = send_briefly(connection, &command, &d);
-    pthread_mutex_lock(&w->mutex);
-    if (strcmp(d.receipt, c->delivery.receipt) == 0) {
-        c->delivery.extended_ms = status == SYNAXIS_OK ? sent_ms : d.extended_ms;
-        c->delivery.extend_at_ms =
-            status == SYNAXIS_OK ? sent_ms + extension_interval_ms(d.visibility_ms) : d.extend_at_ms;
-        c->delivery.stale |= status != SYNAXIS_OK && client_failed_with("STALERECEIPT");
-    }
-    pthread_mutex_unlock(&w->mutex);
-    worker_stop_if_fatal(w, status);
-}
-
-/* Renews the oldest membership of a busy consumer if it is due. One renewal at a time leaves room for the extensions.
- * A failure is ignored, because it affects only the list of members. */
-static void stay_member(struct worker *w, struct connection *connection)
-{
-    struct consumer *oldest = NULL;
-    pthread_mutex_lock(&w->mutex);
-    for (struct consumer *c = w->consumers; c < w->consumers + w->count; c++) {
-        if (c->delivery.receipt[0] != '\0' && !c->abandoned &&
-            (oldest == NULL || c->delivery.joined_ms < oldest->delivery.joined_ms)) {
-            oldest = c;
-        }
-    }
-    if (oldest == NULL || now_ms() < oldest->delivery.joined_ms + JOIN_INTERVAL_MS) {
-        pthread_mutex_unlock(&w->mutex);
-        return;
-    }
-    oldest->joining = true;
-    oldest->delivery.joined_ms = now_ms();
-    struct worker_delivery d = oldest->delivery;
-    pthread_mutex_unlock(&w->mutex);
-    struct words command = WORDS("QUEUE.JOIN", w->topic, "GROUP", w->group, "CONSUMER", oldest->name, "SHARED");
-    send_briefly(connection, &command, &d);
-    oldest->joining = false;
+    slice_t refusal = SLICE_NONE;
+    uint64_t deadline_ms = now_ms() + limit_ms;
+    route_of_command((slice_t[]){SLICE_LIT("QUEUE.INFO"), slice_str(w->topic)}, 2, &connection->route);
+    connection_prepare(connection, REQUEST_READ, limit_ms);
+    enum call_status status =
+        resp_pipeline(&connection->resp, deadline_ms, buf_slice(commands), count, on_reply, arg, &refusal);
+    return connection_finish(connection, REQUEST_READ, status, refusal);
 }
 
 /* --- Threads */
@@ -146,45 +95,46 @@ static bool add_consumer(struct worker *w)
     return false;
 }
 
-/* Replaces the consumer's thread if a handler has ended it, or has outlasted both its time limit and its delivery. */
+/* Replaces the consumer's thread if a handler has ended it, or is overdue. */
 static void supervise(struct consumer *c)
 {
     struct worker_delivery d = consumer_delivery(c);
     if (pthread_tryjoin_np(c->thread, NULL) == 0) {
         c->reply != NULL ? start_thread(c) : free_place(c);
-    } else if (d.receipt[0] != '\0' && !c->abandoned && now_ms() >= d.limit_at_ms &&
-               (d.stale || now_ms() >= d.extended_ms + d.visibility_ms)) {
+    } else if (!c->abandoned && delivery_is_overdue(&d, now_ms())) {
         c->abandoned = add_consumer(c->worker);
     }
 }
 
 static enum synaxis_status run_worker(struct worker *w, uint32_t concurrency)
 {
-    struct connection *connection = connection_take(w->client);
-    if (connection == NULL) {
-        return client_out_of_memory();
+    pthread_t membership;
+    w->membership = connection_take(w->client);
+    if (w->membership == NULL || !thread_start_without_signals(&membership, membership_run, w)) {
+        connection_return(w->membership);
+        return client_fail(SYNAXIS_NO_RESOURCES, "cannot start a thread for the worker");
     }
     for (uint32_t i = 0; i < concurrency; i++) {
         add_consumer(w);
     }
     for (bool running = true; running;) {
-        running = false;
         poll(NULL, 0, WORKER_TICK_MS);
-        stay_member(w, connection);
+        worker_extend(w);
+        running = w->batches != NULL;
         for (struct consumer *c = w->consumers; c < w->consumers + w->count; c++) {
             if (worker_is_stopping(w)) { /* The application may clear its flag again. */
                 __atomic_store_n(&w->stopping, 1, __ATOMIC_RELAXED);
             }
             if (c->connection != NULL) {
                 worker_update_pause(w);
-                extend_if_due(c, connection);
                 supervise(c);
                 running |= c->connection != NULL;
             }
         }
     }
-    resp_client_close(&connection->resp); /* The node would keep renewing the memberships of this connection. */
-    connection_return(connection);
+    __atomic_store_n(&w->ended, 1, __ATOMIC_RELAXED);
+    pthread_join(membership, NULL);
+    connection_return(w->membership);
     *client_failure() = w->failure;
     return w->status;
 }

@@ -1,4 +1,5 @@
-/* The state of synaxis_queue_work, which the calling thread (worker.c) and the handler threads (consumer.c) share.
+/* The state of synaxis_queue_work. It is shared by the calling thread (worker.c), the handler threads (consumer.c), and
+ * the threads that extend deliveries (extension.c) and renew memberships (membership.c).
  *
  * Each handler thread is a consumer of its own that asks for one message at a time, so no message waits in this process
  * while another worker is idle. */
@@ -7,7 +8,15 @@
 
 #include "client/client.h"
 
-enum { RECEIPT_BYTES = 128, WORKER_TICK_MS = 20, NOTES_MAX = 4096 };
+enum {
+    RECEIPT_BYTES = 128,
+    WORKER_TICK_MS = 20,
+    NOTES_MAX = 4096,
+    UPKEEP_MS = 3000, /* the longest wait for an extension or a change of membership */
+};
+
+#define REASON_LATE "the handler exceeded its time limit"
+#define REASON_HALFWAY "the commit was stopped at a ceiling: its earlier writes remain"
 
 /* A busy consumer has a message or is asking for one. A suspect one has a message that may have crashed a process. */
 enum consumer_activity { CONSUMER_IDLE, CONSUMER_BUSY, CONSUMER_SUSPECT };
@@ -27,9 +36,13 @@ struct worker_delivery {
     uint64_t extend_at_ms; /* when the next extension is due */
     uint64_t limit_at_ms;  /* when the handler exceeds its time limit; UINT64_MAX: never */
     uint64_t joined_ms;    /* when the consumer's membership was last renewed */
-    bool stale;            /* The server has refused an extension. */
-    /* COMMIT_HALFWAY has left writes without the acknowledgement. A redelivery would repeat them. */
-    enum { COMMIT_NONE, COMMIT_TRIED, COMMIT_HALFWAY, COMMIT_DONE } commit;
+    int64_t partition;
+    bool stale;   /* The server no longer accepts the receipt. */
+    bool expired; /* The visibility timeout passed before an extension was confirmed. */
+    bool repeats; /* The latest extension has failed. */
+    /* COMMIT_HALFWAY has left writes without the acknowledgement, which a redelivery would repeat. COMMIT_NO_ROOM has
+     * stopped waiting for a full database. */
+    enum { COMMIT_NONE, COMMIT_TRIED, COMMIT_NO_ROOM, COMMIT_HALFWAY, COMMIT_DONE } commit;
 };
 
 /* A place for one handler thread. */
@@ -48,7 +61,7 @@ struct consumer {
     struct synaxis_header *headers;
 
     _Atomic enum consumer_activity activity;
-    _Atomic bool joining;            /* The calling thread is sending QUEUE.JOIN for `name`. */
+    _Atomic bool joining;            /* The worker is sending QUEUE.JOIN for `name`. */
     _Atomic bool abandoned;          /* Another consumer has replaced this one, which ends with its handler. */
     struct worker_delivery delivery; /* guarded by the worker's mutex */
 };
@@ -61,8 +74,13 @@ struct worker {
     void *arg;
     struct synaxis_work_options options;
     struct worker_extras extras;
-    volatile sig_atomic_t stopping; /* accessed atomically */
-    volatile sig_atomic_t paused;   /* Interrupts QUEUE.CONSUME; accessed atomically. */
+    volatile sig_atomic_t stopping;  /* accessed atomically */
+    volatile sig_atomic_t paused;    /* Interrupts QUEUE.CONSUME; accessed atomically. */
+    volatile sig_atomic_t ended;     /* All handler threads have ended; accessed atomically. */
+    _Atomic uint64_t warn_at_ms;     /* when a full database may be logged again */
+    _Atomic uint64_t previous_at_ms; /* when the option PREVIOUS, which a node has refused, is tried again */
+    struct extension_batch *batches; /* those that are running; only the calling thread uses the list */
+    struct connection *membership;   /* the connection of membership_run */
 
     pthread_mutex_t mutex;         /* Guards the fields below. */
     uint64_t topic_visibility_ms;  /* 0 if it could not be read */
@@ -77,6 +95,7 @@ struct worker {
     uint64_t last_began_ms; /* when its handler began; 0 while it waits */
     struct message_note notes[NOTES_MAX];
     uint32_t notes_added;
+    struct buf retired; /* an array of struct retired_name */
 
     uint32_t count;
     struct consumer consumers[];
@@ -91,6 +110,39 @@ void worker_stop_with(struct worker *w, enum synaxis_status status);
 /* Stops the worker if `status` is an error that retrying cannot cure. */
 void worker_stop_if_fatal(struct worker *w, enum synaxis_status status);
 
+/* Sends `count` commands for the worker's topic in one pipeline, and passes their replies to `on_reply`. Returns
+ * SYNAXIS_OK if all were answered within limit_ms. */
+enum synaxis_status worker_pipeline(struct worker *w, struct connection *connection, uint64_t limit_ms,
+                                    const struct buf *commands, uint32_t count,
+                                    void (*on_reply)(void *arg, uint32_t i, slice_t reply), void *arg);
+
+/* Starts the extensions that are due, and frees the batches that have ended (extension.c). It does not block. */
+void worker_extend(struct worker *w);
+
+/* Runs the thread that looks after the memberships of the worker `arg`, until that has ended (membership.c). */
+void *membership_run(void *arg);
+
+/* Leaves the consumer group, which returns a message whose delivery was not received. The worker repeats that for a
+ * while. The consumer gets a new name, so that no repeat can take back a later message. */
+void consumer_retire_name(struct consumer *c, uint64_t limit_ms);
+
+/* Returns true if this thread's latest failure means that the database is full. */
+static inline bool failed_for_lack_of_room(void)
+{
+    return client_failed_with("OOM") || client_failed_with("FULL");
+}
+
+/* Logs this thread's latest failure as a full database, and waits before the request is repeated. *pause_ms starts as 0
+ * and grows. Returns false as soon as the worker stops or the consumer's delivery has expired. */
+bool consumer_await_room(struct consumer *c, uint64_t *pause_ms);
+
+/* Lets the handler run for `ms` from now, where INT64_MAX or more means without a limit. Returns the time that it had
+ * left. If that is 0, the limit has passed and does not move. */
+uint64_t consumer_move_time_limit(struct consumer *c, uint64_t ms);
+
+/* Passes a sentence to the application's log (commit.c). */
+void worker_log(const struct worker *w, const char *text);
+
 /* Runs the thread of the consumer `arg`. If a handler has ended the previous thread, it first reports that failure. */
 void *consumer_run(void *arg);
 
@@ -104,15 +156,25 @@ void consumer_free_message(struct consumer *c);
 bool worker_update_pause(struct worker *w);
 
 /* Returns false if the consumer must hand back its message, with the delay c->retry_ms. A last delivery first waits a
- * bounded time for the other consumers. */
-bool last_delivery_admit(struct consumer *c, bool may_be_last);
+ * bounded time for the other consumers. `previous` says how the delivery before it ended, or is NULL if the message
+ * needs no isolation. */
+bool last_delivery_admit(struct consumer *c, const char *previous);
 
 /* Records that the consumer's handler has failed without a crash. */
 void last_delivery_note_failure(struct consumer *c);
 
-/* Sends the transaction of synaxis_message_commit, and logs its failed commands (commit.c). */
-enum synaxis_status consumer_commit(struct consumer *c, size_t count, const struct synaxis_statement *commands,
-                                    const struct words *acknowledgement, struct synaxis_reply **replies);
+/* Returns true if the server may have given the message to another consumer. */
+static inline bool delivery_has_expired(const struct worker_delivery *d)
+{
+    return d->receipt[0] != '\0' && (d->stale || d->expired || now_ms() >= d->extended_ms + d->visibility_ms);
+}
+
+/* Returns true if, at that time, the handler is so far beyond its time limit that the worker abandons it. */
+static inline bool delivery_is_overdue(const struct worker_delivery *d, uint64_t at_ms)
+{
+    enum { GRACE_MS = 500 };
+    return d->receipt[0] != '\0' && at_ms >= d->limit_at_ms && at_ms - d->limit_at_ms >= GRACE_MS;
+}
 
 /* Returns the time between extensions. It is bounded, because only an extension shows that a message was cancelled. */
 static inline uint64_t extension_interval_ms(uint64_t visibility_ms)
