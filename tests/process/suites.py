@@ -29,6 +29,7 @@ ON_PBFT = """
     test_library_scenarios test_library_scenarios_faults test_library_scenarios_locks test_library_scenarios_replies test_library_scenarios_workers
     test_library_scenarios_calls test_library_scenarios_jobs test_library_scenarios_routing test_since_and_routes
     test_library_scenarios_fills test_library_scenarios_writes test_database_usage test_greedy_database
+    test_library_scenarios_deliveries test_library_scenarios_full
     test_job_queues.test_bullmq test_job_queues.test_bullmq_when_nodes_die test_job_queues.test_celery test_job_queues.test_celery_when_nodes_die
 """.split()
 

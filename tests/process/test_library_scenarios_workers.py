@@ -157,27 +157,11 @@ def test_a_busy_worker_stays_a_member():
         stage.wait_for_messages()
 
 
-def time_out(stage, payload, times):
-    """Publishes a message and lets that many deliveries time out, except that the last one is still in flight.
-
-    Returns a function that makes it time out too.
-    """
-    def expire():
-        stage.raw.cmd('QUEUE.EXTEND', stage.name, *GROUP, receipt, 1)
-
-    stage.publish(payload)
-    receipt = stage.take()['receipt']
-    for _ in range(times - 1):
-        expire()
-        receipt = stage.take()['receipt']
-    return expire
-
-
 def test_a_crash_in_a_last_delivery_takes_no_other_message_with_it():
     @on_every_api
     def scenario(stage):
         stage.create()
-        for expire in [time_out(stage, payload, 4) for payload in 'abcd']:
+        for expire in [stage.time_out(payload, 4) for payload in 'abcd']:
             expire()
         wait_for('the deliveries to time out', lambda: stage.lag()['in_flight'] == 0)
         worker = stage.work(concurrency=8)
@@ -193,7 +177,7 @@ def test_a_last_delivery_waits_for_running_handlers_and_holds_up_new_ones():
     @on_every_api
     def scenario(stage):
         stage.create()
-        expire = time_out(stage, 'last', 4)
+        expire = stage.time_out('last', 4)
         stage.publish('running')
         worker = stage.work(concurrency=4)
         running = worker.handler('running')
@@ -214,7 +198,7 @@ def test_the_delivery_before_the_last_runs_alone_too():
     @on_every_api
     def scenario(stage):
         stage.create()
-        for expire in [time_out(stage, payload, 3) for payload in 'abc']:
+        for expire in [stage.time_out(payload, 3) for payload in 'abc']:
             expire()
         wait_for('the deliveries to time out', lambda: stage.lag()['in_flight'] == 0)
         stage.work(concurrency=8).handler(deliveries=4)
@@ -226,8 +210,8 @@ def test_a_last_delivery_is_not_held_beside_a_job_that_may_crash():
     @on_every_api
     def scenario(stage):
         stage.create()
-        expire = time_out(stage, 'last', 4)
-        time_out(stage, 'suspect', 1)()
+        expire = stage.time_out('last', 4)
+        stage.time_out('suspect', 1)()
         worker = stage.work(concurrency=2)
         suspect = worker.handler('suspect', 2)
         expire()
@@ -243,7 +227,7 @@ def test_a_last_delivery_does_not_wait_forever():
     def scenario(stage):
         for visibility in stage.attempts('a last delivery beside a handler that hangs'):
             stage.create()
-            expire = time_out(stage, 'last', 4)
+            expire = stage.time_out('last', 4)
             stage.publish('hangs')
             worker = stage.work(concurrency=2, visibility=visibility)
             worker.handler('hangs')

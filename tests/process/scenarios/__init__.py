@@ -17,4 +17,6 @@ until that file exists.
 A worker's handler reports its message in an EVENT that begins with a number. It then executes the calls that have this
 number as `handler`, until `end` tells it how to end. Until then it hangs, even if it is cancelled. Its result is
 `returns`: `bytes:TEXT`, `json:JSON`, `size:N` for that many bytes, or `cyclic:` for one that cannot be serialised.
+
+`logged` returns the warnings that the library has logged so far.
 """

@@ -27,6 +27,7 @@ struct call {
 static struct synaxis *_Atomic client;
 static struct call *_Atomic calls[CALLS_MAX];
 static struct call *finished;
+static char warnings[1 << 16]; /* Each follows a tab. */
 
 /* Each handler has room for one call that it has not begun. */
 static struct call *inboxes[CALLS_MAX];
@@ -533,11 +534,30 @@ static enum synaxis_outcome handle(struct synaxis_message *message, void *arg)
     return strcmp(how, "dead") == 0 ? SYNAXIS_FATAL : SYNAXIS_RETRY;
 }
 
+static void record_warning(const char *warning, void *arg)
+{
+    (void)arg;
+    fprintf(stderr, "%s\n", warning);
+    pthread_mutex_lock(&mutex);
+    snprintf(warnings + strlen(warnings), sizeof warnings - strlen(warnings), "\t%s", warning);
+    pthread_mutex_unlock(&mutex);
+}
+
+static enum synaxis_status do_logged(struct call *call)
+{
+    pthread_mutex_lock(&mutex);
+    fputs(warnings, call->result);
+    pthread_mutex_unlock(&mutex);
+    return SYNAXIS_OK;
+}
+
 static enum synaxis_status do_work(struct call *call)
 {
     struct synaxis_work_options options = {.concurrency = number(call, "concurrency"),
                                            .visibility_ms = number(call, "visibility"),
                                            .time_limit_ms = number(call, "time_limit"),
+                                           .log = record_warning,
+                                           .no_isolation = strcmp(or_empty(text(call, "isolate")), "0") == 0,
                                            .stop = &call->stop};
     return synaxis_queue_work(client, text(call, "topic"), handle, call, &options);
 }
@@ -579,6 +599,7 @@ static const struct {
     {"commit", do_commit},
     {"end", do_end},
     {"work", do_work},
+    {"logged", do_logged},
 };
 
 static void *run(void *arg)

@@ -17,6 +17,7 @@ const NUMBERS = new Set([
 ]);
 const calls = new Map();
 const handlers = [];
+const warnings = [];
 let client;
 
 // Returns an option's name and value as the library takes them.
@@ -26,7 +27,7 @@ function convert(field) {
     case 'ids': case 'payloads': return [name, value ? value.split(',') : []];
     case 'lock': case 'fence': return [name, calls.get(value).held];
     case 'topic': return [name, client.queue(value)];
-    case 'split': case 'update': case 'force': return [name, value === '1'];
+    case 'split': case 'update': case 'force': case 'isolate': return [name, value === '1'];
     case 'handler': return [name, handlers[value]];
     case 'header': return ['headers', { to: value }];
     case 'ordered': return [name, value === '1'];
@@ -36,6 +37,11 @@ function convert(field) {
 
 function say(call, ...fields) {
   process.stdout.write(`${[call.number, ...fields].join('\t').replaceAll('\n', ' ')}\n`);
+}
+
+function warn(...parts) {
+  warnings.push(parts.join(' ').replaceAll('\t', ' '));
+  console.warn(...parts);
 }
 
 const leaderFields = (leader) => (leader ? [leader.token, leader.owner, leader.value] : []);
@@ -48,11 +54,30 @@ function resultOf(description) {
   return { bytes: Buffer.from, json: JSON.parse, size: () => Buffer.alloc(Number(text), 'x'), cyclic: () => cyclic }[kind](text);
 }
 
+// Returns the error with which a handler ends.
+function errorOf({ how, reason, delay, call, cause, beside }) {
+  const error = {
+    throw: () => new Error(reason),
+    // A handler has no thread that could exit. The nearest equivalent is to fail without an error.
+    exit: () => undefined,
+    retry: () => new synaxis.Retry(delay, reason),
+    postpone: () => new synaxis.Postpone(delay),
+    dead: () => new synaxis.DeadLetter(reason),
+    rethrow: () => calls.get(call).error,
+  }[how]();
+  if (cause) {
+    error.cause = new RangeError(cause);
+  }
+  const others = { nothing: [], throw: [new Error('the other task')], dead: [new synaxis.DeadLetter('the other task')] };
+  return beside ? new AggregateError([error, ...others[beside]], 'some tasks failed') : error;
+}
+
 // Each function returns its field, an array of fields, or nothing.
 const FUNCTIONS = {
   async connect({ nodes, ...options }) {
-    client = await synaxis.connect(nodes, options);
+    client = await synaxis.connect(nodes, { ...options, logger: { warn } });
   },
+  logged: () => warnings,
   interrupt: ({ call }) => calls.get(call).stop.abort(),
   async lock({ name, value, ...given }, call) {
     const options = { ...given, signal: call.stop.signal, onLost: () => say(call, 'EVENT', 'lost') };
@@ -133,15 +158,8 @@ const FUNCTIONS = {
   },
   commit: ({ handler: { message }, key, script }) =>
     message.commit(['HINCRBY', key, message.payload, 1], script ? ['EVAL', script, 0] : ['HLEN', key]),
-  end: ({ handler, how, reason, delay, returns }) => ({
-    return: () => handler.resolve(returns && resultOf(returns)),
-    throw: () => handler.reject(new Error(reason)),
-    // A handler has no thread that could exit. The nearest equivalent is to fail without an error.
-    exit: () => handler.reject(undefined),
-    retry: () => handler.reject(new synaxis.Retry(delay, reason)),
-    postpone: () => handler.reject(new synaxis.Postpone(delay)),
-    dead: () => handler.reject(new synaxis.DeadLetter(reason)),
-  })[how](),
+  end: ({ handler, returns, ...ending }) =>
+    (ending.how === 'return' ? handler.resolve(returns && resultOf(returns)) : handler.reject(errorOf(ending))),
 };
 
 async function run(line) {
@@ -151,6 +169,7 @@ async function run(line) {
   try {
     say(call, 'OK', ...[await FUNCTIONS[name](Object.fromEntries(fields.map(convert)), call) ?? []].flat());
   } catch (error) {
+    call.error = error;
     say(call, STATUSES[error.name] ?? error.code ?? error.name, error.message);
   }
 }

@@ -3,10 +3,12 @@
 Each function is a coroutine. With the blocking API it runs on a thread of its own, and never suspends.
 """
 import asyncio
+import builtins
 import contextlib
 import importlib
 import itertools
 import json
+import logging
 import os
 import pathlib
 import queue
@@ -24,6 +26,7 @@ STATUSES = {synaxis.LockedError: 'LOCKED', synaxis.LockLostError: 'LOCK_LOST', s
             synaxis.UnknownOutcomeError: 'UNKNOWN', synaxis.DeniedError: 'DENIED',
             asyncio.CancelledError if ASYNC else synaxis.StoppedError: 'STOPPED', ValueError: 'INVALID', TypeError: 'INVALID'}
 calls, inboxes, handler_numbers, output = {}, {}, itertools.count(1), threading.Lock()
+warnings = []
 
 
 def convert(name, value):
@@ -38,7 +41,7 @@ def convert(name, value):
         return name, calls[value].held
     if name == 'topic':
         return name, Call.client.queue(value)
-    if name in ('ordered', 'split', 'update', 'force'):
+    if name in ('ordered', 'split', 'update', 'force', 'isolate'):
         return name, value == '1'
     return ('headers', {'to': value}) if name == 'header' else (name, value)
 
@@ -76,7 +79,7 @@ class Call:
     def __init__(self, line):
         self.number, self.function, *fields = line.rstrip('\n').split('\t')
         self.options = dict(convert(*field.split('=', 1)) for field in fields)
-        self.stop, self.task, self.held = (asyncio if ASYNC else threading).Event(), None, None
+        self.stop, self.task, self.held, self.error = (asyncio if ASYNC else threading).Event(), None, None, None
 
     def begin(self):
         calls[self.number] = self
@@ -95,6 +98,7 @@ class Call:
         try:
             self.say('OK', *await getattr(self, self.function)(*arguments, **self.options) or [])
         except BaseException as error:
+            self.error = error
             self.say(STATUSES.get(type(error), getattr(error, 'code', type(error).__name__)), error)
 
     async def connect(self, nodes, **options):
@@ -105,6 +109,9 @@ class Call:
             calls[call].task.cancel()
         else:
             calls[call].stop.set()
+
+    async def logged(self):
+        return list(warnings)
 
     async def lock(self, name, value=None, **options):
         options.update({} if ASYNC else {'stop': self.stop}, on_lost=lambda _: self.say('EVENT', 'lost'))
@@ -230,10 +237,15 @@ class Call:
                 raise synaxis.UnknownOutcomeError('the commit was cancelled') from error
             raise
 
-    async def end(self, handler, how, reason='', delay=0, returns='json:null'):
+    async def end(self, handler, how, reason='', delay=0, returns='json:null', call=None, cause=None, beside=None):
         handler.ended, handler.result = True, handler_result(returns)
         handler.error = {'return': None, 'throw': OSError(reason), 'exit': SystemExit(2), 'retry': synaxis.Retry(delay, reason),
-                         'dead': synaxis.DeadLetter(reason), 'postpone': synaxis.Postpone(delay)}[how]
+                         'dead': synaxis.DeadLetter(reason), 'postpone': synaxis.Postpone(delay), 'rethrow': call and calls[call].error}[how]
+        if cause:
+            handler.error.__cause__ = KeyError(cause)
+        if beside:
+            others = {'nothing': [], 'throw': [OSError('the other task')], 'dead': [synaxis.DeadLetter('the other task')]}[beside]
+            handler.error = builtins.BaseExceptionGroup('some tasks failed', [handler.error, *others])
 
 
 class Handler:
@@ -259,12 +271,19 @@ class Handler:
         return self.result
 
 
+class Recorder(logging.StreamHandler):
+    def emit(self, record):
+        warnings.append(record.getMessage())
+        super().emit(record)
+
+
 async def main():
     while line := await asyncio.to_thread(sys.stdin.readline) if ASYNC else sys.stdin.readline():
         Call(line).begin()
     os._exit(0)  # Handlers may still hang.
 
 
+logging.getLogger('synaxis').addHandler(Recorder())
 for stream in sys.stdin, sys.stdout:
     stream.reconfigure(encoding='utf-8')
 (asyncio.run if ASYNC else run_blocking)(main())

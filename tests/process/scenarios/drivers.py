@@ -98,7 +98,11 @@ class Handler:
         return self._begin('commit', key=key, **options)
 
     def end(self, how='return', **options):
-        """Ends the handler by `return`, `throw`, `exit`, `retry`, `postpone` or `dead`. The options are `reason`, `delay` and `returns`."""
+        """Ends the handler by `return`, `throw`, `exit`, `retry`, `postpone` or `dead`. The options are `reason`, `delay` and `returns`.
+
+        The APIs with exceptions can also `rethrow` the error of a `call`. They can give the error a `cause`, and put it into a
+        group with another error that is `beside` it, which is `nothing`, `throw` or `dead`.
+        """
         self._begin('end', how=how, **options).result()
 
 

@@ -70,6 +70,7 @@ class Relay:
         self.port, self._node = listener.getsockname()[1], node
         self._requests, self._replies, self._log, self._open = {}, {}, [], threading.Event()
         self._open.set()
+        self._refusals, self._stalls, self._pipelines = {}, {}, []
         self.before_request = lambda name: None  # A scenario may replace this, to act before each command is passed on.
         self._disconnecting = threading.Lock()
         start(self._accept, listener)
@@ -93,6 +94,24 @@ class Relay:
         self._open.clear()
         yield
         self._open.set()
+
+    @contextlib.contextmanager
+    def refusing(self, command, error):
+        """Answers such commands with this error until the block ends. The node does not receive them."""
+        self._refusals[command] = f'-{error}\r\n'.encode()
+        yield
+        del self._refusals[command]
+
+    @contextlib.contextmanager
+    def stalling(self, command):
+        """Delays the replies to such commands until the block ends. Later replies on their connections wait too."""
+        self._stalls[command] = threading.Event()
+        yield
+        self._stalls.pop(command).set()
+
+    def longest_pipeline(self, command):
+        """Returns the largest number of such commands that now wait for their replies on one connection."""
+        return max(sum(command in names for names, *_ in list(unanswered)) for unanswered in list(self._pipelines))
 
     def late_disconnects(self):
         """Returns a context manager during which the node does not learn that the client has closed a connection."""
@@ -131,6 +150,7 @@ class Relay:
             for connection in client, server:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             unanswered = collections.deque()
+            self._pipelines.append(unanswered)
             start(self._forward_replies, server.dup(), client.dup(), unanswered)
             for command, names in self._commands(client):
                 if held := self._claim(self._requests, names):
@@ -138,8 +158,9 @@ class Relay:
                     held.arrived.set()
                     held.passes.result()
                 self._open.wait()
-                unanswered.append((names, held))
-                server.sendall(encode(*command))
+                refusal = self._refusals.get(command[0].decode().upper())
+                unanswered.append((names, held, refusal))
+                server.sendall(encode(*['PING'] if refusal else command))
                 if held:
                     held.settled.wait()
                     break
@@ -152,7 +173,10 @@ class Relay:
             with contextlib.suppress(OSError):
                 while True:
                     reply = read_reply(replies)
-                    names, request = unanswered.popleft()
+                    for stall in filter(None, map(self._stalls.get, unanswered[0][0])):
+                        stall.wait()
+                    names, request, refusal = unanswered.popleft()
+                    reply = refusal or reply
                     if request:
                         request.settled.set()
                     elif not reply.startswith(ERROR_OR_EMPTY) and (held := self._claim(self._replies, names)):

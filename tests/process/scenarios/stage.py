@@ -84,6 +84,21 @@ class Stage(Driver):
         command = 'QUEUE.CONSUME', self.name, *GROUP, 'CONSUMER', 'rival', 'BLOCK', 1000, 'VISIBILITY', LONG, 'SHARED'
         return wait_for(f'a message of {self.name}', lambda: self.raw.cmd(*command))[0]
 
+    def time_out(self, payload, times):
+        """Publishes a message and lets that many deliveries time out, except that the last one is still in flight.
+
+        Returns a function that makes it time out too.
+        """
+        def expire():
+            self.raw.cmd('QUEUE.EXTEND', self.name, *GROUP, receipt, 1)
+
+        self.publish(payload)
+        receipt = self.take()['receipt']
+        for _ in range(times - 1):
+            expire()
+            receipt = self.take()['receipt']
+        return expire
+
     def members(self):
         return self.raw.cmd('QUEUE.GROUPS', self.name, 'MEMBERS', 'workers')
 
