@@ -92,7 +92,7 @@ export class Extender {
       extension.isPending = true;
     }
     const route = ['QUEUE.EXTEND', topic];
-    const options = { ...UPKEEP, timeout, lane: needsOwnConnection ? 'waiting' : 'upkeep' } as const;
+    const options = { ...UPKEEP, timeout, isPatient: true, lane: needsOwnConnection ? 'waiting' : 'upkeep' } as const;
     try {
       await exchange(cluster, 'read', route, options, (link) => this.attempt(link, unanswered, sentAt));
     } catch (error) {
