@@ -2,7 +2,6 @@
 import contextlib
 import itertools
 import math
-import time
 from collections.abc import Awaitable, Callable, Iterator
 
 from ._channel import Channel, Kind, Lane, request
@@ -25,8 +24,7 @@ def _ttl_option(ttl: Duration | None) -> Command:
 def _new_writer() -> Iterator[bytes]:
     """Returns the suffixes that number the marks of a series of writes. Each write must end before the next begins."""
     name = random_id().encode()
-    # With the clock in it, not even a copy of this process can repeat a number, which would pass for a resend.
-    return (b'/%d/%b' % (time.monotonic_ns() + count, name) for count in itertools.count(1))
+    return (b'/%d/%b' % (number, name) for number in itertools.count(1))
 
 
 class Cache:
