@@ -31,7 +31,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis cluster transfer 0 n2 --wait"},
     {"cluster upgrade", cmd_cluster_upgrade, "", 0, 0, false, "wait quiet",
      "Raises the cluster version, which cannot be undone, or names the nodes that still run an older release.", "synaxis cluster upgrade --wait"},
-    {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace quiet",
+    {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace signal-group quiet",
      "Holds and renews a lock while a command runs, and terminates the command if the lock is lost.",
      "synaxis lock run nightly -- ./backup.sh\nsynaxis lock run nightly --wait 0 -- ./backup.sh   # exits with 4 if the lock is held\nsynaxis lock run encoders --permits 3 -- ./encode.sh   # at most three at a time"},
     {"lock acquire", cmd_lock_acquire, "NAME", 1, 1, false, "ttl wait mode permits owner lock-key once meta verify", "Acquires a lock and prints its lock_id and fencing token.",

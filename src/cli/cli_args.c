@@ -38,6 +38,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"meta", 0, OPT_TEXT, AT(meta), 0, 0, "TEXT", "text kept with the lock for others to read"},
     {"kill", 0, OPT_FLAG, AT(kill), 0, 0, NULL, "if the lock is lost, send SIGTERM and then SIGKILL (default)"},
     {"warn", 0, OPT_FLAG, AT(warn), 0, 0, NULL, "if the lock is lost, print a warning and let the command continue"},
+    {"signal-group", 0, OPT_FLAG, AT(signal_group), 0, 0, NULL, "forward signals to the command's whole process group, and SIGTERM to all its descendants"},
     {"grace", 0, OPT_DURATION, AT(grace_ms), 0, 3600000, "TIME", "the time between SIGTERM and SIGKILL (default 5s)"},
     {"quiet", 'q', OPT_FLAG, AT(quiet), 0, 0, NULL, "print only errors on standard error"},
     {"match", 0, OPT_LIST, AT(match), 0, CLI_LIST_MAX, "PATTERN", "only names that match, as in 'orders*'; repeat it to select more"},

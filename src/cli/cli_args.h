@@ -23,6 +23,7 @@ struct cli_options {
     const char *group, *consumer, *key, *key_sep, *id, *id_prefix, *file, *ordered, *after;
     const char *cron, *tz;
     bool skip_overlap;
+    bool signal_group; /* lock run */
     uint64_t every_ms, concurrency, time_limit_ms;
     uint64_t concurrency_limit, rate_limit, per_ms, burst, postpone_ms;
     bool split;

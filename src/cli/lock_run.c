@@ -8,16 +8,19 @@
 #include "utils/assert.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+enum { SUSPEND_POLL_MS = 50 };
+
 struct run {
     struct cli *c;
     struct lock_candidate lock;
     struct supervisor supervisor;
-    bool own_group;   /* The command leads a process group. */
+    int suspend_with; /* the signal that has asked this process to suspend itself, or 0 */
     bool interrupted; /* A signal has asked the command to end. */
     bool lost;        /* The command was stopped because the lock was lost. */
     sigset_t before;
@@ -53,27 +56,15 @@ static void on_lost(struct run *r, const struct lock_keeper *keeper)
 static void on_signal(struct run *r, const struct signalfd_siginfo *info)
 {
     int number = (int)info->ssi_signo;
-    struct sigaction action;
-    bool is_nohup = number == SIGHUP && sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
-    r->interrupted |= number != SIGUSR1 && number != SIGUSR2 && !is_nohup;
-    /* A terminal signals its whole foreground group, except that it reports a hangup only to the session leader. */
-    if (r->own_group || info->ssi_code != SI_KERNEL || (number == SIGHUP && getsid(0) == getpid())) {
-        supervisor_signal(&r->supervisor, number);
+    bool is_own_write = (number == SIGPIPE || number == SIGXFSZ) && (pid_t)info->ssi_pid == getpid();
+    if (number == SIGCONT) {
+        r->suspend_with = 0;
+    } else if (!signal_is_ignored(number)) {
+        r->interrupted |= number == SIGTERM || number == SIGINT || number == SIGQUIT || number == SIGHUP;
+        r->suspend_with = signal_suspends(number) ? number : r->suspend_with;
     }
-}
-
-/* Handles Ctrl-Z. It ends the renewals, so the descendants that the terminal does not reach must pause too. */
-static void suspend(struct run *r, struct lock_keeper *keeper)
-{
-    sigset_t set;
-    sigemptyset(&set);
-    sigaddset(&set, SIGTSTP);
-    supervisor_signal(&r->supervisor, SIGTSTP);
-    raise(SIGTSTP);
-    pthread_sigmask(SIG_UNBLOCK, &set, NULL); /* This returns when the process is resumed. */
-    pthread_sigmask(SIG_BLOCK, &set, NULL);
-    if (r->c->opt.warn || !lock_keeper_lost(keeper)) {
-        supervisor_signal(&r->supervisor, SIGCONT);
+    if (!is_own_write && !(number == SIGCONT && r->lost)) {
+        supervisor_signal(&r->supervisor, number);
     }
 }
 
@@ -82,29 +73,27 @@ static void watch_command(struct run *r, int signals, struct lock_keeper *keeper
 {
     struct pollfd fds[] = {{r->supervisor.fd, POLLIN, 0}, {lock_keeper_fd(keeper), POLLIN, 0}, {signals, POLLIN, 0}};
     do {
-        TEMP_FAILURE_RETRY(poll(fds, 3, -1));
+        /* Suspending this process ends the renewals, so it never does that while the command runs. */
+        if (r->suspend_with != 0 && supervisor_suspended_by(&r->supervisor) != 0) {
+            supervisor_suspend_all(r->suspend_with);
+            r->suspend_with = 0;
+        }
+        TEMP_FAILURE_RETRY(poll(fds, 3, r->suspend_with != 0 ? SUSPEND_POLL_MS : -1));
         if (fds[1].fd >= 0 && lock_keeper_lost(keeper)) {
             on_lost(r, keeper);
             fds[1].fd = -1;
         }
         for (struct signalfd_siginfo info; read(signals, &info, sizeof info) > 0;) {
-            if (info.ssi_signo == SIGTSTP) {
-                suspend(r, keeper);
-            } else {
-                on_signal(r, &info);
-            }
+            on_signal(r, &info);
         }
     } while (fds[0].revents == 0 || !supervisor_has_ended(&r->supervisor, r->interrupted));
 }
 
 static int block_signals(struct run *r)
 {
-    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGTSTP};
     sigset_t set;
-    sigemptyset(&set);
-    for (uint32_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        sigaddset(&set, numbers[i]);
-    }
+    sigfillset(&set);
+    sigdelset(&set, SIGCHLD);
     sigprocmask(SIG_BLOCK, &set, &r->before);
     int fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     syn_assert(fd >= 0);
@@ -158,6 +147,13 @@ static int cannot_start(const struct run *r, int error)
     return CLI_FAILED;
 }
 
+static bool has_terminal(void)
+{
+    int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    close(fd);
+    return fd >= 0 || isatty(STDIN_FILENO);
+}
+
 /* Runs the command to its end, and releases the lock. */
 static int run_command(struct run *r, int signals)
 {
@@ -165,7 +161,9 @@ static int run_command(struct run *r, int signals)
     struct lock_candidate *l = &r->lock;
     const struct supervisor_options command = {.execute = execute,
                                                .arg = r,
-                                               .own_group = r->own_group,
+                                               .own_group = !has_terminal(),
+                                               .forward = o->signal_group ? FORWARD_TO_GROUP : FORWARD_TO_COMMAND,
+                                               .outlives_lease = o->warn,
                                                .grace_ms = o->grace_ms,
                                                .expires_ms = l->granted_ms + o->ttl_ms};
     const struct lock_keeper_options renewals = {.resource = l->resource,
@@ -201,7 +199,7 @@ static int run_command(struct run *r, int signals)
 int cmd_lock_run(struct cli *c)
 {
     struct resp_client client;
-    struct run r = {.c = c, .own_group = !isatty(STDIN_FILENO)};
+    struct run r = {.c = c};
     r.lock = (struct lock_candidate){.c = c, .client = &client, .resource = c->argv[0], .mode = lock_mode_word(c)};
     if (r.lock.mode == NULL || (c->opt.kill && c->opt.warn)) {
         fputs(r.lock.mode == NULL ? "" : "synaxis: lock run: --kill and --warn exclude each other\n", c->err);
@@ -215,7 +213,7 @@ int cmd_lock_run(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    supervisor_act_as_init();
+    supervisor_init();
     code = lock_candidate_acquire(&r.lock);
     if (code == CLI_OK) {
         int signals = block_signals(&r);

@@ -5,14 +5,14 @@
 
 #include <stdint.h>
 
-/* Special values for alarm_fd_set: disarm the alarm, or make it fire at once. */
-enum { ALARM_NEVER = 0, ALARM_NOW = 1 };
+/* This value makes alarm_fd_set fire the alarm at once. */
+enum { ALARM_NOW = 1 };
 
 /* Creates a disarmed alarm, which the caller must close. Returns -1 and sets errno on failure. */
 int alarm_fd_new(void);
 
 /* Sets the alarm to at_ms, replacing any earlier setting. at_ms is a time on the clock of now_ms() (resp_client.h),
- * ALARM_NEVER or ALARM_NOW. A time in the past fires at once. */
+ * or ALARM_NOW. A time in the past fires at once. */
 void alarm_fd_set(int fd, uint64_t at_ms);
 
 #endif

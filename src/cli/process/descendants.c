@@ -71,7 +71,7 @@ static void signal_through_proc(pid_t pid, int number)
     close(fd);
 }
 
-void descendants_signal(pid_t known, int number)
+void descendants_signal(pid_t known, pid_t only_group, int number)
 {
     if (known != 0 && number == SIGKILL) { /* The search takes long if the machine has many processes. */
         kill(known, SIGKILL);
@@ -96,9 +96,7 @@ void descendants_signal(pid_t known, int number)
             signal_through_proc(pid, number);
         } else if (number == SIGKILL && group > 1 && group != self && tree->contains[group]) {
             kill(-group, number); /* No process escapes from this by forking. */
-        } else if (number == SIGTSTP && group > 1 && tree->contains[group]) {
-            kill(pid, SIGSTOP); /* A group in another session would ignore SIGTSTP. */
-        } else if (known == 0 || (pid != known && group != -known)) {
+        } else if (pid != known && (known == 0 || group != -known) && (only_group == 0 || group == only_group)) {
             kill(pid, number);
         }
     }

@@ -3,6 +3,7 @@
 #ifndef SYN_CLI_PROCESS_SUPERVISOR_H
 #define SYN_CLI_PROCESS_SUPERVISOR_H
 
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -12,6 +13,9 @@ struct supervisor_options {
     void (*execute)(void *arg);
     void *arg;
     bool own_group; /* If false, the command stays in the caller's process group, and so can use its terminal. */
+    /* This says who receives the signals of supervisor_signal. With FORWARD_TO_GROUP, all descendants get SIGTERM. */
+    enum { FORWARD_NOTHING, FORWARD_TO_COMMAND, FORWARD_TO_GROUP } forward;
+    bool outlives_lease; /* A suspended command may resume after expires_ms. */
     uint64_t grace_ms;
     /* When the lock or delivery expires, by now_ms(). That cuts short a grace period that began earlier. */
     uint64_t expires_ms;
@@ -26,12 +30,31 @@ struct supervisor_result {
 
 struct supervisor {
     int fd; /* This becomes readable when supervisor_has_ended should be called. */
+    int signal_socket;
     pid_t guard;
     struct supervisor_shared *shared;
 };
 
-/* If this is process 1 of a PID namespace, makes it reap orphans, and exit on the signals that end other processes. */
-void supervisor_act_as_init(void);
+/* Returns true for the catchable signals that suspend a process. */
+static inline bool signal_suspends(int number)
+{
+    return number == SIGTSTP || number == SIGTTIN || number == SIGTTOU;
+}
+
+/* Returns true if this process ignores the signal, as it does SIGHUP under nohup. */
+static inline bool signal_is_ignored(int number)
+{
+    struct sigaction action;
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
+/* Prepares this process, before any other function here is called. If it is process 1 of a PID namespace, it then reaps
+ * orphans, and exits on the signals that end other processes. */
+void supervisor_init(void);
+
+/* Suspends this process with SIGTSTP, SIGTTIN or SIGTTOU, and with it all its commands and their descendants. Returns
+ * when it is resumed, or at once if the kernel discards the signal. This can serve as a signal handler. */
+void supervisor_suspend_all(int number);
 
 /* Starts the command. Returns 0, after which the caller must call supervisor_finish, or an errno. */
 int supervisor_start(struct supervisor *s, const struct supervisor_options *options);
@@ -39,9 +62,11 @@ int supervisor_start(struct supervisor *s, const struct supervisor_options *opti
 /* Replaces expires_ms. Any thread may call this. */
 void supervisor_set_expiry(struct supervisor *s, uint64_t expires_ms);
 
-/* Forwards SIGTERM, SIGTSTP and SIGCONT to all descendants, and any other signal to the command, with its process group
- * if it leads one. */
+/* Forwards a signal that this process has received, unless the command has received it too. */
 void supervisor_signal(struct supervisor *s, int number);
+
+/* Returns the signal that has suspended the command, or 0 if it is not suspended. */
+int supervisor_suspended_by(const struct supervisor *s);
 
 /* Begins to stop the command and its descendants. */
 void supervisor_stop(struct supervisor *s);

@@ -135,6 +135,16 @@ static bool must_stop(const struct cli_options *o, struct synaxis_message *m, ui
     return m->reason[0] != '\0';
 }
 
+/* Returns true, and sets m->reason, if the command waits for the terminal, which it would never get. */
+static bool waits_for_terminal(const struct supervisor *s, struct synaxis_message *m)
+{
+    int number = supervisor_suspended_by(s);
+    if (number == SIGTTIN || number == SIGTTOU) {
+        snprintf(m->reason, sizeof m->reason, "the command tried to use the terminal, so it was terminated");
+    }
+    return m->reason[0] != '\0';
+}
+
 /* Runs the command, and sets m->reason unless it has succeeded or *postpones is set. Returns an errno if it cannot be
  * started, or else 0. */
 static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpones)
@@ -150,7 +160,7 @@ static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpon
         supervisor_set_expiry(&s, expiry_of(m));
         if (readable) {
             ended = supervisor_has_ended(&s, false);
-        } else if (m->reason[0] == '\0' && must_stop(&c->opt, m, began_ms)) {
+        } else if (m->reason[0] == '\0' && (must_stop(&c->opt, m, began_ms) || waits_for_terminal(&s, m))) {
             supervisor_stop(&s);
         }
     }
@@ -302,7 +312,12 @@ int cmd_queue_work(struct cli *c)
         fprintf(c->err, "synaxis: queue work: --visibility must be at least %dms\n", VISIBILITY_MS_MIN);
         return CLI_USAGE;
     }
-    supervisor_act_as_init();
+    supervisor_init();
+    for (int number = 1; number < NSIG; number++) {
+        if (signal_suspends(number) && !signal_is_ignored(number)) {
+            signal(number, supervisor_suspend_all);
+        }
+    }
     int error = check_program(c->argv[1]);
     return error != 0 ? cannot_start(c, error) : cli_with_client(c, run);
 }
