@@ -76,7 +76,7 @@ def test_a_message_that_an_abandoned_request_takes_later_is_returned():
             if happens(lambda: stage.lag()['ready'] == 1, 3 * duration):
                 break
         finish(stage, other)
-        finish(stage, worker.handler('unstarted', 2))
+        finish(stage, worker.handler('unstarted'))
         finish(stage, long)
         stage.wait_for_messages()
 
