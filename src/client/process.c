@@ -1,5 +1,5 @@
-/* Detects forks with a page that the kernel clears in every child, and with the process ID (process.h). The ID alone
- * can repeat, in a grandchild or in a new PID namespace. The page alone needs Linux 4.14, and emulators may keep it. */
+/* Detects forks with a page that the kernel clears in every child (process.h). The process ID costs a system call, and
+ * can repeat in a grandchild or in a new PID namespace, so it serves only where the kernel has no such page. */
 #include "client/process.h"
 
 #include "utils/alloc.h"
@@ -7,6 +7,7 @@
 
 #include <pthread.h>
 #include <sched.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -21,6 +22,7 @@ struct sockets {
 
 /* An identity is a generation above a process ID. Its generation is 0 while a thread sets the process up. */
 static uint64_t identity_without_page, *identity = &identity_without_page;
+static bool is_wiped_on_fork;
 static uint64_t generation; /* A child inherits this, so its own is greater than those of its ancestors. */
 static pthread_mutex_t mutex;
 static struct sockets *sockets; /* The mutex guards it, but a child must find it intact at any moment. */
@@ -44,8 +46,12 @@ static void close_inherited_sockets(void)
 
 uint64_t process_identity(void)
 {
+    uint64_t seen = __atomic_load_n(identity, __ATOMIC_ACQUIRE);
+    if (is_wiped_on_fork && seen >> 32 != 0) {
+        return seen;
+    }
     for (uint32_t pid = (uint32_t)getpid();; sched_yield()) {
-        uint64_t seen = __atomic_load_n(identity, __ATOMIC_ACQUIRE);
+        seen = __atomic_load_n(identity, __ATOMIC_ACQUIRE);
         if ((uint32_t)seen == pid && seen != pid) {
             return seen;
         }
@@ -82,7 +88,8 @@ __attribute__((constructor(101))) static void watch_forks(void)
 {
     void *page = mmap(NULL, sizeof *identity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (page != MAP_FAILED) {
-        madvise(page, sizeof *identity, MADV_WIPEONFORK);
+        /* An emulator that ignores all advice also accepts an invalid one. */
+        is_wiped_on_fork = madvise(page, 1, MADV_WIPEONFORK) == 0 && madvise(page, 1, -1) != 0;
         identity = page;
     }
     int error = pthread_atfork(process_lock, process_unlock, begin_child);

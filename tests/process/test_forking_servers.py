@@ -13,7 +13,9 @@ def check_workers(server, *options):
         site.visit_workers(2)
         with working(client.queue('echo'), lambda message: message.payload):
             calls = [in_background(site.get, 'call', 'echo', number) for number in range(8)]
-            assert [call.result(PATIENCE).get('result') for call in calls] == [str(number) for number in range(8)]
+            responses = [call.result(PATIENCE) for call in calls]
+        assert [response.get('result') for response in responses] == [str(number) for number in range(8)]
+        assert all(len(set(response['connections'])) == len(response['connections']) for response in responses), responses
         assert 'Traceback' not in site.text()
 
 

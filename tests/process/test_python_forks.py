@@ -149,19 +149,27 @@ def test_a_child_needs_no_mutex_lock_or_schedule_of_its_parent():
 
 
 def test_a_wait_ends_although_a_child_has_a_copy_of_its_socket():
-    with threadless_node() as (node, client), client.lock('nightly', ttl=LONG):
+    def acquiring():
+        return {line.split()[0] for line in client.command('CLIENT', 'LIST').splitlines() if b'cmd=lock.acquire' in line}
+
+    with threadless_node() as (node, client):
+        ask(node, 'LOCK.ACQUIRE', 'nightly', 'EXCLUSIVE', 'TTL', LONG * 1000)
         stop = threading.Event()
         waiting = in_background(client.lock, 'nightly', stop=stop)
         popping = in_background(client.command, 'BLPOP', 'list', 0, wait=LONG)
         wait_for_waiters(node, 'nightly', 1)
         wait_for('BLPOP to block', lambda: b'blocked_clients:2' in client.command('INFO', 'clients'))
+        wait_for('the other connections to end', lambda: len(acquiring()) == 1)
+        connection, = acquiring()
         if (child := LIBC.fork()) == 0:
             with ending_child():
+                signal.alarm(0)
                 LIBC.pause()
         stop.set()
         with raises(synaxis.StoppedError):
             waiting.result(PATIENCE)
-        wait_for('only BLPOP to block', lambda: b'blocked_clients:1' in client.command('INFO', 'clients'))
+        wait_for('the connection to end', lambda: connection not in acquiring())
+        wait_for_waiters(node, 'nightly', 0)
         client.command('RPUSH', 'list', 'item')
         assert popping.result(PATIENCE) == [b'list', b'item']
         os.kill(child, signal.SIGKILL)

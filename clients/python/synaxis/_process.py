@@ -1,7 +1,7 @@
 """Tells a process from its ancestors, however it was forked. See docs/internals/libraries.md, "Connections".
 
-A fork is detected with a page that the kernel clears in every child, and with the process ID. The ID alone can repeat,
-in a grandchild or in a new PID namespace. The page alone needs Linux 4.14, and emulators may keep it.
+A fork is detected with a page that the kernel clears in every child. The process ID costs a system call, and can repeat
+in a grandchild or in a new PID namespace, so it serves only where the kernel has no such page.
 """
 import contextlib
 import mmap
@@ -63,16 +63,20 @@ def _inode(sock: socket.socket) -> int:
         return -1
 
 
-def _new_page() -> mmap.mmap | bytearray:
-    if sys.platform == 'linux':
-        with contextlib.suppress(OSError):
-            page = mmap.mmap(-1, mmap.PAGESIZE, flags=mmap.MAP_PRIVATE)
-            page.madvise(_MADV_WIPEONFORK)
-            return page
-    return bytearray(1)
+def _accepts(page: mmap.mmap, advice: int) -> bool:
+    try:
+        page.madvise(advice)
+    except OSError:
+        return False
+    return True
 
 
-_page = _new_page()
+_page: mmap.mmap | bytearray = bytearray(1)
+_is_wiped_on_fork = False
+if sys.platform == 'linux':
+    _page = mmap.mmap(-1, mmap.PAGESIZE, flags=mmap.MAP_PRIVATE)
+    # An emulator that ignores all advice also accepts an invalid one.
+    _is_wiped_on_fork = _accepts(_page, _MADV_WIPEONFORK) and not _accepts(_page, -1)
 _latest = Process(1)
 _page[0] = _latest.mark
 
@@ -81,7 +85,7 @@ def this_process() -> Process:
     """Returns the current process. The first call in a child closes its copies of the parent's sockets."""
     global _latest
     process = _latest
-    if _page[0] == process.mark and process.pid == os.getpid():
+    if _page[0] == process.mark and (_is_wiped_on_fork or process.pid == os.getpid()):
         return process
     child = process.successors.setdefault(os.getpid(), Process(process.mark % 255 + 1))
     process.close_inherited_sockets()

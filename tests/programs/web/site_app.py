@@ -1,6 +1,7 @@
 """A site for servers that fork their workers. tests/process/support/site.py starts it and checks its replies.
 
 Every response is a JSON object with the worker's `pid`, and either a `result` or the name and the text of an `error`.
+Its field `connections` has the IDs of the first connections of the worker and of the process that loaded the site.
 """
 import json
 import os
@@ -10,6 +11,7 @@ import synaxis
 
 # Unless the server loads the site in each worker, this leaves an idle connection for all of them to inherit.
 client = synaxis.connect(timeout=100)
+first_connections = {os.getpid(): client.command('CLIENT', 'ID')}  # by process
 kept = {}
 
 
@@ -69,9 +71,11 @@ def application(environ, start_response):
     """Serves /ROUTE/ARGUMENT/..."""
     route, *arguments = environ['PATH_INFO'].split('/')[1:]
     try:
+        if os.getpid() not in first_connections:
+            first_connections[os.getpid()] = client.command('CLIENT', 'ID', idempotent=True)
         response = {'result': ROUTES[route](*arguments)}
     except synaxis.Error as error:
         response = {'error': f'{type(error).__name__}: {error}'}
-    body = json.dumps({'pid': os.getpid(), **response}).encode()
+    body = json.dumps({'pid': os.getpid(), 'connections': list(first_connections.values()), **response}).encode()
     start_response('200 OK', [('Content-Length', str(len(body)))])
     return [body]
