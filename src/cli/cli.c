@@ -70,7 +70,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
      "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again for 2 minutes\n"
      "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d"},
-    {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit postpone grace count block visibility quiet",
+    {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit postpone no-isolate grace count block visibility quiet",
      "Runs a command for each message, with the payload on standard input. Exit code 0 acknowledges the message, and any other has it retried.",
      "synaxis queue work orders -- ./bill   # in the shared consumer group 'workers'\n"
      "synaxis queue work mail --group senders --concurrency 8 --time-limit 5m -- ./send\n"

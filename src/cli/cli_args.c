@@ -74,6 +74,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"block", 0, OPT_DURATION, AT(block_ms), 0, 86400000, "TIME", "exit if no message arrives for this long (default: run until interrupted)"},
     {"concurrency", 'c', OPT_NUMBER, AT(concurrency), 1, 256, "N", "commands that run at the same time (default 1)"},
     {"time-limit", 0, OPT_DURATION, AT(time_limit_ms), 1, INT64_MAX, "TIME", "terminate a command after this long, as a failed delivery (default: no limit)"},
+    {"no-isolate", 0, OPT_FLAG, AT(no_isolate), 0, 0, NULL, "do not run a message's last deliveries alone after one has timed out"},
     {"postpone", 0, OPT_DURATION, AT(postpone_ms), 1, UINT64_C(31) * 86400000, "TIME", "exit code 75 postpones the message by this long, and uses up no delivery"},
     {"concurrency", 0, OPT_NUMBER, AT(concurrency_limit), 0, 1000000000, "N", "messages in flight over all workers; 0 removes the limit"},
     {"rate", 0, OPT_NUMBER, AT(rate_limit), 0, 1000000000, "N", "deliveries in each period over all workers; 0 removes the limit"},

@@ -24,6 +24,7 @@ struct cli_options {
     const char *cron, *tz;
     bool skip_overlap;
     bool signal_group; /* lock run */
+    bool no_isolate;   /* queue work */
     uint64_t every_ms, concurrency, time_limit_ms;
     uint64_t concurrency_limit, rate_limit, per_ms, burst, postpone_ms;
     bool split;

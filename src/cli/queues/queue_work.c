@@ -287,7 +287,8 @@ static int run(struct cli *c, struct resp_client *model)
     const struct synaxis_work_options options = {.group = c->opt.group,
                                                  .concurrency = (uint32_t)c->opt.concurrency,
                                                  .visibility_ms = visibility_ms,
-                                                 .stop = &queue_stop};
+                                                 .stop = &queue_stop,
+                                                 .no_isolation = c->opt.no_isolate};
     const struct worker_extras extras = {.count = c->opt.count, .idle_ms = c->opt.block_ms, .on_failure = on_failure};
     struct synaxis *client = client_like(model, c->opt.timeout_given ? c->opt.timeout_ms : REQUEST_MS);
     queue_catch_signals(&before);
