@@ -17,6 +17,9 @@ struct commit {
     bool ended;        /* The server has ended the attempt's transaction. */
 };
 
+/* With STRICT_REDIS, the reply to EXEC in a full database begins like this. */
+static const char ABORTED_FOR_ROOM[] = "EXECABORT Transaction discarded because of: OOM ";
+
 static void on_reply(void *arg, uint32_t i, slice_t reply)
 {
     struct commit *t = arg;
@@ -59,7 +62,8 @@ static enum synaxis_status persist(struct connection *c, struct commit *t, struc
         status = attempt(c, t, deadline_ms);
         *unknown = status == SYNAXIS_UNKNOWN ? *client_failure() : *unknown;
     } while ((status == SYNAXIS_UNKNOWN || status == SYNAXIS_UNAVAILABLE) && pause_before_retry(deadline_ms));
-    t->no_room = status == SYNAXIS_REFUSED && failed_for_lack_of_room();
+    bool is_wrapped = client_failed_with("EXECABORT") && strstr(client_failure()->text, ABORTED_FOR_ROOM) != NULL;
+    t->no_room = status == SYNAXIS_REFUSED && (failed_for_lack_of_room() || is_wrapped);
     return status;
 }
 

@@ -60,6 +60,24 @@ def test_a_commit_waits_for_room_beyond_its_time_limit_and_its_visibility_timeou
         assert warnings(stage, 'OOM')
 
 
+def test_a_commit_waits_for_room_under_strict_redis():
+    def scenario(stage):
+        quota = Quota(stage)
+        stage.create(LARGE, max_deliveries=1)
+        quota.impose()
+        worker = stage.work()
+        handler = worker.handler(deliveries=1)
+        commit = handler.commit(f'{stage.name}:done')
+        wait_for('the commit to be repeated', lambda: len(stage.relay.sent('EXEC')) >= 2)
+        quota.lift()
+        commit.status('OK')
+        handler.end()
+        worker.stop()
+
+    with steady_node(STRICT_REDIS='yes') as (node, _):
+        play(scenario, node)
+
+
 def test_a_stop_returns_the_message_of_a_waiting_commit():
     @on_every_api
     def scenario(stage):
@@ -121,4 +139,4 @@ def test_an_acknowledgement_is_repeated_until_there_is_room():
         worker.stop()
 
     with steady_node() as (node, _):
-        play(scenario, node, apis=[api for api in APIS if api in ('c', 'node')])
+        play(scenario, node)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from ._channel import RETRY_PAUSE, Channel, Kind, Lane
 from ._delivery import Delivery
-from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError
+from ._errors import TRANSIENT, Error, StoppedError, UnknownOutcomeError, lacks_room
 from ._extension import FALLBACK_VISIBILITY, extension_interval
 from ._handling import handle
 from ._membership import JOIN_INTERVAL, Member, Membership
@@ -154,7 +154,7 @@ class Consumer:
         def on_reply(index: int, reply: object) -> None:
             if index or not finished:
                 return
-            if isinstance(reply, TRANSIENT):
+            if isinstance(reply, TRANSIENT) or (isinstance(reply, Error) and lacks_room(reply)):
                 self._acknowledge_separately(finished.copy())
             else:
                 if isinstance(reply, Error):

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 log = logging.getLogger('synaxis')
 
 SHOWN_BYTES_MAX = 200
-ROOM_PAUSE_MAX = 1.0  # the longest pause between the attempts to commit in a full database
+ROOM_PAUSE_MAX = 1.0  # the longest pause before a request that a full database has refused is repeated
 CLOCK_INTERVAL = 1.0  # A wait reads the clock this often, because its timer stops while the machine is suspended.
 
 

@@ -83,6 +83,7 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
 TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
+_ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC with STRICT_REDIS
 # A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
 _TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",
             "ERR 'FORCE' is not a message ID")
@@ -95,7 +96,9 @@ def may_pass(error: Error) -> bool:
 
 def lacks_room(error: BaseException) -> bool:
     """Returns True if the server refuses a request until its database has more memory or disk space."""
-    return isinstance(error, (RefusedError, UnknownOutcomeError)) and error.code in ('OOM', 'FULL')
+    if not isinstance(error, (RefusedError, UnknownOutcomeError)):
+        return False
+    return error.code in ('OOM', 'FULL') or (error.code == 'EXECABORT' and _ABORTED_FOR_ROOM in str(error))
 
 
 def error_from_reply(text: str) -> Error:

@@ -6,11 +6,11 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeAlias
 
-from ._channel import Channel, Kind, Lane
+from ._channel import RETRY_PAUSE, Channel, Kind, Lane
 from ._cluster import Cluster
 from ._connection import checked
 from ._consumer import Consumer
-from ._delivery import Delivery
+from ._delivery import ROOM_PAUSE_MAX, Delivery
 from ._errors import TRANSIENT, Error, StoppedError, lacks_room, may_pass
 from ._extension import extend
 from ._handling import reject_hung
@@ -161,9 +161,19 @@ class Worker:
         return await channel.request(kind, *commands, timeout=timeout, stop=stop)
 
     async def settle(self, name: str, *arguments: Value) -> None:
-        """Sends QUEUE.ACK or QUEUE.NACK."""
-        with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
-            await self.send(channel, Kind.IDEMPOTENT, self.command(name, *arguments))
+        """Sends QUEUE.ACK or QUEUE.NACK, and repeats it until the database has room or the worker stops."""
+        pause = RETRY_PAUSE
+        while True:
+            try:
+                with contextlib.closing(Channel(self.cluster, Lane.ORDINARY)) as channel:
+                    await self.send(channel, Kind.IDEMPOTENT, self.command(name, *arguments))
+                return
+            except Error as error:
+                if not lacks_room(error) or self.should_stop():
+                    raise
+                self.report_no_room(error)
+            await self.stopping.wait(pause)
+            pause = min(2 * pause, ROOM_PAUSE_MAX)
 
     async def answer(self, delivery: Delivery, kind: str, value: bytes = b'') -> bool:
         """Sends an entry to the Queue.call() that has published the message, if any. Returns False if it is refused.
