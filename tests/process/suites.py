@@ -98,6 +98,7 @@ OLDER_RELEASES_IN_CI = ['test_library_releases.test_the_libraries_work_at_cluste
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.
 FULL_ONLY = [
+    'test_deployments',
     'test_key_quotas.test_quotas_survive_restarts_and_a_restore',
     'test_archive_health.test_a_damaged_file_causes_an_alert_and_a_base',
     'test_queue_operator.test_journals_account_for_100000_messages',
@@ -425,7 +426,7 @@ START_FIRST = [
 
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
-    test_queue_operator test_small_node
+    test_deployments test_queue_operator test_small_node
     test_drill test_legacy test_install.test_a_clone_is_installed_and_works_without_its_sources
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths

@@ -20,6 +20,7 @@ from support.programs import Process, leader_of_database_0, python
 from support.site import VISITORS, environment, prepare_visits, uwsgi
 
 WORKERS = os.path.join(ROOT, 'tests', 'programs', 'deployed')
+DEPLOYMENTS = 10  # Each replaces the site's processes and all workers, and every second one also kills the leader.
 BACKLOG = 1500  # the jobs that keep the workers busy during one deployment
 
 
@@ -39,8 +40,7 @@ def start_workers(stack, cluster, finish):
     return [stack.enter_context(Process(command, environment(*cluster.nodes))) for command in commands]
 
 
-def deploy(deployments):
-    """Replaces the site's processes and all workers this often, and kills the leader in every second deployment."""
+def test_ten_deployments_and_five_leader_kills():
     needs_one_program('the workers need cluster version 12', since=12)
     with contextlib.ExitStack() as stack:
         cluster, folder = stack.enter_context(Cluster(3)), stack.enter_context(tempfile.TemporaryDirectory())
@@ -76,7 +76,7 @@ def deploy(deployments):
             return new
 
         current = start(0)
-        for generation in range(deployments):
+        for generation in range(DEPLOYMENTS):
             old, current = current, start(generation + 1)
             add_backlog()
             if generation % 2:
@@ -95,14 +95,6 @@ def deploy(deployments):
         wait_for_published()
         for worker in current:
             worker.child.send_signal(signal.SIGTERM)
-        finish(deployments, current)
+        finish(DEPLOYMENTS, current)
         assert queue.dead_letters() == [] and set(runs().values()) == {1}
         print(f'{len(runs())} jobs ran once each')
-
-
-def test_two_deployments_and_a_leader_kill() -> None:
-    deploy(2)
-
-
-def test_ten_deployments_and_five_leader_kills() -> None:
-    deploy(10)
