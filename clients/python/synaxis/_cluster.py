@@ -115,7 +115,8 @@ class Node:
     async def acquire(self, reserved: int, deadline: float, on_stall: OnStall) -> Connection:
         """Waits for a connection that another request frees, or for a turn to open one.
 
-        Hundreds of simultaneous TLS handshakes would make a healthy node fail its checks.
+        Hundreds of simultaneous TLS handshakes would make a healthy node fail its checks. Renewals, releases, extensions,
+        waits and health checks do not queue here.
         """
         waiter, began = _Waiter(reserved, self._runtime.event()), now()
         try:

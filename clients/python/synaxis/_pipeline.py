@@ -1,6 +1,15 @@
 """Lets asyncio tasks share a connection, so that the server commits their commands together.
 
-See docs/internals/libraries.md, "Shared connections in asyncio".
+Tasks share one pipelined connection for each node, Raft group and command, because the server overlaps repetitions of a
+command but replies in order. The requests of one turn of the event loop are written together. An idle connection
+returns to the pool, so nothing stays registered with the event loop.
+
+- Cache reads and writes, publishes, settlements, acquires and releases share connections. Renewals, extensions, waits,
+  transactions and commands above 64 KiB do not.
+- After 0.5 s without a reply, new requests take another connection.
+- A cancelled request is not sent. If it was sent already, its reply is discarded. The connection is reset once nobody
+  waits for its replies.
+- When a connection fails, only the requests that were written have an unknown outcome. Those are at most 1,024.
 """
 import asyncio
 import collections

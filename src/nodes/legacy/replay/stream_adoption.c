@@ -3,7 +3,7 @@
  * Once the cluster uses the engine, the directory's rows of streams no longer change. The leader of each group reads
  * the rows of its streams a page at a time, and proposes an entry that adopts them. When a group has none left, the
  * directory removes its rows. Every step follows from the replicated state and may be repeated, so a new leader just
- * continues.
+ * continues. Each group fetches the rows itself, because otherwise it could not tell when it has all of them.
  *
  * The directory's own group reads the rows while it applies the entry. Under PBFT, which has only that group, an entry
  * therefore carries nothing that a faulty node could forge. */
