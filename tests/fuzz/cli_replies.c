@@ -16,6 +16,7 @@
 #include "cli/commands.h"
 #include "client/channel.h"
 #include "client/dial.h"
+#include "client/process.h"
 #include "communication/resp.h"
 
 #include <errno.h>
@@ -152,7 +153,7 @@ __typeof__(channel_recv) __wrap_channel_recv;
 __typeof__(dial_await_name) __wrap_dial_await_name;
 __typeof__(dial_is_resolving) __wrap_dial_is_resolving;
 __typeof__(dial_connect) __wrap_dial_connect;
-__typeof__(dial_close) __wrap_dial_close;
+__typeof__(process_close_socket) __wrap_process_close_socket;
 __typeof__(clock_gettime) __wrap_clock_gettime, __real_clock_gettime;
 __typeof__(clock_nanosleep) __wrap_clock_nanosleep;
 __typeof__(nanosleep) __wrap_nanosleep, __real_nanosleep;
@@ -217,7 +218,7 @@ bool __wrap_dial_is_resolving(const struct endpoint *endpoints, uint32_t n)
     return false;
 }
 
-void __wrap_dial_close(int fd)
+void __wrap_process_close_socket(int fd)
 {
     close(fd);
 }

@@ -2,7 +2,7 @@
 # The targets replace these functions with their own __wrap_ versions. The comment at the top of each file says why.
 wrapped = {
   'backup_restore' : ['server_settings', 'store_backend_open', 'store_backend_close', 'data_owner_assign', 'reseed_wall_ms', 'getrandom'],
-  'cli_replies' : ['channel_open', 'channel_send', 'channel_recv', 'dial_await_name', 'dial_is_resolving', 'dial_connect', 'dial_close',
+  'cli_replies' : ['channel_open', 'channel_send', 'channel_recv', 'dial_await_name', 'dial_is_resolving', 'dial_connect', 'process_close_socket',
     'getpeername', 'epoll_ctl', 'epoll_pwait2', 'poll', 'pthread_tryjoin_np', 'clock_gettime',
     'clock_nanosleep', 'nanosleep', 'usleep', 'fork', 'pthread_create', 'pthread_join', 'pthread_cond_wait'],
   'fast_start' : ['access_catalogue_new'],
