@@ -77,9 +77,16 @@ class Consumer:
             if delivery in self._busy:
                 delivery.abandoned = True
                 self._abandoned.add(delivery)
+                self._note_unreported([delivery])  # The report of its failure may not have got through.
                 self.deliveries[delivery].deliveries.discard(delivery)
                 self._free_slot(delivery)
         return delivery.abandoned
+
+    def _note_unreported(self, deliveries: list[Delivery]) -> None:
+        """Lets deliveries time out, unless they were to be returned anyway."""
+        for delivery in deliveries:
+            if delivery.has_started and not delivery.is_excused:
+                self.deliveries[delivery].unreported.append(delivery.receipt)
 
     def _has_unsettled(self) -> bool:
         with self._mutex:
@@ -227,6 +234,7 @@ class Consumer:
         try:
             has_succeeded = await handle(self._worker, delivery, fields)
         except Error as error:
+            self._note_unreported([delivery])
             self._worker.report(error)
         except Exception as error:
             self._worker.fail(error)
@@ -277,6 +285,7 @@ class Consumer:
         try:
             await self._worker.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries))
         except Error as error:
+            self._note_unreported(deliveries)
             self._worker.report(error)
         except Exception as error:
             self._worker.fail(error)

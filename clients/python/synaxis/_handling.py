@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from ._channel import Channel, Lane
 from ._delivery import Delivery
 from ._errors import Error, lacks_room
-from ._outcome import DeadLetter, Postpone, check_result, decisive, exit_child, failure_reason, nack_options, traceback_of
+from ._outcome import DeadLetter, Postpone, Retry, check_result, decisive, exit_child, failure_reason, nack_options, traceback_of
 from ._process import is_forking_thread, this_process
 from ._result import encode_result, reply_address
 from ._time import TICK, milliseconds
@@ -87,9 +87,17 @@ async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure:
         delivery.is_settling = False
         await worker.stopping.wait(ROOM_PAUSE)
         await _give_back(worker, delivery)
+    elif _was_interrupted(delivery, failure) and await _allows_retries(worker):
+        log.warning('the message %s is returned, because its delivery could not be extended in time', delivery.id)
+        await _give_back(worker, delivery)
     else:
         await _reject(worker, delivery, failure)
     return False
+
+
+def _was_interrupted(delivery: Delivery, failure: BaseException) -> bool:
+    """Returns True if a handler has failed after the worker's clock had declared its delivery lost."""
+    return delivery.lost and not delivery.is_overdue and not isinstance(failure, (DeadLetter, Retry))
 
 
 async def _allows_retries(worker: 'Worker') -> bool:
@@ -117,4 +125,5 @@ async def _store_result(worker: 'Worker', delivery: Delivery, result: object) ->
 
 async def _give_back(worker: 'Worker', delivery: Delivery) -> None:
     """Returns a message to its topic without using up a delivery."""
+    delivery.is_excused = True
     await worker.settle('QUEUE.NACK', delivery.receipt, 'SILENT', 'DELAY', milliseconds(delivery.return_delay))

@@ -1,4 +1,5 @@
 """A consumer's names in its consumer group (docs/internals/libraries.md, "Messages that no handler began")."""
+import collections
 import contextlib
 import functools
 import logging
@@ -8,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ._channel import Channel, Kind, Lane, request
 from ._delivery import Delivery
-from ._errors import Error
+from ._errors import Error, lacks_room
 from ._protocol import Command, unique_name
 from ._runtime import Stop
 from ._time import now
@@ -24,6 +25,7 @@ LEAVE_TIMEOUT = 3.0  # how long one attempt to leave may take
 LEAVE_INTERVAL = 1.0
 # Within this time after a name has left, a node that still has its abandoned request finds that out.
 WITHDRAWAL_TIME = 5.0
+UNREPORTED_MAX = 1024
 RETIRED_MAX = 64  # During a long outage, the oldest further names are left to expire.
 
 
@@ -32,11 +34,17 @@ class Member:
     """A name in the consumer group, and the unsettled deliveries to that name."""
     name: str
     deliveries: set[Delivery] = field(default_factory=set)
+    # The handlers of these receipts have run, but the server was not told. Returning them would hide that attempt.
+    unreported: collections.deque[bytes] = field(default_factory=lambda: collections.deque(maxlen=UNREPORTED_MAX))
     is_used: bool = False
     may_keep: bool = True  # The server has not refused KEEP.
     has_left: bool = False
     join_at: float = math.inf
     first_left_at: float = math.inf
+
+    def kept_receipts(self) -> list[bytes]:
+        """Returns the receipts that must stay in flight when the name leaves."""
+        return [delivery.receipt for delivery in list(self.deliveries)] + list(self.unreported)
 
 
 class Membership:
@@ -74,7 +82,7 @@ class Membership:
         await self._leave(channel, [member for member in members if member.is_used])
 
     def _able_to_leave(self) -> list[Member]:
-        return [member for member in self._retired if not member.has_left and (member.may_keep or not member.deliveries)]
+        return [member for member in self._retired if not member.has_left and (member.may_keep or not member.kept_receipts())]
 
     async def _join(self, member: Member) -> None:
         """Keeps a busy consumer listed. Its deliveries do not depend on that, so a failure is ignored."""
@@ -90,7 +98,7 @@ class Membership:
             self._leave_at, self._is_leaving = now() + LEAVE_INTERVAL, False
 
     def _leave_command(self, member: Member) -> Command:
-        keep: Command = ['KEEP', *(delivery.receipt for delivery in list(member.deliveries))] if member.may_keep else []
+        keep: Command = ['KEEP', *member.kept_receipts()] if member.may_keep else []
         return self._worker.command('QUEUE.LEAVE', 'CONSUMER', member.name, *keep)
 
     async def _leave(self, channel: Channel, members: list[Member], stop: Stop | None = None) -> None:
@@ -110,7 +118,7 @@ class Membership:
                 elif reply.code == 'ERR' and member.may_keep:
                     member.may_keep = False
                     refused.append(member)
-                else:
+                elif not lacks_room(reply):
                     member.has_left = True
                     log.info('the consumer %s could not leave, and will expire: %s', member.name, reply)
-            members = [member for member in refused if not member.deliveries]
+            members = [member for member in refused if member is self.current or not member.kept_receipts()]

@@ -241,7 +241,7 @@ class Worker:
             return
         if not (delivery.committed or delivery.is_excused or delivery.stale) and delivery.take_report():
             self.spawn_or_run(functools.partial(reject_hung, self, delivery), 'synaxis-timeout')
-        elif delivery.committed or delivery.is_hang_reported or now() >= delivery.expires_at:
+        elif delivery.committed or delivery.stale or delivery.is_hang_reported or now() >= delivery.expires_at:
             self._abandon(consumer, delivery)
 
     def _abandon(self, consumer: Consumer, delivery: Delivery) -> None:
