@@ -58,6 +58,8 @@ def test_a_numbered_write_is_recognised_in_its_database():
             assert client.cmd('SET', 'k', 'new', 'SINCE', '0/2/me')[::2] == [0, 60_000]
             assert client.cmd('SET', 'k', 'new', 'SINCE', f'{mark}/2/me')[0] == 1 and client.cmd('GETDEL', 'k') == 'new'
             done, mark = client.cmd('SET', 'k', 'new', 'SINCE', f'{mark}/2/me')
+            for other in ('SET', 'k', 'other'), ('SET', 'j', 'new'), ('SET', 'k', 'new', 'PX', 5000), ('DELEX', 'k'):
+                assert client.cmd(*other, 'SINCE', f'{mark}/2/me')[::2] == [0, 0]
             assert done and client.cmd('SET', 'k', 'late', 'SINCE', f'{mark}/1/me')[::2] == [0, 0]
         for suffix in '/', '/3', '/3/', '//me', '/0/me', '/-3/me', '/3me', f'/{2 ** 64}/me', '/3/' + 'x' * 33:
             expect_error('ERR', client.cmd, 'SET', 'k', 'v', 'SINCE', mark + suffix)

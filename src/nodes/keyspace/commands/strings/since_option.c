@@ -6,6 +6,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/machine/engine_machine.h"
+#include "utils/hash.h"
 #include "utils/settings/units.h"
 
 #include <stdio.h>
@@ -69,11 +70,21 @@ static struct idem_key writer_key(const struct command_context *c, const struct 
     return (struct idem_key){.id = s->writer, .scope = {.user = c->db + 1, .request = s->number}};
 }
 
-bool since_holds(struct command_context *c, slice_t arg, struct since *s)
+/* Hashes a write's arguments, except the mark and the reference to a large value, which may differ in a resend. */
+static uint64_t write_digest(const struct command_context *c, uint32_t mark_arg)
+{
+    uint64_t digest = 0;
+    for (uint32_t i = 1; i < c->argc; i++) {
+        digest = i == c->large_arg || i == mark_arg ? digest : hash_bytes(hash_u64(digest + i), c->argv[i]);
+    }
+    return digest;
+}
+
+bool since_holds(struct command_context *c, uint32_t mark_arg, struct since *s)
 {
     const struct execution *x = c->run;
     struct key key;
-    if (!parse_since(c, arg, s)) {
+    if (!parse_since(c, c->argv[mark_arg], s)) {
         return command_error(c, "ERR", "the mark of SINCE must be 0, or come from the reply to an earlier write");
     }
     if (!command_needs_store(c) || !key_open_read(c, c->argv[1], KEY_ANY, &key)) {
@@ -81,13 +92,17 @@ bool since_holds(struct command_context *c, slice_t arg, struct since *s)
     }
     struct engine_machine *m = engine_machine(x->g);
     const struct idem *last = s->number != 0 ? dedup_find_idem(&m->dedup, writer_key(c, s)) : NULL;
+    le64_put(s->digest, s->number != 0 ? write_digest(c, mark_arg) : 0);
     bool is_new = last == NULL || last->scope.request < s->number;
     /* A position in another log says nothing about this one. */
     uint64_t index = s->group == x->g->id && s->index <= current_index(x) ? s->index : 0;
     if (is_new && cache_sm_version(cache_machine(x->g), key.name, &key.position) <= index) {
         return true;
     }
-    bool done = !is_new && last->scope.request == s->number, tells_period = !done && s->number != 0;
+    /* Two copies of a process, restored from one memory image, give different writes the same number. */
+    bool done = !is_new && last->scope.request == s->number &&
+                slice_eq(idem_reply(last), slice_of(s->digest, sizeof s->digest));
+    bool tells_period = !done && s->number != 0;
     reply_with_mark(c, done, 2 + tells_period);
     if (tells_period) {
         resp_int(c->reply, is_new ? (int64_t)remembered_ms(m) : 0);
@@ -108,7 +123,7 @@ void since_finish(struct command_context *c, const struct since *s)
         if (last != NULL) {
             dedup_remove_idem(&m->dedup, last);
         }
-        dedup_add_idem(&m->dedup, writer_key(c, s), m->now_ms, 0, SLICE_NONE);
+        dedup_add_idem(&m->dedup, writer_key(c, s), m->now_ms, 0, slice_of(s->digest, sizeof s->digest));
         dedup_advance(&m->dedup, (struct request_id){0}, 0, m->now_ms);
     }
 }

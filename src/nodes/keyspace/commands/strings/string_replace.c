@@ -217,7 +217,7 @@ static void set_command(struct command_context *c)
     }
     if (o.since_arg == 0) {
         set_key(c, &o);
-    } else if (since_holds(c, c->argv[o.since_arg + 1], &since)) {
+    } else if (since_holds(c, o.since_arg + 1, &since)) {
         set_key(c, &o);
         since_finish(c, &since);
     }
@@ -368,13 +368,13 @@ static void delete_if(struct command_context *c, const struct set_options *o)
     }
 }
 
-static void delete_since(struct command_context *c, slice_t mark)
+static void delete_since(struct command_context *c, uint32_t mark_arg)
 {
     struct since since;
     /* The reply would claim that the key is gone, although another group may have a stream of that name. */
     if (c->run->n->layout.streams_apart) {
         command_error(c, "ERR", "syntax error: DELEX has no SINCE where streams are stored apart, use WATCH and DEL");
-    } else if (since_holds(c, mark, &since)) {
+    } else if (since_holds(c, mark_arg, &since)) {
         delete_if(c, &(struct set_options){0});
         since_finish(c, &since);
     }
@@ -387,7 +387,7 @@ static void delex_command(struct command_context *c)
     if (c->argc > 4) {
         command_arity_error(c);
     } else if (since_is_at(c, i)) {
-        delete_since(c, c->argv[i + 1]);
+        delete_since(c, i + 1);
     } else if (c->argc > 2 && (!parse_condition(c, &i, &o) || o.condition < IF_EQUAL)) {
         command_syntax_error(c);
     } else {
