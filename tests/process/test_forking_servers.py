@@ -102,10 +102,10 @@ def test_uwsgi_without_threads_reports_the_loss_of_a_lock_between_requests():
 
 def test_uwsgi_replaces_a_worker_of_a_site_that_locks_while_it_loads():
     with one_node() as (node, _):
-        for options, is_refused in ([], True), (['--enable-threads', '--py-call-uwsgi-fork-hooks'], False), (['--lazy-apps'], False):
+        for options in [], ['--enable-threads', '--py-call-uwsgi-fork-hooks'], ['--lazy-apps']:
             with uwsgi([node], '--master', *options, SITE_LOCKS_WHILE_LOADING='1', SYNAXIS_NODES=f'localhost:{node.resp}') as site:
                 first = site.get('lock_while_loading')
                 os.kill(first['pid'], signal.SIGKILL)
                 wait_for('a new worker', lambda: 'Respawned uWSGI worker' in site.text())
                 assert site.get('read', 'any')['pid'] != first['pid']
-                assert ('--enable-threads' in (first['result'] or '')) == is_refused and not holders(node, 'loading')
+                assert first['result'] > 0 and not holders(node, 'loading')

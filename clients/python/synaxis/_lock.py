@@ -230,8 +230,6 @@ async def acquire(cluster: Cluster, name: str, mode: Command, ttl: Duration, wai
     if on_lost is not None and not callable(on_lost):
         raise TypeError(f'on_lost must be a function, not {type(on_lost).__name__}')
     cluster.check_open()
-    if cluster.runtime.is_blocking:
-        _uwsgi.check_threads()
     return await _Acquisition(cluster, name, mode, owner, ttl, wait, stop).run()
 
 
@@ -289,6 +287,13 @@ class Renewer:
     async def release(self) -> None:
         if not self._mark_released():
             return
+        try:
+            await self._send_release()
+        finally:
+            if not self.grant.cluster.held_locks:
+                _uwsgi.join_lock_threads()
+
+    async def _send_release(self) -> None:
         if self._loss:
             await self._runtime.clean_up(self.grant.give_back())
             self.check()

@@ -222,7 +222,7 @@ class BlockingRuntime(Runtime):
 
     def spawn(self, work: Work, name: str) -> None:
         try:
-            _uwsgi.check_threads()
+            _uwsgi.check_thread(name)
             threading.Thread(target=run, args=(work,), name=name, daemon=True).start()
         except RuntimeError:
             work.close()

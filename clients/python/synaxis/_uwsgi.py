@@ -5,8 +5,11 @@ waits for the GIL freezes every later worker, which hands the GIL to that thread
 """
 import os
 import sys
+import threading
 
 ADVICE = 'uWSGI runs threads only during requests: start it with --enable-threads'
+LOCK_THREADS = ('synaxis-locks', 'synaxis-renew')  # These end with the last lock, which is normally before the fork.
+JOIN_TIMEOUT = 2.0
 
 
 def pauses_threads() -> bool:
@@ -24,8 +27,15 @@ def forbids_threads() -> bool:
     return bool(uwsgi.worker_id() == 0 and uwsgi.numproc > 1)
 
 
-def check_threads() -> None:
-    """Raises RuntimeError if this process must not start a thread."""
-    if forbids_threads():
+def join_lock_threads() -> None:
+    """Waits for the threads that have renewed locks, if this process must not fork beside them."""
+    for thread in threading.enumerate() if forbids_threads() else ():
+        if thread.name in LOCK_THREADS and thread is not threading.current_thread():
+            thread.join(JOIN_TIMEOUT)
+
+
+def check_thread(name: str) -> None:
+    """Raises RuntimeError if this process must not start the thread with this name."""
+    if forbids_threads() and name not in LOCK_THREADS:
         raise RuntimeError('this call needs a thread, which would freeze the workers that uWSGI forks later: '
                            'start uWSGI with --enable-threads')

@@ -53,16 +53,13 @@ def hold(name, key):
 
 
 def lock_while_loading():
-    """Returns why a lock was refused while the site was loaded, if it was."""
-    return refusal
+    """Returns the token of the lock that was held while the site was loaded."""
+    return loading.token
 
 
-refusal = None
 if os.environ.get('SITE_LOCKS_WHILE_LOADING'):
-    try:
-        client.lock('loading', ttl=3600).release()
-    except RuntimeError as error:
-        refusal = str(error)
+    with client.lock('loading', ttl=3600) as loading:
+        read('any')
 
 ROUTES = {route.__name__: route for route in (read, try_lock, publish, call, keep, check, hold, lock_while_loading)}
 
