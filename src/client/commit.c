@@ -19,6 +19,8 @@ struct commit {
 
 /* With STRICT_REDIS, the reply to EXEC in a full database begins like this. */
 static const char ABORTED_FOR_ROOM[] = "EXECABORT Transaction discarded because of: OOM ";
+/* No waiting can cure a refusal that says this. */
+static const char OVERSIZED[] = "; the transaction is larger than that whole limit";
 
 static void on_reply(void *arg, uint32_t i, slice_t reply)
 {
@@ -63,7 +65,8 @@ static enum synaxis_status persist(struct connection *c, struct commit *t, struc
         *unknown = status == SYNAXIS_UNKNOWN ? *client_failure() : *unknown;
     } while ((status == SYNAXIS_UNKNOWN || status == SYNAXIS_UNAVAILABLE) && pause_before_retry(deadline_ms));
     bool is_wrapped = client_failed_with("EXECABORT") && strstr(client_failure()->text, ABORTED_FOR_ROOM) != NULL;
-    t->no_room = status == SYNAXIS_REFUSED && (failed_for_lack_of_room() || is_wrapped);
+    t->no_room = status == SYNAXIS_REFUSED && (failed_for_lack_of_room() || is_wrapped) &&
+                 strstr(client_failure()->text, OVERSIZED) == NULL;
     return status;
 }
 

@@ -140,10 +140,22 @@ static uint64_t read_topic(struct consumer *c)
     ms = w->topic_visibility_ms = known ? (uint64_t)v.num : 0;
     if (known && resp_map_get(reply, "max_deliver", &v)) {
         w->topic_max_deliveries = (uint64_t)v.num;
+        w->knows_max_deliveries = true;
     }
     w->reread_at_ms = now_ms() + REREAD_MS;
     pthread_mutex_unlock(&w->mutex);
     return ms;
+}
+
+/* Returns true if the topic is known to let a handler run twice. */
+static bool allows_retries(struct consumer *c)
+{
+    struct worker *w = c->worker;
+    read_topic(c);
+    pthread_mutex_lock(&w->mutex);
+    bool allows = w->knows_max_deliveries && w->topic_max_deliveries != 1;
+    pthread_mutex_unlock(&w->mutex);
+    return allows;
 }
 
 static bool isolates(const struct worker *w)
@@ -184,7 +196,7 @@ static bool begin_delivery(struct consumer *c, const struct synaxis_reply *field
     return admitted;
 }
 
-/* Reports the outcome of a delivery. If the report is lost, the message is delivered again. `why` is the reason for a
+/* Reports the outcome of a delivery. If the report is lost, the delivery times out. `why` is the reason for a
  * failure, unless the handler has given one. */
 static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outcome, const char *why)
 {
@@ -195,7 +207,10 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     slice_t reply;
     struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
     outcome = d.commit == COMMIT_NO_ROOM ? SYNAXIS_RETRY : outcome;
-    c->gave_up = (c->gave_up || d.commit == COMMIT_NO_ROOM) && !late;
+    /* A handler that gives up because the worker could not extend its delivery is not to blame. */
+    bool interrupted = !done && outcome != SYNAXIS_FATAL && c->retry_ms == 0 && !d.stale && delivery_has_expired(&d) &&
+                       (d.commit == COMMIT_NONE || d.commit == COMMIT_TRIED);
+    c->gave_up = !late && (c->gave_up || d.commit == COMMIT_NO_ROOM || (interrupted && allows_retries(c)));
     if (!done && !c->gave_up && d.commit != COMMIT_DONE) {
         last_delivery_note_failure(c);
     }
@@ -217,6 +232,10 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
         if (status == SYNAXIS_OK || !failed_for_lack_of_room() || !consumer_await_room(c, &pause_ms)) {
             break;
         }
+    }
+    bool counts = done || !c->gave_up || outcome == SYNAXIS_FATAL || d.commit == COMMIT_HALFWAY;
+    if (counts && status != SYNAXIS_OK && !client_failed_with("STALERECEIPT")) {
+        memcpy(c->unreported, d.receipt, sizeof c->unreported);
     }
     set_delivery(c, &(struct worker_delivery){0});
     return status;
@@ -317,6 +336,9 @@ void *consumer_run(void *arg)
     uint64_t pause_ms = 0;
     for (bool reserved = reserve_delivery(w); reserved && !c->abandoned && !worker_is_stopping(w);
          reserved = !c->received || reserve_delivery(w)) {
+        if (c->unreported[0] != '\0') { /* A name has room for only one such receipt. */
+            consumer_retire_name(c, UPKEEP_MS);
+        }
         c->received = false;
         c->activity = CONSUMER_BUSY; /* This precedes the check, so that a last delivery cannot overlook the request. */
         enum synaxis_status status = worker_update_pause(w) ? SYNAXIS_STOPPED : consume(c);

@@ -52,6 +52,8 @@ struct consumer {
     pthread_t thread;
     struct connection *connection; /* NULL if the place is free */
     char name[UNIQUE_NAME_BYTES];
+    /* The receipt of a delivery whose handler has run, but whose report has failed. It has to time out. */
+    char unreported[RECEIPT_BYTES];
     uint64_t asked_ms; /* when the latest QUEUE.CONSUME was sent */
     bool received;     /* That request has returned a message. */
     bool gave_up;      /* The message is handed back without using up a delivery. */
@@ -85,6 +87,7 @@ struct worker {
     pthread_mutex_t mutex;         /* Guards the fields below. */
     uint64_t topic_visibility_ms;  /* 0 if it could not be read */
     uint64_t topic_max_deliveries; /* the latest known limit; 0: none */
+    bool knows_max_deliveries;     /* That limit is the topic's, and not a fallback. */
     uint64_t reread_at_ms;         /* when those become too old */
     uint64_t reserved;             /* the number of deliveries so far, plus the requests that may yield one */
     uint32_t handling;             /* the number of consumers that have a delivery */
@@ -123,7 +126,8 @@ void worker_extend(struct worker *w);
 void *membership_run(void *arg);
 
 /* Leaves the consumer group, which returns a message whose delivery was not received. The worker repeats that for a
- * while. The consumer gets a new name, so that no repeat can take back a later message. */
+ * while. The consumer gets a new name, so that no repeat can take back a later message. c->unreported stays in flight,
+ * and is cleared. */
 void consumer_retire_name(struct consumer *c, uint64_t limit_ms);
 
 /* Returns true if this thread's latest failure means that the database is full. */

@@ -81,6 +81,70 @@ def test_a_message_that_an_abandoned_request_takes_later_is_returned():
         stage.wait_for_messages()
 
 
+def sent(stage, command):
+    """Returns the arguments of each such command for the stage's current topic."""
+    return [words for words in stage.relay.sent(command) if words[0] == stage.name]
+
+
+def lose_reports(stage):
+    """A message whose handler has run stays in flight when its worker ends, although the report has failed."""
+    def assert_in_flight(command):
+        assert stage.raw.cmd('QUEUE.ACK', stage.name, *GROUP, sent(stage, command)[0][3]) == 1
+
+    stage.create('succeeds', max_deliveries=1)
+    worker = stage.work()
+    with stage.relay.refusing('QUEUE.ACK', 'FULL the report does not arrive'):
+        worker.handler('succeeds', 1).end()
+        worker.stop()
+    assert_in_flight('QUEUE.ACK')
+
+    stage.rename()
+    stage.create('fails', 'next', max_deliveries=1)
+    worker = stage.work()
+    with stage.relay.refusing('QUEUE.NACK', 'UNBLOCKED the report does not arrive'):  # A worker outlasts this error.
+        worker.handler('fails', 1).end('throw', reason='no')
+        worker.handler('next', 1).end()
+        worker.stop()
+    assert_in_flight('QUEUE.NACK')
+
+
+def test_a_message_whose_report_has_failed_is_not_returned():
+    on_every_api(lose_reports)
+
+
+def fail_after_a_loss(stage, how, max_deliveries):
+    """Lets a handler fail on a delivery that only the worker's clock has lost, and returns that delivery's number."""
+    for visibility in stage.attempts('a loss while the server keeps the delivery'):
+        stage.create('job', visibility=visibility, max_deliveries=max_deliveries)
+        is_kept = False
+        with stage.relay.refusing('QUEUE.EXTEND', 'NOQUORUM the extension does not arrive'):
+            worker = stage.work()
+            handler = worker.handler('job')
+            if happens(lambda: sent(stage, 'QUEUE.EXTEND'), visibility):
+                with contextlib.suppress(RespError):
+                    stage.raw.cmd('QUEUE.EXTEND', stage.name, *GROUP, sent(stage, 'QUEUE.EXTEND')[0][-2], LONG)
+                    is_kept = True
+            handler.wait_cancelled()
+        worker.interrupt()
+        handler.end(how, reason='no', delay=1)
+        worker.result()
+        if is_kept:
+            break
+    return handler.deliveries
+
+
+def test_a_failure_after_a_loss_by_the_clock_counts_only_if_it_is_deliberate_or_the_only_delivery():
+    needs_one_program('SILENT needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        for how, counted in ('throw', 0), ('retry', 1):
+            number = fail_after_a_loss(stage, how, max_deliveries=5)
+            assert stage.take()['deliveries'] == number + counted
+        fail_after_a_loss(stage, 'throw', max_deliveries=1)
+        stage.wait_for_messages(dead=1)
+
+
 def fail_at_a_rival(stage):
     stage.publish('last')
     stage.raw.cmd('QUEUE.NACK', stage.name, *GROUP, stage.take()['receipt'])
@@ -239,6 +303,10 @@ def work_without_the_newest_options(stage):
     last.end()
     worker.stop()
     stage.wait_for_messages()
+
+    if stage.api in ('c', 'node'):  # Without KEEP, the current name of a Python worker leaves nevertheless.
+        stage.rename()
+        lose_reports(stage)
 
 
 def work_at_version(version, program, upgraded):

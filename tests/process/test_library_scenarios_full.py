@@ -7,6 +7,7 @@ from scenarios.stage import happens, on_every_api, play, steady_node
 
 # A commit stores the payload, which is larger than what a full database allows its workers.
 LARGE = 'x' * 200_000
+OVERSIZED = 'x' * 800_000
 
 
 class Quota:
@@ -26,6 +27,12 @@ class Quota:
             return error.word == 'OOM'
         self._raw.cmd('DEL', 'probe')
         return False
+
+    def shrink_below(self, size):
+        """Empties the database, and gives it a quota of half that size."""
+        self._raw.cmd('CONFIG', 'SET', f'maxmemory-db{self._database}', size // 2)
+        wait_for('the quota to apply', self._refuses)
+        self._raw.cmd('DEL', 'ballast')
 
     def impose(self):
         self._raw.cmd('CONFIG', 'SET', f'maxmemory-db{self._database}', '900kb')
@@ -76,6 +83,24 @@ def test_a_commit_waits_for_room_under_strict_redis():
 
     with steady_node(STRICT_REDIS='yes') as (node, _):
         play(scenario, node)
+
+
+def fail_with_an_oversized_commit(stage):
+    Quota(stage).shrink_below(len(OVERSIZED))
+    stage.create(OVERSIZED, 'small', max_deliveries=1)
+    worker = stage.work()
+    for payload, status in (OVERSIZED, 'OOM EXECABORT'), ('small', 'OK'):
+        handler = worker.handler(payload, 1)
+        handler.commit(f'{stage.name}:done').status(status)
+        handler.end()
+    stage.wait_for_messages(dead=1)
+    worker.stop()
+
+
+def test_a_commit_that_is_larger_than_the_whole_quota_fails_its_job():
+    for strict in 'no', 'yes':
+        with steady_node(STRICT_REDIS=strict) as (node, _):
+            play(fail_with_an_oversized_commit, node)
 
 
 def test_a_stop_returns_the_message_of_a_waiting_commit():

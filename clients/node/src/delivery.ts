@@ -2,7 +2,7 @@
 import { types } from 'node:util';
 
 import { CommitError, failedCommands, stoppedHalfway, withNamingAdvice } from './commit';
-import { describe, ignore, lacksRoom, RefusedError, UnknownOutcomeError } from './errors';
+import { describe, hasCode, ignore, lacksRoom, RefusedError, UnknownOutcomeError } from './errors';
 import { type Extender, type Extension, extensionInterval } from './extension';
 import { decisive, formatFailure, leavesOf } from './failure';
 import type { Group } from './group';
@@ -80,6 +80,7 @@ export class Delivery<T> implements Message<T> {
   #overdue: Failure;
   #stale: Failure;
   #isHandled = false;
+  #isUnreported = false;
   /** The receipt may be stale because of this delivery's own report. */
   #isSettling = false;
   /** A commit has stopped waiting for room, which is not the job's fault. */
@@ -130,6 +131,11 @@ export class Delivery<T> implements Message<T> {
     return this.#previous;
   }
 
+  /** This is true if the handler has run, but the server may not know. Returning the message would hide that run. */
+  get isUnreported(): boolean {
+    return this.#isUnreported;
+  }
+
   get lost(): boolean {
     this.#checkClock();
     return this.#loss !== undefined;
@@ -167,7 +173,10 @@ export class Delivery<T> implements Message<T> {
     const handled = this.#runHandler(handler);
     const failure = await (hung ? Promise.race([handled, hung]) : handled);
     if (!this.#isHandled) onAbandoned(handled);
-    await this.#finish(this.#report(failure, onAckSent));
+    await this.#finish(this.#report(failure, onAckSent).catch((error: unknown) => {
+      this.#isUnreported = !hasCode(error, 'STALERECEIPT');
+      throw error;
+    }));
   }
 
   /** Returns the message to its topic without using up a delivery. It never rejects. */
@@ -268,6 +277,11 @@ export class Delivery<T> implements Message<T> {
       if (lacksRoom(error) && await group.allowsRetries()) {
         group.warnOfNoRoom(error);
         await pause(ROOM_PAUSE, [stopping]);
+        return this.handBack();
+      }
+      const isInterrupted = this.#loss !== undefined && !this.#overdue && !this.#stale;
+      if (isInterrupted && !(error instanceof DeadLetter || error instanceof Retry) && await group.allowsRetries()) {
+        group.cluster.warn(`the message ${this.id} is returned, because its delivery could not be extended in time`);
         return this.handBack();
       }
     }

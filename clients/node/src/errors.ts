@@ -55,6 +55,8 @@ const UPGRADE_ADVICE = 'ERR this call needs cluster version 11: upgrade the clus
 
 // With STRICT_REDIS, EXEC wraps its refusal like this.
 const ABORTED_FOR_ROOM = /EXECABORT Transaction discarded because of: OOM /;
+// No waiting can cure a refusal that says this.
+const OVERSIZED = '; the transaction is larger than that whole limit';
 
 /** Returns the error for the text of an error reply. */
 export function errorFromReply(text: string): SynaxisError {
@@ -79,6 +81,7 @@ export function isRefusal(error: unknown, ...codes: string[]): boolean {
 
 /** Returns true if the server refuses a request until its database has more memory or disk space. */
 export function lacksRoom(error: unknown): boolean {
+  if (!(error instanceof SynaxisError) || error.message.includes(OVERSIZED)) return false;
   return hasCode(error, 'OOM', 'FULL') || (hasCode(error, 'EXECABORT') && ABORTED_FOR_ROOM.test(describe(error)));
 }
 

@@ -10,6 +10,7 @@ const LEAVE_TIMEOUT = 3000;
 const LEAVE_INTERVAL = 1000;
 // Within this time after a name has left, a node that still has its abandoned request notices the disconnect.
 const WITHDRAWAL_TIME = 5000;
+const UNREPORTED_MAX = 1024;
 const RETIRED_MAX = 64; // During a long outage, the oldest further names are left to expire.
 
 /** Returns the options of a worker's request that must not hold up others. */
@@ -19,7 +20,14 @@ export interface Consumer {
   readonly name: string;
   /** This maps the receipt of each unsettled delivery to a promise of its settlement. */
   readonly deliveries: Map<string, Promise<void>>;
+  /** The handlers of these receipts have run, but their reports have failed. They must time out, so that they count. */
+  readonly unreported: string[];
   isUsed: boolean;
+}
+
+/** Keeps a delivery in flight when its name leaves. Only the newest receipts are remembered. */
+export function noteUnreported({ unreported }: Consumer, receipt: string): void {
+  if (unreported.push(receipt) > UNREPORTED_MAX) unreported.shift();
 }
 
 export class Membership {
@@ -58,7 +66,7 @@ export class Membership {
   }
 
   private newConsumer(): Consumer {
-    return { name: consumerName(this.group.cluster.clientName), deliveries: new Map(), isUsed: false };
+    return { name: consumerName(this.group.cluster.clientName), deliveries: new Map(), unreported: [], isUsed: false };
   }
 
   /** Repeats QUEUE.LEAVE until no abandoned request can take further messages. It never rejects. */
@@ -68,7 +76,7 @@ export class Membership {
     let firstLeftAt = Infinity;
     do {
       const sentAt = now();
-      const keep = mayKeep ? ['KEEP', ...consumer.deliveries.keys()] : [];
+      const keep = mayKeep ? ['KEEP', ...consumer.deliveries.keys(), ...consumer.unreported] : [];
       const command = [...group.command('QUEUE.LEAVE', 'CONSUMER', consumer.name), ...keep];
       try {
         await request(group.cluster, 'read', command, ownConnection(LEAVE_TIMEOUT));
@@ -79,6 +87,7 @@ export class Membership {
           mayKeep = false;
           onAttempt();
           await Promise.all(consumer.deliveries.values());
+          if (consumer.unreported.length > 0) return; // Leaving would return those messages too.
           continue;
         }
         if (!isTransient(error) && !lacksRoom(error)) return; // The membership and its deliveries then expire.

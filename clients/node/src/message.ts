@@ -31,7 +31,8 @@ export interface Message<T = unknown> {
    * called once. If it rejects, except with a CommitError, the delivery has failed even if the handler returns.
    *
    * In a full database it waits until there is room. If the worker stops or the message is lost first, it rejects with
-   * the server's error, and the message is returned without using up a delivery.
+   * the server's error, and the message is returned without using up a delivery. A commit that is larger than the
+   * database's whole limit fails at once.
    *
    * As in Redis, a command that fails, for example with WRONGTYPE, undoes nothing. Its reply is the error, which is
    * logged. The message is not delivered again, because the other commands took effect.

@@ -12,7 +12,7 @@ import { hasCode, ignore, isRefusal, isTransient, lacksRoom, StoppedError, Unkno
 import { Extender } from './extension';
 import { DEFAULT_GROUP, Group } from './group';
 import { LastDeliveries } from './last_delivery';
-import { type Consumer, JOIN_INTERVAL, Membership, ownConnection } from './membership';
+import { type Consumer, JOIN_INTERVAL, Membership, noteUnreported, ownConnection } from './membership';
 import type { Handler } from './message';
 import { TURN_TIME, turnToStart } from './pacing';
 import { asList, encode, option, type Reply } from './protocol';
@@ -198,6 +198,7 @@ export class Worker<T> {
     const reported = this.process(delivery, freePlace).then(() => {
       this.lastDeliveries.noteReported(delivery);
       consumer.deliveries.delete(delivery.receipt);
+      if (delivery.isUnreported) noteUnreported(consumer, delivery.receipt);
       this.unreported--;
       freePlace();
     });

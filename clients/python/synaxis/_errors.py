@@ -84,6 +84,7 @@ TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
 _ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC with STRICT_REDIS
+_OVERSIZED = '; the transaction is larger than that whole limit'  # No waiting can cure this refusal.
 # A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
 _TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",
             "ERR 'FORCE' is not a message ID")
@@ -96,7 +97,7 @@ def may_pass(error: Error) -> bool:
 
 def lacks_room(error: BaseException) -> bool:
     """Returns True if the server refuses a request until its database has more memory or disk space."""
-    if not isinstance(error, (RefusedError, UnknownOutcomeError)):
+    if not isinstance(error, (RefusedError, UnknownOutcomeError)) or _OVERSIZED in str(error):
         return False
     return error.code in ('OOM', 'FULL') or (error.code == 'EXECABORT' and _ABORTED_FOR_ROOM in str(error))
 

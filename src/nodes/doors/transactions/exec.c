@@ -5,6 +5,7 @@
  * replies can be sent before that header, so they can be discarded if the transaction does not commit. */
 #include "nodes/doors/transactions/transaction.h"
 
+#include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/after_commit.h"
@@ -16,6 +17,7 @@
 #include "utils/array.h"
 #include "utils/errors.h"
 #include "utils/number.h"
+#include "utils/settings/quotas.h"
 
 #include <stdlib.h>
 
@@ -241,17 +243,54 @@ static void notify_refused(struct node *n, const struct transaction *t)
     }
 }
 
+/* Returns the memory that a database's keys could have if all databases were empty, or UINT64_MAX if it is unknown. */
+static uint64_t whole_key_limit(struct node *n, uint32_t db)
+{
+    uint64_t quota, shared = 0;
+    if (n->as_gateway != NULL) {
+        struct usage_row rows[USAGE_ROWS] = {0};
+        cluster_usage_merge_reports(n, rows);
+        quota = rows[db * RESOURCE_COUNT + RESOURCE_KEYS].quota;
+    } else {
+        const struct quotas *quotas;
+        quota = services_quotas(n, &quotas) ? quotas->bytes[RESOURCE_KEYS][db] : 0;
+        shared = services_memory_limits(n).effective;
+    }
+    return tenant_limit((struct tenant_budget){.limit = shared}, 0, quota);
+}
+
+/* Tells the client if waiting for room is useless. Only the memory for keys refuses a request for its own size, and
+ * the transaction's messages and lock operations do not use it. `out` may hold the result. */
+static slice_t explain_oversize(const struct conn *c, const struct transaction *t, slice_t error, struct buf *out)
+{
+    buf_append_str(out, "\r\n");
+    tenant_put_refusal(out, t->db, RESOURCE_KEYS);
+    if (error.len < out->len || memcmp(error.ptr + error.len - out->len, out->ptr, out->len) != 0 || t->selects ||
+        t->args_bytes <= t->prepared_bytes || t->args_bytes - t->prepared_bytes <= whole_key_limit(t->n, t->db)) {
+        return error;
+    }
+    buf_clear(out);
+    if (queue_explain_refusal(t->n, c, error, out).ptr == error.ptr) {
+        buf_append_slice(out, error);
+    }
+    out->len -= strlen("\r\n");
+    buf_append_str(out, "; the transaction is larger than that whole limit\r\n");
+    return buf_slice(out);
+}
+
 /* Redis reports a full memory as EXECABORT. Earlier releases replied OOM, which therefore stays the default. */
 static void reply_refused(struct node *n, struct conn *c, const struct transaction *t, slice_t error)
 {
-    struct buf aborted = {0};
+    struct buf explained = {0}, aborted = {0};
     enum error_word word;
+    error = explain_oversize(c, t, error, &explained);
     if (n->opt.strict_redis && c->kind == DOOR_RESP && error_find(error, &word) && word == ERROR_OOM) {
         buf_append_str(&aborted, "-EXECABORT Transaction discarded because of: ");
         buf_append(&aborted, error.ptr + 1, error.len - 1);
         error = buf_slice(&aborted);
     }
     conn_reply(n, c, t->slot, error);
+    buf_fini(&explained);
     buf_fini(&aborted);
 }
 
@@ -464,6 +503,7 @@ void exec_begin(struct call *c, struct multi_state *m)
     struct transaction *t = xmalloc(sizeof *t);
     *t = (struct transaction){.format = format,
                               .began_ms = c->n->now_ms,
+                              .args_bytes = m->args_bytes,
                               .n = c->n,
                               .conn = c->conn->id,
                               .slot = c->slot,

@@ -25,6 +25,7 @@ struct transaction {
     uint64_t first; /* the reply slot of the first command; the others follow it */
     uint64_t began_ms;
     uint32_t commands;
+    uint64_t args_bytes; /* the sum of their arguments */
     /* The size of the lock and queue requests and of the immediate replies, which can far exceed that of their
      * commands. */
     uint64_t prepared_bytes;
