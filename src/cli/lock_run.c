@@ -23,6 +23,9 @@ struct run {
     int suspend_with; /* the signal that has asked this process to suspend itself, or 0 */
     bool interrupted; /* A signal has asked the command to end. */
     bool lost;        /* The command was stopped because the lock was lost. */
+    bool at_terminal;
+    bool got_ctrl_c;     /* The terminal has sent SIGINT. */
+    bool died_of_ctrl_c; /* That signal has killed the command. */
     sigset_t before;
 };
 
@@ -57,14 +60,37 @@ static void on_signal(struct run *r, const struct signalfd_siginfo *info)
 {
     int number = (int)info->ssi_signo;
     bool is_own_write = (number == SIGPIPE || number == SIGXFSZ) && (pid_t)info->ssi_pid == getpid();
+    bool asks_to_stop = false;
     if (number == SIGCONT) {
         r->suspend_with = 0;
     } else if (!signal_is_ignored(number)) {
-        r->interrupted |= number == SIGTERM || number == SIGINT || number == SIGQUIT || number == SIGHUP;
+        asks_to_stop = number == SIGTERM || number == SIGINT || number == SIGQUIT || number == SIGHUP;
+        r->interrupted |= asks_to_stop;
+        r->got_ctrl_c |= number == SIGINT && info->ssi_code == SI_KERNEL;
         r->suspend_with = signal_suspends(number) ? number : r->suspend_with;
     }
     if (!is_own_write && !(number == SIGCONT && r->lost)) {
         supervisor_signal(&r->supervisor, number);
+    }
+    /* A command that is suspended, or about to be, cannot act on the request. */
+    if (asks_to_stop && !r->lost && (r->suspend_with != 0 || supervisor_suspended_by(&r->supervisor) != 0)) {
+        r->suspend_with = 0;
+        supervisor_signal(&r->supervisor, SIGCONT);
+    }
+}
+
+/* Suspends this process after its command. The kernel refuses that if no shell could resume the job. */
+static void suspend(struct run *r)
+{
+    sigset_t pending;
+    supervisor_suspend_all(r->suspend_with);
+    r->suspend_with = 0;
+    sigpending(&pending);
+    /* A resumption leaves SIGCONT pending, unless the next suspension has replaced it. */
+    bool was_resumed = sigismember(&pending, SIGCONT) || sigismember(&pending, SIGTSTP) ||
+                       sigismember(&pending, SIGTTIN) || sigismember(&pending, SIGTTOU);
+    if (r->at_terminal && !was_resumed) {
+        raise(SIGCONT); /* This makes on_signal resume the command. */
     }
 }
 
@@ -75,8 +101,7 @@ static void watch_command(struct run *r, int signals, struct lock_keeper *keeper
     do {
         /* Suspending this process ends the renewals, so it never does that while the command runs. */
         if (r->suspend_with != 0 && supervisor_suspended_by(&r->supervisor) != 0) {
-            supervisor_suspend_all(r->suspend_with);
-            r->suspend_with = 0;
+            suspend(r);
         }
         TEMP_FAILURE_RETRY(poll(fds, 3, r->suspend_with != 0 ? SUSPEND_POLL_MS : -1));
         if (fds[1].fd >= 0 && lock_keeper_lost(keeper)) {
@@ -161,11 +186,13 @@ static int run_command(struct run *r, int signals)
     struct lock_candidate *l = &r->lock;
     const struct supervisor_options command = {.execute = execute,
                                                .arg = r,
-                                               .own_group = !has_terminal(),
+                                               .own_group = !r->at_terminal,
                                                .forward = o->signal_group ? FORWARD_TO_GROUP : FORWARD_TO_COMMAND,
                                                .outlives_lease = o->warn,
                                                .grace_ms = o->grace_ms,
-                                               .expires_ms = l->granted_ms + o->ttl_ms};
+                                               .expires_ms = l->granted_ms + o->ttl_ms,
+                                               /* The keeper gives up earlier, unless this process hangs. */
+                                               .stop_lead_ms = o->warn ? 0 : o->ttl_ms / 10};
     const struct lock_keeper_options renewals = {.resource = l->resource,
                                                  .lock_id = l->lock_id,
                                                  .key = lock_key(r->c),
@@ -193,13 +220,15 @@ static int run_command(struct run *r, int signals)
     if (held && !result.escaped) {
         release(l);
     }
-    return exit_code(r, result);
+    int code = exit_code(r, result);
+    r->died_of_ctrl_c = r->got_ctrl_c && code == 128 + SIGINT && WIFSIGNALED(result.status);
+    return code;
 }
 
 int cmd_lock_run(struct cli *c)
 {
     struct resp_client client;
-    struct run r = {.c = c};
+    struct run r = {.c = c, .at_terminal = has_terminal()};
     r.lock = (struct lock_candidate){.c = c, .client = &client, .resource = c->argv[0], .mode = lock_mode_word(c)};
     if (r.lock.mode == NULL || (c->opt.kill && c->opt.warn)) {
         fputs(r.lock.mode == NULL ? "" : "synaxis: lock run: --kill and --warn exclude each other\n", c->err);
@@ -223,5 +252,9 @@ int cmd_lock_run(struct cli *c)
     }
     quorum_close(r.lock.claim.quorum);
     resp_client_fini(&client);
+    if (r.died_of_ctrl_c) { /* A shell leaves its loop or script only if its child has died of the signal. */
+        fflush(NULL);
+        raise(SIGINT);
+    }
     return code;
 }

@@ -81,7 +81,8 @@ def test_a_paused_cron_job_cannot_overwrite_a_later_report():
         old_orders, new_orders = (Path(leader.data).with_name(name) for name in ('old.csv', 'new.csv'))
         os.mkfifo(old_orders)
         new_orders.write_text('tea,2\ncake,1\ntea,3\n')
-        with Process([*lock_run, '--ttl', str(int(2000 * SLOW)), '--wait', '0', '--', *job, str(old_orders)], env) as first:
+        # With --warn, the job outlives its lock, as it would on a paused machine.
+        with Process([*lock_run, '--warn', '--ttl', str(int(2000 * SLOW)), '--wait', '0', '--', *job, str(old_orders)], env) as first:
             with open_when_read(old_orders) as pipe:
                 assert run(*lock_run, '--wait', 0, '--', *job, new_orders, env=env).returncode == 4
                 assert client.cmd('GET', 'report:sales') is None

@@ -100,9 +100,45 @@ def test_signals_at_a_terminal() -> None:
         compare(cluster, tini(), True, to_process, FORWARDED_BY_TINI)
 
 
-def test_a_command_that_leaves_the_process_group_still_gets_ctrl_c() -> None:
+def test_a_command_that_leaves_the_process_group_still_gets_the_signals_of_the_terminal() -> None:
+    numbers: list[int] = [signal.SIGINT, signal.SIGQUIT, signal.SIGWINCH]
     with Cluster(1) as cluster:
-        assert receivers(cluster, [*lock_run(), 'setsid'], True, by_terminal, [signal.SIGINT]) == {signal.SIGINT: ['command']}
+        for send in by_terminal, to_process:
+            assert receivers(cluster, [*lock_run(), 'setsid'], True, send, numbers) == receivers(cluster, FLOCK_EXEC, True, send, numbers)
+
+
+def test_ctrl_z_leaves_nothing_suspended_if_no_shell_could_resume_it() -> None:
+    with Cluster(1) as cluster, session([*lock_run(), 'setsid', *PROBE], environment(cluster), cluster.base) as run:
+        for role in ROLES:
+            run.expect(f'{role} is')
+        by_terminal(run, signal.SIGTSTP)
+        for role in 'command', 'child':
+            run.expect(f'{role} {signal.SIGCONT:d}\n')
+
+
+def test_a_request_to_stop_resumes_a_suspended_command() -> None:
+    script = 'trap "exit 7" TERM INT; sleep 300 & echo command $$; wait'
+    with Cluster(1) as cluster:
+        for number in signal.SIGTERM, signal.SIGINT:
+            with session([*lock_run(), 'sh', '-c', script], environment(cluster), cluster.base, False) as run:
+                command = int(run.expect(r'command (\d+)\n'))
+                to_group(run, signal.SIGTSTP)
+                wait_for('the command to be suspended', functools.partial(is_suspended, command))
+                to_group(run, number)
+                assert run.child.wait(30 * SLOW) == 7
+
+
+def test_lock_run_dies_of_sigint_only_if_ctrl_c_has_killed_the_command() -> None:
+    """A shell leaves a loop only if its child has died of the signal."""
+    dies, exits = 'echo ready; exec sleep 300', 'trap "exit 130" INT; sleep 300 & echo ready; wait'
+    cases = [(True, by_terminal, dies, -signal.SIGINT), (True, by_terminal, exits, 130), (True, to_group, dies, 130), (False, to_group, dies, 130)]
+    with Cluster(1) as cluster:
+        for has_terminal, send, script, code in cases:
+            with session([*lock_run(name='job'), 'sh', '-c', script], environment(cluster), cluster.base, has_terminal) as run:
+                run.expect('ready')
+                send(run, signal.SIGINT)
+                assert run.child.wait(30 * SLOW) == code, (has_terminal, send, script)
+                assert not lock_info(cluster.nodes[0], 'job')['holders']
 
 
 def test_the_option_signals_the_whole_group() -> None:
@@ -194,6 +230,24 @@ def test_prompts_pipelines_and_job_control() -> None:
                 bash.type('fg; echo code $?\nlater\n')
                 bash.expect('got later data')
                 bash.expect('code 0')
+
+
+def test_job_control_of_a_command_that_leaves_the_process_group() -> None:
+    command = ['timeout', '300', 'sh', '-c', 'echo child $$ of $PPID; exec sleep 300']
+    with Cluster(1) as cluster:
+        for rest, end in ('\n', lambda bash: bash.type('\x03')), (' | cat\n', Session.hang_up):
+            name = uuid.uuid4().hex
+            with shell(cluster) as bash:
+                bash.type(shlex.join([*lock_run(name=name), *command]) + rest)
+                pids = [int(pid) for pid in bash.expect(r'child (\d+ of \d+)\n').split(' of ')]
+                bash.type('\x1a')
+                bash.expect('Stopped')
+                wait_for('the suspension', lambda pids=pids: all(map(is_suspended, pids)))
+                bash.type('fg\n')
+                wait_for('both to resume', lambda pids=pids: not any(map(is_suspended, pids)))
+                end(bash)
+                wait_for('both to end', lambda pids=pids: all(map(has_ended, pids)))
+                wait_for('the release', lambda name=name: not lock_info(cluster.nodes[0], name)['holders'])
 
 
 def test_no_process_runs_while_the_renewals_are_suspended() -> None:

@@ -86,6 +86,15 @@ def test_descendants_end_when_the_lock_is_lost():
         assert all(map(has_ended, programs))
 
 
+def test_descendants_end_when_the_caller_hangs():
+    with Cluster(1) as cluster, background(cluster, 'lock', 'run', 'job', '--ttl', int(4000 * SLOW), '--grace', '50ms', 'sh', '-c', SCRIPT) as run:
+        programs = started(run)
+        os.kill(run.child.pid, signal.SIGSTOP)
+        wait_for('the programs to end', lambda: all(map(has_ended, programs)))
+        os.kill(run.child.pid, signal.SIGCONT)
+        assert run.child.wait(30 * SLOW) == 5
+
+
 def test_a_loss_between_renewals_gets_a_warning():
     """The exit code stays 0, because a script may release its own lock, which looks the same."""
     with Cluster(1) as cluster:
@@ -132,7 +141,7 @@ def test_a_command_has_its_terminal_until_ctrl_c_or_a_hangup():
                     keyboard.write(b'\x03')
                 else:
                     keyboard.close()
-                assert run.child.wait(30 * SLOW) == 128 + number
+                assert run.child.wait(30 * SLOW) == (-number if number == signal.SIGINT else 128 + number)
                 assert all(map(has_ended, programs))
 
 

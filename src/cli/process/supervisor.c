@@ -74,16 +74,21 @@ static void terminate(struct supervisor_shared *s)
     descendants_signal(s->target, 0, SIGTERM);
 }
 
-static void forward(const struct helper *h, int number)
+/* If `for_group` is true, the signal was sent to the caller's process group. */
+static void forward(const struct helper *h, int number, bool for_group)
 {
     struct supervisor_shared *s = h->shared;
     if (s->command == 0) {
         return;
     }
-    if (h->options->forward == FORWARD_TO_COMMAND) {
-        kill(s->command, number);
-    } else if (number == SIGTERM) {
+    bool has_left_group = !h->options->own_group && getpgid(s->command) == s->command;
+    if (h->options->forward == FORWARD_TO_GROUP && number == SIGTERM) {
         terminate(s);
+    } else if (has_left_group && (for_group || number == SIGCONT)) {
+        /* The new group is orphaned, so the kernel would discard the other signals that suspend. */
+        kill(-s->command, signal_suspends(number) ? SIGSTOP : number);
+    } else if (h->options->forward == FORWARD_TO_COMMAND) {
+        kill(s->command, number);
     } else {
         descendants_signal(s->target, getpgid(s->command), number);
     }
@@ -153,6 +158,16 @@ static void resume_with_caller(const struct helper *h)
     }
 }
 
+/* Stops the command if its lease is about to expire. Returns the time at which to call it again at the latest. */
+static uint64_t watch_lease(const struct helper *h)
+{
+    uint64_t expires_ms = h->shared->expires_ms, lead_ms = h->options->stop_lead_ms;
+    if (lead_ms != 0 && now_ms() + lead_ms >= expires_ms) {
+        begin_stop(h->shared);
+    }
+    return lead_ms != 0 ? expires_ms - MIN(lead_ms, expires_ms) : UINT64_MAX;
+}
+
 /* Keeps the descendants suspended while the caller is. Returns the time at which to call it again at the latest. */
 static uint64_t follow_caller(const struct helper *h)
 {
@@ -160,9 +175,12 @@ static uint64_t follow_caller(const struct helper *h)
     uint64_t since_ms = *suspended_since_ms, freeze_ms = within_lease(s, since_ms, SUSPEND_DELAY_MS);
     if (since_ms == 0) {
         resume_with_caller(h);
-    } else if (now_ms() < freeze_ms) {
+        return watch_lease(h);
+    }
+    if (now_ms() < freeze_ms) {
         return freeze_ms;
-    } else if (s->frozen_for != since_ms || (s->command != 0 && s->suspended_by == 0)) {
+    }
+    if (s->frozen_for != since_ms || (s->command != 0 && s->suspended_by == 0)) {
         s->frozen_for = since_ms;
         descendants_signal(s->target, 0, SIGSTOP);
         descendants_signal(s->target, 0, SIGSTOP); /* This finds the processes that started during the first search. */
@@ -196,7 +214,7 @@ static _Noreturn void supervise(const struct helper *h)
         for (struct signalfd_siginfo info; read(signals, &info, sizeof info) > 0;) {
             if (info.ssi_code == SI_QUEUE && (pid_t)info.ssi_pid == h->guard) {
                 resume_with_caller(h); /* Its SIGCONT must not undo a suspension that was requested later. */
-                forward(h, (int)info.ssi_signo);
+                forward(h, (int)info.ssi_signo, info.ssi_int != 0);
             } else if (info.ssi_code == SI_USER && s->command != 0 && (pid_t)info.ssi_pid == s->command &&
                        fds[0].fd >= 0) {
                 kill(h->caller, (int)info.ssi_signo); /* A script that signals $PPID means the caller. */
@@ -281,11 +299,11 @@ static _Noreturn void run_supervisor(const struct helper *h)
     _exit(1);
 }
 
-/* Returns true if the signal that the caller has received was sent to a process group that includes the command. */
-static bool has_reached_command(const struct helper *h, int number)
+/* Returns true if the guard has received the caller's signal too, which shows that it was sent to their group. */
+static bool take_own_copy(int number)
 {
     sigset_t set = set_of(number);
-    return sigtimedwait(&set, NULL, &(struct timespec){0}) == number && getpgid(h->shared->command) == getpgrp();
+    return sigtimedwait(&set, NULL, &(struct timespec){0}) == number;
 }
 
 /* Passes the caller's signals on to the supervisor until that ends, and returns its wait status. */
@@ -308,8 +326,11 @@ static int relay_signals(const struct helper *h, pid_t supervisor)
         int number = receive_message(fds[0].fd);
         if (number == 0) {
             fds[0].fd = -1;
-        } else if (!has_reached_command(h, number) || (number == SIGCONT && owes_resume)) {
-            sigqueue(supervisor, number, (union sigval){0});
+            continue;
+        }
+        bool for_group = take_own_copy(number);
+        if (!for_group || getpgid(h->shared->command) != getpgrp() || (number == SIGCONT && owes_resume)) {
+            sigqueue(supervisor, number, (union sigval){.sival_int = for_group});
             owes_resume = signal_suspends(number) || (owes_resume && number != SIGCONT);
         } else if (number == SIGCONT) {
             kill(supervisor, SIGCONT); /* This wakes it, so that it resumes the other descendants at once. */

@@ -19,6 +19,8 @@ struct supervisor_options {
     uint64_t grace_ms;
     /* When the lock or delivery expires, by now_ms(). That cuts short a grace period that began earlier. */
     uint64_t expires_ms;
+    /* If not 0, the command is stopped this long before expires_ms even if the caller hangs. */
+    uint64_t stop_lead_ms;
 };
 
 struct supervisor_result {
