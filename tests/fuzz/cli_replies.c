@@ -137,11 +137,14 @@ static int fds_used;
 static struct threads {
     bool allowed, in_turn;
     bool run_at_once; /* A consumer of the library's worker runs to its end when it is created. */
+    void *worker;     /* Its thread for memberships lasts until the worker ends, so it runs when it is joined. */
     void *(*run)(void *);
     void *args[NODES];
     uint32_t count, turns;
     jmp_buf end_of_turn;
 } threads;
+enum { MEMBERSHIP_THREAD = 1 };
+void *membership_run(void *arg); /* The names in client/worker.h clash with those of this file. */
 
 /* This is false in libFuzzer's own threads, and between inputs. */
 static _Thread_local bool in_command;
@@ -311,7 +314,13 @@ int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, v
     if (!in_command) {
         return __real_pthread_create(thread, attributes, run, arg);
     }
+    if (run == membership_run) {
+        threads.worker = arg;
+        *thread = MEMBERSHIP_THREAD;
+        return 0;
+    }
     if (threads.run_at_once) {
+        *thread = 0;
         run(arg);
         return 0;
     }
@@ -325,6 +334,9 @@ int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, v
 
 int __wrap_pthread_join(pthread_t thread, void **result)
 {
+    if (in_command && threads.run_at_once && thread == MEMBERSHIP_THREAD) {
+        membership_run(threads.worker);
+    }
     return in_command ? 0 : __real_pthread_join(thread, result);
 }
 
