@@ -347,7 +347,7 @@ const cases = {
     }
     const emptied = [
       new Map([[1, 2]]), new Set([1]), new Response('body'), new Hidden(), /pattern/, new Blob([Buffer.alloc(2 << 20)]),
-      { file: new ArrayBuffer(1) }, [new Blob(['a'])], { unawaited: Promise.resolve(1) }, { error: new Error('lost') },
+      { file: new ArrayBuffer(1) }, [new Blob(['a'])], { unawaited: Promise.resolve(1) },
     ];
     assert.deepEqual((await resultsOf('emptied', emptied)).map(({ code }) => code), emptied.map(() => 'BADRESULT'));
     const carried = [
@@ -355,6 +355,9 @@ const cases = {
       { file: Buffer.from('a'), numbers: new Float32Array([0.5]), none: [] }, Object.assign(new Map(), { toJSON: () => 1 }),
     ];
     assert.deepEqual(await resultsOf('carried', carried), JSON.parse(JSON.stringify(carried)));
+    const settled = await Promise.allSettled([Promise.reject(Object.assign(new TypeError('no'), { code: 7 }))]);
+    assert.deepEqual(await resultsOf('settled', [settled]),
+      [[{ status: 'rejected', reason: { code: 7, name: 'TypeError', message: 'no' } }]]);
   },
 
   async causes() {
