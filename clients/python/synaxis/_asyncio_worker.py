@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._asyncio_runtime import AsyncioRuntime, keep_alive, paced_tasks
-from ._delivery import Delivery
+from ._delivery import NOT_EXTENDED, Delivery
 from ._errors import StoppedError
 from ._runtime import Work
 from ._time import now
@@ -100,7 +100,7 @@ class AsyncioWorker(Worker):
         except (asyncio.CancelledError, KeyboardInterrupt) as error:
             result, failure = None, error
             if isinstance(error, asyncio.CancelledError) and delivery.lost and not (delivery.is_overdue or delivery.stale):
-                failure = TimeoutError('the delivery could not be extended in time')
+                failure = TimeoutError(NOT_EXTENDED)
                 failure.__cause__ = error
         if delivery.has_exited:
             delivery.is_excused = False

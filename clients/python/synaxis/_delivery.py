@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger('synaxis')
 
+NOT_EXTENDED = 'the delivery could not be extended in time'
 SHOWN_BYTES_MAX = 200
 ROOM_PAUSE_MAX = 1.0  # the longest pause before a request that a full database has refused is repeated
 CLOCK_INTERVAL = 1.0  # A wait reads the clock this often, because its timer stops while the machine is suspended.
@@ -89,7 +90,7 @@ class Delivery:
         self.is_waiting_for_room = False  # A full database has refused the commit, which is being repeated.
         self.is_hang_reported = False  # The handler has ignored its time limit, and the server has been told.
         self._reports = [True]  # Whoever pops this reports the outcome. Unlike a mutex, it can be pickled.
-        self._was_lost = False
+        self._was_lost = self.knows_of_loss = False
         self._time_left = math.inf  # This remains of the time limit while the commit waits for room.
         self.has_exited = False  # A subtask of its handler has ended the event loop.
         self.is_excused = False  # The message is returned, and the delivery does not count as a failed one.
@@ -126,6 +127,12 @@ class Delivery:
             self._was_lost = True
         return self._was_lost
 
+    def tell_lost(self) -> bool:
+        """Returns `lost` to the handler, and records whether it knows of the loss."""
+        if (lost := self.lost) and not self.has_returned:
+            self.knows_of_loss = True
+        return lost
+
     def note_extension(self, expires_at: float) -> None:
         """Records the server's new deadline. One that arrives too late does not undo the loss."""
         if now() >= self.lost_at:
@@ -154,13 +161,14 @@ class Delivery:
         deadline = now() + timeout
         while not self.lost and now() < deadline:
             await self._cancelled.wait(min(min(deadline, self.lost_at) - now(), CLOCK_INTERVAL))
-        return self.lost
+        return self.tell_lost()
 
     def signal_cancellation(self) -> None:
         self._was_lost = True
         self._cancelled.set()
         cancel, self.cancel = self.cancel, None
         if cancel:
+            self.tell_lost()
             cancel()
 
     def commit(self, commands: Sequence[Command], raise_on_error: bool) -> Coroutine[Any, Any, list[Any]]:

@@ -5,7 +5,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from ._channel import Channel, Lane
-from ._delivery import Delivery
+from ._delivery import NOT_EXTENDED, Delivery
 from ._errors import Error, lacks_room
 from ._outcome import DeadLetter, Postpone, Retry, check_result, decisive, exit_child, failure_reason, nack_options, traceback_of
 from ._process import is_forking_thread, this_process
@@ -75,6 +75,8 @@ async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure:
         failure.__cause__ = cause
     if failure is None:
         failure = delivery.commit_failure
+    if failure is None and delivery.knows_of_loss:
+        failure = TimeoutError(NOT_EXTENDED)
     if failure is None:
         await _store_result(worker, delivery, result)
         return True

@@ -24,8 +24,11 @@ class BaseMessage:
 
     @property
     def lost(self) -> bool:
-        """True after the time limit, or if the message was cancelled or may have gone to another worker."""
-        return self._delivery.lost
+        """True after the time limit, or if the message was cancelled or may have gone to another worker.
+
+        A handler that has seen this as true is not acknowledged, because it may have stopped early.
+        """
+        return self._delivery.tell_lost()
 
     def json(self) -> Any:
         """Returns the payload, parsed as JSON."""
