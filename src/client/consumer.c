@@ -184,6 +184,7 @@ static bool begin_delivery(struct consumer *c, const struct synaxis_reply *field
     } else { /* The first extension is due at once. */
         d.visibility_ms = d.visibility_ms == 0 ? FALLBACK_VISIBILITY_MS : VISIBILITY_MS_MIN;
     }
+    c->knows_of_loss = false;
     set_delivery(c, &d);
     bool may_be_last = c->message.deliveries > 1 && isolates(w);
     if (may_be_last) {
@@ -203,7 +204,7 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     struct worker *w = c->worker;
     bool late = consumer_move_time_limit(c, UINT64_MAX) == 0; /* A slow report does not make the handler overdue. */
     struct worker_delivery d = consumer_delivery(c);
-    bool done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE;
+    bool done = outcome == SYNAXIS_DONE && !late && d.commit == COMMIT_NONE && !c->knows_of_loss;
     slice_t reply;
     struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
     outcome = d.commit == COMMIT_NO_ROOM ? SYNAXIS_RETRY : outcome;
@@ -219,6 +220,7 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
         words_text_option(&command, "REASON", REASON_HALFWAY);
     } else if (!done) {
         slice_t reason = slice_of(c->message.reason, strnlen(c->message.reason, sizeof c->message.reason));
+        why = outcome == SYNAXIS_DONE ? "the delivery could not be extended in time" : why;
         why = late ? REASON_LATE : d.commit != COMMIT_NONE ? "the commit failed" : why;
         words_pause(&command, "DELAY", outcome == SYNAXIS_RETRY && !late ? c->retry_ms : 0);
         words_add(&command, outcome == SYNAXIS_FATAL && !late ? "FATAL" : c->gave_up ? "SILENT" : "FAIL");
@@ -385,12 +387,13 @@ enum synaxis_outcome synaxis_message_postpone(struct synaxis_message *message, u
 
 bool synaxis_message_lost(const struct synaxis_message *message)
 {
-    const struct consumer *c = (const struct consumer *)message;
+    struct consumer *c = (struct consumer *)message;
     if (c == NULL || client_is_inherited(c->worker->client)) {
         return true;
     }
     struct worker_delivery d = consumer_delivery(c);
-    return now_ms() >= d.limit_at_ms || (d.commit != COMMIT_DONE && delivery_has_expired(&d));
+    c->knows_of_loss = now_ms() >= d.limit_at_ms || (d.commit != COMMIT_DONE && delivery_has_expired(&d));
+    return c->knows_of_loss;
 }
 
 bool synaxis_message_wait_lost(const struct synaxis_message *message, uint64_t timeout_ms)

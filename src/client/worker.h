@@ -64,6 +64,7 @@ struct consumer {
 
     _Atomic enum consumer_activity activity;
     _Atomic bool joining;            /* The worker is sending QUEUE.JOIN for `name`. */
+    _Atomic bool knows_of_loss;      /* synaxis_message_lost() has returned true, so the handler may stop early. */
     _Atomic bool abandoned;          /* Another consumer has replaced this one, which ends with its handler. */
     struct worker_delivery delivery; /* guarded by the worker's mutex */
 };

@@ -145,6 +145,16 @@ def test_a_failure_after_a_loss_by_the_clock_counts_only_if_it_is_deliberate_or_
         stage.wait_for_messages(dead=1)
 
 
+def test_a_handler_that_returns_after_it_has_seen_the_loss_is_not_acknowledged():
+    needs_one_program('SILENT needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        number = fail_after_a_loss(stage, 'return', max_deliveries=5)
+        stage.wait_for_messages(ready=1, waiting=1)
+        assert stage.take()['deliveries'] == number
+
+
 def fail_at_a_rival(stage):
     stage.publish('last')
     stage.raw.cmd('QUEUE.NACK', stage.name, *GROUP, stage.take()['receipt'])
@@ -304,9 +314,8 @@ def work_without_the_newest_options(stage):
     worker.stop()
     stage.wait_for_messages()
 
-    if stage.api in ('c', 'node'):  # Without KEEP, the current name of a Python worker leaves nevertheless.
-        stage.rename()
-        lose_reports(stage)
+    stage.rename()
+    lose_reports(stage)
 
 
 def work_at_version(version, program, upgraded):

@@ -81,6 +81,8 @@ export class Delivery<T> implements Message<T> {
   #stale: Failure;
   #isHandled = false;
   #isUnreported = false;
+  /** The handler has read `lost` as true. It may then have stopped early, as it may if it has the signal. */
+  #wasToldOfLoss = false;
   /** The receipt may be stale because of this delivery's own report. */
   #isSettling = false;
   /** A commit has stopped waiting for room, which is not the job's fault. */
@@ -138,7 +140,7 @@ export class Delivery<T> implements Message<T> {
 
   get lost(): boolean {
     this.#checkClock();
-    return this.#loss !== undefined;
+    return (this.#wasToldOfLoss = this.#loss !== undefined);
   }
 
   get signal(): AbortSignal {
@@ -203,7 +205,8 @@ export class Delivery<T> implements Message<T> {
     this.#checkClock();
     this.#isHandled = true;
     this.#terms.onHandled();
-    return this.#overdue ?? failure;
+    const knowsOfLoss = (this.#wasToldOfLoss || this.#controller !== undefined) && !this.#commit;
+    return this.#overdue ?? failure ?? (knowsOfLoss ? this.#loss : undefined);
   }
 
   #lose(error: unknown): void {

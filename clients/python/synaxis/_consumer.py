@@ -77,15 +77,18 @@ class Consumer:
             if delivery in self._busy:
                 delivery.abandoned = True
                 self._abandoned.add(delivery)
-                self._note_unreported([delivery])  # The report of its failure may not have got through.
+                if not delivery.is_hang_reported or delivery.hang_report_failure:
+                    self._note_unreported([delivery], delivery.hang_report_failure)
                 self.deliveries[delivery].deliveries.discard(delivery)
                 self._free_slot(delivery)
         return delivery.abandoned
 
-    def _note_unreported(self, deliveries: list[Delivery]) -> None:
-        """Lets deliveries time out, unless they were to be returned anyway."""
+    def _note_unreported(self, deliveries: list[Delivery], error: Error | None) -> None:
+        """Lets deliveries time out, unless they have ended or were to be returned anyway."""
+        if error and error.code == 'STALERECEIPT':
+            return
         for delivery in deliveries:
-            if delivery.has_started and not delivery.is_excused:
+            if delivery.has_started and not (delivery.is_excused or delivery.committed or delivery.stale):
                 self.deliveries[delivery].unreported.append(delivery.receipt)
 
     def _has_unsettled(self) -> bool:
@@ -234,7 +237,7 @@ class Consumer:
         try:
             has_succeeded = await handle(self._worker, delivery, fields)
         except Error as error:
-            self._note_unreported([delivery])
+            self._note_unreported([delivery], error)
             self._worker.report(error)
         except Exception as error:
             self._worker.fail(error)
@@ -285,7 +288,7 @@ class Consumer:
         try:
             await self._worker.settle('QUEUE.ACK', *(delivery.receipt for delivery in deliveries))
         except Error as error:
-            self._note_unreported(deliveries)
+            self._note_unreported(deliveries, error)
             self._worker.report(error)
         except Exception as error:
             self._worker.fail(error)

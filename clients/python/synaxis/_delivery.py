@@ -88,7 +88,8 @@ class Delivery:
         self.stale = self.abandoned = self.committing = self.committed = False
         self.has_started = self.has_returned = self.is_settling = False
         self.is_waiting_for_room = False  # A full database has refused the commit, which is being repeated.
-        self.is_hang_reported = False  # The handler has ignored its time limit, and the server has been told.
+        self.is_hang_reported = False  # The handler has ignored its time limit, and the worker has sent the report.
+        self.hang_report_failure: Error | None = None
         self._reports = [True]  # Whoever pops this reports the outcome. Unlike a mutex, it can be pickled.
         self._was_lost = self.knows_of_loss = False
         self._time_left = math.inf  # This remains of the time limit while the commit waits for room.

@@ -60,6 +60,7 @@ async def reject_hung(worker: 'Worker', delivery: Delivery) -> None:
     try:
         await _reject(worker, delivery, _time_limit_error().with_traceback(traceback_of(frame)))
     except Error as error:
+        delivery.hang_report_failure = error
         worker.report(error)
     finally:
         delivery.is_hang_reported = True

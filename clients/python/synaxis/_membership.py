@@ -121,4 +121,4 @@ class Membership:
                 elif not lacks_room(reply):
                     member.has_left = True
                     log.info('the consumer %s could not leave, and will expire: %s', member.name, reply)
-            members = [member for member in refused if member is self.current or not member.kept_receipts()]
+            members = [member for member in refused if not member.kept_receipts()]
