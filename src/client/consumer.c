@@ -208,10 +208,12 @@ static enum synaxis_status settle(struct consumer *c, enum synaxis_outcome outco
     slice_t reply;
     struct words command = WORDS(done ? "QUEUE.ACK" : "QUEUE.NACK", w->topic, "GROUP", w->group, d.receipt);
     outcome = d.commit == COMMIT_NO_ROOM ? SYNAXIS_RETRY : outcome;
-    /* A handler that gives up because the worker could not extend its delivery is not to blame. */
+    /* A handler that gives up because the worker could not extend its delivery is not to blame. A job can cause
+     * that itself, so it is excused only once. */
     bool interrupted = !done && outcome != SYNAXIS_FATAL && c->retry_ms == 0 && !d.stale && delivery_has_expired(&d) &&
                        (d.commit == COMMIT_NONE || d.commit == COMMIT_TRIED);
-    c->gave_up = !late && (c->gave_up || d.commit == COMMIT_NO_ROOM || (interrupted && allows_retries(c)));
+    c->gave_up = !late && (c->gave_up || d.commit == COMMIT_NO_ROOM ||
+                           (interrupted && last_delivery_note_failure(c) && allows_retries(c)));
     if (!done && !c->gave_up && d.commit != COMMIT_DONE) {
         last_delivery_note_failure(c);
     }

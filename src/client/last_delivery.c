@@ -92,9 +92,12 @@ bool last_delivery_admit(struct consumer *c, const char *previous)
     return admitted;
 }
 
-void last_delivery_note_failure(struct consumer *c)
+bool last_delivery_note_failure(struct consumer *c)
 {
     pthread_mutex_lock(&c->worker->mutex);
-    find_note(c)->failed = true;
+    struct message_note *note = find_note(c);
+    bool is_first = !note->failed;
+    note->failed = true;
     pthread_mutex_unlock(&c->worker->mutex);
+    return is_first;
 }

@@ -165,8 +165,9 @@ bool worker_update_pause(struct worker *w);
  * needs no isolation. */
 bool last_delivery_admit(struct consumer *c, const char *previous);
 
-/* Records that the consumer's handler has failed without a crash. */
-void last_delivery_note_failure(struct consumer *c);
+/* Records that the consumer's handler has failed without a crash. Returns true if that is the message's first
+ * failure in this worker. */
+bool last_delivery_note_failure(struct consumer *c);
 
 /* Returns true if the server may have given the message to another consumer. */
 static inline bool delivery_has_expired(const struct worker_delivery *d)

@@ -155,6 +155,37 @@ def test_a_handler_that_returns_after_it_has_seen_the_loss_is_not_acknowledged()
         assert stage.take()['deliveries'] == number
 
 
+def test_a_worker_excuses_the_loss_of_a_message_only_once():
+    needs_one_program('SILENT needs cluster version 11', since=11)
+
+    @on_every_api
+    def scenario(stage):
+        for visibility in stage.attempts('two losses while the server keeps the deliveries'):
+            stage.create('job', visibility=visibility, max_deliveries=5)
+            numbers, extended = [], set()
+
+            def unextended():
+                return {words[-2] for words in sent(stage, 'QUEUE.EXTEND')} - extended
+
+            with stage.relay.refusing('QUEUE.EXTEND', 'NOQUORUM the extension does not arrive'):
+                worker = stage.work()
+                for is_last in False, True:
+                    handler = worker.handler('job')
+                    if happens(unextended, visibility):
+                        with contextlib.suppress(RespError):
+                            stage.raw.cmd('QUEUE.EXTEND', stage.name, *GROUP, receipt := unextended().pop(), LONG)
+                            numbers.append(handler.deliveries)
+                        extended.add(receipt)
+                    handler.wait_cancelled()
+                    if is_last:
+                        worker.interrupt()
+                    handler.end('throw', reason='no')
+            worker.result()
+            if len(numbers) == 2:
+                break
+        assert numbers[0] == numbers[1] == stage.take()['deliveries'] - 1
+
+
 def fail_at_a_rival(stage):
     stage.publish('last')
     stage.raw.cmd('QUEUE.NACK', stage.name, *GROUP, stage.take()['receipt'])

@@ -131,6 +131,16 @@ def test_a_process_that_a_handler_forks_can_be_terminated_or_exit():
         assert codes == [-signal.SIGTERM, 7, 0, True]
 
 
+def test_a_pickled_message_does_not_expire_while_its_worker_extends_it():
+    with one_node() as (_, client):
+        mail, copies = create(client, 'mail'), SimpleQueue()
+        mail.publish('text')
+        with working(mail, lambda message: copies.put(pickle.dumps(message))):
+            copy = pickle.loads(copies.get(timeout=PATIENCE))
+        with mock.patch('synaxis._delivery.now', return_value=1e12):
+            assert not copy.lost
+
+
 def test_abandoned_handlers_are_bounded():
     with one_node() as (_, client), mock.patch('synaxis._worker.ABANDONED_MAX', 2):
         mail, started, finish = client.queue('mail'), [], threading.Semaphore(0)

@@ -35,8 +35,8 @@ export interface Terms {
   onError: (error: unknown) => void;
   /** A handler has ended. */
   onHandled: () => void;
-  /** The delivery of the message with this ID is about to be reported as failed. */
-  onFailure: (id: string) => void;
+  /** The handler of the message with this ID has failed. Returns true if that is its first failure in this worker. */
+  onFailure: (id: string) => boolean;
   /** Returns true if the worker's shutdown has caused a handler's error. */
   isShutdown: (error: unknown) => boolean;
   /** A handler has ignored its time limit, and is no longer awaited. */
@@ -202,11 +202,12 @@ export class Delivery<T> implements Message<T> {
     } catch (error) {
       failure = { error };
     }
+    // A handler that has blocked the event loop until now was never told, although it may have the signal.
+    const knownLoss = (this.#wasToldOfLoss || this.#controller) && !this.#commit ? this.#loss : undefined;
     this.#checkClock();
     this.#isHandled = true;
     this.#terms.onHandled();
-    const knowsOfLoss = (this.#wasToldOfLoss || this.#controller !== undefined) && !this.#commit;
-    return this.#overdue ?? failure ?? (knowsOfLoss ? this.#loss : undefined);
+    return this.#overdue ?? failure ?? knownLoss;
   }
 
   #lose(error: unknown): void {
@@ -283,7 +284,9 @@ export class Delivery<T> implements Message<T> {
         return this.handBack();
       }
       const isInterrupted = this.#loss !== undefined && !this.#overdue && !this.#stale;
-      if (isInterrupted && !(error instanceof DeadLetter || error instanceof Retry) && await group.allowsRetries()) {
+      const isDeliberate = error instanceof DeadLetter || error instanceof Retry;
+      // A job can cause its own loss, so it is excused only once.
+      if (isInterrupted && !isDeliberate && onFailure(this.id) && await group.allowsRetries()) {
         group.cluster.warn(`the message ${this.id} is returned, because its delivery could not be extended in time`);
         return this.handBack();
       }

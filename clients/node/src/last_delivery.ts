@@ -17,7 +17,7 @@ const MARGIN_ABOVE = 3;
 const NOTES_MAX = 4096;
 
 interface Note {
-  /** A handler of this worker has failed on the message, which matters only if the server cannot say so. */
+  /** A handler of this worker has failed on the message, which an older server cannot say. */
   hasFailed?: boolean;
   /** From then on, its last delivery no longer avoids other suspects. */
   deferredUntil?: number;
@@ -65,8 +65,11 @@ export class LastDeliveries<T> {
     last.beganAt = now();
   }
 
-  noteFailure(id: string): void {
-    this.note(id).hasFailed = true;
+  noteFailure(id: string): boolean {
+    const note = this.note(id);
+    const isFirst = !note.hasFailed;
+    note.hasFailed = true;
+    return isFirst;
   }
 
   noteReported(delivery: Delivery<T>): void {

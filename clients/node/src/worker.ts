@@ -95,6 +95,8 @@ export class Worker<T> {
     const { signal } = this.stopping;
     let delay = RETRY_PAUSE;
     while (!signal.aborted) {
+      // Without KEEP, a name with an unreported delivery could never return any other message.
+      if (this.membership.current.unreported.length > 0) void this.membership.retire();
       try {
         await (this.idle > 0 ? this.receive() : this.stayMember());
         delay = RETRY_PAUSE;

@@ -127,6 +127,8 @@ class Consumer:
     async def _fill_slots(self) -> None:
         """Starts the handlers of one reply, or waits for a change if the consumer may not ask for messages."""
         isolation = self._worker.isolation
+        if self.membership.current.unreported:  # Without KEEP, that name could never return any other message.
+            await self.membership.retire(self._channel)
         with self._mutex:
             self._changed = self._runtime.event()
             abandoned = len(self._abandoned)

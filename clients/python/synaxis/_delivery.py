@@ -154,8 +154,9 @@ class Delivery:
             return False
 
     def __getstate__(self) -> dict[str, Any]:
-        """Lets a handler pickle its message for a process pool. The copy cannot commit, and sees no extensions."""
-        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None, '_cancelled': BlockingEvent()}
+        """Lets a handler pickle its message for a process pool. The copy cannot commit, and never expires."""
+        return {**vars(self), 'worker': None, 'cancel': None, 'commit_failure': None, '_cancelled': BlockingEvent(),
+                'expires_at': math.inf}
 
     async def wait_lost(self, timeout: float) -> bool:
         """Blocks its thread until `lost` is true, for at most `timeout` seconds, and returns `lost`."""

@@ -90,7 +90,7 @@ async def _settle(worker: 'Worker', delivery: Delivery, result: object, failure:
         delivery.is_settling = False
         await worker.stopping.wait(ROOM_PAUSE)
         await _give_back(worker, delivery)
-    elif _was_interrupted(delivery, failure) and await _allows_retries(worker):
+    elif _was_interrupted(delivery, failure) and worker.isolation.excuse_once(delivery) and await _allows_retries(worker):
         log.warning('the message %s is returned, because its delivery could not be extended in time', delivery.id)
         await _give_back(worker, delivery)
     else:

@@ -67,6 +67,13 @@ class Isolation:
         with self._mutex:
             _remember(self._failed, delivery.id)
 
+    def excuse_once(self, delivery: Delivery) -> bool:
+        """Returns True unless the message has failed or was excused here before. A job can cause its own loss."""
+        with self._mutex:
+            is_first = delivery.id not in self._failed
+            _remember(self._failed, delivery.id)
+            return is_first
+
     def admit(self, deliveries: list[Delivery], max_deliveries: int | None) -> None:
         """Registers the deliveries of one reply, and excuses those that must be returned. A limit of 0 means none."""
         max_deliveries = FALLBACK_MAX_DELIVERIES if max_deliveries is None else max_deliveries

@@ -358,6 +358,7 @@ const cases = {
     const settled = await Promise.allSettled([Promise.reject(Object.assign(new TypeError('no'), { code: 7 }))]);
     assert.deepEqual(await resultsOf('settled', [settled]),
       [[{ status: 'rejected', reason: { code: 7, name: 'TypeError', message: 'no' } }]]);
+    assert.deepEqual((await resultsOf('aborted', [[AbortSignal.abort().reason]]))[0][0].name, 'AbortError');
   },
 
   async causes() {
