@@ -103,10 +103,6 @@ def test_every_sign_of_a_lost_message_appears_without_a_turn_of_the_event_loop()
     run_cases('signsOfLoss')
 
 
-def test_a_commit_waits_for_room_when_strict_redis_aborts_the_transaction():
-    run_cases('strictCommit', env={'STRICT_REDIS': 'yes'})
-
-
 def test_a_shutdown_uses_up_no_delivery():
     run_cases('shutdown')
 

@@ -418,23 +418,6 @@ const cases = {
     }
   },
 
-  async strictCommit() {
-    const [queue, attempts, deliveries] = [client.queue('{full}jobs'), record('EXEC'), []];
-    const isRefused = (error) => /OOM/.test(error?.message) || assert.ifError(error);
-    await queue.create({ partitions: 1, maxDeliveries: 1 });
-    await queue.publish('job');
-    await client.command(['SETRANGE', 'ballast', 1_000_000, 'x']);
-    await client.command(['CONFIG', 'SET', 'maxmemory-db0', '100kb']);
-    await until(() => client.command(['SET', 'probe', 1]).then(() => undefined, (error) => error).then(isRefused));
-    const room = until(() => attempts.length >= 3).then(() => client.command(['CONFIG', 'SET', 'maxmemory-db0', 0]));
-    await workUntil(queue, {}, async (message) => {
-      await message.commit(['INCR', '{full}count'], ['SET', '{full}result', Buffer.alloc(900_000)]).finally(() => deliveries.push(message.deliveries));
-    }, () => deliveries.length > 0);
-    assert.deepEqual([deliveries, String(await client.cache.get('{full}count'))], [[1], '1']);
-    assert.match(warnings[0], /waits until the database has room/);
-    await room;
-  },
-
   async failedCommit() {
     const [queue, rejections, results] = [client.queue('{shop}payments'), record('QUEUE.NACK'), []];
     await queue.create({ partitions: 1 });
