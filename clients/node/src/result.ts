@@ -37,7 +37,9 @@ function isEmptiedByJson(value: object): boolean {
 /** This replacer for JSON.stringify() sees each value after its toJSON(), so a Date or a Buffer passes. */
 function refuseEmptied(key: string, value: unknown): unknown {
   // An error's name and message are not enumerable. Results such as those of Promise.allSettled() contain errors.
-  if (types.isNativeError(value) || value instanceof Error) return { ...value, name: value.name, message: value.message };
+  if (types.isNativeError(value) || value instanceof Error) {
+    return { ...value, name: value.name, message: value.message };
+  }
   if (typeof value !== 'object' || value === null || !isEmptiedByJson(value)) return value;
   const kind = (value as { constructor?: { name: string } }).constructor?.name || 'object';
   throw new TypeError(`JSON would drop the contents of ${key ? `the ${kind} in '${key}'` : `this ${kind}`}`);
