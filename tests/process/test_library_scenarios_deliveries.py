@@ -1,7 +1,7 @@
 """In all four client APIs, a delivery fails only if its handler has failed or timed out."""
 import contextlib
 
-from harness import CALM, Cluster, cluster_version, needs_one_program, released, wait_for, wait_raised
+from harness import CALM, Cluster, cluster_version, needs_one_program, needs_raft, released, wait_for, wait_raised
 from resp import RespError
 from scenarios.drivers import APIS, LONG
 from scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
@@ -370,6 +370,7 @@ def test_workers_with_the_release_of_cluster_version_11():
 
 
 def test_workers_before_an_upgrade_from_cluster_version_11():
+    needs_raft('the cluster version rises by itself')
     work_at_version(11, released('5c298e9'), upgraded=True)
 
 
@@ -378,4 +379,5 @@ def test_workers_with_the_release_of_cluster_version_10():
 
 
 def test_workers_before_an_upgrade_from_cluster_version_10():
+    needs_raft('the cluster version rises by itself')
     work_at_version(10, released('0f1b047'), upgraded=True)
