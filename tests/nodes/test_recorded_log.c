@@ -4,15 +4,21 @@
  *
  * Usage: test_recorded_log FOLDER. The folder has a file version-N.log for each cluster version with the engine. With
  * the environment variable REWRITE=1, the test first records the log of the newest version from the folder's
- * commands.txt. That is allowed only until the version is released. */
+ * commands.txt. That is allowed only until the version is released.
+ *
+ * Its subfolders hold scenarios that a release has recorded, with "test_recorded_log --record SCENARIO.txt". The
+ * folder's README.md describes them. */
 #include "one_node.h"
 
+#include "lua/scripts.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/apply.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/keyspace/engine/execution.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -20,12 +26,19 @@
 
 #include <cmocka.h>
 
-enum { PATH_BYTES = 1024, ROWS_MAX = 1024, PIPELINE_MS = 50 };
+enum { PATH_BYTES = 1024, ROWS_MAX = 1024, PIPELINE_MS = 50, RUN_BYTES_MIN = 8, RECEIPTS_MAX = 64, RECEIPT_BYTES = 96 };
 
 static const char *folder;
 static struct one_node o;
 
-/* What the replay of a log produces. Only its "entry" lines are input. */
+/* The commands from which a log is recorded, and the version at which that is done. */
+static struct scenario {
+    struct buf text; /* It ends with a NUL. */
+    uint32_t version;
+    bool is_of_release; /* Its logs abbreviate runs of equal bytes, and also show what follows a result's body. */
+} scenario;
+
+/* What the replay of a log produces. Only its "entry" and "group" lines are input. */
 struct transcript {
     struct buf text;
     bool executed[ROWS_MAX]; /* by the index of the row */
@@ -36,7 +49,7 @@ static void read_file(const char *path, struct buf *out)
     FILE *f = fopen(path, "rb");
     char chunk[4096];
     if (f == NULL) {
-        fail_msg("cannot open %s: record it with REWRITE=1", path);
+        fail_msg("cannot open %s: see the README.md in its folder", path);
         return;
     }
     for (size_t n; (n = fread(chunk, 1, sizeof chunk, f)) > 0;) {
@@ -45,9 +58,12 @@ static void read_file(const char *path, struct buf *out)
     fclose(f);
 }
 
-static void log_path(uint32_t version, char path[PATH_BYTES])
+static void write_file(const char *path, slice_t content)
 {
-    snprintf(path, PATH_BYTES, "%s/version-%u.log", folder, version);
+    FILE *f = fopen(path, "wb");
+    assert_non_null(f);
+    assert_int_equal(fwrite(content.ptr, 1, content.len, f), content.len);
+    assert_int_equal(fclose(f), 0);
 }
 
 /* Removes the first line from `rest`, and returns it without its line ending. */
@@ -64,34 +80,122 @@ static bool starts_with(slice_t line, const char *prefix)
     return line.len >= strlen(prefix) && memcmp(line.ptr, prefix, strlen(prefix)) == 0;
 }
 
+/* Returns how many equal bytes begin at the offset `at`, or 1 if they are not to be abbreviated. */
+static size_t run_length(slice_t bytes, size_t at)
+{
+    size_t end = at + 1;
+    while (scenario.is_of_release && end < bytes.len && bytes.ptr[end] == bytes.ptr[at]) {
+        end++;
+    }
+    return end - at >= RUN_BYTES_MIN ? end - at : 1;
+}
+
+/* Appends a line with the label and the bytes. A byte that is followed by {N} occurs N times. */
 static void put_hex(struct buf *out, const char *label, slice_t bytes)
 {
     buf_append_str(out, label);
-    for (size_t i = 0; i < bytes.len; i++) {
+    for (size_t i = 0, run; i < bytes.len; i += run) {
+        run = run_length(bytes, i);
         buf_printf(out, "%02x", bytes.ptr[i]);
+        if (run > 1) {
+            buf_printf(out, "{%zu}", run);
+        }
     }
     buf_put_u8(out, '\n');
+}
+
+/* Appends the bytes of a line that put_hex() has written, without its label. */
+static void get_hex(slice_t text, struct buf *out)
+{
+    for (const char *at = (const char *)text.ptr, *end = at + text.len; at + 1 < end;) {
+        const char digits[] = {at[0], at[1], '\0'};
+        size_t run = 1;
+        at += 2;
+        if (at < end && *at == '{') {
+            run = strtoul(at + 1, NULL, 10);
+            at = strchr(at, '}') + 1;
+        }
+        memset(buf_reserve(out, run), (int)strtoul(digits, NULL, 16), run);
+        out->len += run;
+    }
 }
 
 /* Appends a space and the bytes. A RESP line ending becomes |, and other special bytes become \xNN. */
 static void put_escaped(struct buf *out, slice_t bytes)
 {
     buf_put_u8(out, ' ');
-    for (size_t i = 0; i < bytes.len; i++) {
+    for (size_t i = 0, run; i < bytes.len; i += run) {
         uint8_t c = bytes.ptr[i];
+        run = run_length(bytes, i);
         if (c == '\r' && i + 1 < bytes.len && bytes.ptr[i + 1] == '\n') {
             buf_put_u8(out, '|');
             i++;
         } else {
             buf_printf(out, c < ' ' || c > '~' || c == '|' || c == '\\' ? "\\x%02x" : "%c", c);
         }
+        if (run > 1) {
+            buf_printf(out, "{%zu}", run);
+        }
     }
 }
 
-static void one_group(struct node_options *options)
+/* --- Scenarios */
+
+static void load_scenario(const char *path, bool is_of_release)
 {
-    options->groups = 1;
-    options->cache_memory_bytes = 256 * 1024;
+    buf_clear(&scenario.text);
+    read_file(path, &scenario.text);
+    buf_put_u8(&scenario.text, '\0');
+    scenario.is_of_release = is_of_release;
+}
+
+/* Returns the value in the scenario's line "option NAME VALUE", up to the end of the scenario, or else `fallback`. */
+static const char *option(const char *name, const char *fallback)
+{
+    char prefix[64];
+    int len = snprintf(prefix, sizeof prefix, "\noption %s ", name);
+    const char *line = strstr((const char *)scenario.text.ptr, prefix);
+    return line != NULL ? line + len : fallback;
+}
+
+static void apply_options(struct node_options *options)
+{
+    const char *layout = option("layout", NULL);
+    options->version_max = options->n_members == 1 ? scenario.version : 0; /* Only the recording node is alone. */
+    options->groups = (uint32_t)strtoul(option("groups", "1"), NULL, 10);
+    options->cache_memory_bytes = strtoull(option("memory", "262144"), NULL, 10);
+    options->work_ceiling_ms = (uint32_t)strtoul(option("work-ceiling", "0"), NULL, 10);
+    options->script_memory_bytes = (uint32_t)strtoul(option("script-memory", "0"), NULL, 10);
+    options->cache_back = strtoul(option("write-back", "0"), NULL, 10) != 0;
+    if (layout != NULL) {
+        snprintf(options->creation_settings, sizeof options->creation_settings, "NODE_TYPES=%.*s\n",
+                 (int)strcspn(layout, "\n"), layout);
+    }
+}
+
+/* Loads the scenario NAME.txt of a release. For each of its versions N, calls `use` with the path NAME-N.log. */
+static void for_each_version(const char *path, void (*use)(const char *log_path))
+{
+    char log_path[PATH_BYTES], *rest;
+    load_scenario(path, true);
+    const char *versions = option("versions", NULL);
+    assert_non_null(versions);
+    for (; *versions != '\n'; versions = rest) {
+        scenario.version = (uint32_t)strtoul(versions, &rest, 10);
+        assert_in_range(scenario.version, FEATURE_ENGINE, CLUSTER_VERSION_NEWEST);
+        snprintf(log_path, sizeof log_path, "%.*s-%u.log", (int)(strlen(path) - strlen(".txt")), path,
+                 scenario.version);
+        use(log_path);
+    }
+}
+
+/* Loads commands.txt, and returns the path of its log at this version in `path`. */
+static void load_commands(uint32_t version, char path[PATH_BYTES])
+{
+    snprintf(path, PATH_BYTES, "%s/commands.txt", folder);
+    load_scenario(path, false);
+    scenario.version = version;
+    snprintf(path, PATH_BYTES, "%s/version-%u.log", folder, version);
 }
 
 /* --- Replaying */
@@ -141,133 +245,288 @@ static void put_batch(void *transcript, uint32_t group, const struct applied_op 
         if (result.body.len > 0) {
             put_escaped(&t->text, result.body);
         }
+        const uint8_t *body_end = result.body.ptr + result.body.len;
+        if (scenario.is_of_release && results.p > body_end) {
+            buf_append_str(&t->text, "\n+");
+            put_escaped(&t->text, slice_of(body_end, (size_t)(results.p - body_end)));
+        }
         buf_put_u8(&t->text, '\n');
     }
 }
 
-/* Applies the "entry" lines of `log` on a node that takes no part in any cluster. */
+static void put_snapshot(struct transcript *t, uint32_t group)
+{
+    uint8_t snapshot[NODE_DIGEST_BYTES];
+    assert_true(node_snapshot_digest(o.node, group, snapshot));
+    put_hex(&t->text, "snapshot ", slice_of(snapshot, sizeof snapshot));
+}
+
+/* Applies the "entry" lines of `log` on a node that takes no part in any cluster. A line "group" begins the entries of
+ * the next group. */
 static void replay(slice_t log, struct transcript *t)
 {
     struct buf entry = {0};
-    uint8_t snapshot[NODE_DIGEST_BYTES];
-    one_options = one_group;
+    uint32_t group = 0;
+    one_options = apply_options;
     one_start(&o, 3);
-    group_host_machines(o.node, &o.node->groups[0]);
-    o.node->groups[0].hosted = true;
+    for (uint32_t i = 0; i < o.options.groups; i++) {
+        group_host_machines(o.node, &o.node->groups[i]);
+        o.node->groups[i].hosted = true;
+    }
     node_observe(o.node, &(struct node_observer){.arg = t, .on_output = put_batch});
     for (uint64_t index = 1; log.len > 0;) {
         slice_t line = next_line(&log);
-        if (!starts_with(line, "entry ")) {
-            continue;
+        if (starts_with(line, "group ")) {
+            put_snapshot(t, group++);
+            assert_true(group < o.options.groups);
+            buf_printf(&t->text, "\ngroup %u\n", group);
+            index = 1;
+        } else if (starts_with(line, "entry ")) {
+            buf_clear(&entry);
+            get_hex(slice_of(line.ptr + strlen("entry "), line.len - strlen("entry ")), &entry);
+            put_hex(&t->text, "entry ", buf_slice(&entry));
+            group_replay(o.node, &o.node->groups[group], index++, buf_slice(&entry));
+            buf_printf(&t->text, "digest %016llx\n\n", (unsigned long long)node_digest(o.node, group));
         }
-        buf_clear(&entry);
-        for (size_t at = strlen("entry "); at + 1 < line.len; at += 2) {
-            const char digits[] = {(char)line.ptr[at], (char)line.ptr[at + 1], '\0'};
-            buf_put_u8(&entry, (uint8_t)strtoul(digits, NULL, 16));
-        }
-        put_hex(&t->text, "entry ", buf_slice(&entry));
-        group_replay(o.node, &o.node->groups[0], index++, buf_slice(&entry));
-        buf_printf(&t->text, "digest %016llx\n\n", (unsigned long long)node_digest(o.node, 0));
     }
-    assert_true(node_snapshot_digest(o.node, 0, snapshot));
-    put_hex(&t->text, "snapshot ", slice_of(snapshot, sizeof snapshot));
+    put_snapshot(t, group);
     one_stop(&o);
     buf_fini(&entry);
 }
 
 /* --- Recording */
 
-/* Sends each paragraph of commands.txt as a pipeline. It begins with a write, so that its reads go into the log too. */
-static void send_commands(slice_t commands)
+/* This script executes the "call" lines, which are its arguments. */
+static const char CALLER[] =
+    "local t, id = {} for i, line in ipairs(ARGV) do local a = {} for w in line:gmatch('%S+') do "
+    "local c, n = w:match('^(.)%*(%d+)$') a[#a + 1] = c and c:rep(n) or w == '@' and id or w end "
+    "t[i] = redis.pcall(unpack(a)) id = a[1] == 'LOCK.ACQUIRE' and t[i][2] or id end return t";
+
+struct recorder {
+    struct buf pipeline; /* the current paragraph, as the client will send it */
+    struct buf calls;    /* the latest consecutive "call" lines, as RESP strings */
+    uint32_t n_calls, n_receipts;
+    conn_id_t newest_client;
+    char receipts[RECEIPTS_MAX][RECEIPT_BYTES];
+};
+
+/* A pipeline begins with a write, so that its reads go into the log too. */
+static struct buf *pipeline_of(struct recorder *r)
 {
-    struct buf pipeline = {0};
-    conn_id_t waiter = 1;
-    one_open(&o, 1, DOOR_RESP);
-    while (commands.len > 0 || pipeline.len > 0) {
-        slice_t line = next_line(&commands);
-        if (starts_with(line, "wait ")) {
-            one_run(&o, strtoull((const char *)line.ptr + strlen("wait "), NULL, 10));
-        } else if (starts_with(line, "block ")) {
-            buf_printf(&pipeline, "%.*s\r\n%c", (int)(line.len - strlen("block ")), line.ptr + strlen("block "), 0);
-            one_open(&o, ++waiter, DOOR_RESP);
-            one_send(&o, waiter, (const char *)pipeline.ptr);
-            buf_clear(&pipeline);
-        } else if (line.len > 0 && line.ptr[0] != '#') {
-            buf_printf(&pipeline, "%s%.*s\r\n", pipeline.len == 0 ? "DEL -\r\n" : "", (int)line.len, line.ptr);
-        } else if (line.len == 0 && pipeline.len > 0) {
-            buf_put_u8(&pipeline, '\0');
-            one_send(&o, 1, (const char *)pipeline.ptr);
-            one_run(&o, PIPELINE_MS);
-            one_take(&o, 1);
-            buf_clear(&pipeline);
-        }
-    }
-    buf_fini(&pipeline);
+    buf_append_str(&r->pipeline, r->pipeline.len == 0 ? "DEL -\r\n" : "");
+    return &r->pipeline;
 }
 
-static void record(void)
+static void end_calls(struct recorder *r)
 {
-    char path[PATH_BYTES];
-    struct buf commands = {0}, log = {0}, encoded = {0};
-    struct transcript t = {0};
-    snprintf(path, sizeof path, "%s/commands.txt", folder);
-    read_file(path, &commands);
-    one_options = one_group;
-    one_start(&o, 1);
-    send_commands(buf_slice(&commands));
-    for (uint64_t index = 1; index <= node_applied(o.node, 0); index++) {
-        struct entry e;
-        assert_true(consensus_entry_at(o.node->groups[0].consensus, index, &e));
-        buf_clear(&encoded);
-        entry_encode(&encoded, e.term, e.type, e.payload);
-        put_hex(&log, "entry ", buf_slice(&encoded));
+    char sha[SCRIPT_SHA_BYTES + 1];
+    if (r->n_calls > 0) {
+        script_sha(slice_str(CALLER), sha);
+        buf_printf(pipeline_of(r), "*%u\r\n$7\r\nEVALSHA\r\n$40\r\n%s\r\n$1\r\n0\r\n", r->n_calls + 3, sha);
+        buf_append_slice(&r->pipeline, buf_slice(&r->calls));
+        buf_clear(&r->calls);
+        r->n_calls = 0;
     }
-    uint64_t digest = node_digest(o.node, 0);
-    char last_digest[32];
-    int len = snprintf(last_digest, sizeof last_digest, "digest %016llx", (unsigned long long)digest);
+}
+
+/* Appends a command in RESP. A word such as x*100 stands for that many copies of its first character. */
+static void put_long_command(struct buf *out, char *words)
+{
+    struct buf arguments = {0};
+    uint32_t count = 0;
+    for (char *rest, *word = strtok_r(words, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest), count++) {
+        size_t copies = word[1] == '*' ? strtoul(word + 2, NULL, 10) : 0;
+        buf_printf(&arguments, "$%zu\r\n%s", copies > 0 ? copies : strlen(word), copies > 0 ? "" : word);
+        memset(buf_reserve(&arguments, copies), word[0], copies);
+        arguments.len += copies;
+        buf_append_str(&arguments, "\r\n");
+    }
+    buf_printf(out, "*%u\r\n", count);
+    buf_append_slice(out, buf_slice(&arguments));
+    buf_fini(&arguments);
+}
+
+/* Sends the paragraph, and keeps the receipts in its replies. */
+static void send_pipeline(struct recorder *r)
+{
+    static const char FIELD[] = "\nreceipt\r\n";
+    buf_put_u8(&r->pipeline, '\0');
+    one_send(&o, 1, (const char *)r->pipeline.ptr);
+    one_run(&o, PIPELINE_MS);
+    for (const char *at = one_take(&o, 1); (at = strstr(at, FIELD)) != NULL;) {
+        at = strchr(at + strlen(FIELD), '\n') + 1;
+        assert_true(r->n_receipts < RECEIPTS_MAX);
+        snprintf(r->receipts[r->n_receipts++], RECEIPT_BYTES, "%.*s", (int)strcspn(at, "\r"), at);
+    }
+    buf_clear(&r->pipeline);
+}
+
+/* Copies a line to `out` as a string, and replaces each <N> with the Nth receipt. */
+static void fill_in_receipts(const struct recorder *r, slice_t line, struct buf *out)
+{
+    buf_clear(out);
+    for (const char *at = (const char *)line.ptr, *end = at + line.len; at < end; at++) {
+        if (at[0] == '<' && at[1] >= '1' && at[1] <= '9') {
+            unsigned long number = strtoul(at + 1, NULL, 10);
+            assert_in_range(number, 1, r->n_receipts);
+            buf_append_str(out, r->receipts[number - 1]);
+            at = strchr(at, '>');
+        } else {
+            buf_put_u8(out, (uint8_t)*at);
+        }
+    }
+    buf_put_u8(out, '\0');
+}
+
+/* Proposes a level for one database, as a leader does that has measured it. The node soon corrects it. */
+static void propose_level(const char *arguments)
+{
+    char *rest = strchr(arguments, ' ');
+    unsigned long db = strtoul(rest, &rest, 10), level = strtoul(rest, NULL, 10);
+    struct tenant_levels levels = {0};
+    uint8_t op[1 + sizeof levels] = {SERVICE_LEVELS};
+    uint64_t index;
+    assert_true(db < DATABASES);
+    (starts_with(slice_str(arguments), "disk ")    ? levels.disk
+     : starts_with(slice_str(arguments), "locks ") ? levels.locks
+                                                   : levels.queues)[db] = (uint8_t)level;
+    memcpy(op + 1, &levels, sizeof levels);
+    assert_int_equal(group_propose(o.node, &o.node->groups[0], slice_of(op, sizeof op), &index), PROPOSE_OK);
+}
+
+static void send_line(struct recorder *r, char *text)
+{
+    slice_t line = slice_str(text);
+    char *rest = strchr(text, ' ') != NULL ? strchr(text, ' ') + 1 : text;
+    if (starts_with(line, "call ")) {
+        buf_printf(&r->calls, "$%zu\r\n%s\r\n", strlen(rest), rest);
+        r->n_calls++;
+        return;
+    }
+    end_calls(r);
+    if (starts_with(line, "wait ")) {
+        one_run(&o, strtoull(rest, NULL, 10));
+    } else if (starts_with(line, "block ")) {
+        buf_printf(&r->pipeline, "%s\r\n%c", rest, 0);
+        one_open(&o, ++r->newest_client, DOOR_RESP);
+        one_send(&o, r->newest_client, (const char *)r->pipeline.ptr);
+        buf_clear(&r->pipeline);
+    } else if (starts_with(line, "stall")) {
+        o.stuck = r->newest_client;
+    } else if (starts_with(line, "hang up")) {
+        one_close(&o, r->newest_client);
+    } else if (starts_with(line, "level ")) {
+        propose_level(rest);
+    } else if (starts_with(line, "long ")) {
+        put_long_command(pipeline_of(r), rest);
+    } else if (line.len > 0 && text[0] != '#' && !starts_with(line, "option ")) {
+        buf_printf(pipeline_of(r), "%s\r\n", text);
+    } else if (line.len == 0 && r->pipeline.len > 0) {
+        send_pipeline(r);
+    }
+}
+
+static void send_scenario(void)
+{
+    struct recorder r = {.newest_client = 1};
+    struct buf line = {0};
+    one_open(&o, 1, DOOR_RESP);
+    if (strstr((const char *)scenario.text.ptr, "\ncall ") != NULL) {
+        buf_printf(&r.pipeline, "SCRIPT LOAD \"%s\"\r\n", CALLER);
+        send_pipeline(&r);
+    }
+    for (slice_t rest = slice_str((const char *)scenario.text.ptr); rest.len > 0 || r.pipeline.len + r.n_calls > 0;) {
+        fill_in_receipts(&r, rest.len > 0 ? next_line(&rest) : SLICE_LIT(""), &line);
+        send_line(&r, (char *)line.ptr);
+    }
+    buf_fini(&line);
+    buf_fini(&r.pipeline);
+    buf_fini(&r.calls);
+}
+
+/* Records the scenario, and writes the replay of its log, which must reach the digests of the recording node. */
+static void record(const char *path)
+{
+    struct buf log = {0}, encoded = {0}, digests = {0};
+    struct transcript t = {0};
+    one_options = apply_options;
+    one_start(&o, 1);
+    send_scenario();
+    for (uint32_t group = 0; group < o.options.groups; group++) {
+        buf_append_str(&log, group > 0 ? "group \n" : "");
+        for (uint64_t index = 1; index <= node_applied(o.node, group); index++) {
+            struct entry e;
+            assert_true(consensus_entry_at(o.node->groups[group].consensus, index, &e));
+            buf_clear(&encoded);
+            entry_encode(&encoded, e.term, e.type, e.payload);
+            put_hex(&log, "entry ", buf_slice(&encoded));
+        }
+        buf_printf(&digests, "digest %016llx\n", (unsigned long long)node_digest(o.node, group));
+    }
     one_stop(&o);
-    replay(buf_slice(&log), &t);
-    assert_non_null(memmem(t.text.ptr, t.text.len, last_digest, (size_t)len));
-    log_path(CLUSTER_VERSION_NEWEST, path);
-    FILE *f = fopen(path, "wb");
-    assert_non_null(f);
-    assert_int_equal(fwrite(t.text.ptr, 1, t.text.len, f), t.text.len);
-    assert_int_equal(fclose(f), 0);
-    buf_fini(&commands);
+    buf_put_u8(&log, '\0');
+    replay(slice_str((const char *)log.ptr), &t);
+    for (slice_t rest = buf_slice(&digests); rest.len > 0;) {
+        slice_t digest = next_line(&rest);
+        assert_non_null(memmem(t.text.ptr, t.text.len, digest.ptr, digest.len));
+    }
+    write_file(path, buf_slice(&t.text));
     buf_fini(&log);
     buf_fini(&encoded);
+    buf_fini(&digests);
     buf_fini(&t.text);
 }
 
 /* --- Tests */
 
-static void replay_version(uint32_t version, struct buf *recorded, struct transcript *t)
+static void replay_file(const char *path, struct buf *recorded, struct transcript *t)
 {
-    char path[PATH_BYTES];
-    log_path(version, path);
     read_file(path, recorded);
+    *buf_reserve(recorded, 1) = '\0';
     replay(buf_slice(recorded), t);
+}
+
+static void check_log(const char *path)
+{
+    struct buf recorded = {0};
+    struct transcript t = {0};
+    replay_file(path, &recorded, &t);
+    slice_t expected = buf_slice(&recorded), got = buf_slice(&t.text);
+    for (uint32_t line = 1; expected.len > 0 || got.len > 0; line++) {
+        slice_t was = next_line(&expected), is = next_line(&got);
+        if (!slice_eq(was, is)) {
+            /* The lines can be longer than the messages of cmocka. */
+            fprintf(stderr, "recorded: %.*s\n but got: %.*s\n", (int)was.len, was.ptr, (int)is.len, is.ptr);
+            fail_msg("%s:%u differs. If its version is not released and the change is intended, record the log again "
+                     "with REWRITE=1",
+                     path, line);
+        }
+    }
+    buf_fini(&recorded);
+    buf_fini(&t.text);
 }
 
 static void every_recorded_log_applies_as_recorded(void **state)
 {
     (void)state;
     for (uint32_t version = FEATURE_ENGINE; version <= CLUSTER_VERSION_NEWEST; version++) {
-        struct buf recorded = {0};
-        struct transcript t = {0};
-        replay_version(version, &recorded, &t);
-        slice_t expected = buf_slice(&recorded), got = buf_slice(&t.text);
-        for (uint32_t line = 1; expected.len > 0 || got.len > 0; line++) {
-            slice_t was = next_line(&expected), is = next_line(&got);
-            if (!slice_eq(was, is)) {
-                fail_msg("version-%u.log:%u: recorded '%.*s', but got '%.*s'. If the version is not released and the "
-                         "change is intended, record the log again with REWRITE=1",
-                         version, line, (int)was.len, was.ptr, (int)is.len, is.ptr);
-            }
-        }
-        buf_fini(&recorded);
-        buf_fini(&t.text);
+        char path[PATH_BYTES];
+        load_commands(version, path);
+        check_log(path);
     }
+}
+
+static void every_scenario_of_a_release_applies_as_recorded(void **state)
+{
+    (void)state;
+    char pattern[PATH_BYTES];
+    glob_t found;
+    snprintf(pattern, sizeof pattern, "%s/*/*.txt", folder);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        for_each_version(found.gl_pathv[i], check_log);
+    }
+    globfree(&found);
 }
 
 static void the_newest_log_has_every_command(void **state)
@@ -277,7 +536,9 @@ static void the_newest_log_has_every_command(void **state)
     struct transcript t = {0};
     const struct command *cmd;
     uint32_t missing = 0;
-    replay_version(CLUSTER_VERSION_NEWEST, &recorded, &t);
+    char path[PATH_BYTES];
+    load_commands(CLUSTER_VERSION_NEWEST, path);
+    replay_file(path, &recorded, &t);
     for (uint32_t i = 0; (cmd = command_at(i)) != NULL; i++) {
         if (cmd->exec != NULL && !t.executed[i]) {
             print_error("%s is not in the log: add it to commands.txt, and record the log with REWRITE=1\n", cmd->name);
@@ -294,7 +555,9 @@ static int record_if_asked(void **state)
     const char *rewrite = getenv("REWRITE");
     (void)state;
     if (rewrite != NULL && strcmp(rewrite, "1") == 0) {
-        record();
+        char path[PATH_BYTES];
+        load_commands(CLUSTER_VERSION_NEWEST, path);
+        record(path);
     }
     return 0;
 }
@@ -303,10 +566,15 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_recorded_log_applies_as_recorded),
+        cmocka_unit_test(every_scenario_of_a_release_applies_as_recorded),
         cmocka_unit_test(the_newest_log_has_every_command),
     };
+    if (argc == 3 && strcmp(argv[1], "--record") == 0) {
+        for_each_version(argv[2], record);
+        return 0;
+    }
     if (argc != 2) {
-        fprintf(stderr, "usage: %s FOLDER\n", argv[0]);
+        fprintf(stderr, "usage: %s FOLDER | --record SCENARIO.txt\n", argv[0]);
         return 2;
     }
     folder = argv[1];
