@@ -323,7 +323,7 @@ static const struct command ROWS[] = {
      "needs SPLIT; "
      "after an error, only some of them may have the new limits.",
      "topic GROUP group [CONCURRENCY count] [RATE count milliseconds [BURST count]] [SPLIT]", "0.9.0",
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .cluster_version = FEATURE_JOBS},
     {"QUEUE.PAUSE", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
      "Stops deliveries to a consumer group. Messages in flight can still be acknowledged. "
      "After an error, some partitions may be paused.",
