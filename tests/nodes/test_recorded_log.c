@@ -165,8 +165,9 @@ static void apply_options(struct node_options *options)
     options->groups = (uint32_t)strtoul(option("groups", "1"), NULL, 10);
     options->cache_memory_bytes = strtoull(option("memory", "262144"), NULL, 10);
     options->work_ceiling_ms = (uint32_t)strtoul(option("work-ceiling", "0"), NULL, 10);
-    options->script_memory_bytes = (uint32_t)strtoul(option("script-memory", "0"), NULL, 10);
     options->cache_back = strtoul(option("write-back", "0"), NULL, 10) != 0;
+    options->pops_aside = strtoul(option("pops-aside", "0"), NULL, 10) != 0;
+    options->log_bytes_least = 1u << 30; /* A snapshot would remove entries before they are recorded. */
     if (layout != NULL) {
         snprintf(options->creation_settings, sizeof options->creation_settings, "NODE_TYPES=%.*s\n",
                  (int)strcspn(layout, "\n"), layout);
@@ -296,10 +297,11 @@ static void replay(slice_t log, struct transcript *t)
 
 /* --- Recording */
 
-/* This script executes the "call" lines, which are its arguments. */
+/* This script executes the "call" lines, which are its arguments. It repeats in two steps, which is faster. */
 static const char CALLER[] =
     "local t, id = {} for i, line in ipairs(ARGV) do local a = {} for w in line:gmatch('%S+') do "
-    "local c, n = w:match('^(.)%*(%d+)$') a[#a + 1] = c and c:rep(n) or w == '@' and id or w end "
+    "local c, n = w:match('^(.)%*(%d+)$') "
+    "a[#a + 1] = c and c:rep(100):rep(n / 100) .. c:rep(n % 100) or w == '@' and id or w end "
     "t[i] = redis.pcall(unpack(a)) id = a[1] == 'LOCK.ACQUIRE' and t[i][2] or id end return t";
 
 struct recorder {
@@ -394,6 +396,14 @@ static void propose_level(const char *arguments)
     assert_int_equal(group_propose(o.node, &o.node->groups[0], slice_of(op, sizeof op), &index), PROPOSE_OK);
 }
 
+static void send_from_new_client(struct recorder *r, const char *command)
+{
+    buf_printf(&r->pipeline, "%s\r\n%c", command, 0);
+    one_open(&o, ++r->newest_client, DOOR_RESP);
+    one_send(&o, r->newest_client, (const char *)r->pipeline.ptr);
+    buf_clear(&r->pipeline);
+}
+
 static void send_line(struct recorder *r, char *text)
 {
     slice_t line = slice_str(text);
@@ -407,14 +417,15 @@ static void send_line(struct recorder *r, char *text)
     if (starts_with(line, "wait ")) {
         one_run(&o, strtoull(rest, NULL, 10));
     } else if (starts_with(line, "block ")) {
-        buf_printf(&r->pipeline, "%s\r\n%c", rest, 0);
-        one_open(&o, ++r->newest_client, DOOR_RESP);
-        one_send(&o, r->newest_client, (const char *)r->pipeline.ptr);
-        buf_clear(&r->pipeline);
-    } else if (starts_with(line, "stall")) {
-        o.stuck = r->newest_client;
-    } else if (starts_with(line, "hang up")) {
+        send_from_new_client(r, rest);
+    } else if (starts_with(line, "stall ")) {
+        o.stuck = r->newest_client + 1;
+        send_from_new_client(r, rest);
+    } else if (starts_with(line, "leave ")) {
+        o.slow_disk = true; /* This keeps the command in flight. */
+        send_from_new_client(r, rest);
         one_close(&o, r->newest_client);
+        one_disk_catches_up(&o);
     } else if (starts_with(line, "level ")) {
         propose_level(rest);
     } else if (starts_with(line, "long ")) {
