@@ -5,7 +5,7 @@
 #include "sim_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_fence.h"

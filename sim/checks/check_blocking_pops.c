@@ -3,8 +3,8 @@
 #include "checks/check_keyspace.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/blocking/handover.h"
-#include "nodes/keyspace/machine/handover_table.h"
+#include "nodes/replicated/commands/blocking/handover.h"
+#include "nodes/replicated/machine/handover_table.h"
 #include "utils/array.h"
 
 #include <stdio.h>

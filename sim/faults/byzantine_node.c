@@ -12,7 +12,7 @@
 
 #include "consensus/protocol.h"
 #include "nodes/base_node/groups.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 
 enum { HISTORY = 64, PAYLOAD_MAX = 2048, FORGERIES_PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
 

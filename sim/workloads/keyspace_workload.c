@@ -7,7 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_sim_probes.h"
-#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/host/engine_state.h"
 #include "nodes/node_state.h"
 #include "utils/array.h"
 #include "utils/errors.h"

@@ -5,7 +5,7 @@ dedup_files = legacy_replay_files['dedup'] + files(
   'state_machine/idem.c',
   'state_machine/snapshot_records.c',
   'state_machine/snapshot_writer.c',
-  'tenants/tenant_rule.c',
+  'state_machine/tenant_rule.c',
   'tenants/tenant_table.c',
 )
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
@@ -16,18 +16,10 @@ subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
 service_files += files(
-  'access/absent_commands.c',
-  'access/access_change.c',
-  'access/access_machine.c',
   'access/access_service.c',
-  'access/access_table.c',
-  'access/access_user.c',
   'access/accounts.c',
   'access/acl_update.c',
-  'access/command_catalogue.c',
   'access/freshness.c',
-  'access/password.c',
-  'access/rights.c',
   'base_node/clocks/busy.c',
   'base_node/clocks/busy_peers.c',
   'base_node/clocks/grace.c',
@@ -176,11 +168,9 @@ service_files += files(
   'doors/http_status.c',
   'doors/metadata/command_metadata.c',
   'doors/metadata/command_syntax.c',
-  'doors/metadata/find_key_args.c',
   'doors/metadata/subcommands.c',
   'doors/missing_service.c',
   'doors/parked_call.c',
-  'doors/reply_helpers.c',
   'doors/sentinel/cmd_sentinel.c',
   'doors/sentinel/sentinel_failover.c',
   'doors/sentinel/sentinel_port.c',
@@ -220,6 +210,7 @@ service_files += files(
   'state_machine/log_history.c',
   'worker_jobs.c',
 )
+subdir('replicated')
 subdir('keyspace')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
@@ -231,5 +222,5 @@ node_files = service_files
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
   c_pch : is_quick_build ? '../nodes/node_state.h' : [],
   include_directories : src_inc)
-nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib, keyspace_math_lib], include_directories : src_inc,
+nodes_dep = declare_dependency(link_with : [nodes_lib, legacy_handlers_lib, replicated_math_lib], include_directories : src_inc,
   dependencies : [locks_dep, queue_dep, cache_dep, cache_ops_dep, rdb_dep, dependency('libcrypto'), consensus_dep, storage_dep, communication_dep, utils_dep])

@@ -48,7 +48,7 @@ struct applied_op {
     uint64_t wall_ms;
     uint64_t ticket; /* under PBFT, the requester's sequence number for this proposal (group_propose) */
     /* Under PBFT, the number that identifies the requester's current process. Request IDs inside the operation must
-     * carry it, so that a node cannot act in another's name (base_node/routing/request_origin.h). */
+     * carry it, so that a node cannot act in another's name (state_machine/request_origin.h). */
     uint64_t origin;
     const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
     bool is_validated;                   /* txn_ops.validate has accepted it, which a script's operations skip. */

@@ -4,10 +4,10 @@
  * This file lists what may proceed, so an operation that is added elsewhere is refused. */
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/server/cmd_switch.h"
-#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
-#include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/keyspace/received_batch.h"
+#include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/received_batch.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_switch.h"
 #include "nodes/service_calls.h"

@@ -8,7 +8,7 @@ rdb_lib = static_library('rdb',
   files('checksum.c', 'input.c', 'packed.c', 'read_stream.c', 'read_value.c', 'reader.c', 'skip.c', 'write_stream.c',
     'writer.c'),
   include_directories : src_inc, dependencies : lzf_dep)
-# Every replica must round alike, so this file has the options of keyspace_math_lib.
+# Every replica must round alike, so this file has the options of replicated_math_lib.
 hll_lib = static_library('hll', files('hll.c'),
   c_args : ['-ffp-contract=off', '-fno-math-errno', '-fno-lto'], dependencies : [utils_dep, cc.find_library('m')])
 rdb_dep = declare_dependency(link_with : [rdb_lib, hll_lib], include_directories : src_inc,

@@ -3,7 +3,7 @@
 #ifndef TESTS_CACHE_FAKE_OPS_H
 #define TESTS_CACHE_FAKE_OPS_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 
 enum fake_kind {
     FAKE_GET = 1,

@@ -97,7 +97,7 @@ void engine_write_mixed(struct world *w, uint8_t node, bool line_first)
     bag_add_write(w, MSG_REQUEST, node, &w->turn);
 }
 
-/* This is the rule of mark_shared_lines() in keyspace/engine/execute_batch.c. */
+/* This is the rule of mark_shared_lines() in replicated/engine/execute_batch.c. */
 bool engine_shares_key(const struct world_write *write, const struct world_part *part)
 {
     for (uint32_t p = 0; p < write->n; p++) {

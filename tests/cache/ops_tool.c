@@ -1,6 +1,6 @@
 /* A server of one connection for tests/process/test_cache_ops.py: commands from stdin, replies to stdout, values in memory. Commands of one key go through
  * cache_ops.h, as at a node; FLUSHALL empties it. What reaches cache_op_run was looked at by cache_op_valid first. */
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 
 #include "communication/resp.h"
 #include "nodes/legacy/replay/ops/cache_op.h"

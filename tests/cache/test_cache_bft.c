@@ -1,8 +1,8 @@
 /* Tests the cache's state machine under PBFT: which kinds of entry a node may propose, voting on the memory limit, that
  * the SCAN order is set only once, that replies are bounded and not stored for deduplication, and that concurrent
  * writes do not change a snapshot. */
-#include "nodes/base_node/routing/request_origin.h"
-#include "nodes/cache_node/cache_authorize.h"
+#include "nodes/state_machine/request_origin.h"
+#include "nodes/cache_node/machine/cache_authorize.h"
 
 #include "memory_world.h"
 

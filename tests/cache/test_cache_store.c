@@ -7,7 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 #include "utils/array.h"
 #include "utils/database.h"
 #include "utils/prng.h"

@@ -1,5 +1,5 @@
 /* A cacher by itself, message by message. The table of its lines is walked by test_mesi.c; here are versions and times, which that leaves out. */
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/legacy/replay/ops/cache_op.h"
 

@@ -11,7 +11,7 @@
 #include "nodes/node_state.h"
 #include "nodes/queue_node/log/queue_log_internal.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "scripts/fake_host.h"
 #include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/files_mem.h"

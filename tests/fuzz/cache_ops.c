@@ -1,7 +1,7 @@
 /* libFuzzer: ops of the cache as they come from a peer or a disk. What cache_op_valid takes can be run on any item: on none, on one with a number, on one with
  * bytes, and leaves one whole reply and a change that fits it. The same run again is the same. */
 #include "communication/resp.h"
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 #include "nodes/legacy/replay/ops/cache_op.h"
 #include "utils/assert.h"
 #include "utils/limits.h"

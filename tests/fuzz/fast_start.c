@@ -2,7 +2,7 @@
  * takes longer under the sanitizers than most inputs do. The linker sends the calls here (meson.build), where the first
  * result is reused. The results depend on nothing but the program, so the inputs remain independent. */
 #include "lua/scripts.h"
-#include "nodes/access/command_catalogue.h"
+#include "nodes/replicated/access/command_catalogue.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 

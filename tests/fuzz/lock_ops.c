@@ -1,10 +1,10 @@
 /* A libFuzzer target for the lock state machine under PBFT. It applies operations that a Byzantine node could get
  * committed, and takes a snapshot. The first input byte selects the check: either the snapshot must restore to an equal
  * state, or it is corrupted first and must then restore safely or be rejected. */
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/machine/lock_authorize.h"
 #include "utils/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -1,5 +1,5 @@
 /* Fuzzes the decoder of script rules. Whatever it accepts must encode to the same bytes. */
-#include "nodes/keyspace/machine/ceiling_state.h"
+#include "nodes/replicated/machine/ceiling_state.h"
 #include "utils/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

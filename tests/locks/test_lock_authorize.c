@@ -2,9 +2,9 @@
  * is authorised must leave a state that survives a snapshot. */
 #include "lock_world.h"
 
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/machine/lock_authorize.h"
 #include "utils/limits.h"
 #include "utils/prng.h"
 

@@ -2,7 +2,7 @@
  * They time out by log time, in the same entry on every replica. */
 #include "lock_world.h"
 
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/limits.h"
 

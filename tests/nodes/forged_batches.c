@@ -6,8 +6,8 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/keyspace/engine_service.h"
-#include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/node_state.h"
 #include "rdb/writer.h"
 

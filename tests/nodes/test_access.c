@@ -2,10 +2,10 @@
  * simple model that scans the rules, and users must survive a restart. */
 #include "one_node.h"
 
-#include "nodes/access/access_change.h"
-#include "nodes/access/access_machine.h"
-#include "nodes/access/password.h"
-#include "nodes/access/rights.h"
+#include "nodes/replicated/access/access_change.h"
+#include "nodes/replicated/access/access_machine.h"
+#include "nodes/replicated/access/password.h"
+#include "nodes/replicated/access/rights.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/auth/access_check.h"

@@ -9,7 +9,7 @@
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/legacy_handlers.h"
 
 #include <setjmp.h>

@@ -3,7 +3,7 @@
 
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/keyspace/blocking/waiter_table.h"
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include <setjmp.h>

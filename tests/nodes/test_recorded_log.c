@@ -14,7 +14,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/apply.h"
 #include "nodes/base_node/replica/recorded_levels.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/node_state.h"
 

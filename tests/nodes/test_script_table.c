@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "nodes/keyspace/machine/script_table.h"
+#include "nodes/replicated/machine/script_table.h"
 #include "nodes/state_machine/snapshot_records.h"
 
 static struct snap_writer writer;

@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/replicated/engine/ceiling.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -155,7 +155,7 @@ def test_every_command_as_each_kind_of_user():
                     if allowed != may(call):
                         wrong.append(f'{call.name} is {"allowed" if allowed else "refused"} for "{rules}"')
         assert not wrong, ('\n'.join(wrong) + '\nGive the command its flags and names in its row, and its needs in '
-                           'access/command_catalogue.c. If it is meant to be so, add it to a list at the top of this file.')
+                           'replicated/access/command_catalogue.c. If it is meant to be so, add it to a list at the top of this file.')
 
 
 class EachUser:

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "utils/prng.h"
 
 static void assert_slice(slice_t s, const char *text)

@@ -7,7 +7,7 @@
 
 #include "queue_world.h"
 
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"

@@ -9,7 +9,7 @@
 #include "utils/assert.h"
 #include "utils/prng.h"
 #include "nodes/queue_node/machine/queue_control.h"
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #include "queue_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_readiness.h"

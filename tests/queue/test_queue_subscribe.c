@@ -4,7 +4,7 @@
 #include "../utils/test.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/queue_node/machine/queue_authorize.h"
 
 enum { PARTITIONS = 2 };

@@ -12,8 +12,8 @@ import sys
 
 # The headers that declare the constants which the templates use.
 HEADERS = ('page_parts.h', 'consensus/pbft/pbft_msg.h', 'nodes/cache_node/machine/cache_sm.h',
-           'nodes/keyspace/engine/execution.h', 'nodes/legacy_handlers.h', 'nodes/node.h',
-           'nodes/keyspace/engine/message_backlog.h', 'nodes/queue_node/group_queue.h', 'lua/scripts.h',
+           'nodes/replicated/engine/execution.h', 'nodes/legacy_handlers.h', 'nodes/node.h',
+           'nodes/keyspace/host/message_backlog.h', 'nodes/queue_node/group_queue.h', 'lua/scripts.h',
            'utils/bounds.h', 'utils/config.h', 'utils/database.h', 'utils/limits.h')
 
 

@@ -4,7 +4,7 @@ import unittest
 
 import structure_layers as layers
 
-ENGINE = 'keyspace/engine/execute.c'
+ENGINE = 'replicated/engine/execute.c'
 ROUTING = 'keyspace/routing/client_queue.h'
 
 
@@ -25,7 +25,7 @@ def legacy_findings(sources, header):
 
 class Layers(unittest.TestCase):
     def test_the_same_and_lower_layers_may_be_included(self):
-        self.assertEqual(layer_findings([(ENGINE, 'keyspace/engine/unit.h'), (ENGINE, 'node_state.h')]), [])
+        self.assertEqual(layer_findings([(ENGINE, 'replicated/engine/unit.h'), (ENGINE, 'node_state.h')]), [])
 
     def test_an_upward_include_is_reported_at_its_line(self):
         self.assertEqual(layer_findings([(ENGINE, ROUTING)]), [(layers.NODES + ENGINE, 7)])
@@ -36,7 +36,7 @@ class Layers(unittest.TestCase):
             self.assertEqual(len(layer_findings([(source, ROUTING)])), 1, source)
 
     def test_an_exception_covers_one_file_and_one_header(self):
-        for other in ((ENGINE, 'keyspace/routing/handlers.h'), ('keyspace/engine/unit.c', ROUTING)):
+        for other in ((ENGINE, 'replicated/commands/handlers.h'), ('replicated/engine/unit.c', ROUTING)):
             self.assertEqual(layer_findings([(ENGINE, ROUTING), other], [(ENGINE, ROUTING)]),
                              [(layers.NODES + other[0], 7)])
 

@@ -2,7 +2,7 @@
  * 0600. A write replaces it atomically. */
 #include "io/security/acl_file.h"
 
-#include "nodes/access/access_change.h"
+#include "nodes/replicated/access/access_change.h"
 #include "utils/limits.h"
 
 #include <errno.h>

@@ -6,7 +6,7 @@
 
 #include "communication/resp.h"
 #include "nodes/access/acl_update.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"

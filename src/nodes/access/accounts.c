@@ -5,8 +5,8 @@
  * A correct password costs one slow hash per node and user. Later logins compare its keyed hash with a small cache. */
 #include "nodes/access/accounts.h"
 
-#include "nodes/access/access_change.h"
-#include "nodes/access/password.h"
+#include "nodes/replicated/access/access_change.h"
+#include "nodes/replicated/access/password.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"

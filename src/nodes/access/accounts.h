@@ -5,8 +5,8 @@
 
 #include "communication/messages.h"
 #include "nodes/access/freshness.h"
-#include "nodes/access/access_machine.h"
-#include "nodes/access/rights.h"
+#include "nodes/replicated/access/access_machine.h"
+#include "nodes/replicated/access/rights.h"
 #include "nodes/node.h"
 #include "nodes/service_ids.h"
 #include "utils/list.h"

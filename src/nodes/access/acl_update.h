@@ -5,7 +5,7 @@
 #define SYN_NODES_ACCESS_ACL_UPDATE_H
 
 #include "nodes/access/accounts.h"
-#include "nodes/access/access_change.h"
+#include "nodes/replicated/access/access_change.h"
 #include "nodes/base_node/routing/reply.h"
 
 struct acl_update;

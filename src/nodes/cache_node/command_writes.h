@@ -6,7 +6,7 @@
 #define SYN_NODES_CACHE_NODE_COMMAND_WRITES_H
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/write_cause.h"
+#include "nodes/cache_node/machine/write_cause.h"
 
 /* On the leader, returns true if an entry may be proposed now. With write-back, it asks the owners of the declared keys
  * to give them up, and returns false until they have. */

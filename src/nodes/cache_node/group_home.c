@@ -5,7 +5,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/cache_node/write_cause.h"
+#include "nodes/cache_node/machine/write_cause.h"
 #include "nodes/base_node/links.h"
 
 #include "utils/hash.h"

@@ -1,5 +1,4 @@
 cache_files = legacy_replay_files['cache'] + files(
-  'cache_authorize.c',
   'coherence/cache_msg.c',
   'coherence/cacher.c',
   'coherence/cacher_lease.c',
@@ -17,6 +16,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'coherence/lines.c',
   'coherence/lines_policy.c',
   'coherence/mesi_table.c',
+  'machine/cache_authorize.c',
   'machine/cache_sm.c',
   'machine/cache_sm_apply.c',
   'machine/cache_sm_cell.c',
@@ -35,7 +35,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'machine/cache_sm_memory_limit.c',
   'machine/cache_sm_draining.c',
   'machine/cache_sm_tenants.c',
-  '../keyspace/machine/policy_table.c',
+  '../replicated/machine/policy_table.c',
   'machine/cache_sm_scan.c',
   'machine/cache_sm_script_account.c',
   'machine/cache_sm_snapshot.c',
@@ -50,9 +50,9 @@ cache_lib = static_library('cache',
 cache_dep = declare_dependency(link_with : cache_lib, include_directories : src_inc, dependencies : [collections_dep, dedup_dep, scripts_dep, communication_dep, utils_dep])
 # What commands do to a value: apart, so that tests of memory and of the protocol can have simpler ones.
 cache_ops_files = legacy_replay_files['cache_ops'] + files(
-  'ops/cache_large_range.c',
-  'ops/cache_lcs.c',
-  'ops/cache_op_real.c',
+  '../replicated/string_ops/cache_large_range.c',
+  '../replicated/string_ops/cache_lcs.c',
+  '../replicated/string_ops/cache_op_real.c',
 )
 cache_ops_lib = static_library('cache_ops',
   cache_ops_files,

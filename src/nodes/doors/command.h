@@ -183,7 +183,7 @@ struct command {
      * below. */
     int first_key, last_key, key_step;
     struct name_spec names[2];
-    /* The function with which the command engine executes the command (keyspace/engine/engine.h), or NULL if it does
+    /* The function with which the command engine executes the command (replicated/engine/engine.h), or NULL if it does
      * not. */
     void (*exec)(struct command_context *c);
     uint32_t traits; /* a combination of enum command_traits */

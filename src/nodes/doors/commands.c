@@ -1,7 +1,7 @@
 /* Where a command is looked up, checked and executed. Its row stands behind its handler, and comes here with its counter (service_api.h).
  *
  * Unknown commands, wrong arity and missing authentication are answered in Redis' own words (clients match on them). */
-#include "nodes/access/absent_commands.h"
+#include "nodes/replicated/access/absent_commands.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/connections/client_pause.h"

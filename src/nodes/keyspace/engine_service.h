@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
 #define SYN_NODES_KEYSPACE_ENGINE_SERVICE_H
 
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 
 struct node;
 struct node_group;

@@ -8,7 +8,7 @@
 #include "nodes/lock_manager/lock_activity.h"
 #include "nodes/lock_manager/lock_service.h"
 #include "nodes/lock_manager/lock_sim_probes.h"
-#include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/machine/lock_authorize.h"
 #include "nodes/lock_manager/machine/lock_batch.h"
 #include "nodes/lock_manager/machine/lock_budget.h"
 #include "nodes/lock_manager/machine/lock_contention.h"

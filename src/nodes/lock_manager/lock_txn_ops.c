@@ -1,7 +1,7 @@
 /* Implements the lock service's transaction hooks (struct txn_ops in service.h) on top of machine/lock_txn.c. */
 #include "nodes/lock_manager/group_locks.h"
 
-#include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/machine/lock_authorize.h"
 
 static bool add_op(const struct node *n, struct buf *all, bool query, slice_t op)
 {

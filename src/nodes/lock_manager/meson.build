@@ -1,7 +1,7 @@
 locks_files = legacy_replay_files['locks'] + files(
   'deadlock_graph.c',
-  'lock_authorize.c',
   'machine/deadlock_query.c',
+  'machine/lock_authorize.c',
   'machine/lock_batch.c',
   'machine/lock_budget.c',
   'machine/lock_codec.c',

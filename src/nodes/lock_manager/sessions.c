@@ -4,7 +4,7 @@
  * record the attachment, (2) has the group adopt the session, (3) sends the client's request again. When a session ends, group
  * 0's leader has each attached group drop what it held, and records each confirmation (docs/internals/locks.md, "Sessions over groups").
  * Every step is idempotent; a crash in between only means that a step is taken again. */
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/routing/outbox.h"

@@ -1,5 +1,4 @@
 queue_log_files = files(
-  'log/message.c',
   'log/queue_log.c',
   'log/queue_log_bft.c',
   'log/queue_log_check.c',
@@ -17,6 +16,7 @@ queue_log_files = files(
   'log/queue_log_tidy.c',
   'log/queue_log_verify.c',
   'log/queue_log_write.c',
+  'machine/message.c',
 )
 queue_log_lib = static_library('queue_log',
   queue_log_files,

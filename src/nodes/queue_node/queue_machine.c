@@ -7,7 +7,7 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/stream_key.h"
+#include "nodes/replicated/engine/stream_key.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"

@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_TENANTS_TENANT_TABLE_H
 #define SYN_NODES_TENANTS_TENANT_TABLE_H
 
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 
 struct tenant_usage {
     uint64_t used;

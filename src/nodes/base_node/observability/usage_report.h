@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_BASE_NODE_OBSERVABILITY_USAGE_REPORT_H
 #define SYN_NODES_BASE_NODE_OBSERVABILITY_USAGE_REPORT_H
 
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 
 struct node;
 

@@ -4,7 +4,7 @@
  * Entries are applied once each and in index order, and log time never decreases (groups.c, G1 and G2). */
 #include "nodes/base_node/replica/apply.h"
 
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/rejoin.h"

@@ -2,7 +2,7 @@
 #include "nodes/base_node/replica/recorded_levels.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

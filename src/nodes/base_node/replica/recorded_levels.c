@@ -5,7 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/peers/peer_condition.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/service_calls.h"
 #include "nodes/services.h"
 #include "utils/settings/quotas.h"

@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_CACHE_CACHE_MSG_H
 #define SYN_NODES_CACHE_CACHE_MSG_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 
 enum cache_msg_kind {
     CACHE_MSG_GETS = 1, /* cacher: txn, key */
@@ -29,7 +29,7 @@ enum cache_msg_kind {
     CACHE_MSG_USAGE,    /* follower, to the leader: version = bytes that its node uses outside this group, txn = how many of them may be evicted, seq = its capacity or 0. Not before FEATURE_ENGINE.
                          * From FEATURE_TENANTS on it is dirty, and key = a struct node_memory */
     CACHE_MSG_USED,     /* any node to all, also under PBFT: key = reports of keys that were read (keyspace/eviction/key_usage.h). Not before FEATURE_ENGINE */
-    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (keyspace/machine/policy_table.h). Not before FEATURE_ENGINE */
+    CACHE_MSG_POLICIES, /* leader, to all: key = the eviction policies (replicated/machine/policy_table.h). Not before FEATURE_ENGINE */
     CACHE_MSG_MAX
 };
 

@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_CACHE_LINES_H
 #define SYN_NODES_CACHE_LINES_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 #include "utils/slab.h"
 
 enum lines_policy { LINES_LRU, LINES_S3FIFO };

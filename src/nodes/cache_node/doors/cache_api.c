@@ -3,7 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/blocking/blocking.h"
-#include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/keyspace/routing/http_read.h"

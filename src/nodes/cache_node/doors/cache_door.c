@@ -4,9 +4,9 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/doors/auth/audit.h"
-#include "nodes/doors/reply_helpers.h"
+#include "nodes/replicated/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"

@@ -3,14 +3,14 @@
 #define SYN_NODES_DOORS_CACHE_DOOR_H
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/cache_node/ops/cache_lcs.h"
-#include "nodes/cache_node/ops/cache_ops.h"
-#include "nodes/cache_node/write_cause.h"
+#include "nodes/replicated/string_ops/cache_lcs.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
+#include "nodes/cache_node/machine/write_cause.h"
 #include "nodes/cache_node/doors/known_scripts.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/keyspace/machine/script_table.h"
+#include "nodes/replicated/machine/script_table.h"
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */

@@ -4,7 +4,7 @@
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/cache_node/machine/cache_sm_fill.h"
 #include "nodes/doors/door.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/legacy_handlers.h"

@@ -7,7 +7,7 @@
 #ifndef SYN_NODES_CACHE_CACHE_LARGE_H
 #define SYN_NODES_CACHE_CACHE_LARGE_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 
 struct cache_large;
 struct cache_sm;

@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_CACHE_CACHE_SM_H
 #define SYN_NODES_CACHE_CACHE_SM_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 #include "nodes/state_machine/dedup.h"
 
 struct script_host_call;

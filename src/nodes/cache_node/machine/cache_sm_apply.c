@@ -6,7 +6,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/replay/cache_sm_entries.h"
 #include "lua/scripts.h"

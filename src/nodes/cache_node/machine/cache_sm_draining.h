@@ -4,7 +4,7 @@
 #define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_DRAINING_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 
 /* Each class of writes has an allowance, which begins where that of the previous class has run out. */
 enum drain_class {

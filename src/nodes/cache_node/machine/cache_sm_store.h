@@ -1,4 +1,4 @@
-/* Direct access to a group's key-value store, for the command engine (keyspace/engine/key_access.c). All times are log
+/* Direct access to a group's key-value store, for the command engine (replicated/engine/key_access.c). All times are log
  * time.
  */
 #ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H

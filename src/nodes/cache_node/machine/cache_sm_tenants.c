@@ -5,8 +5,8 @@
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/cache_node/machine/memory_policy.h"
-#include "nodes/keyspace/machine/policy_table.h"
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/replicated/machine/policy_table.h"
+#include "nodes/state_machine/tenant_rule.h"
 
 enum {
     /* Draining takes at most half of the reserve, which leaves the rest to smaller databases. */

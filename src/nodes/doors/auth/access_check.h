@@ -4,7 +4,7 @@
 #define SYN_NODES_DOORS_AUTH_ACCESS_CHECK_H
 
 #include "communication/http.h"
-#include "nodes/access/rights.h"
+#include "nodes/replicated/access/rights.h"
 #include "nodes/doors/auth/admission.h"
 #include "nodes/doors/door.h"
 

@@ -13,7 +13,7 @@
 #include "communication/peer_auth.h"
 #include "nodes/access/accounts.h"
 #include "nodes/access/acl_update.h"
-#include "nodes/access/password.h"
+#include "nodes/replicated/access/password.h"
 #include "nodes/base_node/gateways/gateway_credentials.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"

@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_DOORS_METADATA_COMMAND_METADATA_H
 #define SYN_NODES_DOORS_METADATA_COMMAND_METADATA_H
 
-#include "nodes/access/command_catalogue.h"
+#include "nodes/replicated/access/command_catalogue.h"
 
 /* --- Subcommands and texts (subcommands.c) */
 

@@ -6,7 +6,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/access/accounts.h"
-#include "nodes/doors/reply_helpers.h"
+#include "nodes/replicated/reply_helpers.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

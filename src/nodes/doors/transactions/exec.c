@@ -22,7 +22,7 @@
 #include <stdlib.h>
 
 enum {
-    STEP_HEAD_BYTES = 3, /* what a step has beyond its queued command (keyspace/engine/unit.h) */
+    STEP_HEAD_BYTES = 3, /* what a step has beyond its queued command (replicated/engine/unit.h) */
     FEW_ARGUMENTS = 16,
 };
 

@@ -5,7 +5,7 @@
  * immediately, and EXEC then aborts. */
 #include "nodes/doors/transactions/multi.h"
 
-#include "nodes/access/absent_commands.h"
+#include "nodes/replicated/access/absent_commands.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/connections/overload.h"

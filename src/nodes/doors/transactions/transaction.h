@@ -47,7 +47,7 @@ struct transaction {
     struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
     struct buf after_commit;        /* the calls of after_commit.h */
 
-    /* The unit that the command engine is building (keyspace/engine/unit.h). */
+    /* The unit that the command engine is building (replicated/engine/unit.h). */
     struct buf keys, script_info, steps;
     struct buf omitted_scripts; /* see struct unit_route */
     uint8_t unit_flags;

@@ -4,7 +4,7 @@
 #define SYN_NODES_KEYSPACE_BLOCKING_BLOCKING_H
 
 #include "nodes/doors/door.h"
-#include "nodes/keyspace/blocking/handover.h"
+#include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
 
 struct batch;

@@ -3,8 +3,8 @@
 #define SYN_NODES_KEYSPACE_BLOCKING_WAITER_TABLE_H
 
 #include "nodes/keyspace/blocking/blocking.h"
-#include "nodes/keyspace/blocking/blocking_commands.h"
-#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/replicated/commands/blocking/blocking_commands.h"
+#include "nodes/keyspace/host/engine_state.h"
 
 /* A key that has waiters. */
 struct waited_key {

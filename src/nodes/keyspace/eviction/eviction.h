@@ -5,7 +5,7 @@
 #ifndef SYN_NODES_KEYSPACE_EVICTION_EVICTION_H
 #define SYN_NODES_KEYSPACE_EVICTION_EVICTION_H
 
-#include "nodes/keyspace/machine/policy_table.h"
+#include "nodes/replicated/machine/policy_table.h"
 #include "nodes/node.h"
 
 struct cache_msg;

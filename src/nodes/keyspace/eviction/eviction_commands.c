@@ -1,11 +1,11 @@
 /* Sends eviction's commands through the command engine. An eviction is thus a write like DEL: it invalidates cached
  * copies, aborts WATCH and works for every type. The rows are in no command table, so clients and scripts cannot call
  * them. */
-#include "nodes/keyspace/engine/internal_command.h"
+#include "nodes/keyspace/host/internal_command.h"
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/ceiling.h"
+#include "nodes/replicated/engine/ceiling.h"
 
 static const struct command ROWS[EVICTION_REQUESTS] = {
     [EVICTION_CHANGE_POLICIES] = {"EVICTION.CHANGE", 2, CMD_WRITE, .exec = change_policies_command},

@@ -3,8 +3,8 @@
 #define SYN_NODES_KEYSPACE_EVICTION_EVICTION_INTERNAL_H
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/keyspace/engine/execution.h"
-#include "nodes/keyspace/machine/engine_machine.h"
+#include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/machine/engine_machine.h"
 #include "utils/mutant.h"
 
 static inline struct eviction_node *eviction_here(const struct node *n)
@@ -32,7 +32,7 @@ enum eviction_request {
     EVICTION_EVICT_KEYS,
     /* This evicts keys of a database above its quota. The argument above follows the u8 database number. */
     EVICTION_EVICT_FOR_QUOTA,
-    /* The ceiling is replicated in the same way as the policies (keyspace/engine/ceiling.h). */
+    /* The ceiling is replicated in the same way as the policies (replicated/engine/ceiling.h). */
     EVICTION_VOTE_CEILING,
     EVICTION_SCRIPT_RULES,
     EVICTION_REQUESTS,

@@ -5,7 +5,7 @@
  * uses the highest. A member that has just started may lack some of them, but the leaders have every confirmed one. */
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
-#include "nodes/access/rights.h"
+#include "nodes/replicated/access/rights.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"

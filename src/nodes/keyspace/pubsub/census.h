@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_KEYSPACE_PUBSUB_CENSUS_H
 #define SYN_NODES_KEYSPACE_PUBSUB_CENSUS_H
 
-#include "nodes/keyspace/engine/message_backlog.h"
+#include "nodes/keyspace/host/message_backlog.h"
 
 struct cache_join;
 

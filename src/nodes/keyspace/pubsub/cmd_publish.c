@@ -3,7 +3,7 @@
  * A publication is a write in the log of its database's group, or of its transaction's or script's group. Replicas do
  * not know the subscribers. A script gets the count from its unit (receiver_counts.h). For a client, its node replaces
  * the replicated reply with the result of a census. */
-#include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/base_node/gateways/gateway_outage.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
@@ -11,7 +11,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/keyspace/engine/receiver_counts.h"
+#include "nodes/replicated/engine/receiver_counts.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };

@@ -5,7 +5,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/http/serving.h"
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 #include "utils/array.h"
 #include "utils/mutant.h"
 

@@ -10,7 +10,7 @@
 #ifndef SYN_NODES_KEYSPACE_PUBSUB_FEED_H
 #define SYN_NODES_KEYSPACE_PUBSUB_FEED_H
 
-#include "nodes/keyspace/engine/message_backlog.h"
+#include "nodes/keyspace/host/message_backlog.h"
 
 /* A peer's request for the messages after a position, which waits until there are any. */
 struct parked_fetch {

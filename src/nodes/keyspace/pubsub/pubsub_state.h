@@ -3,8 +3,8 @@
 #define SYN_NODES_KEYSPACE_PUBSUB_PUBSUB_STATE_H
 
 #include "nodes/doors/subscriptions/subscriptions.h"
-#include "nodes/keyspace/engine/engine_state.h"
-#include "nodes/keyspace/engine/message_backlog.h"
+#include "nodes/keyspace/host/engine_state.h"
+#include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/feed.h"
 #include "nodes/keyspace/pubsub/pubsub.h"

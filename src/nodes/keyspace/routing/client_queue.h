@@ -4,8 +4,8 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_H
 #define SYN_NODES_KEYSPACE_ROUTING_CLIENT_QUEUE_H
 
-#include "nodes/keyspace/engine/engine_state.h"
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/keyspace/host/engine_state.h"
+#include "nodes/replicated/engine/unit.h"
 
 struct client_queue;
 struct command;

@@ -4,7 +4,7 @@
 #include "nodes/keyspace/routing/line_command.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
 #include "nodes/keyspace/routing/route_command.h"
 

@@ -7,8 +7,8 @@
 #define SYN_NODES_KEYSPACE_ROUTING_LINE_COMMAND_H
 
 #include "nodes/cache_node/command_writes.h"
-#include "nodes/cache_node/ops/cache_ops.h"
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
+#include "nodes/replicated/engine/unit.h"
 
 struct command;
 struct node;

@@ -5,7 +5,7 @@
 #include "nodes/keyspace/routing/poll_history.h"
 
 #include "communication/resp.h"
-#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/host/engine_state.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

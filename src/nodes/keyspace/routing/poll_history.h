@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_POLL_HISTORY_H
 #define SYN_NODES_KEYSPACE_ROUTING_POLL_HISTORY_H
 
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 
 struct node;
 

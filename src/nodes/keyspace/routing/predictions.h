@@ -4,7 +4,7 @@
 #define SYN_NODES_KEYSPACE_ROUTING_PREDICTIONS_H
 
 #include "nodes/doors/command.h"
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 
 /* Returns true if the unit will probably change nothing, and should be sent as a read. A wrong guess costs a round
  * trip or an entry, but cannot affect the result. */

@@ -6,7 +6,7 @@
 
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/routing/client_queue.h"
-#include "nodes/keyspace/routing/handlers.h"
+#include "nodes/replicated/commands/handlers.h"
 
 struct cache_join;
 struct transaction_format;

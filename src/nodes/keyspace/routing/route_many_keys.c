@@ -4,7 +4,7 @@
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/split_keys.h"
 

@@ -2,7 +2,7 @@
  *
  * A script is known to the cluster if any group has it. A group that lacks a script gets it from the node that wants to
  * run it there: from the client's EVAL, or from another group. */
-#include "nodes/keyspace/engine/scripting.h"
+#include "nodes/replicated/engine/scripting.h"
 
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -12,9 +12,9 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/keyspace/engine/receiver_counts.h"
-#include "nodes/keyspace/machine/engine_machine.h"
+#include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/receiver_counts.h"
+#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/routing/script_control.h"
 #include "nodes/keyspace/routing/split_script.h"

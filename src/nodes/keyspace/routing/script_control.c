@@ -2,8 +2,8 @@
 #include "nodes/keyspace/routing/script_control.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/keyspace/engine/ceiling.h"
-#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/replicated/engine/ceiling.h"
+#include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/eviction/eviction_internal.h"
 #include "nodes/service_calls.h"
 

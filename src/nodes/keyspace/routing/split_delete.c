@@ -5,7 +5,7 @@
 #include "nodes/keyspace/routing/split_keys.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/doors/reply_helpers.h"
+#include "nodes/replicated/reply_helpers.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "utils/alloc.h"
 

@@ -2,8 +2,8 @@
 #include "nodes/keyspace/routing/split_script.h"
 
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/keyspace/engine/script_placement.h"
-#include "nodes/keyspace/engine/scripting.h"
+#include "nodes/replicated/engine/script_placement.h"
+#include "nodes/replicated/engine/scripting.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 #include "utils/array.h"
 #include "utils/database.h"

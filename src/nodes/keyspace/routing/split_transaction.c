@@ -12,7 +12,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/keyspace/engine/key_types.h"
+#include "nodes/replicated/engine/key_types.h"
 #include "nodes/keyspace/routing/route_internal.h"
 #include "utils/array.h"
 #include "utils/database.h"

@@ -3,8 +3,8 @@
 
 #include "communication/resp.h"
 #include "nodes/doors/gather.h"
-#include "nodes/doors/reply_helpers.h"
-#include "nodes/keyspace/engine/stream_entry_format.h"
+#include "nodes/replicated/reply_helpers.h"
+#include "nodes/replicated/engine/stream_entry_format.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/reply_rows.h"

@@ -11,7 +11,7 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_STREAM_FETCH_H
 #define SYN_NODES_KEYSPACE_ROUTING_STREAM_FETCH_H
 
-#include "nodes/keyspace/engine/unit.h"
+#include "nodes/replicated/engine/unit.h"
 
 struct node;
 struct pending_unit;

@@ -2,7 +2,7 @@
  * short entry that executes them (upload_table.h). A node's uploads to one group take turns. */
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
-#include "nodes/keyspace/machine/upload_table.h"
+#include "nodes/replicated/machine/upload_table.h"
 
 /* Other entries wait behind at most this many parts from one node. */
 enum { PARTS_IN_FLIGHT = 4 };

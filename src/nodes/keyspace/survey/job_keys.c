@@ -3,7 +3,7 @@
 
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/survey/job_text.h"
 #include "utils/database.h"
 

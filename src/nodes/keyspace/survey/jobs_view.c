@@ -4,7 +4,7 @@
 
 #include "communication/json.h"
 #include "nodes/doors/auth/access_check.h"
-#include "nodes/keyspace/engine/engine_state.h"
+#include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/survey/key_survey.h"
 #include "utils/array.h"
 #include "utils/database.h"

@@ -2,7 +2,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "communication/resp.h"
-#include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 
 #include <stdio.h>

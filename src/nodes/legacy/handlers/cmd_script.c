@@ -3,12 +3,12 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "lua/scripts.h"
-#include "nodes/keyspace/engine/scripting.h"
+#include "nodes/replicated/engine/scripting.h"
 #include "nodes/access/accounts.h"
 #include "utils/database.h"
 

@@ -3,7 +3,7 @@
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"

@@ -5,7 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/stats/cross_slot_count.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/doors/stats/slot_span.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 

@@ -2,7 +2,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "utils/limits.h"
 
 static void ask(struct call *c, uint32_t group, const struct lock_query *q)

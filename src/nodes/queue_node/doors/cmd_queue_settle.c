@@ -2,7 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/queue_node/doors/write_queue.h"
 #include "utils/alloc.h"
 

@@ -1,12 +1,12 @@
 /* XREAD and XREADGROUP: from a place of the reader's own, or for a consumer group.
  *
- * The engine executes XREAD (keyspace/commands/streams/stream_read.c), and xread.c completes what it hands back. XREADGROUP with > is a claim like
+ * The engine executes XREAD (replicated/commands/streams/stream_read.c), and xread.c completes what it hands back. XREADGROUP with > is a claim like
  * QUEUE.CONSUME's, unless cmd_stream_route.c passes it to the engine. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
-#include "nodes/keyspace/engine/engine.h"
-#include "nodes/keyspace/routing/handlers.h"
+#include "nodes/replicated/engine/engine.h"
+#include "nodes/replicated/commands/handlers.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"

@@ -5,7 +5,7 @@
 #include "communication/resp.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/alloc.h"
 

@@ -2,7 +2,7 @@
  * (doors/service_api.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/keyspace/commands/command_tables.h"
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/queue_node/doors/write_queue.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 

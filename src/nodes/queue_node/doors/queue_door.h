@@ -5,9 +5,9 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
-#include "nodes/keyspace/commands/streams/stream_arguments.h"
+#include "nodes/replicated/commands/streams/stream_arguments.h"
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "utils/hash_ring.h"
 #include "utils/limits.h"
 

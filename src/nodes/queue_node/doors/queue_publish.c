@@ -1,7 +1,7 @@
 /* Passes published messages to their connection's queue (write_queue.h) or script, and formats the replies. */
 #include "nodes/queue_node/doors/write_queue.h"
 
-#include "nodes/keyspace/engine/execution.h"
+#include "nodes/replicated/engine/execution.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/machine/queue_budget.h"

@@ -10,7 +10,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
 

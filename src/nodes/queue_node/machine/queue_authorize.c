@@ -10,7 +10,7 @@
  * an honest CLAIM may arrive after a rebalance and then needs a reply. */
 #include "nodes/queue_node/machine/queue_authorize.h"
 
-#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/state_machine/request_origin.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {

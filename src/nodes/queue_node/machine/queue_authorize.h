@@ -21,7 +21,7 @@ enum queue_authorization queue_authorization_of(uint32_t kind);
 enum queue_authorization topics_authorization_of(uint32_t kind);
 
 /* Returns true if the encoded queue operation `op` may be applied. `origin` identifies the current process of the node
- * that submitted it (base_node/routing/request_origin.h). */
+ * that submitted it (state_machine/request_origin.h). */
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin);
 /* Returns true if the encoded operation `op` may be applied to the topic directory. `node` is the ID of the node that
  * submitted it, and `origin` identifies that node's current process. */

@@ -3,7 +3,7 @@
 #define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_BUDGET_H
 
 #include "nodes/queue_node/machine/queue_sm.h"
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 
 struct partition;
 struct position;

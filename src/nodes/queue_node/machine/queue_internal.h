@@ -1,4 +1,4 @@
-/* Inside the queue state machine: its records, shared by the files of this room. The stream commands (keyspace/commands/streams/stream_state.h) also read them.
+/* Inside the queue state machine: its records, shared by the files of this room. The stream commands (replicated/commands/streams/stream_state.h) also read them.
  *
  * A topic has partitions; a partition has offsets [start, end) and positions; a position (a consumer group at a partition) has pends,
  * one for each message that was taken up and is not done: in flight, available again, waiting, behind its key, or dead.
@@ -14,7 +14,7 @@
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "nodes/queue_node/machine/queue_vec.h"
-#include "nodes/tenants/tenant_rule.h"
+#include "nodes/state_machine/tenant_rule.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/limits.h"

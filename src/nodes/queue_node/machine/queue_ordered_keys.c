@@ -1,7 +1,7 @@
 /* Implements queue_ordered_keys.h. */
 #include "nodes/queue_node/machine/queue_ordered_keys.h"
 
-#include "nodes/queue_node/log/message.h"
+#include "nodes/queue_node/machine/message.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 #include <sodium.h>
 

@@ -452,7 +452,7 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     if (budget_refuses_message(sm, p, it) && !budget_exempts_message(sm, p, it)) {
         return PUBLISH_NO_MEMORY;
     }
-    /* Commands, scripts and transactions have been admitted as a whole (keyspace/engine/disk_admission.h). */
+    /* Commands, scripts and transactions have been admitted as a whole (replicated/engine/disk_admission.h). */
     uint8_t disk_level = sm->levels.disk[t->database];
     if (disk_level != LEVEL_AMPLE && sm->replies == NULL && !sm->in_command && !budget_exempts_message(sm, p, it)) {
         return disk_level == LEVEL_SCARCE ? PUBLISH_NO_CHUNKS : PUBLISH_NO_DISK;

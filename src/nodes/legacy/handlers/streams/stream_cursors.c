@@ -3,7 +3,7 @@
 #include "nodes/legacy/handlers/streams/streams.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 
 /* The lookup of one "$". multi.name holds an array of them. */
 struct stream_end {

@@ -1,6 +1,6 @@
 /* Parses the integers, stream IDs and range bounds in the arguments of stream commands, by the same rules as Redis. */
 #include "nodes/legacy/handlers/streams/streams.h"
-#include "nodes/keyspace/engine/engine.h"
+#include "nodes/replicated/engine/engine.h"
 #include "utils/number.h"
 
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out)

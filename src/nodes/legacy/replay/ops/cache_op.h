@@ -7,7 +7,7 @@
 #ifndef SYN_NODES_LEGACY_REPLAY_OPS_CACHE_OP_H
 #define SYN_NODES_LEGACY_REPLAY_OPS_CACHE_OP_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
 
 /* argv: the whole command with its name in any case, for one key (argv[1]; where cache_op_is_object, argv[2]): GET,
  * SET, ... OBJECT IDLETIME has one word more, the seconds. False: `error` has one RESP error, and *access is set if

@@ -2,8 +2,8 @@
 #ifndef SYN_NODES_LEGACY_REPLAY_OPS_CACHE_OP_INTERNAL_H
 #define SYN_NODES_LEGACY_REPLAY_OPS_CACHE_OP_INTERNAL_H
 
-#include "nodes/cache_node/ops/cache_ops.h"
-#include "nodes/cache_node/ops/cache_real.h"
+#include "nodes/replicated/string_ops/cache_ops.h"
+#include "nodes/replicated/string_ops/cache_real.h"
 #include "utils/number.h"
 
 /* What an op does. Numbers are in logs: new ones go before their end mark, none is used again. */

@@ -1,0 +1,596 @@
+/* Executes one unit: checks its conditions, runs its steps in order, and enforces its budgets
+ * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
+#include "nodes/replicated/engine/execution.h"
+
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/stats/cross_slot_count.h"
+#include "nodes/replicated/engine/ceiling.h"
+#include "nodes/doors/connections/overload.h"
+#include "nodes/replicated/commands/blocking/handover.h"
+#include "nodes/replicated/engine/disk_admission.h"
+#include "nodes/replicated/engine/reply_limits.h"
+#include "nodes/replicated/engine/memory_admission.h"
+#include "nodes/replicated/engine/script_placement.h"
+#include "nodes/replicated/engine/scripting.h"
+#include "nodes/replicated/engine/unit_notes.h"
+#include "utils/hash.h"
+#include "utils/mutant.h"
+
+enum {
+    KEPT_STEPS = 8,
+    RESULT_HEAD_BYTES = 1 + sizeof(uint32_t), /* the status, and the length of the body */
+    HANDLER_WORK = 3000,                      /* about the cost of an operation on a lock or a queue */
+};
+
+const struct version_limits *command_limits(const struct command_context *c)
+{
+    return c->run->limits;
+}
+
+const struct command *execution_find_command(const struct execution *x, slice_t name)
+{
+    const struct command *cmd = engine_find_command(x->n, name);
+    return cmd != NULL && cmd->cluster_version > x->version ? NULL : cmd;
+}
+
+bool command_lacks_entry(struct command_context *c)
+{
+    struct execution *x = c->run;
+    x->current.needs_log = true;
+    if (x->entry != NULL || x->line != NULL) {
+        return false;
+    }
+    x->current.is_tentative = true;
+    c->stop = STOP_WORK;
+    return true;
+}
+
+bool execution_draw(struct execution *x, uint64_t *bits)
+{
+    struct script_caller *caller = &x->current.caller;
+    *bits = hash_u64(hash_u64(caller->seed) + caller->draws++);
+    return caller->seed != 0;
+}
+
+void execution_note_unseeded_draw(struct execution *x)
+{
+    x->current.needs_log |= x->current.unit != NULL && x->current.unit->flags & UNIT_SCRIPTS;
+}
+
+/* Returns false if the command must not begin outside the log. */
+static bool may_begin(struct command_context *c)
+{
+    struct execution *x = c->run;
+    if (!(c->cmd->flags & CMD_WRITE) || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+        return true;
+    }
+    if (x->entry == NULL && x->line == NULL) {
+        x->current.is_tentative = true;
+        bool is_poll = c->cmd->names[0].kind == NAME_STREAM;
+        if (c->large_arg != 0 || !(is_poll ? group_tries_polls : group_tries_writes)(x->n, x->g)) {
+            return !command_lacks_entry(c);
+        }
+    }
+    return command_is_conditional(c->cmd) || !command_lacks_entry(c);
+}
+
+void execute_command(struct command_context *c)
+{
+    c->reply_start = c->reply->len;
+    c->run->change_counted = false;
+    c->run->current.reply_limit = command_reply_limit(c);
+    c->now_ms = c->run->now_ms;
+    c->wall_ms = c->run->wall_ms;
+    c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
+    if (c->subcommand >= 0 && may_begin(c)) {
+        /* A read converts stored deadlines to Unix time, for which the two clocks must be from the same moment. */
+        if (c->run->current.is_tentative && c->run->tentative_wall_ms != 0 && !(c->cmd->flags & CMD_READ)) {
+            c->wall_ms = c->run->tentative_wall_ms;
+        }
+        if (c->cmd->traits & TRAIT_RUNS_SCRIPT) {
+            slot_span_add_command(&c->run->current.slots, c->cmd, c->argv, c->argc, c->db);
+        }
+        c->cmd->exec(c);
+        if (c->run->saw_topic || c->cmd->flags & CMD_REPLY_AUDITED) {
+            unit_notes_add_command(c);
+        }
+    }
+    if (c->stop != STOP_NONE) {
+        /* A script must not catch the error if it has written, or if its limit would be higher in an entry. */
+        if (c->in_script && (c->run->current.changed || c->run->entry == NULL) && command_limits(c)->runs_to_end) {
+            c->stop = STOP_WORK;
+        }
+        c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
+        if (c->stop == STOP_WORK) {
+            /* Counting the work may have cost as much as doing it, so it must not be free to repeat. */
+            c->run->current.work_left = 0;
+            if (command_limits(c)->runs_to_end) {
+                ceiling_error(c);
+                return;
+            }
+        }
+        command_error(c, "LIMIT", "%s: this command was not executed, handle fewer elements at a time",
+                      c->stop == STOP_REPLY ? "the reply would be too large"
+                      : c->nested           ? "the transaction or script would process too much data"
+                                            : "the command would process too much data");
+    }
+}
+
+/* A lock or a message may keep the command's arguments in memory, outside CACHE_MEMORY. Charging for them lets the
+ * ceiling bound what one script can store. */
+static uint64_t held_arguments_work(const struct command_context *c)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
+        bytes += c->argv[i].len;
+    }
+    return bytes * HELD_BYTE_WORK;
+}
+
+void command_run_handler(struct command_context *c)
+{
+    struct buf reply = {0};
+    struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
+    const struct version_limits *limits = command_limits(c);
+    bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE);
+    if (uses_service && command_lacks_entry(c)) {
+        return;
+    }
+    if (command_charge(c, uses_service ? HANDLER_WORK : limits->simple_handler_work) &&
+        (!limits->runs_to_end || (call_size_ok(&call, limits) && command_charge(c, held_arguments_work(c))))) {
+        c->cmd->fn(&call);
+    }
+    buf_append_slice(c->reply, buf_slice(&reply));
+    buf_fini(&reply);
+}
+
+void execution_use_service(struct execution *x, uint8_t service)
+{
+    x->current.services |= 1u << service;
+    execution_count_change(x);
+    x->current.changed = x->changed_services = true;
+    x->current.reversible = false;
+}
+
+void execution_fini(struct execution *x)
+{
+    buf_fini(&x->keys_read);
+    buf_fini(&x->script_calls);
+    buf_fini(&x->notes);
+    buf_fini(&x->stream_names);
+    buf_fini(&x->open_names);
+    buf_fini(&x->undo.records);
+    buf_fini(&x->line_writes);
+    buf_fini(&x->other_writes);
+    buf_fini(&x->causes);
+}
+
+/* --- Steps */
+
+const struct service *step_service(const struct step *s)
+{
+    const struct service *service = service_by_id(s->service);
+    return service != NULL && service->id == s->service && service->txn_ops != NULL && !service->cached_remotely
+               ? service
+               : NULL;
+}
+
+bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part)
+{
+    struct reader r = reader_of(u->steps);
+    bool valid = true;
+    for (struct step s; valid && step_next(&r, &s);) {
+        if (s.kind == STEP_SERVICE_OP && s.service == service->id) {
+            valid = service->txn_ops->add_op(n, part, s.query, s.bytes);
+        }
+    }
+    return valid && r.ok;
+}
+
+static struct applied_op service_op(const struct execution *x, uint8_t service, const struct buf *part)
+{
+    struct applied_op op = *x->entry;
+    op.id = service;
+    op.op = buf_slice(part);
+    return op;
+}
+
+/* Appends the length-prefixed reply of a lock or queue operation. */
+static void run_service_op(struct execution *x, const struct step *s, bool is_validated, struct buf *out)
+{
+    const struct txn_ops *ops = step_service(s)->txn_ops;
+    struct buf part = {0};
+    ops->add_op(x->n, &part, s->query, s->bytes);
+    struct applied_op op = service_op(x, s->service, &part);
+    op.is_validated = is_validated;
+    execution_use_service(x, s->service);
+    ops->apply(x->n, x->g, &op, out);
+    buf_fini(&part);
+}
+
+void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result)
+{
+    run_service_op(x, &(struct step){.service = service, .bytes = op}, false, result);
+    buf_consume(result, sizeof(uint32_t));
+}
+
+/* Returns the row for a step, or NULL if no node of this release would have sent the step. */
+static const struct command *step_command(struct execution *x, const struct step *s)
+{
+    slice_t name = s->few[0];
+    if (!slice_eq(name, x->last_command_name)) {
+        const struct command *found = execution_find_command(x, name);
+        x->last_command = found != NULL ? found : eviction_command(name, x->version);
+        x->last_command_name = name;
+    }
+    const struct command *cmd = x->last_command;
+    bool valid = cmd != NULL && command_arity_ok(cmd, s->argc) && !(cmd->traits & TRAIT_SCRIPTS_ONLY) &&
+                 (x->entry != NULL || cmd->flags & (CMD_READ | CMD_WRITE)) &&
+                 (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
+                 (!(cmd->traits & TRAIT_RUNS_SCRIPT) || x->current.unit->flags & UNIT_SCRIPTS);
+    return valid ? cmd : NULL;
+}
+
+/* Returns the limit at which the command was stopped before its first change, if any. */
+static enum command_stop run_command(struct execution *x, const struct command *cmd, const struct step *s,
+                                     struct buf *out)
+{
+    struct step_arguments args;
+    bool has_many = s->argc > STEP_FEW_ARGUMENTS;
+    if (has_many) {
+        step_arguments_init(&args, s);
+    }
+    uint8_t flags = x->current.unit->flags;
+    struct command_context c = {.cmd = cmd,
+                                .argv = has_many ? args.argv : s->few,
+                                .argc = s->argc,
+                                .reply = out,
+                                .db = s->db,
+                                .proto = flags & UNIT_RESP3 ? 3 : 2,
+                                .large_arg = s->large_arg,
+                                .nested = flags & UNIT_TRANSACTION,
+                                .run = x};
+    x->current.large_stored = false;
+    x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
+    /* A running cluster counts a transaction at the client's node, of which a standby knows nothing. */
+    if (c.nested && x->n->switching.is_standby && (cmd->group == NULL || strcmp(cmd->group, "pubsub") != 0)) {
+        slot_span_add_command(&x->current.slots, cmd, c.argv, c.argc, c.db);
+    }
+    if (!disk_is_short(x) || c.nested || disk_admits_command(&c)) {
+        execute_command(&c);
+    }
+    if (s->large_arg != 0 && !x->current.large_stored && x->entry != NULL) {
+        cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
+    }
+    if (has_many) {
+        step_arguments_fini(&args);
+    }
+    return c.stop;
+}
+
+/* --- The conditions of a transaction */
+
+static enum unit_status refuse(struct buf *out, const char *word, const char *text)
+{
+    resp_error(out, word, "%s", text);
+    return UNIT_REFUSED;
+}
+
+static enum unit_status refuse_malformed(struct buf *out)
+{
+    return refuse(out, "ERR", "the request is malformed: nothing was done, check that all nodes run the same release");
+}
+
+static enum unit_status refuse_exhausted(const struct execution *x, enum exhausted what, struct buf *out)
+{
+    if (what == EXHAUSTED_MEMORY && x->current.disk_refused != 0) {
+        disk_refuse(x, x->current.disk_refused - 1u, out);
+        return UNIT_REFUSED;
+    }
+    if (what == EXHAUSTED_MEMORY) {
+        refuse(out, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+        if (x->version >= FEATURE_TENANTS) {
+            tenant_put_refusal(out, x->current.full_database, RESOURCE_KEYS);
+        }
+        return UNIT_REFUSED;
+    }
+    if (what == EXHAUSTED_WORK) {
+        return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
+    }
+    resp_error(out, "LIMIT", "the replies would have more than %u MiB: nothing was done, read less at a time",
+               x->limits->reply_bytes >> 20);
+    return UNIT_REFUSED;
+}
+
+/* Ends a transaction that has written and then reached the ceiling. Its later commands must not run, because they may
+ * delete what the failed one was meant to read. */
+static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
+{
+    ceiling_report(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : "WORK_CEILING", NULL);
+    resp_error(
+        out, "LIMIT",
+        "the transaction was stopped at its command %u, where it reached the ceiling for %s: its earlier writes remain",
+        command, x->current.exhausted == EXHAUSTED_REPLY ? "replies" : "work or script memory");
+    return UNIT_REFUSED;
+}
+
+/* Returns true if the command has the option "FENCE resource token", and its key has seen a newer token. */
+static bool is_fenced(const struct execution *x, const struct command *cmd, const struct step *s)
+{
+    struct step_arguments args;
+    struct name_range range = {0};
+    bool fenced = false;
+    step_arguments_init(&args, s);
+    while (!fenced && command_next_names(cmd, args.argv, s->argc, &range)) {
+        uint64_t token;
+        if (range.no_db_prefix && range.at + 1 < s->argc && digits_u64(args.argv[range.at + 1], &token)) {
+            fenced = cache_sm_is_fenced(cache_machine(x->g), args.argv[1], args.argv[range.at], token);
+        }
+    }
+    step_arguments_fini(&args);
+    return fenced;
+}
+
+static enum unit_status check_services(struct execution *x, uint32_t services, struct buf *out)
+{
+    enum unit_status status = UNIT_DONE;
+    for (; services != 0 && status == UNIT_DONE; services &= services - 1) {
+        const struct service *service = service_by_id((uint8_t)__builtin_ctz(services));
+        struct buf part = {0};
+        if (!unit_service_part(x->n, x->current.unit, service, &part)) {
+            status = refuse_malformed(out);
+        } else {
+            struct applied_op op = service_op(x, service->id, &part);
+            enum txn_verdict verdict = service->txn_ops->validate(x->g, &op, out);
+            status = verdict == TXN_OK ? UNIT_DONE : verdict == TXN_UNREGISTERED ? UNIT_UNREGISTERED : UNIT_REFUSED;
+        }
+        buf_fini(&part);
+    }
+    return status;
+}
+
+/* The first steps of a transaction stay decoded between its check and its execution. */
+struct checked_steps {
+    struct checked_step {
+        struct step step;
+        const struct command *cmd; /* NULL unless the step is a command */
+    } kept[KEPT_STEPS + 1];        /* The last element holds each of the other steps in turn. */
+    uint32_t count;                /* of all steps */
+    struct reader others;
+};
+
+/* Decodes the next step into its element of `steps`. Returns NULL at the end, or if the step is malformed. */
+static const struct checked_step *decode_step(struct execution *x, struct reader *r, struct checked_steps *steps,
+                                              uint32_t index)
+{
+    struct checked_step *next = &steps->kept[index < KEPT_STEPS ? index : KEPT_STEPS];
+    if (reader_left(r) == 0 || !step_next(r, &next->step)) {
+        return NULL;
+    }
+    next->cmd = next->step.kind == STEP_COMMAND ? step_command(x, &next->step) : NULL;
+    return next;
+}
+
+static void add_growth(struct transaction_growth *growth, const struct command *cmd, const struct step *s)
+{
+    if (cmd->traits & TRAIT_GROWS && cmd->names[0].kind == NAME_KEY) {
+        growth->bytes += s->bytes.len;
+        growth->databases |= 1u << memory_charged_database(cmd, s->few, s->argc, s->db);
+    } else if (cmd->traits & TRAIT_RUNS_SCRIPT ||
+               (cmd->names[0].kind == NAME_STREAM && cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_FREES))) {
+        growth->others |= 1u << memory_charged_database(cmd, s->few, s->argc, s->db);
+    }
+}
+
+/* Decides, before anything changes, whether the transaction may run. */
+static enum unit_status check_transaction(struct execution *x, const struct batch *b, struct checked_steps *steps,
+                                          struct buf *out)
+{
+    struct reader r = reader_of(x->current.unit->steps);
+    struct cache_sm *store = cache_machine(x->g);
+    uint32_t services = 0, commands = 0;
+    struct transaction_growth growth = {0};
+    bool changed = false, fenced = false;
+    steps->count = 0;
+    for (const struct checked_step *next; (next = decode_step(x, &r, steps, steps->count)) != NULL;) {
+        const struct step *s = &next->step;
+        const struct command *cmd = next->cmd;
+        if (++steps->count == KEPT_STEPS) {
+            steps->others = r;
+        }
+        commands += s->kind != STEP_WATCH;
+        if (s->kind == STEP_WATCH) {
+            x->current.reads_cached_state = true;
+            changed = changed ||
+                      (cache_sm_changed_since(store, s->bytes, x->now_ms, s->index, s->was) && !MUTANT("ENGINE_WATCH"));
+        } else if (cmd != NULL) {
+            fenced = fenced ||
+                     (cmd->names[1].no_db_prefix && s->argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, s));
+            add_growth(&growth, cmd, s);
+        } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(s)) {
+            services |= 1u << s->service;
+        } else {
+            return refuse_malformed(out);
+        }
+    }
+    if (!r.ok || commands > x->limits->unit_commands) {
+        return refuse_malformed(out);
+    }
+    enum unit_status status = check_services(x, services, out);
+    if (status != UNIT_DONE || changed) {
+        return status != UNIT_DONE ? status : UNIT_WATCH_FAILED;
+    }
+    if (fenced) {
+        x->current.needs_log = true; /* A fencing check never relies on a lease. */
+        return refuse(out, "FENCED",
+                      "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
+                      "was done");
+    }
+    if (disk_is_short(x) && !disk_admits_transaction(x, out)) {
+        return UNIT_REFUSED;
+    }
+    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
+}
+
+/* --- Units */
+
+static enum unit_status run_transaction(struct execution *x, const struct batch *b, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    struct checked_steps steps;
+    size_t start = out->len;
+    enum unit_status status = check_transaction(x, b, &steps, out);
+    u->reversible = true;
+    for (uint32_t i = 0, commands = 0; status == UNIT_DONE && i < steps.count; i++) {
+        const struct checked_step *next = i < KEPT_STEPS ? &steps.kept[i] : decode_step(x, &steps.others, &steps, i);
+        const struct step *s = &next->step;
+        size_t at = out->len, body = at + sizeof(uint32_t);
+        enum command_stop stop = STOP_NONE;
+        u->replied_bytes = body - start;
+        if (s->kind == STEP_SERVICE_OP) {
+            run_service_op(x, s, true, out);
+        } else if (s->kind == STEP_COMMAND) {
+            buf_put_u32(out, 0);
+            stop = run_command(x, next->cmd, s, out);
+        } else {
+            continue;
+        }
+        /* The reply to a lock or queue write is short, and the client's node needs it in its own format. */
+        if (out->len - start > UNIT_REPLY_BYTES && (s->kind == STEP_COMMAND || s->query)) {
+            transaction_limit_replies(x, stop, out, start, body);
+        }
+        le32_put(out->ptr + at, (uint32_t)(out->len - body));
+        commands++;
+        if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
+            out->len = start;
+            status = refuse_exhausted(x, u->exhausted, out);
+        } else if (u->exhausted >= EXHAUSTED_WORK && x->limits->runs_to_end) {
+            out->len = start;
+            undo_log_end(x, false);
+            return stop_at_ceiling(x, commands, out);
+        }
+    }
+    undo_log_end(x, status != UNIT_DONE);
+    return status;
+}
+
+static enum unit_status run_single(struct execution *x, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    struct reader r = reader_of(u->unit->steps);
+    struct step s;
+    bool single = step_next(&r, &s) && reader_done(&r);
+    if (single && s.kind == STEP_HANDOVER && handover_execute(x, s.bytes, out)) {
+        undo_log_end(x, false);
+        return UNIT_DONE;
+    }
+    const struct command *cmd = single && s.kind == STEP_COMMAND ? step_command(x, &s) : NULL;
+    if (cmd == NULL) {
+        return refuse_malformed(out);
+    }
+    u->reversible = cmd->traits & TRAIT_GROWS && cmd->last_key != cmd->first_key;
+    run_command(x, cmd, &s, out);
+    undo_log_end(x, u->reversible && u->exhausted != EXHAUSTED_NOTHING);
+    return u->handed_back ? UNIT_HANDED_BACK : u->needs_entries ? UNIT_NEEDS_ENTRIES : UNIT_DONE;
+}
+
+static void finish_services(struct execution *x)
+{
+    /* The unit may have copied into a message what it read from an entry that is not settled. */
+    x->uses_cached_state |= x->current.services != 0 && x->current.reads_cached_state;
+    for (uint32_t left = x->current.services; left != 0; left &= left - 1) {
+        const struct txn_ops *ops = service_by_id((uint8_t)__builtin_ctz(left))->txn_ops;
+        if (ops->finish != NULL) {
+            ops->finish(x->n, x->g, x->entry);
+        }
+    }
+}
+
+/* Reserves the head of the current unit's result, and returns the offset of its body. */
+static inline size_t begin_result(struct execution *x, struct buf *out)
+{
+    buf_reserve(out, RESULT_HEAD_BYTES);
+    buf_clear(&x->keys_read);
+    buf_clear(&x->notes);
+    return out->len += RESULT_HEAD_BYTES;
+}
+
+/* Completes the result whose body begins at the offset `body`. */
+static inline void end_result(const struct execution *x, enum unit_status status, struct buf *out, size_t body)
+{
+    const struct unit_state *u = &x->current;
+    out->ptr[body - RESULT_HEAD_BYTES] = (uint8_t)status;
+    le32_put(out->ptr + body - sizeof(uint32_t), (uint32_t)(out->len - body));
+    if (u->unit->flags & UNIT_LINE) {
+        bool repeatable = status == UNIT_DONE && out->len > body && out->ptr[body] != '-' && !u->needs_store;
+        buf_put_u8(out, !repeatable     ? LINE_OUTCOME_UNKNOWN
+                        : u->overwrites ? LINE_OUTCOME_OVERWRITE
+                                        : LINE_OUTCOME_REPEAT);
+        buf_put_u64(out, u->version);
+        buf_put_u64(out, u->changed ? x->entry->index : u->version);
+    }
+    if (u->unit->flags & UNIT_TRACKED) {
+        /* A single byte is no valid list. It makes the client's node invalidate everything. */
+        buf_put_bytes(out, x->keys_read.len <= KEYS_READ_BYTES ? buf_slice(&x->keys_read) : SLICE_LIT("*"));
+    }
+    if (x->notes.len > 0) {
+        out->ptr[body - RESULT_HEAD_BYTES] |= UNIT_HAS_NOTES;
+        buf_put_bytes(out, buf_slice(&x->notes));
+    }
+}
+
+void postpone_unit(struct execution *x, enum unit_status status, struct buf *out)
+{
+    end_result(x, status, out, begin_result(x, out));
+}
+
+/* Returns true if the result of a unit that has run outside the log does not count. */
+static bool must_retreat(const struct execution *x)
+{
+    const struct unit_state *u = &x->current;
+    return u->needs_log || (u->is_tentative && x->client_fetches) ||
+           (u->exhausted == EXHAUSTED_WORK && (x->must_be_short || u->is_tentative));
+}
+
+enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out)
+{
+    struct unit_state *u = &x->current;
+    size_t body = begin_result(x, out), calls = x->script_calls.len;
+    uint64_t *counters = x->n->counters.total;
+    uint64_t hits = counters[COUNTER_KEY_HITS], misses = counters[COUNTER_KEY_MISSES];
+    bool has_scripts = u->unit->flags & UNIT_SCRIPTS;
+    enum unit_status status = has_scripts ? scripts_begin_unit(x, b, out) : UNIT_DONE;
+    if (status == UNIT_DONE) {
+        status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
+        /* A blocking pop limits its own reply, which its result wraps in another format. */
+        if ((out->len - body > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY) &&
+            u->unit->steps.ptr[0] != STEP_HANDOVER) {
+            status = unit_limit_reply(x, status, out, body);
+        }
+        finish_services(x);
+    }
+    if (has_scripts) {
+        scripts_end_unit(x);
+        if (x->n->layout.n_classes > 0) {
+            status = script_placement_end(x, status, out, body);
+        }
+    }
+    if (unit_awaits_memory(u)) {
+        out->len = body;
+        status = UNIT_AWAITS_BUDGET;
+    }
+    if (x->entry == NULL && must_retreat(x)) {
+        out->len = body;
+        status = UNIT_NEEDS_LOG;
+        /* The unit is counted when it runs again. */
+        counters[COUNTER_KEY_HITS] = hits;
+        counters[COUNTER_KEY_MISSES] = misses;
+        x->script_calls.len = calls;
+    }
+    if (u->slots.several && status == UNIT_DONE && !x->is_prediction &&
+        (x->entry == NULL || x->n->switching.is_standby || group_is_primary(x->g))) {
+        cross_slot_count(x->n, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND, true);
+    }
+    end_result(x, status, out, body);
+    return status;
+}

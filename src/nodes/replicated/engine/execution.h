@@ -1,0 +1,239 @@
+/* The state of the engine while it executes a batch on a replica, or one command on a cached copy. Functions for plain
+ * keys do not need this header. Streams, scripts, locks and queues do, because their data lies outside the key table.
+ */
+#ifndef SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
+#define SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/stats/slot_span.h"
+#include "nodes/replicated/engine/engine.h"
+#include "nodes/replicated/engine/unit.h"
+#include "nodes/node_state.h"
+#include "nodes/service.h"
+#include "utils/list.h"
+#include "utils/map.h"
+
+enum {
+    /* A reply above this size is long. In cluster version 8 it is the limit of a unit, whose batch must fit a frame. */
+    UNIT_REPLY_BYTES = LIMIT_FRAME_BYTES / 4 * 3,
+    KEYS_READ_BYTES = 256 * 1024, /* the longest list of keys that a tracked unit reports */
+};
+
+/* The limit that a command has run into. */
+enum exhausted { EXHAUSTED_NOTHING, EXHAUSTED_MEMORY, EXHAUSTED_WORK, EXHAUSTED_REPLY };
+
+/* The client whose scripts a unit runs. */
+struct script_caller {
+    uint64_t user;
+    struct access_rights *rights; /* NULL if the user may do everything */
+    size_t rule_bytes;
+    slice_t receiver_counts; /* see receiver_counts.h */
+    uint64_t lock_ttl_ms;    /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
+    uint64_t seed;           /* of the unit's random numbers, or 0 if it carries none */
+    uint64_t draws;          /* how many numbers have been derived from the seed */
+    bool is_local;           /* The client is connected to this node. This must not influence a result. */
+};
+
+/* What the engine knows about the unit that it is executing. It is reset for each unit. */
+struct unit_state {
+    const struct unit *unit; /* NULL on a cached copy */
+    int64_t work_left;
+    uint64_t script_command_work; /* what its scripts' commands have used of SCRIPT_COMMAND_WORK */
+    enum exhausted exhausted;
+    size_t reply_limit; /* the size beyond which the reply of the running command is of no use */
+    bool changed;       /* the unit has had an effect */
+    /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
+    bool reversible;
+    bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
+    bool must_not_store;     /* its script was admitted to full memory only to renew or delete */
+    bool disk_granted;       /* it drains, and may write to a database that lacks disk space (disk_admission.h) */
+    uint8_t disk_refused;    /* 1 plus the database for which its script was refused disk space, or 0 */
+    bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
+    bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
+    bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
+    bool reached_ceiling;    /* see ceiling_report() */
+    bool overwrites;         /* see key_overwritten() */
+    bool needs_store;        /* the command used something that a cached copy does not have */
+    bool needs_log;          /* see command_lacks_entry(); it is also set in an entry */
+    bool is_tentative;       /* it runs a write or script outside the log, and gives up instead of reaching a limit */
+    bool needs_entries;      /* see UNIT_NEEDS_ENTRIES */
+    bool handed_back;        /* see UNIT_HANDED_BACK */
+    bool is_pipelined;       /* the batch has other units of the same client */
+    bool has_long_reply;     /* see legacy/handlers/long_reply.h */
+    bool large_stored;       /* the command's large argument became the value of a key */
+    bool placed;             /* its script has used the data of this group (script_placement.h) */
+    bool called_write;       /* its script has called a write other than a generic one, such as PUBLISH */
+    bool redirected;         /* its script must run in `other_group` instead */
+    uint16_t other_group;
+    uint16_t admitted_databases; /* a bit for each database whose memory limit it may exceed */
+    uint8_t full_database;       /* the one that was last refused memory */
+    /* The slots that its scripts and patterns have used. */
+    struct slot_span slots;
+    uint64_t range_bytes; /* the estimated size of the ranges for which its reply has placeholders */
+    uint64_t cause;       /* what its invalidations name as their cause (write_cause.h) */
+    uint64_t version;     /* the version that the key of a UNIT_LINE had */
+    size_t replied_bytes; /* the size of the replies to the transaction's earlier steps */
+    uint32_t services;    /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;       /* the number of commands that the unit's scripts have called */
+    struct script_caller caller;
+};
+
+/* The previous states of the keys that a reversible unit has changed (key_access.c). */
+struct undo_log {
+    struct buf records;
+    struct map by_name; /* the names of all but the first few records */
+    size_t bytes;
+};
+
+struct execution {
+    struct node *n;
+    struct node_group *g;
+    /* The entry that is being applied. It is NULL for a read outside the log, and on a cached copy. */
+    const struct applied_op *entry;
+    /* The cluster version that decides how the execution behaves, and its limits (execution_choose_version). */
+    uint32_t version;
+    const struct version_limits *limits;
+    uint64_t now_ms, wall_ms;
+    /* Outside the log, the `wall_ms` that the batch would have in an entry, or 0. Tentative units use it. */
+    uint64_t tentative_wall_ms;
+    struct attached_pops *attached; /* those of the entry, or NULL */
+    /* `checks_expiry` is set for a read outside the log while unapplied entries could prevent an expiry up to `now_ms`.
+     * `saw_expiry` then records that the result may depend on such an expiry (reads_may_repeat). */
+    bool checks_expiry, saw_expiry;
+    bool saw_topic; /* A stream command has used a topic that belongs to no key, which the lease does not cover. */
+
+    /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
+    const struct cache_item *line;
+    struct cache_change *line_change;
+    bool is_prefetch;    /* The read only fetches a cached copy, and counts as neither a hit nor a miss. */
+    bool is_prediction;  /* The result is discarded, so the execution must leave no trace (predictions.h). */
+    bool change_counted; /* The current command has been counted in node_group.changes. */
+
+    struct dry_run *dry_run; /* set while a prediction looks for a script's first write (space_need.h) */
+
+    /* A command increments this to get a number that no other command of the batch has, even in another unit. */
+    uint32_t serial;
+
+    /* The command that was looked up last, because the units of a batch often have the same one. */
+    const struct command *last_command;
+    slice_t last_command_name;
+
+    /* Hashes of parts of streams that the batch has been charged for reading at once (stream_entries.c). */
+    uint32_t marks_read[8];
+
+    struct unit_state current;
+    uint32_t scripts_run; /* by the whole batch */
+    /* The requesting node has yet to take earlier long replies. Its long reads, and all its units in an entry, wait. */
+    bool requester_is_full;
+    /* The batch is read outside the log under PBFT, where peers would take a replica that is busy alone for faulty. A
+     * unit that needs more than LIMIT_UNIT_WORK ends as UNIT_NEEDS_LOG. */
+    bool must_be_short;
+    /* An earlier reply to the current client has placeholders, and may yet show a later state than this batch. */
+    bool client_fetches;
+    bool long_read_waits; /* a read of the batch has been deferred for lack of room for its long reply */
+    struct undo_log undo;
+    struct buf stream_names; /* those that the current script has used in a stream group (script_placement.c) */
+    struct buf open_names;   /* see redirection.names */
+    slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
+    struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED or a prediction */
+    struct buf notes;        /* of the current unit (unit_notes.h) */
+    struct buf script_calls; /* of the scripts that have run outside the log (script_calls.h) */
+
+    /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
+    struct buf line_writes, other_writes;
+    struct buf causes; /* see command_writes.causes; kept only at the leader */
+    uint64_t clear_cause;
+    uint32_t cleared; /* a bit for each database whose keys were all deleted, which those lists do not show */
+    /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
+    bool uses_cached_state, changed_services;
+};
+
+/* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
+const struct command *engine_find_command(struct node *n, slice_t name);
+
+/* Sets x->version and x->limits from `n`, `g` and `entry`. Call it before the execution's first command. */
+static inline void execution_choose_version(struct execution *x)
+{
+    /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
+    x->version = x->entry != NULL ? x->g->cluster_version
+                 : x->g != NULL   ? cluster_version_of(x->n, x->g)
+                                  : x->n->cluster_version;
+    x->limits = version_limits(x->version);
+}
+
+/* Returns true if the group's leader runs an XREADGROUP that finds nothing outside the log. */
+static inline bool group_tries_polls(const struct node *n, const struct node_group *g)
+{
+    return !consensus_is_bft(n->opt.protocol) && n->cluster_version >= FEATURE_LEASE_READS &&
+           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
+}
+
+/* Returns true if the group's leader runs writes that change nothing outside the log. With write-back it cannot tell,
+ * because another node may have a newer value. */
+static inline bool group_tries_writes(const struct node *n, const struct node_group *g)
+{
+    return !n->opt.cache_back && group_tries_polls(n, g);
+}
+
+/* Works like engine_find_command(), but returns NULL for a row that is newer than x->version. */
+const struct command *execution_find_command(const struct execution *x, slice_t name);
+
+/* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
+void execute_command(struct command_context *c);
+
+/* Sets *bits to the next random number of the current unit, which is the same in every run of that unit. Returns false
+ * if the unit carries no seed. The caller then uses another source, and must call execution_note_unseeded_draw(). */
+bool execution_draw(struct execution *x, uint64_t *bits);
+
+/* Notes that another run of the unit would draw other numbers. Its scripts then need an entry whatever they have drawn,
+ * or those that write by chance would have to be lucky twice. */
+void execution_note_unseeded_draw(struct execution *x);
+
+/* Counts the current command as a change in INFO, once however often this is called. */
+static inline void execution_count_change(struct execution *x)
+{
+    x->g->changes += x->entry != NULL && !x->change_counted;
+    x->change_counted = true;
+}
+
+/* At the leader, records the current unit as the cause of the keys in other_writes from the offset `written` on. */
+void execution_note_cause(struct execution *x, size_t written);
+
+/* Executes the current unit, appends its result, and returns its status. */
+enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);
+
+/* Appends the result of a unit that is not executed now, and that its node will resend. */
+void postpone_unit(struct execution *x, enum unit_status status, struct buf *out);
+
+/* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch
+ * needs a session that the group does not know. *work receives the work that the commands have done. */
+bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);
+
+/* Returns the access_id_user() of the client whose script has called the command (scripting.c). */
+uint64_t script_user(const struct command_context *c);
+
+/* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
+ * txn_ops.finish is called when the unit ends. */
+void execution_use_service(struct execution *x, uint8_t service);
+
+/* Applies a lock or queue operation for a script. `result` must be empty, and receives the operation's result. */
+void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result);
+
+/* Returns the service of a STEP_SERVICE_OP, or NULL if it takes no part in transactions. */
+const struct service *step_service(const struct step *s);
+
+/* Appends the unit's operations for `service` as one part (txn_ops.add_op). Returns false if one of them is invalid. */
+bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part);
+
+/* Empties the undo log (key_access.c). If `restore` is true, it first restores the keys in it, and drops the messages
+ * that the unit has published. */
+void undo_log_end(struct execution *x, bool restore);
+
+/* Declares that the command uses something that a cached copy does not have. On a cached copy it returns false. The
+ * command must then return, and is sent to the leader. */
+bool command_needs_store(struct command_context *c);
+
+/* Frees the buffers of an execution. */
+void execution_fini(struct execution *x);
+
+#endif

@@ -1,0 +1,11 @@
+/* The commands about connections that scripts may call from cluster version 9 on: SELECT, WAIT and WAITAOF, and from
+ * version 10 on PUBSUB. Replicas know nothing about connections, so these commands have rows of their own. */
+#ifndef SYN_NODES_REPLICATED_ENGINE_SCRIPT_STAND_INS_H
+#define SYN_NODES_REPLICATED_ENGINE_SCRIPT_STAND_INS_H
+
+#include "nodes/replicated/engine/execution.h"
+
+/* Works like execution_find_command(), but also finds those rows. */
+const struct command *script_find_command(const struct execution *x, slice_t name);
+
+#endif

@@ -1,0 +1,49 @@
+/* The replicated state of the command engine. It remembers the replies to recent batches, so that a request which is
+ * resent after a change of leader is not applied twice (state_machine/dedup.h), the group's scripts, the
+ * handovers of blocking pops, and the large units that are being uploaded. */
+#ifndef SYN_NODES_REPLICATED_MACHINE_ENGINE_MACHINE_H
+#define SYN_NODES_REPLICATED_MACHINE_ENGINE_MACHINE_H
+
+#include "nodes/replicated/machine/ceiling_state.h"
+#include "nodes/replicated/machine/expired_moves.h"
+#include "nodes/replicated/machine/handover_table.h"
+#include "nodes/replicated/machine/policy_table.h"
+#include "nodes/replicated/machine/script_table.h"
+#include "nodes/replicated/machine/upload_table.h"
+#include "nodes/node_state.h"
+#include "nodes/state_machine/dedup.h"
+#include "nodes/state_machine/snapshot_records.h"
+#include "nodes/state_machine/snapshot_writer.h"
+
+struct engine_machine {
+    struct dedup dedup;
+    struct script_table scripts;
+    struct policy_table policies; /* the eviction policies */
+    struct ceiling_state ceiling;
+    struct handover_table handovers;
+    struct expired_moves expired_moves;
+    struct upload_table uploads;
+    struct snap_writer snap_writer;
+    uint8_t table; /* what the snapshot is writing: a deduplication table, scripts, handovers or uploads */
+    bool empty;    /* true if no entry preceded the current snapshot */
+    /* The log time (the group's own clock) of the newest entry, and a digest of all entries and their replies. While
+     * the digest is 0 the snapshot is empty, so that releases without this machine can read the group's snapshot. */
+    uint64_t now_ms, digest;
+    struct record_reader in;
+    bool head, end; /* whether a restore has read the head record and the end record */
+    /* True under PBFT, where no replies are remembered: the protocol itself drops duplicates, and a faulty node could
+     * otherwise fill the memory with remembered replies. */
+    bool no_dedup;
+};
+
+extern const struct machine_ops ENGINE_MACHINE;
+
+/* Implements service.split (engine_split.c). */
+void engine_split(struct group_split *s);
+
+static inline struct engine_machine *engine_machine(const struct node_group *g)
+{
+    return g->machine[SERVICE_ENGINE];
+}
+
+#endif

@@ -1,0 +1,48 @@
+/* The eviction policies of a cluster, as each group stores them (docs/internals/eviction.md, "Policies"). */
+#ifndef SYN_NODES_REPLICATED_MACHINE_POLICY_TABLE_H
+#define SYN_NODES_REPLICATED_MACHINE_POLICY_TABLE_H
+
+#include "utils/settings/eviction_policy.h"
+#include "utils/settings/key_event_classes.h"
+
+struct policy_table {
+    uint64_t version;                 /* grows with every change; 0 if there has been none */
+    struct policy_choices configured; /* from the setting MAXMEMORY_POLICY */
+    struct policy_choices overrides;  /* from CONFIG SET */
+    /* notify-keyspace-events shares the table, because every group needs it too. If this lacks EVENTS_CHOSEN, each
+     * replica follows its node's setting. */
+    uint32_t key_events;
+    /* The bytes of CONFIG SET maxmemory, or MAX_MEMORY_ALL. If it is 0, which it always is before cluster version 9,
+     * each node follows its CACHE_MEMORY, and the field is not encoded. */
+    uint64_t max_memory;
+    struct quotas quotas; /* There are none before FEATURE_TENANTS. */
+};
+
+/* Returns the policy of a database, which is never POLICY_DEFAULT. A choice for the database comes before one for the
+ * cluster, and at each level CONFIG SET comes before the setting. */
+enum eviction_policy policy_table_lookup(const struct policy_table *t, uint32_t database);
+
+/* Returns the enum key_event_class bits that are in effect on a node whose own setting is `setting`. */
+static inline uint32_t policy_table_key_events(const struct policy_table *t, uint32_t setting)
+{
+    return t->key_events & EVENTS_CHOSEN ? t->key_events : setting;
+}
+
+/* The size of encoded changes without max_memory. An encoded table begins with 8 more bytes. */
+enum { POLICY_CHANGES_BYTES = 2 * sizeof(struct policy_choices) + sizeof(uint32_t) };
+
+/* Appends the optional end of a table or of changes: max_memory, and the quotas that have a bit in `chosen`. */
+void policy_table_put_limits(struct buf *out, uint64_t max_memory, const struct quotas *quotas, uint64_t chosen);
+
+void policy_table_encode(const struct policy_table *t, struct buf *out);
+
+/* Returns false, and leaves *t unchanged, if the bytes are malformed. */
+bool policy_table_decode(slice_t bytes, struct policy_table *t);
+
+/* Reads the choices of the setting and of CONFIG SET over those in the table. Returns false if they are malformed. */
+bool policy_table_read_changes(struct reader *r, struct policy_table *t);
+
+/* Returns a hash of the table, which is 0 while its version is 0. */
+uint64_t policy_table_hash(const struct policy_table *t);
+
+#endif

@@ -1,0 +1,46 @@
+/* The rule by which databases share a limited resource (docs/internals/tenants.md). These functions are pure, so state
+ * machines may call them. */
+#ifndef SYN_NODES_STATE_MACHINE_TENANT_RULE_H
+#define SYN_NODES_STATE_MACHINE_TENANT_RULE_H
+
+#include "utils/database.h"
+
+enum tenant_resource { RESOURCE_KEYS, RESOURCE_QUEUES, RESOURCE_LOCKS, RESOURCE_DISK, RESOURCE_COUNT };
+
+/* A full database may not grow. Only queues refuse anything to a scarce one. LEVEL_EXHAUSTED means that it has also
+ * used up its allowance for draining; tenant_level() never rises to that. The values are stored in the log. */
+enum tenant_level { LEVEL_AMPLE, LEVEL_SCARCE, LEVEL_FULL, LEVEL_EXHAUSTED };
+
+/* The enum tenant_level of each database. `topics` is the highest level of its queues on any node, because the topic
+ * directory creates partitions in other groups. */
+struct tenant_levels {
+    uint8_t queues[DATABASES], locks[DATABASES], disk[DATABASES], topics[DATABASES];
+};
+
+/* One resource on one node. A database may grow while total < limit + reserve * (1 - its use / largest). */
+struct tenant_budget {
+    uint64_t limit; /* 0 means that only quotas apply */
+    uint64_t reserve;
+    uint64_t exempt;  /* Only a quota refuses a database that uses less than this. */
+    uint64_t total;   /* It may include use that belongs to no database. */
+    uint64_t largest; /* the use of the largest database */
+};
+
+/* Returns the budget for a memory setting: a sixteenth of it is the reserve, and a 256th is exempt. */
+struct tenant_budget tenant_memory_budget(uint64_t limit, const uint64_t used[DATABASES]);
+
+/* Returns the use at which a database is refused if the others stay as they are, or UINT64_MAX for never. It may grow
+ * while `used` is less. A quota of 0 means none. */
+uint64_t tenant_limit(struct tenant_budget budget, uint64_t used, uint64_t quota);
+
+/* Returns a database's level. It falls below `previous` only with a margin: half the reserve, and a 32nd of a quota. */
+enum tenant_level tenant_level(struct tenant_budget budget, uint64_t used, uint64_t quota, enum tenant_level previous);
+
+/* Returns "keys", "queues", "locks" or "disk". */
+const char *tenant_resource_name(enum tenant_resource resource);
+
+/* Appends a suffix such as " (database 3, queues)" to an error. If `error` ends with CRLF, the suffix goes before it.
+ */
+void tenant_put_refusal(struct buf *error, uint32_t database, enum tenant_resource resource);
+
+#endif
