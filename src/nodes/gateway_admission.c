@@ -3,6 +3,7 @@
  * This file lists what may proceed, so an operation that is added elsewhere is refused until it is added here. A write
  * must carry the gateway's own origin, and pass the checks that PBFT applies to a member's. */
 #include "nodes/base_node/gateways/gateway_report.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/gateways/relay.h"
 #include "nodes/base_node/peers/link_flow.h"

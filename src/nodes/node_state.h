@@ -254,22 +254,26 @@ static inline struct group_span node_groups_of(const struct node *n, uint8_t ser
 /* Returns true if the group is among those of the service. */
 static inline bool node_group_serves(const struct node *n, uint32_t group, uint8_t service)
 {
-    return group - node_groups_of(n, service).first < node_groups_of(n, service).count;
+    return layout_group_serves(&n->layout, group, service);
 }
-/* Returns the rule by which a service distributes its names over its groups. */
+static inline struct cluster_shape node_shape(const struct node *n)
+{
+    return (struct cluster_shape){.layout = &n->layout,
+                                  .bounds = n->opt.bounds,
+                                  .groups = n->opt.groups,
+                                  .virtual_nodes = n->opt.virtual_nodes,
+                                  .bft_members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0,
+                                  .is_single = n->keyspace_layout.single};
+}
+/* These work like shape_name_spread() and shape_name_group(). They fill in only the fields that those use, because
+ * they run for every command. */
 static inline enum name_spread node_name_spread(const struct node *n, uint8_t service)
 {
-    return n->keyspace_layout.single ? SPREAD_DATABASES : n->layout.spread_of[service];
+    return shape_name_spread(&(struct cluster_shape){&n->layout, .is_single = n->keyspace_layout.single}, service);
 }
-/* Returns the group in which a service stores a key, a lock or the first partition of a topic. `name` includes its
- * database prefix. */
 static inline uint32_t node_name_group(const struct node *n, uint8_t service, slice_t name)
 {
-    if (n->layout.splits.n_splits > 0) {
-        return layout_split_group(&n->layout, service, name);
-    }
-    struct group_span span = node_groups_of(n, service);
-    return span.first + name_place(node_name_spread(n, service), name, span.count);
+    return shape_name_group(&(struct cluster_shape){&n->layout, .is_single = n->keyspace_layout.single}, service, name);
 }
 /* Returns the group that holds the stream of this name: its key, its entries and its consumer groups. */
 static inline uint32_t node_stream_group(const struct node *n, slice_t name)

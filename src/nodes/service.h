@@ -15,7 +15,9 @@
 #include "communication/messages.h"
 #include "consensus/consensus.h"
 #include "nodes/base_node/routing/reply.h"
+#include "nodes/replicated/space_class.h"
 #include "nodes/service_ids.h"
+#include "nodes/state_machine/applied_op.h"
 #include "utils/buf.h"
 #include "utils/hash_ring.h"
 #include "utils/slice.h"
@@ -33,26 +35,6 @@ struct reseed;
 struct request;
 struct tenant_levels;
 struct view;
-
-struct transaction_entry;
-/* One operation of a service, taken from a committed log entry. */
-struct applied_op {
-    uint64_t index, term;
-    uint64_t time_ms; /* the entry's log time (the group's own clock) */
-    uint8_t id;       /* the operation's first byte */
-    slice_t op;       /* the bytes after the first; borrowed for the call */
-    /* Under PBFT, the node that proposed the operation; service.authorize checks whether it was entitled to. It is 0 if
-     * the operation needs no such check. */
-    node_id_t requester;
-    /* Under PBFT, the Unix time on which the replicas agreed. If it is 0, the time in the operation itself applies. */
-    uint64_t wall_ms;
-    uint64_t ticket; /* under PBFT, the requester's sequence number for this proposal (group_propose) */
-    /* Under PBFT, the number that identifies the requester's current process. Request IDs inside the operation must
-     * carry it, so that a node cannot act in another's name (state_machine/request_origin.h). */
-    uint64_t origin;
-    const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
-    bool is_validated;                   /* txn_ops.validate has accepted it, which a script's operations skip. */
-};
 
 /* Receives the result of machine_chunks.read. `chunk` is empty if it cannot be read now. */
 typedef void (*chunk_read_fn)(struct node *n, struct node_group *g, uint64_t arg, slice_t chunk);
@@ -198,16 +180,6 @@ struct txn_ops {
  * applied. That result requires reads_may_repeat. QUERY_NEEDS_ROUND discards the reply too, because the read has used
  * data that a lease does not cover. It is executed again after a ReadIndex round. */
 enum query_result { QUERY_DONE, QUERY_LATER, QUERY_REPEAT, QUERY_NEEDS_ROUND, QUERY_UNKNOWN };
-/* How a write affects disk space. A full disk accepts more of the later kinds (base_node/routing/full_disk.h). */
-enum space_need {
-    SPACE_CONSUMES,
-    SPACE_LITTLE, /* It only reads, acquires a lock, or adds a few bytes to an existing key. */
-    SPACE_RENEWS, /* It extends a lock, a session or an expiry. */
-    SPACE_FREES,
-    SPACE_BULK_DELETION, /* It deletes a database, a topic or a large key, or changes the cluster's members. */
-    SPACE_NONE,          /* It is not written to the log. */
-    SPACE_DEPENDS,       /* It depends on the state, so intercept_write must call full_disk_admit(). */
-};
 
 /* A service: its description and its hooks. Unless its comment says otherwise, a hook may be NULL, which means that the
  * service has nothing to do. Hooks that concern the node or a group are called for every service, in the order of

@@ -7,23 +7,6 @@ const struct version_limits *doors_limits(const struct node *n)
     return n->doors->use_engine ? version_limits(n->cluster_version) : &LIMITS_OF_VERSION_8;
 }
 
-bool digits_u64(slice_t s, uint64_t *out)
-{
-    uint64_t v = 0;
-    if (s.len == 0 || s.len > 20 || (s.len > 1 && s.ptr[0] == '0')) {
-        return false;
-    }
-    for (size_t i = 0; i < s.len; i++) {
-        uint64_t d = (uint64_t)s.ptr[i] - '0';
-        if (s.ptr[i] < '0' || s.ptr[i] > '9' || v > (UINT64_MAX - d) / 10) {
-            return false;
-        }
-        v = v * 10 + d;
-    }
-    *out = v;
-    return true;
-}
-
 bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t max, uint64_t *out)
 {
     if (!digits_u64(s, out) || *out < min || *out > max) {

@@ -169,47 +169,11 @@ static void unknown_command(struct call *c)
     buf_fini(&t);
 }
 
-void command_lower_name(const struct command *cmd, char *out)
-{
-    size_t i = 0;
-    for (; cmd->name[i] != '\0'; i++) {
-        out[i] = (char)(cmd->name[i] >= 'A' && cmd->name[i] <= 'Z' ? cmd->name[i] + 32 : cmd->name[i]);
-    }
-    out[i] = '\0';
-}
-
 static void wrong_arity(struct call *c)
 {
     char name[COMMAND_NAME_MAX + 1];
     command_lower_name(c->cmd, name);
     call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
-}
-
-bool command_arity_ok(const struct command *cmd, uint32_t argc)
-{
-    return cmd->arity >= 0 ? argc == (uint32_t)cmd->arity : argc >= (uint32_t)-cmd->arity;
-}
-
-int command_subcommand(const struct command *cmd, const slice_t *argv, uint32_t argc, struct buf *error)
-{
-    const struct subcommand_spec *sub = cmd->subcommands;
-    if (sub == NULL) {
-        return 0;
-    }
-    while (sub->name != NULL && !slice_ieq(argv[1], sub->name)) {
-        sub++;
-    }
-    if (sub->name == NULL) {
-        resp_error(error, "ERR", "unknown subcommand '%.*s'. Try %s HELP.", shown_length(argv[1]), (const char *)argv[1].ptr, cmd->name);
-        return SUBCOMMAND_UNKNOWN;
-    }
-    if (!command_arity_ok(&(struct command){.arity = sub->arity}, argc)) {
-        char name[COMMAND_NAME_MAX + 1];
-        command_lower_name(cmd, name);
-        resp_error(error, "ERR", "wrong number of arguments for '%s|%s' command", name, sub->name);
-        return SUBCOMMAND_WRONG_ARITY;
-    }
-    return (int)(sub - cmd->subcommands);
 }
 
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits)
@@ -293,30 +257,6 @@ static uint32_t place_again(const struct doors *d, const struct conn *c, slice_t
     return last != NULL && slice_ieq(name, last->name) ? c->last_table_index : place_of(d, name);
 }
 
-bool call_size_ok(struct call *c, const struct version_limits *limits)
-{
-    size_t bytes = 0;
-    if (command_takes_any_size(limits, c->cmd)) {
-        return true;
-    }
-    for (uint32_t i = 0; i < c->argc; i++) {
-        if (c->argv[i].len > LIMIT_VALUE_BYTES) {
-            call_error(c, "LIMIT", "an argument of %s has more than %d bytes: nothing was done", c->cmd->name, LIMIT_VALUE_BYTES);
-            return false;
-        }
-        bytes += c->argv[i].len;
-    }
-    if (c->cmd->flags & CMD_MANY_BYTES || ((c->cmd->flags & CMD_MANY_ARGS || c->argc <= LIMIT_COMMAND_ARGS) && bytes <= LIMIT_COMMAND_BYTES)) {
-        return true;
-    }
-    if (bytes > LIMIT_COMMAND_BYTES) {
-        call_error(c, "LIMIT", "%s of %zu bytes: the most is %d", c->cmd->name, bytes, LIMIT_COMMAND_BYTES);
-    } else {
-        call_error(c, "LIMIT", "%s of %u words: the most is %d", c->cmd->name, c->argc, LIMIT_COMMAND_ARGS);
-    }
-    return false;
-}
-
 bool command_resolve(struct call *c)
 {
     if (c->conn->sentinel_only && !sentinel_port_knows(c->argv[0])) {
@@ -333,7 +273,7 @@ bool command_resolve(struct call *c)
         return false;
     }
     return c->cmd != NULL && (c->cmd->subcommands == NULL || command_subcommand(c->cmd, c->argv, c->argc, c->reply) >= 0) &&
-           (!c->large || call_size_ok(c, doors_limits(c->n)));
+           (!c->large || command_size_ok(c->cmd, c->argv, c->argc, doors_limits(c->n), c->reply));
 }
 
 static bool has_turn(struct call *c)

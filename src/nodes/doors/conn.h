@@ -8,6 +8,7 @@
 
 #include "communication/resp.h"
 #include "nodes/node_state.h"
+#include "nodes/replicated/channels.h"
 
 struct access_account;
 struct command;
@@ -143,9 +144,6 @@ struct conn_admission {
     /* When the held request is refused. 0 if no request has been held since the rules were last confirmed. */
     uint64_t deadline_ms;
 };
-
-/* What SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE subscribe to. The numbers are sent to peers. */
-enum subscription_kind { SUBSCRIPTION_CHANNEL, SUBSCRIPTION_PATTERN, SUBSCRIPTION_SHARD, SUBSCRIPTION_KINDS };
 
 /* A client connection. It is freed when the driver reports that it has closed, so code that outlives the current event
  * keeps its id and calls conn_find(). */

@@ -169,13 +169,6 @@ void commands_choose(const struct node *n, struct doors *d); /* switches to the 
 const struct command *command_find(const struct doors *d, slice_t name);
 struct command_stats *command_stats_of(const struct doors *d, slice_t name); /* there is such a command */
 
-/* databases.c. Returns a copy of the arguments whose names have the database's prefix. It is stored in the two buffers.
- * An empty topic or resource name stays empty, so that the command refuses it. */
-const slice_t *database_prefix_names(const struct command *cmd, const slice_t *argv, uint32_t argc, uint32_t database,
-                                     struct buf *names, struct buf *array);
-/* Removes the prefix from the names in a reply (name_spec.reply_names). Returns either `reply` or the content of `out`. */
-slice_t database_strip_reply(uint32_t database, const char *reply_names, slice_t reply, struct buf *out);
-
 /* monitor.c: this command is being done, in that database. A call without a connection comes from a script. */
 void monitors_feed(const struct call *c, uint32_t database);
 /* Returns true if argv[i] may be a password or the key of a lock, which MONITOR and SLOWLOG must not show. */

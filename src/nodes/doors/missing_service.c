@@ -23,20 +23,11 @@ const struct service *api_missing_service(const struct node *n, const struct ser
     return s != NULL && layout_service_bit(s) & ~n->layout.all ? s : NULL;
 }
 
-/* Returns true if the engine offers the command even without the service that lists it. Scripts work with any service.
- * Streams need either the cache or the queue, and bring the commands for keys of any type with them. */
-static bool is_shared(const struct node *n, const struct command *cmd)
-{
-    bool has_streams = layout_service_bit(service_by_id(n->layout.stream_service)) & n->layout.all;
-    bool is_generic = cmd->traits & (TRAIT_ANY_TYPE | TRAIT_WHOLE_DATABASE | TRAIT_ALL_DATABASES);
-    return strcmp(cmd->group, "script") == 0 || (has_streams && (is_generic || strcmp(cmd->group, "stream") == 0));
-}
-
-/* Finds a command of a service that the cluster lacks, and that service. Returns NULL if there is none. */
-static const struct command *find_missing(const struct node *n, slice_t name, const struct service **service)
+/* Finds a row and the service that lists it. Returns NULL if there is none. */
+static const struct command *find_row(slice_t name, const struct service **service)
 {
     apis_each (k) {
-        *service = api_missing_service(n, k);
+        *service = service_of(k);
         for (const struct command_table *const *file = k->commands; *service != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 if (slice_ieq(name, (*file)->rows[i].name)) {
@@ -48,15 +39,15 @@ static const struct command *find_missing(const struct node *n, slice_t name, co
     return NULL;
 }
 
-const struct service *command_missing_service(const struct node *n, const struct command *cmd)
+uint8_t command_service(const char *name)
 {
     const struct service *s = NULL;
-    return !is_shared(n, cmd) && find_missing(n, slice_str(cmd->name), &s) != NULL ? s : NULL;
+    return find_row(slice_str(name), &s) != NULL ? s->id : 0;
 }
 
 bool command_is_shared(const struct node *n, const struct command *cmd)
 {
-    return n->cluster_version >= FEATURE_ENGINE_EVERYWHERE && is_shared(n, cmd);
+    return n->cluster_version >= FEATURE_ENGINE_EVERYWHERE && command_needs_no_service(cmd, &n->layout);
 }
 
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out)
@@ -71,13 +62,16 @@ void missing_service_message(const struct node *n, const struct service *s, stru
 bool command_refuse_missing_service(struct call *c)
 {
     const struct service *s = NULL;
-    const struct command *cmd = find_missing(c->n, c->argv[0], &s);
-    if (cmd != NULL && is_shared(c->n, cmd) && bootstrap_will_raise_version(c->n)) {
+    const struct command *cmd = c->n->layout.missing != 0 ? find_row(c->argv[0], &s) : NULL;
+    cmd = cmd != NULL && c->n->layout.missing >> s->id & 1 ? cmd : NULL;
+    if (cmd != NULL && command_needs_no_service(cmd, &c->n->layout) && bootstrap_will_raise_version(c->n)) {
         call_error(c, "LOADING", "the cluster is being created: retry");
     } else if (cmd != NULL) {
         struct buf text = {0};
         missing_service_message(c->n, s, &text);
-        buf_append_str(&text, is_shared(c->n, cmd) ? ", or upgrade every node and send CLUSTER.UPGRADE" : "");
+        buf_append_str(&text, command_needs_no_service(cmd, &c->n->layout)
+                                  ? ", or upgrade every node and send CLUSTER.UPGRADE"
+                                  : "");
         call_error(c, "NOSERVICE", "%.*s", (int)text.len, (const char *)text.ptr);
         buf_fini(&text);
     }

@@ -144,9 +144,6 @@ const struct service *api_missing_service(const struct node *n, const struct ser
 /* Returns true if the cluster offers the command whether or not it has the service that lists it. */
 bool command_is_shared(const struct node *n, const struct command *cmd);
 
-/* Returns the service that the engine would need for the command and the cluster lacks, or NULL. */
-const struct service *command_missing_service(const struct node *n, const struct command *cmd);
-
 /* Appends the text of the NOSERVICE error for a service that the cluster lacks. */
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out);
 

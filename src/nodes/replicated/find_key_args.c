@@ -3,10 +3,11 @@
  * Access rights and database prefixes (databases.c) depend on the result, so no name may be missed and no value may be
  * mistaken for a name. A specification with a keyword, as in "FENCE resource", must therefore list all options that
  * take values. */
-#include "nodes/doors/door.h"
 
+#include "nodes/replicated/command_row.h"
 #include "utils/settings/units.h"
 
+#include <string.h>
 #include <strings.h>
 
 /* Stores in *range the names that s->first, s->last and s->step describe. Always returns false, which means that this

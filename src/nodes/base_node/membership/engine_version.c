@@ -10,7 +10,7 @@
 
 uint32_t engine_first_version(const struct node *n)
 {
-    return n->layout.has_keys && !n->layout.messages_apart ? FEATURE_ENGINE : FEATURE_ENGINE_EVERYWHERE;
+    return layout_first_engine_version(&n->layout);
 }
 
 bool cluster_uses_engine(const struct node *n)

@@ -93,6 +93,10 @@ void layout_place_streams(struct service_layout *s, bool with_keys)
 {
     uint8_t keys = SERVICE_CACHE, messages = SERVICE_QUEUE;
     bool has_messages = has_service(s, messages);
+    s->missing = 0;
+    services_each (v) {
+        s->missing |= (uint32_t)((layout_service_bit(*v) & ~s->all) != 0) << (*v)->id;
+    }
     s->has_keys = has_service(s, keys);
     s->messages_apart = s->has_keys && has_messages && s->groups_of[messages].first != s->groups_of[keys].first;
     s->streams_apart = s->messages_apart && !with_keys;
@@ -380,13 +384,4 @@ void layout_balance(const struct service_layout *s, const struct layout_node *no
         uint32_t count = nodes_for(classes[i].services, nodes, n, ids, zones);
         balance_groups(&from, ids, zones, count, &to);
     }
-}
-
-uint32_t layout_split_group(const struct service_layout *s, uint8_t service, slice_t name)
-{
-    if (s->spread_of[service] == SPREAD_TAGGED && hash_tag(name).ptr == NULL) {
-        return 0;
-    }
-    enum name_spread spread = s->splits.shards[0] == 1 ? SPREAD_DATABASES : SPREAD_ALL;
-    return shard_map_follow(&s->splits, name_place(spread, name, s->splits.original_groups), name);
 }

@@ -8,38 +8,10 @@
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_SERVICE_LAYOUT_H
 
 #include "nodes/node.h"
+#include "nodes/replicated/cluster_shape.h"
 #include "nodes/service.h"
 #include "utils/placement/balance.h"
 #include "utils/placement/shard_map.h"
-
-/* A range of consecutive group IDs. */
-struct group_span {
-    uint32_t first, count;
-};
-
-/* A class is a set of services that all ran on exactly the same nodes when the cluster was created. Its services share
- * a range of groups, and only a node that serves all of them may host those groups. */
-struct layout_class {
-    uint32_t services;
-    struct group_span groups;
-};
-
-/* The division of a cluster's groups among its services. */
-struct service_layout {
-    uint32_t n_classes; /* 0 if the groups are not divided: every node and every group serves everything. */
-    struct layout_class classes[SERVICE_IDS];
-    uint32_t all; /* The set of services that the cluster offers. */
-    /* The groups of each service, indexed by service ID. A service that belongs to no class spans all groups. */
-    struct group_span groups_of[SERVICE_IDS];
-    enum name_spread spread_of[SERVICE_IDS]; /* Each service's `spread`, indexed in the same way. */
-    bool has_keys;                           /* The cluster has the cache. */
-    bool messages_apart;                     /* The cluster has both the cache and the queue, in different groups. */
-    /* Streams are in the queue's groups, and all other keys in different ones (keyspace/routing/split_keys.h). This
-     * follows from `messages_apart`, unless the cluster was created with STREAMS_WITH=cache. */
-    bool streams_apart;
-    uint8_t stream_service;  /* The service whose groups hold the streams. */
-    struct shard_map splits; /* How restores have split the groups. A layout with classes has no splits. */
-};
 
 /* A node with its NODE_TYPE and its zone, as input to the functions below. */
 struct layout_node {
@@ -101,8 +73,5 @@ void layout_balance(const struct service_layout *s, const struct layout_node *no
 
 /* Appends the names of a set of services, for example "lock_manager,queue_node". */
 void layout_service_names(uint32_t services, char separator, struct buf *out);
-
-/* Implements node_name_group for a layout that has splits. */
-uint32_t layout_split_group(const struct service_layout *s, uint8_t service, slice_t name);
 
 #endif

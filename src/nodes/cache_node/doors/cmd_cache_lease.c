@@ -2,8 +2,8 @@
  *
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
-#include "nodes/cache_node/machine/cache_sm_fill.h"
 #include "nodes/doors/door.h"
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
 
@@ -42,24 +42,6 @@ static bool right_words(struct call *c, struct right_words *o)
         o->abandon |= k == 3;
     }
     return true;
-}
-
-/* Executes ABANDON and RENEW, which are the only forms that reach the engine. */
-static void lease_command(struct command_context *c)
-{
-    uint64_t token, fill_ms;
-    if (!c->nested && c->argc == 6 && c->run->g->cluster_version >= FEATURE_FILL_RENEWAL && slice_ieq(c->argv[2], "RENEW") &&
-        digits_u64(c->argv[3], &token) && digits_u64(c->argv[5], &fill_ms) && fill_ms <= CACHE_FILL_MS_MAX) {
-        if (command_needs_store(c) && !command_lacks_entry(c)) {
-            resp_int(c->reply, cache_sm_renew_fill(cache_machine(c->run->g), c->argv[1], token, fill_ms));
-        }
-    } else if (c->nested || c->argc != 4 || !digits_u64(c->argv[3], &token)) {
-        command_error(c, "ERR", "This Redis command is not allowed from script: 'CACHE.LEASE'");
-    } else if (!cache_sm_holds_fill(cache_machine(c->run->g), c->argv[1], token)) {
-        resp_int(c->reply, 0);
-    } else if (key_abandon_fill(c, c->argv[1])) {
-        resp_int(c->reply, 1);
-    }
 }
 
 void right_abandon(struct node *n, slice_t key, uint64_t token)
@@ -114,6 +96,6 @@ static void handle_cache_lease(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns the value of a key. If the key is missing, one caller gets a lease to fill it with SET ... FILL, and the others can wait for the value.",
-     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token] [RENEW token FILL milliseconds]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), lease_command, TRAIT_OWN_HANDLER},
+     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token] [RENEW token FILL milliseconds]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), fill_lease_command, TRAIT_OWN_HANDLER},
 };
 const struct command_table cmd_cache_lease_rows = COMMAND_TABLE(ROWS);

@@ -4,8 +4,8 @@
  * M1: sum, bytes and keys are those of the cells in the table; the heap has those with an expiry. cache_sm_check looks. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/directory_cost.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 

@@ -6,8 +6,8 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/replay/cache_sm_entries.h"
 #include "lua/scripts.h"
 #include "utils/array.h"

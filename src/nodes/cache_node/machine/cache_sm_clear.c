@@ -2,7 +2,7 @@
  * The old cells never change again, so a snapshot in progress goes on reading them. Another thread then frees them. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -4,8 +4,8 @@
  * that there are more than EXPIRED_ITEMS_MAX. Replicated decisions use only these two. */
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/heap.h"
 
 enum { SAMPLES = 256 };

@@ -10,8 +10,8 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_fill.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"

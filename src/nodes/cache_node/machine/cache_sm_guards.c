@@ -12,7 +12,7 @@
  * The constants decide which writes are refused, so changing one needs a new cluster version. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/heap.h"

@@ -10,7 +10,7 @@
  * - A value does not change while it is held, so a holder can read it at any time, on any thread. */
 #include "nodes/cache_node/machine/cache_large_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 

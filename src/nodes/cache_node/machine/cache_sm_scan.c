@@ -4,9 +4,9 @@
  * "slots" of an imaginary table whose size follows from the number of cells, and sorts each slot by name. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
 #include "nodes/cache_node/machine/cache_sm_measure.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/array.h"
 
 #include <stdlib.h>

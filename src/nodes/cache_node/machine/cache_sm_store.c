@@ -1,8 +1,8 @@
 /* Reads and writes single keys of a group's store for the command engine (cache_sm_store.h). */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 

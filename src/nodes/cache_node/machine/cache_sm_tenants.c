@@ -1,10 +1,10 @@
 /* Applies the rule of tenant_rule.h and the quotas to the keys of a group (cache_sm_tenants.h). */
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/machine/policy_table.h"
 #include "nodes/state_machine/tenant_rule.h"
 

@@ -6,7 +6,7 @@
  * every key counts as changed at that log index. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/alloc.h"
 
 /* The extra slot changes[FLOOR] holds the log index at which the table was created. */

@@ -8,17 +8,6 @@
 /* Sets the limits of a connection's parser and output, which depend on its authentication and the cluster version. */
 void conn_set_limits(const struct node *n, struct conn *c);
 
-/* Returns true if the command accepts any arguments within `limits`, and not only those that fit one entry. */
-static inline bool command_takes_any_size(const struct version_limits *limits, const struct command *cmd)
-{
-    return limits->runs_to_end && cmd != NULL &&
-           (cmd->flags & CMD_MANY_BYTES || (cmd->exec != NULL && !(cmd->traits & TRAIT_SCRIPTS_ONLY)));
-}
-
-/* Checks the size and number of a call's arguments, whether a client or a script has sent it. Returns false, with an
- * error in c->reply, if its command does not accept them. */
-bool call_size_ok(struct call *c, const struct version_limits *limits);
-
 /* Estimates the units of work of a command with argc arguments (its name included) and this size on the wire. */
 static inline uint64_t command_work(uint32_t argc, size_t bytes)
 {

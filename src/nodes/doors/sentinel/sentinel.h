@@ -44,7 +44,4 @@ void sentinel_conn_opened(struct node *n, struct conn *c);
  * next check. */
 void sentinel_check_subscriber(struct node *n, struct conn *c);
 
-/* Returns true if `name` is a channel of Redis Sentinel, or with `pattern`, if it matches one. */
-bool sentinel_event(slice_t name, bool pattern);
-
 #endif

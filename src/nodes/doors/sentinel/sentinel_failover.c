@@ -75,36 +75,6 @@ struct sentinel {
     struct sentinel_host hosts[HOST_SLOTS];
 };
 
-/* The channels to which Sentinel clients subscribe. node-redis spells one of them `switch-master`, without the plus
- * sign. */
-static const char *const EVENTS[] = {"+switch-master",
-                                     "switch-master",
-                                     "+sdown",
-                                     "-sdown",
-                                     "+odown",
-                                     "-odown",
-                                     "+slave",
-                                     "+replica",
-                                     "+sentinel",
-                                     "+slave-reconf-done",
-                                     "+replica-reconf-done",
-                                     "+reset-master",
-                                     "+reboot",
-                                     "+tilt",
-                                     "-tilt"};
-
-bool sentinel_event(slice_t name, bool pattern)
-{
-    bool matches = false;
-    for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0] && !matches; i++) {
-        /* Every PUBLISH asks this, and the first byte usually decides. */
-        matches = pattern
-                      ? glob_match(name, slice_str(EVENTS[i]))
-                      : name.len > 0 && name.ptr[0] == (uint8_t)EVENTS[i][0] && slice_eq(name, slice_str(EVENTS[i]));
-    }
-    return matches;
-}
-
 struct sentinel *sentinel_new(void)
 {
     struct sentinel *s = xcalloc(1, sizeof *s);

@@ -6,6 +6,7 @@
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/gather.h"
+#include "nodes/replicated/engine/script_stand_ins.h"
 #include "utils/alloc.h"
 #include "utils/number.h"
 
@@ -25,23 +26,6 @@ struct disk_wait {
     uint64_t resume_ms; /* the end of the pause; 0 while the groups are being asked */
     struct group_copies *groups;
 };
-
-const char *waitaof_parse(const slice_t *argv, struct waitaof_arguments *out)
-{
-    if (!number_parse(argv[1], &out->local)) {
-        return "value is not an integer or out of range";
-    }
-    if (out->local < 0 || out->local > 1) {
-        return "value is out of range, value must between 0 and 1";
-    }
-    if (!number_parse(argv[2], &out->replicas) || out->replicas < 0) {
-        return "value is out of range, must be positive";
-    }
-    if (!number_parse(argv[3], &out->timeout_ms)) {
-        return "timeout is not an integer or out of range";
-    }
-    return out->timeout_ms < 0 ? "timeout is negative" : NULL;
-}
 
 static bool has_enough(const struct disk_wait *w, const struct group_copies *copies)
 {

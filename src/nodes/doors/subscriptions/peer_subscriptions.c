@@ -15,39 +15,12 @@ enum {
     UNTRUSTED_PATTERN_WORK = LIMIT_PATTERN_WORK / 32,
 };
 
-struct subscriber_count subscriber_count_of(enum subscription_kind kind, slice_t name, uint32_t count)
-{
-    return (struct subscriber_count){kind, count, hash_bytes(kind, name),
-                                     kind == SUBSCRIPTION_PATTERN ? name : SLICE_NONE};
-}
-
 struct subscriber_count subscriber_report_of(const struct node *n, enum subscription_kind kind, slice_t name,
                                              uint32_t count)
 {
     struct subscriber_count s = subscriber_count_of(kind, name, count);
     s.pattern = n->opt.is_gateway ? name : s.pattern;
     return s;
-}
-
-void subscriber_count_put(struct buf *out, struct subscriber_count s)
-{
-    buf_put_u8(out, (uint8_t)s.kind);
-    buf_put_u32(out, s.count);
-    buf_put_u64(out, s.id);
-    buf_put_bytes(out, s.pattern);
-}
-
-bool subscriber_count_next(struct reader *r, struct subscriber_count *s)
-{
-    if (reader_left(r) == 0) {
-        return false;
-    }
-    s->kind = reader_u8(r);
-    s->count = reader_u32(r);
-    s->id = reader_u64(r);
-    s->pattern = reader_bytes(r);
-    r->ok = r->ok && s->kind < SUBSCRIPTION_KINDS && s->pattern.len <= LIMIT_CHANNEL_BYTES;
-    return r->ok;
 }
 
 static bool has_id(const struct map_node *node, const void *id)

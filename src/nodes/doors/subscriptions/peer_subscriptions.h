@@ -4,22 +4,9 @@
 
 #include "nodes/doors/door.h"
 
-/* The number of subscribers of one channel or pattern. Peers and log entries get lists of these. */
-struct subscriber_count {
-    enum subscription_kind kind;
-    uint32_t count;
-    uint64_t id;     /* a hash of the kind and the name, which is the same on every node */
-    slice_t pattern; /* empty for a channel, except in a gateway's reports */
-};
-
-struct subscriber_count subscriber_count_of(enum subscription_kind kind, slice_t name, uint32_t count);
-/* Returns the same for a report of this node. A gateway's has the names of channels too, so that members list them. */
+/* Works like subscriber_count_of() for a report. A gateway's also names channels, so that members can list them. */
 struct subscriber_count subscriber_report_of(const struct node *n, enum subscription_kind kind, slice_t name,
                                              uint32_t count);
-void subscriber_count_put(struct buf *out, struct subscriber_count s);
-
-/* Reads the next item of a list. Returns false after the last one, and also clears r->ok if the item is malformed. */
-bool subscriber_count_next(struct reader *r, struct subscriber_count *s);
 
 /* Limits a count that a peer has sent, so that the sum over all nodes fits the signed 32 bits of many clients. */
 static inline uint32_t peer_count_limited(uint64_t count)

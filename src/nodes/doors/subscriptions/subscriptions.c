@@ -79,11 +79,6 @@ void subscriptions_free(struct node *n)
     free(s);
 }
 
-bool channel_is_reserved(enum subscription_kind kind, slice_t name)
-{
-    return kind == SUBSCRIPTION_CHANNEL && (slice_eq(name, SLICE_LIT(TRACK_CHANNEL)) || sentinel_event(name, false));
-}
-
 /* --- Looking up */
 
 static bool channel_has_name(const struct map_node *node, const void *name)

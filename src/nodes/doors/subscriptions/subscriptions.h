@@ -4,9 +4,6 @@
 
 #include "nodes/doors/subscriptions/peer_subscriptions.h"
 
-/* The channel on which a RESP2 connection receives the invalidations of CLIENT TRACKING ... REDIRECT. */
-#define TRACK_CHANNEL "__redis__:invalidate"
-
 /* A published message. The feed (keyspace/pubsub/feed.h) brings them from the log. */
 struct message {
     enum subscription_kind kind; /* SUBSCRIPTION_CHANNEL or SUBSCRIPTION_SHARD */
@@ -54,9 +51,6 @@ void subscriptions_publish_here(struct node *n, const char *channel, const char 
 /* Append this node's lines to the sections "clients" and "stats" of INFO. */
 void subscriptions_info_clients(const struct node *n, struct buf *out);
 void subscriptions_info_stats(const struct node *n, struct buf *out);
-
-/* Returns true for a channel on which only the node itself publishes: TRACK_CHANNEL and those of Redis Sentinel. */
-bool channel_is_reserved(enum subscription_kind kind, slice_t name);
 
 /* Returns the most work that matching a channel of LIMIT_PATTERN_POSITIONS bytes against the pattern can take. */
 uint64_t subscriptions_pattern_work(slice_t pattern);

@@ -10,6 +10,7 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
+#include "nodes/replicated/commands/handlers.h"
 #include "nodes/replicated/machine/handover_table.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "utils/array.h"

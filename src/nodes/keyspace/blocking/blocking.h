@@ -14,9 +14,6 @@ struct batch;
 struct blocked_clients *blocked_clients_new(const struct node *n);
 void blocked_clients_free(struct blocked_clients *take_b);
 
-/* The handler of the commands with TRAIT_BLOCKING_POP. */
-void blocked_clients_handle(struct call *c);
-
 /* Handles timeouts and retries. It must be called by the time that blocked_clients_deadline() returns. */
 void blocked_clients_turn(struct node *n);
 uint64_t blocked_clients_deadline(const struct node *n);

@@ -1,4 +1,5 @@
 /* Decides when a group evicts keys, and removes them on every replica (docs/internals/eviction.md, "Making room"). */
+#include "nodes/base_node/requests.h"
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
 #include "nodes/cache_node/machine/cache_sm_eviction.h"

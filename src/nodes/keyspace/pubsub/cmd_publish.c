@@ -11,58 +11,8 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/replicated/engine/receiver_counts.h"
 #include "nodes/keyspace/routing/route_command.h"
-
-enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
-
-#define CHANNEL_TOO_LONG_TEXT "a channel or pattern has %zu bytes, the most is %u: nothing was done"
-
-static enum subscription_kind kind_of(const struct command *cmd)
-{
-    return cmd->name[0] == 'S' ? SUBSCRIPTION_SHARD : SUBSCRIPTION_CHANNEL;
-}
-
-static bool message_is_valid(struct command_context *c, const struct version_limits *limits, const struct message *m)
-{
-    if (m->channel.len > limits->channel_bytes) {
-        return command_error(c, "LIMIT", CHANNEL_TOO_LONG_TEXT, m->channel.len, limits->channel_bytes);
-    }
-    if (m->payload.len > limits->element_bytes) {
-        return command_error(c, "LIMIT", "the message has %zu bytes, the most is %u: nothing was published",
-                             m->payload.len, limits->element_bytes);
-    }
-    return !channel_is_reserved(m->kind, m->channel) ||
-           command_error(c, "ERR", "only the nodes publish on '%.*s': nothing was published, choose another channel",
-                         shown_length(m->channel), (const char *)m->channel.ptr);
-}
-
-/* Returns true if a transaction on locks may publish although the locks have groups of their own. */
-static bool relays_messages(const struct node *n)
-{
-    return n->layout.n_classes > 1 && !n->layout.messages_apart;
-}
-
-/* Subscribers receive messages only from the cache's groups. Cluster version 8 drops the others silently. */
-static bool group_may_publish(struct command_context *c)
-{
-    const struct execution *x = c->run;
-    return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || x->version < FEATURE_ENGINE_EVERYWHERE ||
-           (relays_messages(x->n) && x->current.unit->flags & UNIT_TRANSACTION) ||
-           command_error(c, "CROSSGROUP",
-                         "the transaction or script runs on other nodes than pub/sub: nothing was published, send the "
-                         "message by itself");
-}
-
-static void publish_command(struct command_context *c)
-{
-    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
-    if (message_is_valid(c, command_limits(c), &m) && group_may_publish(c) &&
-        command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
-        message_backlog_add(c->run->n, c->run->g, &m, true);
-        resp_u64(c->reply, receiver_counts_find(c, m.kind, m.channel, true));
-    }
-}
+#include "nodes/replicated/commands/pubsub/publish.h"
 
 static bool engine_is_available(struct call *c)
 {
@@ -121,10 +71,10 @@ static void submit_with_relay(struct call *c, struct engine_call e)
 
 static void handle_publish(struct call *c)
 {
-    struct message m = {kind_of(c->cmd), c->argv[1], c->argv[2], false};
+    struct message m = {publish_kind_of(c->cmd), c->argv[1], c->argv[2], false};
     /* With write-back, an earlier write of the connection may be waiting for its key outside the client's queue. */
     if (!engine_is_available(c) ||
-        !message_is_valid(&(struct command_context){.reply = c->reply}, doors_limits(c->n), &m) ||
+        !publish_is_valid(&(struct command_context){c->cmd, c->argv, .reply = c->reply}, doors_limits(c->n)) ||
         !(c->n->opt.cache_back ? call_alone(c) : engine_may_split(c))) {
         return;
     }
@@ -133,7 +83,7 @@ static void handle_publish(struct call *c)
     subscriptions_note_publisher(c);
     e.join = census_count_receivers(c, m.kind, m.channel);
     gather_expect(&e.join->g, 1);
-    if (c->transaction != NULL && relays_messages(c->n)) {
+    if (c->transaction != NULL && layout_relays_messages(&c->n->layout)) {
         submit_with_relay(c, e);
     } else {
         engine_submit(c, &e);

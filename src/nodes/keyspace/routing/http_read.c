@@ -7,6 +7,7 @@
 #include "communication/resp_fields.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
+#include "nodes/replicated/database_names.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 

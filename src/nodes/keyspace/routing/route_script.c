@@ -2,6 +2,7 @@
  *
  * A script is known to the cluster if any group has it. A group that lacks a script gets it from the node that wants to
  * run it there: from the client's EVAL, or from another group. */
+#include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/scripting.h"
 
 #include "nodes/access/accounts.h"

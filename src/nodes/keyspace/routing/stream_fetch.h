@@ -11,14 +11,11 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_STREAM_FETCH_H
 #define SYN_NODES_KEYSPACE_ROUTING_STREAM_FETCH_H
 
+#include "nodes/replicated/engine/stream_entry_format.h"
 #include "nodes/replicated/engine/unit.h"
 
 struct node;
 struct pending_unit;
-
-/* Cluster version 8 refuses a range of entries that has more bytes than this. */
-enum { OLD_RANGE_BYTES_MAX = 3 * 1024 * 1024 };
-#define RANGE_TOO_LARGE "the reply would be larger than %u MB: ask with COUNT, and go on behind the last id"
 
 /* A unit whose result has the status UNIT_NEEDS_ENTRIES. */
 struct incomplete_unit {

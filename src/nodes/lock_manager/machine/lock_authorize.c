@@ -7,7 +7,7 @@
  * decision, because it depends only on the operation. */
 #include "nodes/lock_manager/machine/lock_authorize.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"

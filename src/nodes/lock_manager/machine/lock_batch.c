@@ -1,9 +1,9 @@
 /* Encodes and applies LOCK_OP_BATCH, which carries several operations of one node in one entry (lock_batch.h). */
 #include "nodes/lock_manager/machine/lock_batch.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
+#include "nodes/replicated/cluster_features.h"
 
 bool lock_batch_allows(const struct lock_op *op, uint32_t group, uint32_t cluster_version)
 {

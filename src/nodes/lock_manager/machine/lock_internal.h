@@ -5,9 +5,9 @@
 #ifndef SYN_NODES_LOCKS_LOCK_INTERNAL_H
 #define SYN_NODES_LOCKS_LOCK_INTERNAL_H
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_budget.h"
 #include "nodes/lock_manager/machine/lock_spares.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/hash.h"

@@ -8,9 +8,9 @@
 #ifndef SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 #define SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/offset_set.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "nodes/queue_node/machine/queue_vec.h"

@@ -2,8 +2,8 @@
 #ifndef SYN_NODES_QUEUE_TOPICS_INTERNAL_H
 #define SYN_NODES_QUEUE_TOPICS_INTERNAL_H
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/topics_budget.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/limits.h"

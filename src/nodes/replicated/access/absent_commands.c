@@ -2,10 +2,10 @@
  * receive the reasons in errors, so those texts are part of a cluster version. */
 #include "nodes/replicated/access/absent_commands.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-
 #include <string.h>
 #include <strings.h>
+
+#include "nodes/replicated/cluster_features.h"
 
 struct absent_family {
     const char *names, *reason;

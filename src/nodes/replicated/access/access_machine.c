@@ -2,7 +2,7 @@
  * never been changed is empty, so that releases without users can read the group's snapshot. */
 #include "nodes/replicated/access/access_machine.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 

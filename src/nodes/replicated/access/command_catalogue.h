@@ -5,7 +5,7 @@
 #define SYN_NODES_REPLICATED_ACCESS_COMMAND_CATALOGUE_H
 
 #include "nodes/replicated/access/access_user.h"
-#include "nodes/doors/command.h"
+#include "nodes/replicated/command_row.h"
 
 /* The ACL categories, as X(NAME, "name"): first those of Redis in its order, then those that Synaxis adds. */
 #define ACCESS_CATEGORIES(X)                                                                                           \

@@ -6,7 +6,7 @@
 #include "nodes/replicated/commands/handlers.h"
 
 extern const struct command_table string_replace_rows, strings_rows, bitmaps_rows, keys_rows, expire_rows, object_rows;
-extern const struct command_table publish_rows, blocking_rows;
+extern const struct command_table publish_rows, blocking_rows, script_rows;
 extern const struct command_table list_pops_rows, lists_rows, sets_rows, set_algebra_rows, sort_rows, bitfield_rows;
 extern const struct command_table hashes_rows, hash_expiry_rows, dump_rows, restore_rows;
 extern const struct command_table zsets_rows, zset_ranges_rows, zset_pops_rows, zset_combine_rows;
@@ -29,5 +29,8 @@ extern const struct command_table stream_write_rows, stream_read_rows, stream_gr
 /* These append the replies of OBJECT HELP and MEMORY HELP. */
 void object_help(struct buf *reply);
 void memory_help(struct buf *reply);
+
+/* Executes CACHE.LEASE with ABANDON or RENEW, which are the only forms that reach the engine. */
+void fill_lease_command(struct command_context *c);
 
 #endif

@@ -4,7 +4,7 @@
  * (f + 1)th lowest vote, which lies between those of two correct members. */
 #include "nodes/replicated/engine/ceiling.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/internal_command.h"

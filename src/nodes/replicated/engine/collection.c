@@ -1,8 +1,8 @@
 /* Connects collections to keys and to the engine's budgets, and hides the expired fields of hashes (collection.h). */
 #include "nodes/replicated/engine/collection.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"

@@ -8,11 +8,13 @@
 
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
-#include "nodes/doors/command.h"
+#include "nodes/replicated/command_row.h"
 #include "utils/limits.h"
 #include "utils/version_limits.h"
 
 struct execution;
+struct node;
+struct node_group;
 
 /* The limit at which collection.h has stopped a command before its first change. */
 enum command_stop { STOP_NONE, STOP_WORK, STOP_REPLY };

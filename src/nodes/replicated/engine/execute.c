@@ -137,7 +137,8 @@ void command_run_handler(struct command_context *c)
         return;
     }
     if (command_charge(c, uses_service ? HANDLER_WORK : limits->simple_handler_work) &&
-        (!limits->runs_to_end || (call_size_ok(&call, limits) && command_charge(c, held_arguments_work(c))))) {
+        (!limits->runs_to_end ||
+         (command_size_ok(c->cmd, c->argv, c->argc, limits, c->reply) && command_charge(c, held_arguments_work(c))))) {
         c->cmd->fn(&call);
     }
     buf_append_slice(c->reply, buf_slice(&reply));

@@ -6,6 +6,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/stats/slot_span.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/replicated/engine/unit.h"
 #include "nodes/node_state.h"

@@ -1,7 +1,7 @@
 /* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
  * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/execution.h"
 

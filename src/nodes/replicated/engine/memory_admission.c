@@ -1,10 +1,10 @@
 /* Applies CACHE_MEMORY to commands, transactions and scripts (memory_admission.h). Everything here is deterministic. */
 #include "nodes/replicated/engine/memory_admission.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/draining.h"
 #include "nodes/replicated/engine/space_need.h"

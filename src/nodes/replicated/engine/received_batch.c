@@ -1,7 +1,7 @@
 /* Implements received_batch.h. */
 #include "nodes/replicated/engine/received_batch.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 
 bool batch_locate_units(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)

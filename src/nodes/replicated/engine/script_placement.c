@@ -186,17 +186,20 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
 
 bool script_may_call_here(struct command_context *c)
 {
-    const struct node *n = c->run->n;
+    static const char *const NODE_TYPES[SERVICE_IDS] = {
+        [SERVICE_LOCKS] = "lock_manager", [SERVICE_QUEUE] = "queue_node", [SERVICE_CACHE] = "cache_node"};
+    const struct service_layout *layout = &c->run->n->layout;
     if (c->run->current.redirected) {
         return command_error(c, "CROSSGROUP", "the script will run in another group");
     }
     /* The layouts that had the engine first have always let scripts call the commands of any service. */
-    if (engine_first_version(n) == FEATURE_ENGINE || n->layout.all == layout_all_services()) {
+    if (layout_first_engine_version(layout) == FEATURE_ENGINE || layout->missing == 0 ||
+        command_needs_no_service(c->cmd, layout)) {
         return true;
     }
-    const struct service *missing = command_missing_service(n, c->cmd);
-    return missing == NULL ||
-           command_error(c, "NOSERVICE", "this cluster has no %s, which %s needs", missing->node_type, c->cmd->name);
+    uint8_t service = command_service(c->cmd->name);
+    return !(layout->missing >> service & 1) ||
+           command_error(c, "NOSERVICE", "this cluster has no %s, which %s needs", NODE_TYPES[service], c->cmd->name);
 }
 
 void script_note_call(struct command_context *c)

@@ -1,10 +1,10 @@
 /* Implements SELECT, WAIT, WAITAOF and PUBSUB for scripts (script_stand_ins.h). Everything here is deterministic. */
 #include "nodes/replicated/engine/script_stand_ins.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/server/cmd_waitaof.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/receiver_counts.h"
 #include "utils/database.h"
+#include "utils/number.h"
 
 static void select_command(struct command_context *c)
 {
@@ -29,6 +29,23 @@ static void wait_command(struct command_context *c)
     if (command_int(c, c->argv[1], &number) && command_int(c, c->argv[2], &number)) {
         resp_int(c->reply, 0);
     }
+}
+
+const char *waitaof_parse(const slice_t *argv, struct waitaof_arguments *out)
+{
+    if (!number_parse(argv[1], &out->local)) {
+        return "value is not an integer or out of range";
+    }
+    if (out->local < 0 || out->local > 1) {
+        return "value is out of range, value must between 0 and 1";
+    }
+    if (!number_parse(argv[2], &out->replicas) || out->replicas < 0) {
+        return "value is out of range, must be positive";
+    }
+    if (!number_parse(argv[3], &out->timeout_ms)) {
+        return "timeout is not an integer or out of range";
+    }
+    return out->timeout_ms < 0 ? "timeout is negative" : NULL;
 }
 
 static void waitaof_command(struct command_context *c)

@@ -8,4 +8,11 @@
 /* Works like execution_find_command(), but also finds those rows. */
 const struct command *script_find_command(const struct execution *x, slice_t name);
 
+struct waitaof_arguments {
+    int64_t local, replicas, timeout_ms;
+};
+
+/* Parses the arguments of WAITAOF. Returns NULL, or the text of an ERR error. The handler uses this too. */
+const char *waitaof_parse(const slice_t *argv, struct waitaof_arguments *out);
+
 #endif

@@ -34,4 +34,8 @@ void put_pending_entry(struct buf *b, const struct pending_info *p);
 void put_streams_head(struct buf *b, int proto, uint32_t n);
 void put_streams_key(struct buf *b, int proto, slice_t key);
 
+/* Cluster version 8 refuses a range of entries that has more bytes than this. */
+enum { OLD_RANGE_BYTES_MAX = 3 * 1024 * 1024 };
+#define RANGE_TOO_LARGE "the reply would be larger than %u MB: ask with COUNT, and go on behind the last id"
+
 #endif

@@ -5,6 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/legacy/handlers/streams/streams.h"
 #include "nodes/queue_node/doors/queue_door.h"
+#include "nodes/replicated/commands/handlers.h"
 
 void fail_no_group(struct multi *m, slice_t group, const char *where)
 {

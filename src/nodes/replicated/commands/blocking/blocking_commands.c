@@ -3,7 +3,6 @@
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
 
 #include "nodes/replicated/reply_helpers.h"
-#include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/lists/list_pops.h"
 #include "nodes/replicated/commands/sorted_sets/zset_pops.h"

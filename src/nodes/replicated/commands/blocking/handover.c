@@ -2,7 +2,7 @@
  * deterministic. */
 #include "nodes/replicated/commands/blocking/handover.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"

@@ -1,7 +1,7 @@
 /* Implements DUMP, which serializes a value in Redis' format. */
 #include "nodes/replicated/commands/dump/dump.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/streams/stream_state.h"
 #include "nodes/replicated/engine/collection.h"

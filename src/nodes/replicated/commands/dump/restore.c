@@ -1,8 +1,8 @@
 /* Implements RESTORE. The value is built apart from the keyspace, which changes only once the whole payload has proved
  * valid. What the RDB reader accepts, and the texts of its errors, are therefore part of the cluster version. */
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/dump/dump.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/keys/expire.h"

@@ -2,7 +2,7 @@
  * (geohash.h). Searches are in geo_search.c. */
 #include "nodes/replicated/commands/geo/geo.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/sorted_sets/zset_scores.h"

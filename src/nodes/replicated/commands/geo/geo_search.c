@@ -1,6 +1,6 @@
 /* Implements GEOSEARCH, GEOSEARCHSTORE and their predecessors, the GEORADIUS family. A search reads only the ranges of
  * scores that cover its area. Sums of products belong in sphere.c or geohash.c, where the compiler cannot fuse them. */
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/geo/geo.h"
 #include "nodes/replicated/commands/sorted_sets/zset_scores.h"

@@ -1,6 +1,6 @@
 /* Implements the commands that set and show the expiry of a hash's fields, and HGETDEL. A field's deadline is its
  * element's score, and is on the same clock as those of keys (expire.c). */
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/collection.h"
 

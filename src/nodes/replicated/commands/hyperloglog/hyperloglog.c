@@ -3,7 +3,7 @@
  * Unlike in Redis, PFCOUNT does not cache its result in the string, because that would turn a read into a log entry.
  * Each node remembers recent counts instead.
  */
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "rdb/hll.h"
 #include "nodes/keyspace/host/engine_state.h"

@@ -1,7 +1,7 @@
 /* Implements the commands that find, delete, rename and copy keys of any type. */
 #include "nodes/replicated/commands/command_tables.h"
-#include "nodes/keyspace/routing/route_command.h"
 
+#include "nodes/replicated/commands/keys/key_arguments.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/stream_key.h"
 #include "utils/database.h"
@@ -122,13 +122,6 @@ static void renamenx_command(struct command_context *c)
     }
 }
 
-/* The key that COPY or MOVE writes, as it is stored. */
-struct destination {
-    uint32_t db;
-    bool replace;
-    struct buf name;
-};
-
 static const char *parse_database(slice_t arg, uint32_t *db)
 {
     int64_t number;
@@ -137,8 +130,7 @@ static const char *parse_database(slice_t arg, uint32_t *db)
                                         : "value is not an integer or out of range";
 }
 
-/* Parses the arguments of COPY or MOVE. Returns NULL, or the text of an error. The caller frees d->name. */
-static const char *parse_destination(const slice_t *argv, uint32_t argc, uint32_t db, struct destination *d)
+const char *parse_destination(const slice_t *argv, uint32_t argc, uint32_t db, struct destination *d)
 {
     bool moves = slice_ieq(argv[0], "MOVE");
     *d = (struct destination){.db = db};
@@ -201,22 +193,6 @@ static void copy_command(struct command_context *c)
             key_event(c, to.name, KEY_ANY, "copy_to");
             resp_int(c->reply, 1);
         }
-    }
-    buf_fini(&d.name);
-}
-
-/* A destination in another database is not among the arguments, so the handler declares it. */
-static void handle_destination(struct call *c)
-{
-    struct destination d;
-    struct engine_call e = engine_call_of(c);
-    const char *error = parse_destination(c->argv, c->argc, e.db, &d);
-    slice_t name = buf_slice(&d.name);
-    e.extra_key = d.db != e.db ? &name : NULL;
-    if (error != NULL) {
-        call_error(c, "ERR", "%s", error);
-    } else {
-        engine_submit(c, &e);
     }
     buf_fini(&d.name);
 }

@@ -1,11 +1,10 @@
 /* Implements the commands that examine values: OBJECT, MEMORY and LCS. */
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
-#include "nodes/keyspace/routing/route_command.h"
 
-#include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/string_value.h"
-#include "nodes/service_calls.h"
+#include "nodes/replicated/string_ops/cache_lcs.h"
 #include "utils/number.h"
 
 enum { OBJECT_ENCODING, OBJECT_REFCOUNT, OBJECT_IDLETIME, OBJECT_FREQ, OBJECT_HELP };
@@ -86,19 +85,6 @@ static void object_command(struct command_context *c)
     }
 }
 
-/* A node without a cached copy of the key may not have applied its last write yet, so the leader reports its usage. */
-static void handle_object(struct call *c)
-{
-    struct engine_call e = engine_call_of(c);
-    bool reads_usage = c->argc == 3 && (slice_ieq(c->argv[1], "FREQ") || slice_ieq(c->argv[1], "IDLETIME"));
-    if (reads_usage && c->n->doors->use_engine && !cache_here(c->n)->lacks_copies && !c->n->opt.cache_back) {
-        enum eviction_policy policy = eviction_policy_of(c->n, e.db);
-        e.skip_line = (policy_is_lru(policy) || policy_is_lfu(policy)) &&
-                      !cacher_has_copy(cache_here(c->n)->cacher, cache_place(c->n, c->argv[2]), c->argv[2]);
-    }
-    engine_submit(c, &e);
-}
-
 static void memory_usage(struct command_context *c)
 {
     /* The overhead of a key, including the allocator's (docs/internals/cache.md, "Bounds"). */
@@ -176,16 +162,6 @@ static void lcs_command(struct command_context *c)
     }
     buf_fini(&joined[0]);
     buf_fini(&joined[1]);
-}
-
-/* Keys of different groups are read one by one, and compared at the client's node. */
-static void handle_lcs(struct call *c)
-{
-    if (c->transaction != NULL || cache_group(c->n, c->argv[1]) == cache_group(c->n, c->argv[2])) {
-        engine_handle(c);
-    } else if (engine_may_split(c)) {
-        cache_join_lcs(c);
-    }
 }
 
 static const struct command ROWS[] = {

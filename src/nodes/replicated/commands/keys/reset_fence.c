@@ -1,8 +1,7 @@
 /* Implements CACHE.RESETFENCE, with which an operator lowers the fencing token that a key remembers. */
+#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/execution.h"
-
-#include "nodes/cache_node/doors/cache_door.h"
 
 /* Lowers the token of the key's guard, if that is of the given resource, and the resource's floor. */
 static void reset_fence_command(struct command_context *c)
@@ -21,15 +20,6 @@ static void reset_fence_command(struct command_context *c)
     key.token = token;
     if (!lowers || key_modified(c, &key)) {
         resp_int(c->reply, cache_sm_lower_floor(cache_machine(c->run->g), key.name, c->argv[2], token) || lowers);
-    }
-}
-
-static void handle_reset_fence(struct call *c)
-{
-    uint64_t token;
-    if (cache_key_ok(c, c->argv[1]) && arg_name(c, c->argv[2], "the resource", LIMIT_KEY_BYTES) &&
-        arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &token)) {
-        engine_handle(c);
     }
 }
 

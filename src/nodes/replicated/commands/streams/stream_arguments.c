@@ -1,7 +1,6 @@
 /* Parses the arguments of stream commands by the same rules as Redis. */
 #include "nodes/replicated/commands/streams/stream_arguments.h"
 
-#include "nodes/doors/door.h"
 #include "nodes/replicated/engine/engine.h"
 #include "utils/number.h"
 

@@ -6,7 +6,6 @@
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/replicated/engine/stream_entry_format.h"
 
-struct call;
 struct command_context;
 struct version_limits;
 
@@ -54,9 +53,7 @@ bool stream_reads_last(const struct command_context *c, const struct read_option
 bool stream_read_id(struct command_context *c, const struct read_options *o, uint32_t i, struct stream_id *after,
                     bool *only_new);
 
-/* The handlers of XREAD and XREADGROUP, and the names in their rows. `skipped` becomes name_spec.options. */
-void handle_xread(struct call *c);
-void handle_xreadgroup(struct call *c);
+/* The names in the rows of XREAD and XREADGROUP. `skipped` becomes name_spec.options. */
 #define STREAMS_AFTER(skipped)                                                                                         \
     NAMES(0, 0, 0,                                                                                                     \
           {.kind = NAME_STREAM,                                                                                        \

@@ -2,7 +2,6 @@
 #include "nodes/replicated/commands/streams/stream_state.h"
 
 #include "nodes/replicated/engine/execution.h"
-#include "nodes/keyspace/routing/stream_fetch.h"
 #include "nodes/queue_node/group_queue.h"
 #include "utils/hash.h"
 

@@ -1,5 +1,5 @@
 /* Implements the commands on the bits of a string. As in Redis, bit 0 is the highest bit of the first byte. */
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/string_value.h"
 

@@ -2,8 +2,8 @@
  * follow it. A writer is a client ID of the engine's deduplication table, whose request is its last write's number. */
 #include "nodes/replicated/commands/strings/since_option.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/machine/engine_machine.h"
 #include "utils/hash.h"

@@ -1,11 +1,11 @@
 /* Implements SET and the other commands that replace a whole string, and the conditional deletions. */
-#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/keys/expire.h"
+#include "nodes/replicated/commands/keys/key_arguments.h"
 #include "nodes/replicated/commands/strings/since_option.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/string_value.h"
-#include "nodes/keyspace/routing/route_command.h"
 
 #include "utils/number.h"
 #include "utils/settings/units.h"
@@ -33,6 +33,11 @@ static enum condition condition_named(slice_t arg)
         }
     }
     return ALWAYS;
+}
+
+bool set_is_condition(slice_t arg)
+{
+    return condition_named(arg) != ALWAYS;
 }
 
 /* Consumes the condition at argv[*i]. Returns false if it is none, or contradicts an earlier one. */
@@ -398,32 +403,6 @@ static void delex_command(struct command_context *c)
 static void delifeq_command(struct command_context *c)
 {
     delete_if(c, &(struct set_options){.condition = IF_EQUAL, .compared = c->argv[2]});
-}
-
-/* With the option GET the reply may be large. A cached copy knows neither the leases to fill, the floors of fencing
- * tokens nor the log, so it cannot decide on FILL, FENCE or SINCE. An argument that only looks like one of these
- * options does no harm. */
-static void handle_set(struct call *c)
-{
-    struct engine_call e = engine_call_of(c);
-    bool returns_old = false;
-    e.always_writes = true;
-    for (uint32_t i = 3; i < c->argc; i++) {
-        e.always_writes &= condition_named(c->argv[i]) == ALWAYS;
-        returns_old |= slice_ieq(c->argv[i], "GET");
-        e.skip_line |= slice_ieq(c->argv[i], "FILL") || slice_ieq(c->argv[i], "SINCE") ||
-                       (c->n->opt.cache_back && slice_ieq(c->argv[i], "FENCE"));
-    }
-    if (!returns_old || c->transaction != NULL || call_admit_big_reply(c)) {
-        engine_submit(c, &e);
-    }
-}
-
-static void handle_delex(struct call *c)
-{
-    struct engine_call e = engine_call_of(c);
-    e.skip_line = c->argc > 2 && slice_ieq(c->argv[2], "SINCE");
-    engine_submit(c, &e);
 }
 
 #define SETS (KEY_WRITE | CMD_LONG_ARG)
