@@ -179,6 +179,7 @@ void node_free(struct node *n)
     buf_fini(&n->log_buf);
     buf_fini(&n->scratch);
     free(n->waits);
+    engine_caches_fini(&n->caches);
     free(n->dirty);
     free(n->dirty_next);
     schedule_fini(n);

@@ -33,6 +33,7 @@
 #include "nodes/base_node/recovery/switch.h"
 #include "nodes/base_node/routing/reply_transfer.h"
 #include "nodes/node.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/service.h"
 #include "nodes/shutdown.h"
 #include "nodes/tenants/tenant_table.h"
@@ -216,6 +217,7 @@ struct node {
     uint64_t broadcasts;  /* counts the messages that go to several peers, but only once to each */
     struct buf scratch;
 
+    struct engine_caches caches;
     struct trace trace;
     struct views views;
     struct doors *doors;

@@ -105,11 +105,6 @@ struct memory_limits services_memory_limits(struct node *n)
 
 /* --- Clients */
 
-uint64_t services_call_wall_ms(const struct call *c)
-{
-    return c->script != NULL ? c->script->wall_ms : c->n->wall_ms;
-}
-
 /* --- Peers */
 
 void services_gateway_unlinked(struct node *n, struct gateway *w)

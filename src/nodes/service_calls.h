@@ -99,9 +99,6 @@ bool predict_out_of_memory(struct call *c, bool *is_behind);
  * which is EVAL or EVALSHA. */
 bool predict_read_only_script(struct node *n, const struct command *cmd, slice_t script);
 
-/* Returns the Unix time that a command sees. In a script, that is the time of the log entry. */
-uint64_t services_call_wall_ms(const struct call *c);
-
 /* --- Peers */
 
 /* Handles a peer message of a kind that belongs to a service. Any other kind is a bug in the caller. */

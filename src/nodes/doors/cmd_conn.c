@@ -9,6 +9,8 @@
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/multi.h"
 
+#include "nodes/replicated/commands/service_commands.h"
+#include "nodes/replicated/engine/engine.h"
 #include "utils/number.h"
 
 /* False: there is an answer, or it is asked again. */
@@ -45,22 +47,18 @@ static void handle_auth(struct call *c)
 
 static void handle_ping(struct call *c)
 {
-    if (c->argc > 2) {
-        call_error(c, "ERR", "wrong number of arguments for 'ping' command");
-    } else if (c->script == NULL && conn_is_subscriber(c->conn) && c->conn->proto < 3) {
+    if (c->argc <= 2 && conn_is_subscriber(c->conn) && c->conn->proto < 3) {
         resp_array(c->reply, 2);
         resp_bulk_str(c->reply, "pong");
         resp_bulk(c->reply, c->argc == 2 ? c->argv[1] : SLICE_NONE);
-    } else if (c->argc == 2) {
-        resp_bulk(c->reply, c->argv[1]);
     } else {
-        resp_simple(c->reply, "PONG");
+        ping_command(&(struct command_context){c->cmd, c->argv, c->argc, .reply = c->reply});
     }
 }
 
 static void handle_echo(struct call *c)
 {
-    resp_bulk(c->reply, c->argv[1]);
+    echo_command(&(struct command_context){.argv = c->argv, .reply = c->reply});
 }
 
 static void handle_quit(struct call *c)
@@ -165,8 +163,8 @@ static void handle_hello(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
-    {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK | CMD_MANY_BYTES, handle_ping, "connection", "Returns PONG, or the message.", "[message]", "0.1.0", NO_NAMES, ping_command, TRAIT_SCRIPTS_ONLY},
+    {"ECHO", 2, CMD_TXN_OK | CMD_FAST | CMD_MANY_BYTES, handle_echo, "connection", "Returns the message.", "message", "0.1.0", NO_NAMES, echo_command, TRAIT_SCRIPTS_ONLY},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Selects the protocol version, and optionally authenticates and names the connection. With ROUTES, it returns the Raft groups of the database and those that this node leads.",
      "[protover [AUTH username password] [SETNAME clientname] [ROUTES]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},

@@ -1,15 +1,14 @@
 /* The small server commands that clients and tools ask for. */
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/doors/metadata/command_metadata.h"
+#include "nodes/replicated/commands/service_commands.h"
+#include "nodes/replicated/engine/engine.h"
 #include "nodes/service_calls.h"
 #include "utils/number.h"
 
 static void handle_time(struct call *c)
 {
-    uint64_t wall_ms = services_call_wall_ms(c);
-    resp_array(c->reply, 2);
-    resp_bulk_u64(c->reply, wall_ms / 1000);
-    resp_bulk_u64(c->reply, wall_ms % 1000 * 1000);
+    time_command(&(struct command_context){.reply = c->reply, .wall_ms = c->n->wall_ms});
 }
 
 static void handle_role(struct call *c)
@@ -84,7 +83,7 @@ static void handle_shutdown(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES, EXEC_BY_HANDLER},
+    {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES, time_command, TRAIT_SCRIPTS_ONLY},
     {"ROLE", 1, CMD_FAST, handle_role, "server", "Returns master on every node that can serve requests, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Returns the number of replicas that hold the acknowledged writes. A majority always holds them.",
      "numreplicas timeout", "0.1.0", NO_NAMES},

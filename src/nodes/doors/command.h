@@ -10,6 +10,7 @@
 
 #include "nodes/base_node/requests.h"
 #include "nodes/replicated/command_row.h"
+#include "nodes/replicated/parser.h"
 #include "utils/slice.h"
 
 struct conn;
@@ -43,9 +44,6 @@ struct call {
     struct transaction *transaction;
     /* True if the command was queued in a transaction that has now committed (after_commit.h). */
     bool after_commit;
-    /* The engine's context if a script has called the command (EXEC_BY_HANDLER), and NULL otherwise. Every replica then
-     * runs the handler, so `n` and `conn` are NULL, and the handler must reply at once. */
-    struct command_context *script;
     /* The engine's result if it has handed the command back (keyspace/routing/hand_back.c), and NULL otherwise. */
     const struct buf *handed_back;
     /* Set by a handler whose request uses no key or other name, so that any group can run it. In a transaction, it goes
@@ -121,6 +119,9 @@ bool conn_select(const struct node *n, struct conn *c, uint32_t database);
     "every node and send CLUSTER.UPGRADE"
 
 /* --- Helpers for handlers (cmd_args.c, commands.c) */
+
+/* Returns a parser for the call's arguments. The arg_ functions below are shortcuts for those of the parser. */
+struct parser call_parser(const struct call *c);
 
 /* Parses a number from min to max, inclusive. On failure it returns false, with an error in c->reply. `what` describes
  * the argument in that error. */

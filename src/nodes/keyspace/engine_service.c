@@ -31,8 +31,6 @@
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
-#include <stdlib.h>
-
 /* --- The operations of other services */
 
 bool engine_register_sessions(struct node *n, struct request *r)
@@ -327,7 +325,6 @@ static void close_engine(struct node *n)
     receipts_free(e->receipts);
     message_backlogs_free(n);
     pubsub_free(n);
-    free(e->hll_counts);
     key_survey_free(n);
     jobs_view_free(n);
 }

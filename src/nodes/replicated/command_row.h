@@ -188,10 +188,6 @@ struct command {
     uint32_t cluster_version;
 };
 
-/* Follows the names in the row of a command that scripts call through its ordinary handler (call.script). */
-#define EXEC_BY_HANDLER command_run_handler, TRAIT_SCRIPTS_ONLY
-void command_run_handler(struct command_context *c);
-
 /* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */
 static inline bool command_uses_engine(const struct command *cmd)
 {

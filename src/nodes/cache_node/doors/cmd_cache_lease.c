@@ -3,7 +3,7 @@
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/door.h"
-#include "nodes/replicated/commands/command_tables.h"
+#include "nodes/replicated/commands/service_commands.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
 

@@ -50,10 +50,7 @@ struct sent_scripts {
 };
 
 /* The engine's private memory for the node. */
-enum { ENGINE_COMMAND_SLOTS = 2048 };
 struct engine_node {
-    const struct command *commands[ENGINE_COMMAND_SLOTS]; /* see engine_find_command() */
-    bool indexed;
     struct list queues;       /* all client queues */
     struct list ready;        /* those that have units to send and nothing in flight */
     struct list ready_reads;  /* the ready queues that begin with a read, and do not wait for the pacer */
@@ -67,7 +64,6 @@ struct engine_node {
     uint64_t skipped_stream_lookups; /* for scripts, because the group was down; the simulator reads this */
     struct long_reply *long_replies; /* newest first; only in cluster version 8 (legacy_handlers.h) */
     struct poll_record *polls;       /* owned; NULL until a gateway needs them (poll_history.c) */
-    struct recent_count *hll_counts; /* owned; NULL until a HyperLogLog is opened (hyperloglog.c) */
     /* The state of blocking pops and of pub/sub. The pointers are NULL until the service is opened. */
     struct blocked_clients *blocked;
     struct waiters *waiters;

@@ -189,7 +189,8 @@ static uint32_t partition_of(struct node *n, const struct topic *t, const struct
 {
     uint32_t partitions = queue_topic_partitions(t);
     if (partitions > 1 && (w->has_key || it->dedup.len > 0)) {
-        return topic_partition_by(n, partitions, w->has_key ? w->key : it->dedup);
+        return partition_rings_find(&n->caches.rings, n->opt.virtual_nodes, partitions,
+                                    w->has_key ? w->key : it->dedup);
     }
     return queue_topic_part_here(t, e->index + c->number);
 }

@@ -2,7 +2,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/commands/service_commands.h"
 #include "utils/limits.h"
 
 static void ask(struct call *c, uint32_t group, const struct lock_query *q)
@@ -15,17 +15,14 @@ static void ask(struct call *c, uint32_t group, const struct lock_query *q)
 
 void ask_about_resource(struct call *c, const struct lock_query *q)
 {
-    if (c->script == NULL) {
-        ask(c, lock_home(c->n, q->resource), q);
-    } else if (script_reaches_lock(c, q->resource)) {
-        lock_sm_query(lock_machine(c->script->run->g), c->script->now_ms, q, c->reply);
-    }
+    ask(c, lock_home(c->n, q->resource), q);
 }
 
 static void handle_lock_check(struct call *c)
 {
-    struct lock_query q = {.kind = LOCK_Q_CHECK, .resource = c->argv[1]};
-    if (arg_name(c, c->argv[1], "the resource", LIMIT_KEY_BYTES) && arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token)) {
+    struct parser p = call_parser(c);
+    struct lock_query q;
+    if (lock_parse_query(&p, LOCK_Q_CHECK, &q)) {
         ask_about_resource(c, &q);
     }
 }
@@ -33,6 +30,7 @@ static void handle_lock_check(struct call *c)
 static void handle_lock_verify(struct call *c)
 {
     struct lock_query q = {.kind = LOCK_Q_VERIFY, .resource = c->argv[1], .owner = c->argv[4]};
+    struct parser p = call_parser(c);
     bool has_meta = c->argc == 7 && slice_ieq(c->argv[5], "META");
     if (c->argc != 5 && !has_meta) {
         call_error(c, "ERR", "syntax error: LOCK.VERIFY resource token <SHARED | EXCLUSIVE> owner [META bytes]");
@@ -40,7 +38,7 @@ static void handle_lock_verify(struct call *c)
     }
     q.meta = has_meta ? c->argv[6] : SLICE_NONE;
     if (arg_name(c, q.resource, "the resource", LIMIT_KEY_BYTES) &&
-        arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && arg_mode(c, c->argv[3], &q.mode) &&
+        arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && lock_parse_mode(&p, c->argv[3], &q.mode) &&
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
         (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
         arg_needs_version(c, "LOCK.VERIFY", FEATURE_VERIFY_HOLDER)) {
@@ -50,8 +48,9 @@ static void handle_lock_verify(struct call *c)
 
 static void handle_lock_info(struct call *c)
 {
-    struct lock_query q = {.kind = LOCK_Q_INFO, .resource = c->argv[1]};
-    if (arg_name(c, c->argv[1], "the resource", LIMIT_KEY_BYTES)) {
+    struct parser p = call_parser(c);
+    struct lock_query q;
+    if (lock_parse_query(&p, LOCK_Q_INFO, &q)) {
         ask_about_resource(c, &q);
     }
 }
@@ -139,12 +138,12 @@ static void handle_lock_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Returns 1 if no newer token has been granted for the resource, even if this token's lock has expired. Otherwise returns 0 and the newest token.", "resource token",
-     "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
-    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), EXEC_BY_HANDLER},
+     "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
+    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
      "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), EXEC_BY_HANDLER},
+    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_info_command, TRAIT_SCRIPTS_ONLY},
     {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",

@@ -5,6 +5,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/lock_manager/doors/observe.h"
 #include "nodes/lock_manager/group_locks.h"
+#include "nodes/replicated/commands/locks/lock_arguments.h"
 #include "utils/hash_ring.h"
 
 /* The lock service's interface to clients (lock_api.c), and the tables of routes and commands that it lists. */
@@ -71,14 +72,6 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 bool session_may_need_adoption(const struct node *n, uint64_t session, uint32_t group);
 /* The on_waiting callback of a lock request. Its place in a wait queue shows that its session has been adopted. */
 void lock_on_waiting(struct node *n, struct request *r);
-
-/* cmd_lock.c */
-/* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
-bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
-/* Parses the value of WAIT, which may be FOREVER. Returns false with the error in the call. */
-bool option_wait(struct call *c, slice_t v, uint64_t *wait_ms);
-/* Returns true if the lock is in the group of the calling script. Otherwise the call has an error. */
-bool script_reaches_lock(struct call *c, slice_t resource);
 
 /* cmd_lock_query.c */
 /* Answers the call with a linearizable query at the group of q->resource. */

@@ -215,13 +215,14 @@ void observe_close(struct node *n)
 
 static bool parse_options(struct call *c, uint64_t *token, uint64_t *wait_ms)
 {
+    struct parser p = call_parser(c);
     uint32_t changed = slice_ieq(c->argv[2], "CHANGED") ? 2 : 4, wait = changed == 2 ? 4 : 2;
     if (c->argc != 6 || !slice_ieq(c->argv[changed], "CHANGED") || !slice_ieq(c->argv[wait], "WAIT")) {
         call_error(c, "ERR", "syntax error: LOCK.OBSERVE takes both CHANGED token and WAIT milliseconds, or neither");
         return false;
     }
     return arg_u64(c, c->argv[changed + 1], "the token", 0, UINT64_MAX, token) &&
-           option_wait(c, c->argv[wait + 1], wait_ms);
+           lock_parse_wait(&p, c->argv[wait + 1], wait_ms);
 }
 
 static bool is_at_limit(const struct node *n, const uint64_t counts[DATABASES], uint32_t database)

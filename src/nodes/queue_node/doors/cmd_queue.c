@@ -1,32 +1,24 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/replicated/commands/service_commands.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/doors/queue_release.h"
 
 #include "nodes/doors/auth/access_check.h"
-#include "nodes/replicated/engine/execution.h"
 #include "utils/hash.h"
 
 bool arg_option(struct call *c, uint32_t i, slice_t *v)
 {
-    if (i + 1 >= c->argc) {
-        call_error(c, "ERR", "syntax error: %.*s needs a value", shown_length(c->argv[i]), (const char *)c->argv[i].ptr);
-        return false;
-    }
-    *v = c->argv[i + 1];
-    return true;
-}
-
-bool call_is_old_script(const struct call *c)
-{
-    return c->script != NULL && c->script->run->version < FEATURE_SHARED_GROUPS;
+    struct parser p = call_parser(c);
+    return queue_parse_value(&p, i, v);
 }
 
 bool arg_delay(struct call *c, slice_t v, uint64_t *ms)
 {
-    return arg_u64(c, v, "DELAY", 0, call_is_old_script(c) ? LIMIT_TTL_MS : DELAY_MS_MAX, ms);
+    struct parser p = call_parser(c);
+    return queue_parse_delay(&p, v, ms);
 }
 
 static bool config_option(struct call *c, slice_t word, slice_t v, struct topic_config *o)
@@ -306,85 +298,15 @@ static void handle_queue_delete(struct call *c)
     multi_begin(m);
 }
 
-/* Options with what follows them (struct name_spec). */
-#define PUBLISH_VALUES "KEY ID IDEM DELAY PRIORITY FENCE FENCE HEADER HEADER"
-
-struct publish_options {
-    slice_t key, id;
-    bool has_key;
-    slice_t guard;         /* FENCE, empty: none */
-    uint64_t delay_ms, priority, token;
-    uint32_t n_headers;
-    slice_t headers[2 * LIMIT_MESSAGE_HEADERS];
-};
-
 static bool publish_options(struct call *c, uint32_t from, struct publish_options *o)
 {
-    o->key = o->id = o->guard = SLICE_NONE;
-    o->has_key = false;
-    o->delay_ms = o->priority = 0;
-    o->n_headers = 0;
-    for (uint32_t i = from; i < c->argc; i += 2) {
-        slice_t word = c->argv[i], v;
-        if (!arg_option(c, i, &v)) {
-            return false;
-        }
-        bool ok = true;
-        if (slice_ieq(word, "KEY")) {
-            o->key = v;
-            o->has_key = true;
-            ok = v.len <= LIMIT_KEY_BYTES || arg_name(c, v, "KEY", LIMIT_KEY_BYTES);
-        } else if (slice_ieq(word, "ID") || slice_ieq(word, "IDEM")) {
-            o->id = v;
-            ok = arg_name(c, v, "ID", LIMIT_IDEM_BYTES);
-        } else if (slice_ieq(word, "DELAY")) {
-            ok = arg_delay(c, v, &o->delay_ms);
-        } else if (slice_ieq(word, "PRIORITY") && !call_is_old_script(c)) {
-            ok = arg_u64(c, v, "PRIORITY", 0, LIMIT_PRIORITY, &o->priority) && (o->priority == 0 || arg_needs_version(c, "PRIORITY", FEATURE_SHARED_GROUPS));
-        } else if (slice_ieq(word, "FENCE")) {
-            if (i + 2 >= c->argc) {
-                call_error(c, "ERR", "syntax error: FENCE resource token");
-                return false;
-            }
-            o->guard = v;
-            ok = arg_name(c, v, "the resource of FENCE", LIMIT_KEY_BYTES) && arg_u64(c, c->argv[i + 2], "the token of FENCE", 0, UINT64_MAX, &o->token);
-            i++;
-        } else if (slice_ieq(word, "HEADER")) {
-            if (i + 2 >= c->argc || o->n_headers == LIMIT_MESSAGE_HEADERS) {
-                call_error(c, "ERR", "syntax error: HEADER name value, at most %d of them", LIMIT_MESSAGE_HEADERS);
-                return false;
-            }
-            o->headers[2 * o->n_headers] = v;
-            o->headers[2 * o->n_headers++ + 1] = c->argv[i + 2];
-            ok = arg_name(c, v, "a header's name", LIMIT_KEY_BYTES);
-            i++;
-        } else {
-            ok = arg_unknown(c, word);
-        }
-        if (!ok) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Returns a message without its topic, partition and user. It points into `body`. */
-static struct publish_item item_of(slice_t payload, const struct publish_options *o, uint64_t wall_ms, struct buf *body)
-{
-    struct publish_item it = {.delay_ms = o->delay_ms, .priority = (uint8_t)o->priority, .dedup = o->id, .trim_maxlen = UINT64_MAX, .guard = o->guard, .token = o->token};
-    if (o->has_key) {
-        uint64_t h = hash_bytes(0x6b6579, o->key); /* the same on every node: it goes into the log */
-        it.key_hash = (uint32_t)(h ^ h >> 32) | 1u;
-    }
-    buf_clear(body);
-    message_put(body, wall_ms, o->has_key ? &o->key : NULL, o->n_headers, o->headers, payload);
-    it.body = buf_slice(body);
-    return it;
+    struct parser p = call_parser(c);
+    return queue_parse_publish(&p, from, o);
 }
 
 static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, const struct publish_options *o, struct gather *all, uint32_t at)
 {
-    struct publish_item it = item_of(payload, o, c->n->wall_ms, &queue_doors(c->n)->body);
+    struct publish_item it = publish_item_of(payload, o, c->n->wall_ms, &queue_doors(c->n)->body);
     it.user = o->id.len > 0 ? access_id_user(c) : 0;
     it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
     publish_add(c, t, &it, VIEW_MESSAGE_ID, all, at);
@@ -394,14 +316,6 @@ static void handle_queue_publish(struct call *c)
 {
     struct publish_options o;
     if (!publish_options(c, 3, &o)) {
-        return;
-    }
-    if (c->script != NULL) {
-        struct buf body = {0};
-        struct publish_item it = item_of(c->argv[2], &o, c->script->wall_ms, &body);
-        it.user = o.id.len > 0 ? script_user(c->script) : 0;
-        publish_in_script(c, &it, o.has_key ? &o.key : NULL);
-        buf_fini(&body);
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_OR_CREATE);
@@ -486,12 +400,8 @@ const struct command queue_publish_many = {
 /* GROUP g at the place where every command but PUBLISH has it. */
 bool arg_group(struct call *c, uint32_t at, slice_t *group)
 {
-    if (at + 1 >= c->argc || !slice_ieq(c->argv[at], "GROUP")) {
-        call_error(c, "ERR", "syntax error: GROUP name must follow the topic");
-        return false;
-    }
-    *group = c->argv[at + 1];
-    return arg_name(c, *group, "GROUP", LIMIT_CONSUMER_BYTES);
+    struct parser p = call_parser(c);
+    return queue_parse_group(&p, at, group);
 }
 
 struct local_member_options { slice_t group, consumer; uint64_t ttl_ms, max_poll_ms; bool shared; struct consume_options o; };
@@ -650,7 +560,7 @@ static const struct command ROWS[] = {
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message, and returns topic:partition:offset once a majority of the replicas has it on disk. Creates the topic if it does not exist.",
-     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), EXEC_BY_HANDLER},
+     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES}), queue_publish_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, and returns a result for each. With ID, the messages get the IDs id/0, id/1 and so on, so that the command is safe to repeat.",
      "topic numpayloads payload [payload ...] [KEY key] [ID id | IDEM id] [DELAY milliseconds] [PRIORITY priority] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",

@@ -2,7 +2,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/commands/service_commands.h"
 #include "nodes/queue_node/doors/write_queue.h"
 #include "utils/alloc.h"
 
@@ -17,28 +17,7 @@ static void settled(struct multi *m, uint32_t part, slice_t results)
 
 static void end_settled(struct multi *m, struct buf *reply)
 {
-    if (m->sum == 0) {
-        /* A script's counts have no node. It can store this text, so replicas of all releases must give it the same. */
-        resp_error(reply, "STALERECEIPT",
-                   "the delivery is over: it was acknowledged, timed out, or the message was %sgiven to another consumer; nothing was done",
-                   m->n != NULL ? "cancelled or " : "");
-    } else {
-        resp_int(reply, (int64_t)m->sum);
-    }
-}
-
-/* All receipts must be well formed before anything is sent. One whose delivery number names its topic may have any partition. */
-static bool parse_receipts(struct call *c, uint32_t partitions, uint32_t from, uint32_t to, struct receipt *out)
-{
-    for (uint32_t i = from; i < to; i++) {
-        struct receipt *r = &out[i - from];
-        if (!get_receipt(c->argv[i], r) || r->partition >= (r->delivery > UINT32_MAX && c->script == NULL ? LIMIT_PARTITIONS : partitions)) {
-            call_error(c, "ERR", "'%.*s' is not a receipt of topic '%.*s'", shown_length(c->argv[i]),
-                       (const char *)c->argv[i].ptr, (int)c->argv[1].len, (const char *)c->argv[1].ptr);
-            return false;
-        }
-    }
-    return true;
+    put_settled(reply, m->sum, false);
 }
 
 /* A receipt may name a partition of an earlier or later topic with this name. Any Raft group of `t` can tell which. */
@@ -63,98 +42,37 @@ static void settle(struct call *c, struct topic_ref *t, slice_t group, const str
     multi_begin(m);
 }
 
-/* A receipt of a partition that is not in the script's group counts as stale. */
-static void settle_in_script(struct call *c, const struct topic *t, slice_t group, const struct receipt *receipts, uint32_t n, struct settle_item it)
+static void handle_settle(struct call *c, enum settle_kind kind)
 {
-    struct buf op = {0}, result = {0};
-    struct multi counts = {0};
-    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_SETTLE, .wall_ms = c->script->wall_ms});
-    queue_put_settle(&op, queue_topic_id(t), group, n);
-    for (uint32_t i = 0; i < n; i++) {
-        it.receipt = receipts[i];
-        queue_put_settle_item(&op, &it);
+    struct parser p = call_parser(c);
+    struct settle_arguments a;
+    struct topic_ref *t = queue_parse_settle(&p, kind, &a) ? call_topic(c, c->argv[1], WANT_TOPIC) : NULL;
+    if (t == NULL) {
+        return;
     }
-    execution_apply_op(c->script->run, SERVICE_QUEUE, buf_slice(&op), &result);
-    struct reader r = reader_of(buf_slice(&result));
-    settled(&counts, 0, reader_u8(&r) == QUEUE_DONE ? reader_take(&r, reader_u32(&r)) : SLICE_NONE);
-    end_settled(&counts, c->reply);
-    buf_fini(&op);
-    buf_fini(&result);
-}
-
-static void settle_range(struct call *c, uint32_t from, uint32_t to, slice_t group, const struct settle_item *like)
-{
-    struct receipt *receipts = xmalloc((to - from) * sizeof *receipts);
-    if (c->script != NULL) {
-        const struct topic *t = script_topic(c);
-        if (t != NULL && parse_receipts(c, UINT32_MAX, from, to, receipts)) {
-            settle_in_script(c, t, group, receipts, to - from, *like);
-        }
-    } else {
-        struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
-        if (t != NULL && parse_receipts(c, t->config.partitions, from, to, receipts)) {
-            settle(c, t, group, receipts, to - from, like);
-        } else if (t != NULL && c->deferred == NULL && c->transaction == NULL && parse_receipts(c, LIMIT_PARTITIONS, from, to, receipts)) {
-            topic_invalidate(t, t->id); /* The topic may have been created again, with more partitions. */
-            call_topic(c, c->argv[1], WANT_TOPIC);
-        }
+    struct receipt *receipts = xmalloc(a.n_receipts * sizeof *receipts);
+    if (queue_parse_receipts(&p, a.n_receipts, t->config.partitions, receipts)) {
+        settle(c, t, a.group, receipts, a.n_receipts, &a.item);
+    } else if (c->deferred == NULL && c->transaction == NULL && queue_parse_receipts(&p, a.n_receipts, LIMIT_PARTITIONS, receipts)) {
+        topic_invalidate(t, t->id); /* The topic may have been created again, with more partitions. */
+        call_topic(c, c->argv[1], WANT_TOPIC);
     }
     free(receipts);
 }
 
 static void handle_queue_ack(struct call *c)
 {
-    slice_t group;
-    if (arg_group(c, 2, &group)) {
-        settle_range(c, 4, c->argc, group, &(struct settle_item){.kind = SETTLE_ACK});
-    }
+    handle_settle(c, SETTLE_ACK);
 }
 
 static void handle_queue_extend(struct call *c)
 {
-    slice_t group;
-    struct settle_item it = {.kind = SETTLE_EXTEND};
-    if (arg_group(c, 2, &group) && arg_u64(c, c->argv[5], "the milliseconds", 0, LIMIT_TTL_MS, &it.delay_ms)) {
-        settle_range(c, 4, 5, group, &it);
-    }
-}
-
-/* Truncates a long reason, without splitting a UTF-8 character. */
-static bool arg_reason(struct call *c, slice_t v, slice_t *reason)
-{
-    uint32_t limit = queue_reason_limit(c->script != NULL ? c->script->run->version : c->n->cluster_version);
-    *reason = call_is_old_script(c) ? v : queue_truncate_reason(v, limit);
-    return arg_name(c, *reason, "REASON", limit);
+    handle_settle(c, SETTLE_EXTEND);
 }
 
 static void handle_queue_nack(struct call *c)
 {
-    slice_t group;
-    struct settle_item it = {.kind = SETTLE_NACK, .mode = NACK_FAIL, .delay_ms = SETTLE_DELAY_DEFAULT};
-    if (!arg_group(c, 2, &group)) {
-        return;
-    }
-    for (uint32_t i = 5; i < c->argc; i++) {
-        slice_t word = c->argv[i], v;
-        bool ok = true;
-        if (slice_ieq(word, "SILENT")) {
-            it.mode = NACK_SILENT;
-        } else if (slice_ieq(word, "FAIL")) {
-            it.mode = NACK_FAIL;
-        } else if (slice_ieq(word, "FATAL")) {
-            it.mode = NACK_FATAL;
-        } else if (slice_ieq(word, "DELAY")) {
-            ok = arg_option(c, i++, &v) && arg_delay(c, v, &it.delay_ms);
-        } else if (slice_ieq(word, "REASON")) {
-            ok = arg_option(c, i++, &v) && arg_reason(c, v, &it.reason);
-        } else {
-            ok = arg_unknown(c, word);
-        }
-        if (!ok) {
-            return;
-        }
-    }
-    settle_range(c, 4, 5, group, &it);
+    handle_settle(c, SETTLE_NACK);
 }
 
 static void add_sum(struct multi *m, uint32_t part, slice_t reply)
@@ -357,12 +275,12 @@ static void handle_queue_forget(struct call *c)
 
 static const struct command ROWS[] = {
     {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid.",
-     "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
+     "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Rejects a delivery, so that the message is delivered again, optionally after a delay. With SILENT, the attempt is not counted. With FATAL, the message becomes a dead letter at once.",
-     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
+     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present.",
-     "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), EXEC_BY_HANDLER},
+     "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time.",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},

@@ -5,6 +5,8 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/replicated/commands/queues/queue_arguments.h"
+#include "nodes/replicated/commands/queues/queue_replies.h"
 #include "nodes/replicated/commands/streams/stream_arguments.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/message.h"
@@ -30,8 +32,6 @@ struct queue_doors {
     uint64_t topics_bytes;     /* their memory */
     struct list put_off;       /* calls that are run again at a time */
     struct list put_off_fresh; /* calls that wait for a row of their own */
-    struct hash_ring *rings;   /* keys to partitions, by number of partitions */
-    uint32_t n_rings;
     uint64_t topics_replaced;  /* how often a known name has got another topic's ID */
     struct list writes_ready, writes_paused, writes_in_flight, open_batches; /* write_queue.c, as are the next two */
     struct map filling_batches;
@@ -100,9 +100,6 @@ bool arg_option(struct call *c, uint32_t i, slice_t *v);     /* the value behind
 bool arg_group(struct call *c, uint32_t at, slice_t *group);  /* GROUP name */
 
 bool arg_delay(struct call *c, slice_t v, uint64_t *ms);      /* the value of DELAY */
-/* Returns true for a call of a script from before FEATURE_SHARED_GROUPS, which must fail with the errors of its release. */
-bool call_is_old_script(const struct call *c);
-#define DELAY_MS_MAX (LIMIT_DELAY_DAYS * 24ull * 60 * 60 * 1000)
 extern const struct command queue_publish_many; /* for the HTTP door */
 /* cmd_queue_query.c: a consumer group as one map: members, generation, lag; topic GROUP group */
 extern const struct command queue_group_info;
@@ -153,7 +150,6 @@ void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not 
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
 struct topic_config topic_defaults(const struct node *n, bool stream);
-uint32_t topic_partition_by(struct node *n, uint32_t partitions, slice_t what); /* of messages with this key, or this ID: the same on every node */
 uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *key, slice_t dedup);
 void queue_topics_fini(struct queue_doors *d);
 /* An error word for a topic_code or queue_code that is not DONE. */
@@ -165,8 +161,6 @@ void queue_limit_error(struct buf *b, slice_t which); /* which: what follows QUE
 bool topic_budget_error(struct buf *b, uint8_t code, slice_t topic);
 /* Works like queue_limit_error(), and names the topic's database if the limit is QUEUE_MEMORY. */
 void topic_limit_error(const struct node *n, struct buf *b, slice_t which, const struct topic_ref *t);
-
-#define IS_STRING "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 /* queue_deferred_call.c */
 struct deferred_call {
@@ -192,10 +186,6 @@ enum publish_view { VIEW_MESSAGE_ID, VIEW_STREAM_ID, VIEW_STREAM_ID_IF_THERE /* 
 struct gather *publish_array_new(struct call *c, uint32_t n);
 /* Adds one message to its connection's queue; its reply goes to place `at` of all (NULL: it is the reply). */
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at);
-/* Returns the topic argv[1] of a script's call, as the script's group has it, or NULL with an error in the call. */
-const struct topic *script_topic(struct call *c);
-/* Publishes a script's message and replies. Without a key or an ID, it goes to a partition of the script's group. */
-void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key);
 /* Returns false, with an error in c->reply, if a copy of the headers for each message would take too much memory. */
 bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages);
 
@@ -299,10 +289,6 @@ void offers_timers(struct node *n);
 uint64_t offers_deadline(const struct node *n);
 void offers_fini(struct queue_doors *d);
 
-/* queue_view.c */
-void put_receipt(struct buf *b, const struct receipt *r);    /* a bulk string */
-bool get_receipt(slice_t s, struct receipt *r);
-void put_message_id(struct buf *b, slice_t topic, uint32_t partition, uint64_t offset);
 void put_headers(struct buf *b, const struct message *msg); /* the field "headers" and its map */
 /* The map of one message as QUEUE.CONSUME and QUEUE.PEEK show it. */
 void put_message(struct buf *b, const struct topic_ref *t, const struct delivery *d, uint32_t partition, const struct queue_message *m, bool shows_previous);

@@ -1,10 +1,10 @@
-/* Passes published messages to their connection's queue (write_queue.h) or script, and formats the replies. */
+/* Passes published messages to their connection's queue (write_queue.h), and formats the replies. */
 #include "nodes/queue_node/doors/write_queue.h"
 
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/replicated/cluster_features.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
@@ -102,81 +102,6 @@ void target_reply(struct node *n, const struct write_target *t, slice_t reply)
     topic_release(queue_doors(n), t->topic);
 }
 
-/* newest: of a fencing token that was refused. */
-static void put_refusal(struct buf *b, uint32_t cluster_version, enum publish_status st, slice_t topic, uint64_t newest, const struct publish_item *it)
-{
-    switch (st) {
-    case PUBLISH_SMALL_ID:
-        resp_error(b, "ERR", "The ID specified in XADD is equal or smaller than the target stream top item");
-        break;
-    case PUBLISH_LIMIT:
-        resp_error(b, "BUSY", "the partition has too many delayed messages: nothing was done, retry later");
-        break;
-    case PUBLISH_FULL:
-        resp_error(b, "BUSY", "the nodes keep as many messages as they can prove to each other: nothing was done, consume or delete some and retry");
-        break;
-    case PUBLISH_NO_MEMORY:
-        buf_append_str(b, QUEUE_NO_MEMORY);
-        budget_name_database(b, cluster_version, topic);
-        break;
-    case PUBLISH_NO_DISK: budget_put_disk_refusal(b, database_of(topic), LEVEL_FULL); break;
-    case PUBLISH_NO_CHUNKS: budget_put_disk_refusal(b, database_of(topic), LEVEL_SCARCE); break;
-    case PUBLISH_TOO_LARGE: resp_error(b, "LIMIT", "the message is too large: nothing was published"); break;
-    case PUBLISH_NO_PRIORITIES:
-        buf_append_str(b, QUEUE_NO_PRIORITIES);
-        break;
-    case PUBLISH_IS_STRING: buf_append_str(b, "-" IS_STRING "\r\n"); break;
-    case PUBLISH_FENCED:
-        resp_error(b, "FENCED", "token %llu of '%.*s' is old, %llu was seen: the lock was lost, stop", (unsigned long long)it->token,
-                   it->guard.len < LIMIT_ERROR_ECHO_BYTES ? (int)it->guard.len : LIMIT_ERROR_ECHO_BYTES, (const char *)it->guard.ptr, (unsigned long long)newest);
-        break;
-    default: topic_code_error(b, TOPIC_UNKNOWN, topic); break;
-    }
-}
-
-const struct topic *script_topic(struct call *c)
-{
-    const struct topic *t = queue_topic_named(queue_machine(c->script->run->g)->sm, c->argv[1]);
-    if (t == NULL) {
-        call_error(c, "NOTOPIC", "there is no topic '%.*s' in this script's group, and a script cannot create one: send QUEUE.CREATE first",
-                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
-    }
-    return t;
-}
-
-void publish_in_script(struct call *c, struct publish_item *it, const slice_t *key)
-{
-    struct execution *x = c->script->run;
-    const struct topic *t = script_topic(c);
-    if (t == NULL) {
-        return;
-    }
-    uint32_t partitions = queue_topic_partitions(t);
-    it->topic = queue_topic_id(t);
-    it->partition = partitions > 1 && (key != NULL || it->dedup.len > 0) ? topic_partition_by(x->n, partitions, key != NULL ? *key : it->dedup)
-                                                                         : queue_topic_part_here(t, x->entry->index + ++x->serial);
-    struct buf op = {0}, result = {0};
-    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = x->wall_ms});
-    queue_put_publish(&op, 1);
-    queue_put_item(&op, it);
-    /* The operation is applied like a step of a transaction, which expects its fence to have been checked. */
-    struct publish_row row = {.status = PUBLISH_FENCED};
-    bool answered = false;
-    if (x->version < FEATURE_SCRIPT_FENCES || it->guard.len == 0 || !queue_is_fenced(queue_machine(x->g)->sm, it, &row.offset)) {
-        execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
-        struct reader r = reader_of(buf_slice(&result));
-        reply_head_get(&r);
-        answered = publish_row_get(&r, &row);
-    }
-    if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
-        put_message_id(c->reply, c->argv[1], it->partition, row.offset);
-    } else {
-        put_refusal(c->reply, x->g->cluster_version, row.status, c->argv[1], row.offset, it);
-    }
-    buf_fini(&op);
-    buf_fini(&result);
-}
-
 bool publish_finish(struct node *n, const struct queued_write *w, struct reader *rows, struct buf *scratch)
 {
     const struct write_target *t = &w->target;
@@ -192,7 +117,7 @@ bool publish_finish(struct node *n, const struct queued_write *w, struct reader 
     }
     buf_clear(scratch);
     if (row.status != PUBLISH_OK && row.status != PUBLISH_DUPLICATE) {
-        put_refusal(scratch, n->cluster_version, row.status, topic_name(t->topic), row.offset, &w->message);
+        put_publish_refusal(scratch, n->cluster_version, row.status, topic_name(t->topic), row.offset, &w->message);
     } else if (t->view == VIEW_MESSAGE_ID) {
         put_message_id(scratch, topic_name(t->topic), t->partition, row.offset);
     } else {

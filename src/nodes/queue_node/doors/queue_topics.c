@@ -10,7 +10,7 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
-enum { RING_POINTS_MAX = 16384, RINGS_MAX = 64, TIDY_LOOKS = 8, ROWS_SHARE = 4, ROWS_BYTES_MIN = 8 * 1024 * 1024 };
+enum { TIDY_LOOKS = 8, ROWS_SHARE = 4, ROWS_BYTES_MIN = 8 * 1024 * 1024 };
 
 struct row_name { slice_t name; bool only_stream; };
 
@@ -174,7 +174,7 @@ void topic_code_error(struct buf *b, uint8_t code, slice_t topic)
         return;
     }
     switch (code) {
-    case TOPIC_UNKNOWN: resp_error(b, "NOTOPIC", "no such topic '%.*s': QUEUE.CREATE makes it, QUEUE.LIST shows those there are", len, name); break;
+    case TOPIC_UNKNOWN: put_no_topic(b, topic); break;
     case TOPIC_EXISTS: resp_error(b, "TOPICEXISTS", "topic '%.*s' exists with other options: QUEUE.INFO shows them. Other PARTITIONS or ORDERED need another topic; QUEUE.ALTER changes the rest", len, name); break;
     case TOPIC_BAD_CHANGE: resp_error(b, "ERR", "PARTITIONS and ORDERED of topic '%.*s' cannot change: create another topic", len, name); break;
     case TOPIC_NO_GROUP: resp_error(b, "NOGROUP", "topic '%.*s' has no such consumer group: QUEUE.GROUPS shows those there are", len, name); break;
@@ -569,36 +569,6 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     return NULL;
 }
 
-/* The same on every node: a function of the number of partitions and VIRTUAL_NODES. */
-static const struct hash_ring *ring_of(struct node *n, uint32_t partitions)
-{
-    struct queue_doors *d = queue_doors(n);
-    for (uint32_t i = 0; i < d->n_rings; i++) {
-        if (d->rings[i].nodes == partitions) {
-            return &d->rings[i];
-        }
-    }
-    if (d->n_rings == RINGS_MAX) { /* Rings outlive their topics, and count against no budget. */
-        ring_fini(&d->rings[partitions % RINGS_MAX]);
-        d->rings[partitions % RINGS_MAX] = d->rings[--d->n_rings];
-    }
-    d->rings = xreallocarray(d->rings, d->n_rings + 1, sizeof *d->rings);
-    uint32_t *ids = xmalloc(partitions * sizeof *ids);
-    for (uint32_t i = 0; i < partitions; i++) {
-        ids[i] = i;
-    }
-    uint32_t points = RING_POINTS_MAX / partitions;
-    points = points < 16 ? 16 : points;
-    ring_init(&d->rings[d->n_rings], ids, partitions, n->opt.virtual_nodes < points ? n->opt.virtual_nodes : points);
-    free(ids);
-    return &d->rings[d->n_rings++];
-}
-
-uint32_t topic_partition_by(struct node *n, uint32_t partitions, slice_t what)
-{
-    return ring_owner(ring_of(n, partitions), what);
-}
-
 uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *key, slice_t dedup)
 {
     uint32_t partitions = t->config.partitions;
@@ -606,7 +576,7 @@ uint32_t topic_partition_of(struct node *n, struct topic_ref *t, const slice_t *
         return 0;
     }
     if (key != NULL || dedup.len > 0) {
-        return topic_partition_by(n, partitions, key != NULL ? *key : dedup);
+        return partition_rings_find(&n->caches.rings, n->opt.virtual_nodes, partitions, key != NULL ? *key : dedup);
     }
     if (t->turn_no != n->turn_no) { /* those of one loop turn stay together: one batch, one entry */
         t->turn_no = n->turn_no;
@@ -645,10 +615,6 @@ void queue_topics_fini(struct queue_doors *d)
     }
     parked_calls_free(&d->put_off);
     parked_calls_free(&d->put_off_fresh);
-    for (uint32_t i = 0; i < d->n_rings; i++) {
-        ring_fini(&d->rings[i]);
-    }
-    free(d->rings);
     map_fini(&d->topics);
     map_fini(&d->topics_by_id);
 }

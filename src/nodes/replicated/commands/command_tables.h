@@ -30,7 +30,4 @@ extern const struct command_table stream_write_rows, stream_read_rows, stream_gr
 void object_help(struct buf *reply);
 void memory_help(struct buf *reply);
 
-/* Executes CACHE.LEASE with ABANDON or RENEW, which are the only forms that reach the engine. */
-void fill_lease_command(struct command_context *c);
-
 #endif

@@ -1,5 +1,5 @@
 /* Parses common arguments of commands, and writes errors in Redis' wording. */
-#include "nodes/replicated/engine/engine.h"
+#include "nodes/replicated/engine/execution.h"
 
 #include "utils/number.h"
 
@@ -28,6 +28,11 @@ bool command_arity_error(struct command_context *c)
     char name[COMMAND_NAME_MAX + 1];
     command_lower_name(c->cmd, name);
     return command_error(c, "ERR", "wrong number of arguments for '%s' command", name);
+}
+
+struct parser command_parser(const struct command_context *c)
+{
+    return (struct parser){c->argv, c->argc, c->reply, c->run->version, .in_script = true};
 }
 
 bool command_int(struct command_context *c, slice_t arg, int64_t *out)

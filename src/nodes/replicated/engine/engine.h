@@ -9,6 +9,7 @@
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/replicated/command_row.h"
+#include "nodes/replicated/parser.h"
 #include "utils/limits.h"
 #include "utils/version_limits.h"
 
@@ -221,6 +222,9 @@ bool command_error(struct command_context *c, const char *word, const char *fmt,
     __attribute__((format(printf, 3, 4)));
 bool command_syntax_error(struct command_context *c);
 bool command_arity_error(struct command_context *c);
+
+/* Returns a parser for a lock or queue command that a script has called. */
+struct parser command_parser(const struct command_context *c);
 
 /* Parses a signed decimal number, as Redis does. */
 bool command_int(struct command_context *c, slice_t arg, int64_t *out);

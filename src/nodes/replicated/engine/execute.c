@@ -5,7 +5,6 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/replicated/engine/ceiling.h"
-#include "nodes/doors/connections/overload.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/reply_limits.h"
@@ -19,7 +18,7 @@
 enum {
     KEPT_STEPS = 8,
     RESULT_HEAD_BYTES = 1 + sizeof(uint32_t), /* the status, and the length of the body */
-    HANDLER_WORK = 3000,                      /* about the cost of an operation on a lock or a queue */
+    SERVICE_OP_WORK = 3000,                   /* about the cost of an operation on a lock or a queue */
 };
 
 const struct version_limits *command_limits(const struct command_context *c)
@@ -74,6 +73,28 @@ static bool may_begin(struct command_context *c)
     return command_is_conditional(c->cmd) || !command_lacks_entry(c);
 }
 
+/* A lock or a message may keep the command's arguments in memory, outside CACHE_MEMORY. Charging for them lets the
+ * ceiling bound what one script can store. */
+static uint64_t held_arguments_work(const struct command_context *c)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
+        bytes += c->argv[i].len;
+    }
+    return bytes * HELD_BYTE_WORK;
+}
+
+/* Checks and charges a call with TRAIT_SCRIPTS_ONLY, whose size the client's node has not seen. */
+static bool admit_scripts_only(struct command_context *c)
+{
+    const struct version_limits *limits = command_limits(c);
+    bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE);
+    return !(uses_service && command_lacks_entry(c)) &&
+           command_charge(c, uses_service ? SERVICE_OP_WORK : limits->simple_handler_work) &&
+           (!limits->runs_to_end ||
+            (command_size_ok(c->cmd, c->argv, c->argc, limits, c->reply) && command_charge(c, held_arguments_work(c))));
+}
+
 void execute_command(struct command_context *c)
 {
     c->reply_start = c->reply->len;
@@ -90,7 +111,9 @@ void execute_command(struct command_context *c)
         if (c->cmd->traits & TRAIT_RUNS_SCRIPT) {
             slot_span_add_command(&c->run->current.slots, c->cmd, c->argv, c->argc, c->db);
         }
-        c->cmd->exec(c);
+        if (!(c->cmd->traits & TRAIT_SCRIPTS_ONLY) || admit_scripts_only(c)) {
+            c->cmd->exec(c);
+        }
         if (c->run->saw_topic || c->cmd->flags & CMD_REPLY_AUDITED) {
             unit_notes_add_command(c);
         }
@@ -114,35 +137,6 @@ void execute_command(struct command_context *c)
                       : c->nested           ? "the transaction or script would process too much data"
                                             : "the command would process too much data");
     }
-}
-
-/* A lock or a message may keep the command's arguments in memory, outside CACHE_MEMORY. Charging for them lets the
- * ceiling bound what one script can store. */
-static uint64_t held_arguments_work(const struct command_context *c)
-{
-    uint64_t bytes = 0;
-    for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
-        bytes += c->argv[i].len;
-    }
-    return bytes * HELD_BYTE_WORK;
-}
-
-void command_run_handler(struct command_context *c)
-{
-    struct buf reply = {0};
-    struct call call = {.cmd = c->cmd, .argc = c->argc, .argv = c->argv, .reply = &reply, .script = c};
-    const struct version_limits *limits = command_limits(c);
-    bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE);
-    if (uses_service && command_lacks_entry(c)) {
-        return;
-    }
-    if (command_charge(c, uses_service ? HANDLER_WORK : limits->simple_handler_work) &&
-        (!limits->runs_to_end ||
-         (command_size_ok(c->cmd, c->argv, c->argc, limits, c->reply) && command_charge(c, held_arguments_work(c))))) {
-        c->cmd->fn(&call);
-    }
-    buf_append_slice(c->reply, buf_slice(&reply));
-    buf_fini(&reply);
 }
 
 void execution_use_service(struct execution *x, uint8_t service)

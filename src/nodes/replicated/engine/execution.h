@@ -150,7 +150,10 @@ struct execution {
 };
 
 /* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
-const struct command *engine_find_command(struct node *n, slice_t name);
+static inline const struct command *engine_find_command(struct node *n, slice_t name)
+{
+    return engine_caches_find_command(&n->caches, name);
+}
 
 /* Sets x->version and x->limits from `n`, `g` and `entry`. Call it before the execution's first command. */
 static inline void execution_choose_version(struct execution *x)
@@ -209,9 +212,6 @@ void postpone_unit(struct execution *x, enum unit_status status, struct buf *out
 /* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch
  * needs a session that the group does not know. *work receives the work that the commands have done. */
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);
-
-/* Returns the access_id_user() of the client whose script has called the command (scripting.c). */
-uint64_t script_user(const struct command_context *c);
 
 /* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
  * txn_ops.finish is called when the unit ends. */

@@ -45,11 +45,6 @@ static void charge_group(const struct execution *x, uint64_t work)
     }
 }
 
-uint64_t script_user(const struct command_context *c)
-{
-    return c->run->current.caller.user;
-}
-
 /* --- Units */
 
 static bool lists_sha(slice_t list, slice_t sha)

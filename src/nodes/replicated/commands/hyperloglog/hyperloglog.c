@@ -6,7 +6,6 @@
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "rdb/hll.h"
-#include "nodes/keyspace/host/engine_state.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/string_value.h"
 #include "utils/alloc.h"
@@ -43,7 +42,7 @@ struct counter {
 /* Returns the key's place among the node's recent counts, which other keys share. */
 static struct recent_count *recent_count_of(const struct command_context *c, slice_t name)
 {
-    struct engine_node *e = engine_node(c->run->n);
+    struct engine_caches *e = &c->run->n->caches;
     e->hll_counts = e->hll_counts != NULL ? e->hll_counts : xcalloc(RECENT_COUNTS, sizeof *e->hll_counts);
     return &e->hll_counts[hash_bytes(0, name) % RECENT_COUNTS];
 }

@@ -1,7 +1,7 @@
 /* Implements CACHE.LEASE as it runs on a replica. Its handler and row are in cache_node/doors/cmd_cache_lease.c. */
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_fill.h"
-#include "nodes/replicated/commands/command_tables.h"
+#include "nodes/replicated/commands/service_commands.h"
 #include "nodes/replicated/engine/execution.h"
 
 void fill_lease_command(struct command_context *c)

@@ -1,0 +1,49 @@
+/* Parses the queue commands that scripts can call, for their handlers and for scripts (parser.h). */
+#ifndef SYN_NODES_REPLICATED_COMMANDS_QUEUES_QUEUE_ARGUMENTS_H
+#define SYN_NODES_REPLICATED_COMMANDS_QUEUES_QUEUE_ARGUMENTS_H
+
+#include "nodes/queue_node/machine/queue_sm.h"
+#include "nodes/replicated/parser.h"
+#include "utils/limits.h"
+
+#define DELAY_MS_MAX (LIMIT_DELAY_DAYS * 24ULL * 60 * 60 * 1000)
+
+/* These parse the value that follows the option argv[i], the value of DELAY, and "GROUP name" at argv[at]. */
+bool queue_parse_value(const struct parser *p, uint32_t i, slice_t *value);
+bool queue_parse_delay(const struct parser *p, slice_t value, uint64_t *ms);
+bool queue_parse_group(const struct parser *p, uint32_t at, slice_t *group);
+
+/* The options of QUEUE.PUBLISH, each once for every value that it takes (name_spec.options). */
+#define PUBLISH_VALUES "KEY ID IDEM DELAY PRIORITY FENCE FENCE HEADER HEADER"
+
+struct publish_options {
+    slice_t key, id;
+    bool has_key;
+    slice_t guard; /* the resource of FENCE, or empty */
+    uint64_t delay_ms, priority, token;
+    uint32_t n_headers;
+    slice_t headers[2 * LIMIT_MESSAGE_HEADERS];
+};
+
+/* Parses those options from argv[from] on. */
+bool queue_parse_publish(const struct parser *p, uint32_t from, struct publish_options *o);
+
+/* Returns a message without its topic, partition and user. It points into `body`. */
+struct publish_item publish_item_of(slice_t payload, const struct publish_options *o, uint64_t wall_ms,
+                                    struct buf *body);
+
+/* The arguments of QUEUE.ACK, QUEUE.NACK or QUEUE.EXTEND. */
+struct settle_arguments {
+    slice_t group;
+    struct settle_item item; /* without its receipt */
+    uint32_t n_receipts;
+};
+
+/* Parses all of them except the receipts, which are checked once the topic is known. */
+bool queue_parse_settle(const struct parser *p, enum settle_kind kind, struct settle_arguments *a);
+
+/* Parses the receipts into `out`. Each must have one of the topic's partitions. A client's receipt may have any
+ * partition if its delivery number names its topic. */
+bool queue_parse_receipts(const struct parser *p, uint32_t count, uint32_t partitions, struct receipt *out);
+
+#endif
