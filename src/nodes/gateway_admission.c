@@ -10,20 +10,19 @@
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/base_node/routing/write_order.h"
+#include "nodes/keyspace/host/choose_receiver_counts.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/change_log.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 #include "nodes/replicated/engine/received_batch.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/service_calls.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/replicated/engine/receiver_counts.h"
-#include "nodes/replicated/machine/engine_machine.h"
 
 #define BIT(kind) (UINT64_C(1) << (kind))
 
@@ -116,7 +115,8 @@ enum verdict { REFUSED, POSTPONED, ADMITTED, ADMITTED_BATCH, ADMITTED_PART };
 static enum verdict judge_batch(struct node *n, const struct node_group *g, const struct node_peer *from, slice_t op)
 {
     struct received_batch in;
-    if (!is_authorized(g, from, SERVICE_ENGINE, op) || !batch_locate_units(g, g->cluster_version, op, &in)) {
+    if (!is_authorized(g, from, SERVICE_ENGINE, op) ||
+        !batch_locate_units(engine_machine(g), g->cluster_version, op, &in)) {
         return REFUSED;
     }
     const struct gateway *w = gateway_of(from);

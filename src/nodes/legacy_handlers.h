@@ -6,6 +6,7 @@
 #ifndef SYN_NODES_LEGACY_HANDLERS_H
 #define SYN_NODES_LEGACY_HANDLERS_H
 
+#include "nodes/replicated/engine/unit.h"
 #include "utils/buf.h"
 
 struct cache_ask;
@@ -32,9 +33,8 @@ struct legacy_row {
     void (*fn)(struct call *c);
 };
 
-/* In cluster version 8, a read may have a reply of this size. If it does not fit into a frame, a placeholder stands for
- * it, which is a verbatim string of the given length and first byte. That byte is 0 or 1 in a stream's placeholder. */
-enum { LONG_REPLY_BYTES_MAX = 32 * 1024 * 1024 };
+/* In cluster version 8, a placeholder stands for a reply of up to LONG_REPLY_BYTES_MAX that does not fit into a frame.
+ * It is a verbatim string of the given length and first byte. That byte is 0 or 1 in a stream's placeholder. */
 enum { LONG_REPLY_PLACEHOLDER_BYTES = 1 + 2 * sizeof(uint64_t), LONG_REPLY_PLACEHOLDER_KIND = 2 };
 
 struct legacy_handlers {

@@ -4,6 +4,7 @@
  * This file lists what may proceed, so an operation that is added elsewhere is refused. */
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/doors/server/cmd_switch.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/keyspace/blocking/wait_request.h"
 #include "nodes/replicated/engine/ceiling.h"
@@ -28,7 +29,7 @@ static bool step_passes(const struct step *s)
 static bool batch_passes(const struct node_group *g, slice_t payload)
 {
     struct received_batch in;
-    if (!batch_receive(g, g->cluster_version, batch_operation(payload), &in) ||
+    if (!batch_receive(engine_machine(g), g->cluster_version, batch_operation(payload), &in) ||
         in.b.flags & (BATCH_PART | BATCH_UPLOADED | BATCH_POPS)) {
         return false;
     }

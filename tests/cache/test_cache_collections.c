@@ -33,7 +33,8 @@ static void open_key(struct world *w, uint32_t key, struct container *box, struc
 {
     char name[32];
     cache_sm_read(w->store, name_of(key, name), w->now_ms, item, &(struct store_position){0});
-    cache_sm_open_collection(w->store, key % COLLECTION_KINDS, item->value, true, box);
+    cache_sm_open_collection(w->store, key % COLLECTION_KINDS, item->value, box);
+    cache_sm_will_change_collection(w->store, item->value);
 }
 
 /* Adds elements to a key, or deletes it if `count` is 0. A hash's fields get `expire_ms`. */

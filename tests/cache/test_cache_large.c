@@ -406,7 +406,7 @@ static void edit(uint8_t byte)
         cache_sm_read(m, SLICE_LIT("a"), w.now_ms, &old, &(struct store_position){0});
         struct cache_large *l = cache_sm_create_large(m, 0, true);
         if (old.exists) {
-            cache_sm_move_large(m, l, cache_sm_find_large(m, old.value));
+            cache_sm_move_large(m, l, cache_sm_editable_large(m, old.value));
             cache_large_write(l, cache_large_ref_of(l).bytes - 1, slice_of(&byte, 1));
         }
         cache_sm_extend_large(m, l, NULL, PART);

@@ -367,7 +367,7 @@ static enum outcome execute(struct cache_sm *store, const struct command *c, uin
     } else if (c->kind == EDIT && shared != 0) {
         write_unbounded(store, c->key, &item, opened, shared);
         cache_sm_read(store, name, now_ms, &item, &position);
-        cache_sm_edit(store, &position, c->offset, c->bytes, now_ms);
+        cache_sm_edit(store, &position, c->offset, c->bytes);
     } else if (c->kind == RENAME && item.exists && c->key != c->target) {
         rename_key(store, c, item, opened, shared);
     } else {

@@ -56,7 +56,8 @@ static slice_t edit(struct world *w, uint64_t key, uint64_t offset, slice_t byte
     struct store_position position;
     write_item(w, key, get(w, key, &position), STORE_SHARED);
     get(w, key, &position);
-    return cache_sm_edit(w->store, &position, offset, bytes, w->index);
+    cache_sm_note_edit(&position, w->index);
+    return cache_sm_edit(w->store, &position, offset, bytes);
 }
 
 /* Writes random bytes to a random key, within its string or up to 600 bytes beyond it. */

@@ -1,5 +1,6 @@
 /* Tests the command engine on one node: which entries hold back the output of locks and queues, and what happens to
  * commands that share a batch with one that the leader refuses. */
+#include "nodes/keyspace/host/node_execution.h"
 #include "one_node.h"
 
 #include "nodes/access/accounts.h"
@@ -9,7 +10,6 @@
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/node_state.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/legacy_handlers.h"
 
 #include <setjmp.h>
@@ -294,8 +294,8 @@ static void make_rpush_new(struct node *n)
     const struct access_catalogue *catalogue = access_catalogue_of(n);
     ((struct access_entry *)catalogue->entries)[access_command_id(catalogue, SLICE_LIT("RPUSH"))].cmd = &row;
     for (uint32_t i = 0; i < ENGINE_COMMAND_SLOTS; i++) {
-        if (engine_node(n)->commands[i] == old) {
-            engine_node(n)->commands[i] = &row;
+        if (n->caches.commands[i] == old) {
+            n->caches.commands[i] = &row;
         }
     }
     for (uint32_t i = 0; i <= n->doors->table_mask; i++) {

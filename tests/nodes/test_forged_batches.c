@@ -5,8 +5,8 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/blocking/wait_request.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/unit.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 #include "nodes/node_state.h"
 #include "utils/prng.h"

@@ -1,5 +1,6 @@
 /* Tests many long scripts at once (docs/internals/scripts.md): how much script work one turn may do, and how many
  * scripts a lock request has to wait for. */
+#include "nodes/keyspace/host/node_execution.h"
 #include "one_node.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

@@ -14,14 +14,13 @@
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/script_budget.h"
 #include "nodes/keyspace/host/key_events.h"
-#include "nodes/replicated/engine/key_types.h"
-#include "nodes/replicated/engine/stream_key.h"
+#include "nodes/keyspace/host/node_execution.h"
+#include "nodes/keyspace/host/stream_links.h"
 #include "nodes/legacy/replay/cache_txn_ops.h"
 #include "nodes/legacy/replay/cache_writes.h"
 #include "nodes/legacy/replay/other_types.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "lua/scripts.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/service_calls.h"
 #include "nodes/services.h"
 
@@ -65,14 +64,14 @@ static void *create(struct node *n, uint32_t group)
                                  .bounds = n->opt.bounds,
                                  .other = cache_call_other,
                                  .other_type = other_type,
-                                 .release = key_types_release,
-                                 .release_all = key_types_release_all,
-                                 .external_bytes = key_types_bytes,
-                                 .stream_bytes = stream_database_bytes,
+                                 .release = group_release_stream,
+                                 .release_all = group_release_streams,
+                                 .external_bytes = group_stream_bytes,
+                                 .stream_bytes = group_database_stream_bytes,
                                  .policies = group_policies,
                                  .refused = memory_sharing_refused,
                                  .expired = key_events_expired,
-                                 .has_unlisted = stream_may_lack_key,
+                                 .has_unlisted = group_has_streams_without_keys,
                                  .other_arg = &n->groups[group]};
     /* Under PBFT (members > 0) no node caches keys, so there is no directory of cached copies. */
     o.directory_keys = members == 0 ? DIRECTORY_KEYS / groups : 0;

@@ -68,7 +68,7 @@ static void home_lookup(void *arg, slice_t key, struct cache_item *item, uint64_
     uint64_t now = group_clock_read_ms(q->n, cache_group_of(q));
     cache_sm_get(cache_machine(cache_group_of(q)), key, now, item, version);
     if (item->exists && item->large) {
-        cache_large_mark_read(cache_sm_find_large(cache_machine(cache_group_of(q)), item->value));
+        cache_large_mark_read(cache_sm_editable_large(cache_machine(cache_group_of(q)), item->value));
     }
     item->expire_ms = item->exists && item->expire_ms != 0 ? item->expire_ms - now : 0;
 }

@@ -7,11 +7,11 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/keyspace/host/ceiling_votes.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/replicated/engine/ceiling.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 
 enum {

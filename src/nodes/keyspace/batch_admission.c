@@ -7,9 +7,10 @@
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/blocking/blocking.h"
-#include "nodes/replicated/engine/ceiling.h"
+#include "nodes/keyspace/host/ceiling_votes.h"
+#include "nodes/keyspace/host/full_disk_admission.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/host/engine_state.h"
-#include "nodes/replicated/engine/space_need.h"
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/replicated/engine/received_batch.h"
 #include "nodes/queue_node/group_queue.h"
@@ -122,7 +123,7 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
         *st = waiters_admit(n, g, a);
         return true;
     }
-    if (!batch_receive(g, version, batch_operation(a->payload), &in) || in.b.flags & BATCH_POPS) {
+    if (!batch_receive(engine_machine(g), version, batch_operation(a->payload), &in) || in.b.flags & BATCH_POPS) {
         return true;
     }
     const struct batch b = in.b;
@@ -147,7 +148,7 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     }
     waits = waits || !cache_commands_admit(n, g, buf_slice(&scratch));
     services_each (s) {
-        if (!waits && (*s)->intercept_write != NULL && batch_service_request(n, &b, *s, &scratch)) {
+        if (!waits && (*s)->intercept_write != NULL && batch_service_request(&b, (*s)->id, &scratch)) {
             waits = (*s)->intercept_write(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)}, st);
         }
     }
@@ -176,8 +177,8 @@ slice_t engine_limit_time(const struct node *n, slice_t payload, struct buf *scr
 slice_t engine_attach_pops(struct node *n, const struct node_group *g, slice_t payload)
 {
     struct received_batch in;
-    bool may_attach =
-        attaches_pops(n, g) && batch_locate_units(g, cluster_version_of(n, g), batch_operation(payload), &in);
+    bool may_attach = attaches_pops(n, g) &&
+                      batch_locate_units(engine_machine(g), cluster_version_of(n, g), batch_operation(payload), &in);
     return may_attach ? waiters_attach(n, g, payload, &in.b) : payload;
 }
 
@@ -185,7 +186,7 @@ void batch_admission_write_proposed(struct node *n, struct node_group *g, const 
 {
     struct received_batch in;
     struct buf scratch = {0};
-    bool valid = batch_locate_units(g, cluster_version_of(n, g), batch_operation(a->payload), &in);
+    bool valid = batch_locate_units(engine_machine(g), cluster_version_of(n, g), batch_operation(a->payload), &in);
     syn_assert(valid);
     const struct batch b = in.b;
     if (in.upload != NULL && n->opt.cache_back) {
@@ -209,7 +210,7 @@ void batch_admission_write_proposed(struct node *n, struct node_group *g, const 
         find_appends(n, g, &b, true);
     }
     services_each (s) {
-        if ((*s)->write_proposed != NULL && batch_service_request(n, &b, *s, &scratch)) {
+        if ((*s)->write_proposed != NULL && batch_service_request(&b, (*s)->id, &scratch)) {
             (*s)->write_proposed(n, g, &(struct leader_request){a->from, a->seq, buf_slice(&scratch)});
         }
     }

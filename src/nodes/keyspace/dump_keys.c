@@ -4,10 +4,9 @@
 #include "nodes/base_node/membership/engine_version.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/commands/dump/dump.h"
-#include "nodes/replicated/engine/execution.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/service_calls.h"
 #include "rdb/format.h"
 #include "utils/database.h"
@@ -28,14 +27,23 @@ static bool flush(struct key_file *f)
     return ok;
 }
 
-/* An element that is on its way to a blocked client is in no key. It goes back, as it does in a restored cluster. */
-static void expire_handovers(struct execution *x)
+static struct execution *use_newest_version(struct execution *x, uint64_t wall_ms)
 {
-    struct node_group *g = x->g;
+    x->env.version = CLUSTER_VERSION_NEWEST;
+    x->env.limits = version_limits(CLUSTER_VERSION_NEWEST);
+    x->env.wall_ms = wall_ms;
+    return x;
+}
+
+/* An element that is on its way to a blocked client is in no key. It goes back, as it does in a restored cluster. */
+static void expire_handovers(struct node *n, struct node_group *g, uint64_t wall_ms)
+{
     struct list *all = &engine_machine(g)->handovers.all;
     struct applied_op entry = {.index = ++g->applied, .term = g->applied_term, .time_ms = g->applied_time};
     struct buf op = {0}, ignored = {0};
-    x->entry = &entry;
+    struct node_execution e;
+    struct execution *x = use_newest_version(node_execution_open_entry(&e, n, g, &entry), wall_ms);
+    x->current = (struct unit_state){.unit = &(struct unit){0}, .work_left = INT64_MAX};
     cache_commands_begin(g, &entry);
     while (!list_empty(all)) {
         struct handover *h = CONTAINER_OF(all->prev, struct handover, item.link);
@@ -44,8 +52,8 @@ static void expire_handovers(struct execution *x)
         handover_put_report(&op, HANDOVER_EXPIRE, h->id, h->index);
         handover_execute(x, buf_slice(&op), &ignored);
     }
-    cache_commands_end(x->n, g);
-    x->entry = NULL;
+    cache_commands_end(n, g);
+    node_execution_close(&e);
     buf_fini(&op);
     buf_fini(&ignored);
 }
@@ -54,8 +62,12 @@ static bool put_key(struct key_file *f, struct execution *x, slice_t name)
 {
     static const struct command READ = {.name = "DUMP", .flags = CMD_READ, .traits = TRAIT_NO_TOUCH};
     struct buf reply = {0};
-    struct command_context c = {
-        .cmd = &READ, .reply = &reply, .db = database_of(name), .now_ms = x->now_ms, .wall_ms = x->wall_ms, .run = x};
+    struct command_context c = {.cmd = &READ,
+                                .reply = &reply,
+                                .db = database_of(name),
+                                .now_ms = x->env.now_ms,
+                                .wall_ms = x->env.wall_ms,
+                                .run = x};
     struct rdb_value value = {0};
     struct key key;
     bool ok = key_open_read(&c, name, KEY_ANY, &key) && dump_value(&c, &key, &value);
@@ -81,28 +93,24 @@ static bool put_group(struct key_file *f, struct node *n, struct node_group *g, 
         buf_append_str(f->error, "this backup is too old: restore it as a new cluster, and import from that");
         return false;
     }
-    struct execution x = {.n = n,
-                          .g = g,
-                          .version = CLUSTER_VERSION_NEWEST,
-                          .limits = version_limits(CLUSTER_VERSION_NEWEST),
-                          .now_ms = g->applied_time,
-                          .wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : wall_ms,
-                          .current = {.unit = &(struct unit){0}, .work_left = INT64_MAX}};
+    wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : wall_ms;
+    expire_handovers(n, g, wall_ms);
+    struct node_execution e;
+    struct execution *x = use_newest_version(node_execution_open(&e, n, g, g->applied_time), wall_ms);
     struct buf names = {0};
     struct store_scan scan = {.count = PAGE_KEYS, .database = DATABASES, .types = UINT8_MAX, .keys = &names};
     bool ok = true;
-    expire_handovers(&x);
-    x.current = (struct unit_state){.work_left = INT64_MAX, .reply_limit = SIZE_MAX};
+    x->current = (struct unit_state){.work_left = INT64_MAX, .reply_limit = SIZE_MAX};
     do {
         buf_clear(&names);
-        cache_sm_scan(cache_machine(g), x.now_ms, &scan);
+        cache_sm_scan(cache_machine(g), x->env.now_ms, &scan);
         for (struct reader in = reader_of(buf_slice(&names)); ok && reader_left(&in) > 0;) {
             slice_t name = reader_bytes(&in);
-            ok = !f->sink->selects(f->sink->arg, database_of(name), database_name(name)) || put_key(f, &x, name);
+            ok = !f->sink->selects(f->sink->arg, database_of(name), database_name(name)) || put_key(f, x, name);
         }
     } while (ok && scan.cursor != 0);
     buf_fini(&names);
-    execution_fini(&x);
+    node_execution_close(&e);
     return ok;
 }
 

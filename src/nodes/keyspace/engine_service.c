@@ -7,6 +7,8 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/keyspace/host/node_execution.h"
+#include "nodes/replicated/engine/apply_batch.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
@@ -16,9 +18,7 @@
 #include "nodes/keyspace/disk_sharing.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/disk_admission.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/host/message_backlog.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
 #include "nodes/replicated/engine/received_batch.h"
@@ -28,7 +28,6 @@
 #include "nodes/legacy/replay/transactions.h"
 #include "nodes/legacy_handlers.h"
 #include "nodes/service_calls.h"
-#include "utils/hash.h"
 #include "utils/mutant.h"
 
 /* --- The operations of other services */
@@ -43,7 +42,7 @@ bool engine_register_sessions(struct node *n, struct request *r)
         b.units = buf_slice(&uploaded);
     }
     services_each (s) {
-        if (valid && !any && batch_service_request(n, &b, *s, &payload) && (*s)->txn_ops->register_missing != NULL) {
+        if (valid && !any && batch_service_request(&b, (*s)->id, &payload) && (*s)->txn_ops->register_missing != NULL) {
             any = (*s)->txn_ops->register_missing(n, r, batch_operation(buf_slice(&payload)));
         }
     }
@@ -59,10 +58,10 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     if (e->id != SERVICE_ENGINE) {
         return legacy_transaction_authorize(g, e);
     }
-    bool allowed = batch_receive(g, g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
+    bool allowed = batch_receive(engine_machine(g), g->cluster_version, e->op, &in) && !(in.b.flags & BATCH_POPS) &&
                    (origin_is(in.b.req.origin, e->origin) || MUTANT("ENGINE_ORIGIN"));
     services_each (s) {
-        if (allowed && batch_service_request(group_cache(g)->n, &in.b, *s, &payload)) {
+        if (allowed && batch_service_request(&in.b, (*s)->id, &payload)) {
             struct applied_op part = *e;
             part.id = (*s)->id;
             part.op = batch_operation(buf_slice(&payload));
@@ -76,64 +75,37 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
 /* --- Applying */
 
 /* Executes a batch that has not been applied before, and appends its reply. Returns false as execute_batch() does. */
-static bool execute_entry(struct execution *x, const struct batch *b, struct buf *reply)
+static bool execute_entry(struct node *n, struct node_group *g, struct execution *x, const struct batch *b,
+                          struct buf *reply)
 {
-    const struct applied_op *e = x->entry;
+    const struct applied_op *e = entry_of(x);
     uint64_t work;
     buf_put_u64(reply, e->index);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
-    cache_commands_begin(x->g, e);
+    cache_commands_begin(g, e);
     bool executed = execute_batch(x, b, reply, &work);
-    cache_commands_end(x->n, x->g);
+    cache_commands_end(n, g);
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
-    costly_add_work(x->n, work + (reply->len > UNIT_REPLY_BYTES ? reply->len : 0));
+    costly_add_work(n, work + (reply->len > UNIT_REPLY_BYTES ? reply->len : 0));
     work += 4 * (b->units.len + reply->len); /* These bytes are copied and hashed outside the meter. */
     if (work >= BUSY_LONG_WORK) {
-        group_clock_on_long_entry(x->g, e, work);
-        space_on_long_entry(x->g, work);
+        group_clock_on_long_entry(g, e, work);
+        space_on_long_entry(g, work);
     }
     if (x->uses_cached_state && x->changed_services) {
-        settled_raise_barrier(x->g, e->index);
+        settled_raise_barrier(g, e->index);
     }
-    if (executed && x->n->observer.on_output != NULL) {
+    if (executed && n->observer.on_output != NULL) {
         struct engine_output out = {b->units,
                                     slice_of(reply->ptr + start, reply->len - start),
                                     buf_slice(&x->line_writes),
                                     buf_slice(&x->other_writes),
                                     x->cleared,
                                     attached_pops_executed(x->attached)};
-        x->n->observer.on_output(x->n->observer.arg, x->g->id, e, &out, 0);
+        n->observer.on_output(n->observer.arg, g->id, e, &out, 0);
     }
     return executed;
-}
-
-static void apply_part(struct node *n, struct node_group *g, const struct applied_op *e,
-                       const struct received_batch *in)
-{
-    struct engine_machine *m = engine_machine(g);
-    uint64_t origin = in->b.req.origin;
-    uint8_t reply[sizeof(uint64_t)];
-    upload_table_expire(&m->uploads, e->time_ms);
-    uint64_t stored =
-        upload_table_add(&m->uploads, e->requester != 0 ? e->requester : origin, origin, &in->part, e->time_ms);
-    m->digest = hash_u64(m->digest ^ hash_u64(e->index) ^ stored);
-    le64_put(reply, stored);
-    group_send_result(n, g, in->b.req, slice_of(reply, sizeof reply));
-}
-
-/* Returns true if every replica is holding so many replies for the node that it must take them before it gets more.
- * There may be a thousand gateways, so the share of each node shrinks once all together hold much. */
-static bool remembers_too_much(struct dedup *d, uint64_t origin, uint32_t version)
-{
-    bool is_scarce = version >= FEATURE_GATEWAYS && d->reply_bytes >= 2 * (uint64_t)LIMIT_UNIT_BYTES;
-    uint64_t bytes = 0;
-    if (d->reply_bytes >= LIMIT_UNIT_BYTES) {
-        list_each (it, &dedup_origin_find(d, origin)->records) {
-            bytes += CONTAINER_OF(it, struct record, in_origin)->len;
-        }
-    }
-    return bytes >= (is_scarce ? LIMIT_VALUE_BYTES : LIMIT_UNIT_BYTES);
 }
 
 /* Appends the keys that this leader declared when it proposed the entry (engine_group.proposed_uploads). */
@@ -152,87 +124,61 @@ static void take_proposed_keys(struct buf *proposed, const struct applied_op *e,
     buf_fini(proposed);
 }
 
-static void finish_attached_pops(struct execution *x)
-{
-    struct engine_machine *m = engine_machine(x->g);
-    if (x->attached != NULL) {
-        m->digest = hash_bytes(m->digest, attached_pops_executed(x->attached));
-        waiters_pops_executed(x->n, attached_pops_executed(x->attached));
-        attached_pops_free(x->attached);
-        x->attached = NULL;
-    }
-}
-
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
-    struct engine_machine *m = engine_machine(g);
     struct received_batch in;
     if (e->id != SERVICE_ENGINE) {
         legacy_transaction_apply(n, g, e);
         return;
     }
-    if (g->cluster_version < FEATURE_ENGINE || !batch_receive(g, g->cluster_version, e->op, &in)) {
+    if (g->cluster_version < FEATURE_ENGINE || !batch_receive(engine_machine(g), g->cluster_version, e->op, &in)) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
     const struct batch b = in.b;
     if (b.flags & BATCH_PART) {
-        apply_part(n, g, e, &in);
+        uint8_t stored[sizeof(uint64_t)];
+        le64_put(stored, batch_store_part(engine_machine(g), e, &in));
+        group_send_result(n, g, b.req, slice_of(stored, sizeof stored));
         return;
     }
-    uint64_t wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
-    struct execution x = {.n = n, .g = g, .entry = e, .now_ms = e->time_ms, .wall_ms = wall_ms};
-    execution_choose_version(&x);
-    x.attached = b.flags & BATCH_POPS ? attached_pops_new(n, in.pops) : NULL;
+    struct node_execution run;
+    struct execution *x = node_execution_open_entry(&run, n, g, e);
     struct buf reply = {0}, declared = {0};
-    const struct record *remembered = NULL;
-    m->now_ms = e->time_ms;
-    if (!m->no_dedup) {
-        m->dedup.spares_quiet_origins = g->cluster_version >= FEATURE_GATEWAYS;
-        dedup_advance(&m->dedup, b.req, b.low, e->time_ms);
-        remembered = dedup_find(&m->dedup, b.req);
-        x.requester_is_full = remembers_too_much(&m->dedup, b.req.origin, g->cluster_version) &&
-                              g->cluster_version >= FEATURE_LONG_COMMANDS && in.upload == NULL;
-    }
-    bool is_new = m->no_dedup || (remembered == NULL && !dedup_too_old(&m->dedup, b.req));
-    bool unregistered = is_new && !execute_entry(&x, &b, &reply);
+    x->env.wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
+    run.report.has_client = n->doors != NULL && origin_is(b.req.origin, n->origin);
+    bool is_new = batch_begin(x, &in, &reply), unregistered = is_new && !execute_entry(n, g, x, &b, &reply);
     if (unregistered) {
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
-    } else if (is_new && !m->no_dedup && !MUTANT("ENGINE_RESENT")) {
-        dedup_add(&m->dedup, b.req, e->time_ms, 0, buf_slice(&reply));
     }
-    m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
-    finish_attached_pops(&x);
+    batch_end(x, &in, is_new ? buf_slice(&reply) : SLICE_NONE, unregistered);
+    if (x->attached != NULL) {
+        waiters_pops_executed(n, attached_pops_executed(x->attached));
+        attached_pops_free(x->attached);
+    }
     if (b.flags & BATCH_UPLOADED) {
         take_proposed_keys(&engine_group(n, g->id)->proposed_uploads, e, &declared);
     } else if (group_cache(g)->home != NULL) {
         batch_put_declared_keys(&b, n->opt.cache_back ? 0 : UNIT_LINE, &declared);
     }
-    if (in.upload != NULL && !unregistered) {
-        upload_table_remove(&m->uploads, in.upload);
-    }
-    upload_table_expire(&m->uploads, e->time_ms);
     struct command_writes writes = {.index = e->index,
                                     .req = b.req,
                                     .repeated = !is_new,
-                                    .cleared = x.cleared,
+                                    .cleared = x->cleared,
                                     .declared = &declared,
-                                    .line_writes = buf_slice(&x.line_writes),
-                                    .other_writes = buf_slice(&x.other_writes),
-                                    .causes = buf_slice(&x.causes),
-                                    .clear_cause = x.clear_cause,
+                                    .line_writes = buf_slice(&x->line_writes),
+                                    .other_writes = buf_slice(&x->other_writes),
+                                    .causes = buf_slice(&run.report.causes),
+                                    .clear_cause = x->clear_cause,
                                     .reply = &reply};
-    if (remembered != NULL) {
-        buf_append(&reply, remembered->reply, remembered->len);
-    }
-    waiters_keys_changed(n, writes.other_writes, wall_ms);
+    waiters_keys_changed(n, writes.other_writes, x->env.wall_ms);
     cache_commands_applied(n, g, &writes);
     if (unregistered) {
         group_send_unregistered(n, g, b.req);
     }
     buf_fini(&reply);
     buf_fini(&declared);
-    execution_fini(&x);
+    node_execution_close(&run);
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
@@ -262,31 +208,31 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_LATER;
     }
     bool is_bft = consensus_is_bft(n->opt.protocol);
-    struct execution x = {.n = n, .g = g, .requester_is_full = !reply_transfers_have_room(n, rd->from)};
-    execution_choose_version(&x);
+    struct node_execution run;
+    struct execution *x = node_execution_open(&run, n, g, is_bft ? g->applied_time : reads_time_ms(n, g, rd));
+    x->requester_is_full = !reply_transfers_have_room(n, rd->from);
     if (is_bft) {
-        x.must_be_short = g->cluster_version >= FEATURE_LONG_COMMANDS && group_ceiling(g).work > LIMIT_UNIT_WORK;
-        x.now_ms = g->applied_time;
-        x.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
+        x->must_be_short =
+            g->cluster_version >= FEATURE_LONG_COMMANDS && ceiling_of(engine_machine(g)).work > LIMIT_UNIT_WORK;
+        x->env.wall_ms = g->clock.anchored ? group_clock_applied_wall_ms(g) : n->wall_ms;
     } else {
-        x.now_ms = reads_time_ms(n, g, rd);
-        x.wall_ms = n->wall_ms - (group_clock_read_ms(n, g) - x.now_ms);
-        x.tentative_wall_ms = wall_clock_limit(n, b.wall_ms);
-        x.checks_expiry = cache_sm_next_due_ms(cache_machine(g)) <= x.now_ms && reads_may_repeat(g, rd);
+        x->env.wall_ms = n->wall_ms - (group_clock_read_ms(n, g) - x->env.now_ms);
+        x->tentative_wall_ms = wall_clock_limit(n, b.wall_ms);
+        x->checks_expiry = cache_sm_next_due_ms(cache_machine(g)) <= x->env.now_ms && reads_may_repeat(g, rd);
     }
     buf_put_u64(reply, g->applied);
     buf_put_u32(reply, 0);
     size_t start = reply->len;
     const struct long_reply *newest_long_reply = engine_node(n)->long_replies;
-    execute_batch(&x, &b, reply, &work);
-    if (x.saw_expiry && engine_node(n)->long_replies != newest_long_reply) {
+    execute_batch(x, &b, reply, &work);
+    if (x->saw_expiry && engine_node(n)->long_replies != newest_long_reply) {
         n->legacy->long_replies_drop_after(n, newest_long_reply); /* Their placeholders are discarded with the reply. */
     }
     le32_put(reply->ptr + start - sizeof(uint32_t), (uint32_t)(reply->len - start));
-    buf_append_slice(reply, buf_slice(&x.script_calls));
+    buf_append_slice(reply, buf_slice(&run.report.script_calls));
     costly_add_work(n, work + reply->len / 4);
-    execution_fini(&x);
-    return x.saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x.saw_expiry ? QUERY_REPEAT : QUERY_DONE;
+    node_execution_close(&run);
+    return x->saw_topic && rd->by_lease ? QUERY_NEEDS_ROUND : x->saw_expiry ? QUERY_REPEAT : QUERY_DONE;
 }
 
 /* --- Admission at the leader, which also receives the transactions of older cluster versions */
@@ -380,6 +326,33 @@ static struct reply_format reply_format(bool query, slice_t request)
     return (struct reply_format){.text = "b*"};
 }
 
+static void *create(struct node *n, uint32_t group)
+{
+    (void)group;
+    return engine_machine_new(n->opt.bounds, n->hash_key, consensus_is_bft(n->opt.protocol));
+}
+
+static void set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
+{
+    (void)n;
+    disk_end_allowances(cache_machine(g), levels);
+}
+
+static const struct machine_ops ENGINE_MACHINE = {
+    .create = create,
+    .free = engine_machine_free,
+    .digest = engine_machine_digest,
+    .state_hash = engine_machine_state_hash,
+    .snapshot_bytes = engine_machine_snapshot_bytes,
+    .reset_digest = engine_machine_reset_digest,
+    .snapshot_begin = engine_machine_snapshot_begin,
+    .snapshot_step = engine_machine_snapshot_step,
+    .snapshot_abort = engine_machine_snapshot_abort,
+    .restore_piece = engine_machine_restore_piece,
+    .restore_end = engine_machine_restore_end,
+    .is_ahead = engine_machine_is_ahead,
+};
+
 const struct service ENGINE_SERVICE = {
     .name = "engine",
     .id = SERVICE_ENGINE,
@@ -396,7 +369,7 @@ const struct service ENGINE_SERVICE = {
     .leader_changed = waiters_leader_changed,
     .cron = cron,
     .measure_tenants = disk_sharing_measure,
-    .set_levels = disk_set_levels,
+    .set_levels = set_levels,
     .idle_limit_ms = idle_limit_ms,
     .authorize = authorize,
     .apply = apply,

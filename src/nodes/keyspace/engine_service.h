@@ -41,4 +41,8 @@ bool engine_flush(struct node *n);
 /* Returns true if the leader's lease can confirm this read, which begins with the service ID. */
 bool engine_query_may_use_lease(slice_t query);
 
+/* Implements service.split (engine_split.c). */
+struct group_split;
+void engine_split(struct group_split *s);
+
 #endif

@@ -1,7 +1,8 @@
 /* Divides the engine's state when a restore reshards the cluster (service.split). Every child gets all scripts and
  * settings. An unconfirmed pop follows its key, and is put back there when its lease ends, as after any restore. */
 #include "nodes/base_node/recovery/reshard.h"
-#include "nodes/replicated/machine/engine_machine.h"
+#include "nodes/keyspace/engine_service.h"
+#include "nodes/keyspace/host/node_execution.h"
 
 static bool is_in(const struct node *n, const struct node_group *g, slice_t key)
 {

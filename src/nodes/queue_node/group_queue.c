@@ -7,7 +7,7 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/replicated/engine/stream_key.h"
+#include "nodes/keyspace/host/stream_links.h"
 #include "nodes/queue_node/directory_streams.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"

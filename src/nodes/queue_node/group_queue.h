@@ -6,6 +6,7 @@
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/log/queue_log.h"
+#include "nodes/queue_node/machine/queue_query_format.h"
 #include "nodes/queue_node/queue_sim_probes.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/queue_node/machine/topics.h"
@@ -24,7 +25,6 @@ struct queue_machine {
     struct queue_log *log;
     struct topics *topics;      /* in the queue's first group; elsewhere NULL */
     bool snap_topics;            /* a snapshot is being made, and has the directory of topics first */
-    uint64_t stored_index, stored_bytes; /* the bytes that stream commands have stored in the log entry with that index */
     /* For queue_state_transfer.c: */
     struct buf table, locations;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
     struct queue_log *wanted;   /* Under Raft, the table of the leader's snapshot while its messages are collected; otherwise NULL. */
@@ -116,35 +116,8 @@ enum { OFFER_LEVEL_UNKNOWN = 7 }; /* No offer has this level, so the leader repl
  *   HELD       u8 1 when all of these deliveries are still in flight
  *   STREAM     the row of the stream with that name; after TOPIC_UNKNOWN, u8 1 if a key of another type has the name
  *   STREAMS    u64 the next cursor or 0, u32 n, then rows      ADOPTION   see legacy/replay/stream_adoption.c */
-enum queue_query_kind {
-    QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
-    QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
-    QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
-    QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
-    QQ_STATES, QQ_SCAN, QQ_SLOTS,             /* from FEATURE_JOBS on */
-    QQ_MAX
-};
 /* What follows TOPIC_UNKNOWN in the reply to QQ_STREAM. NAME_OF_COLLECTION needs FEATURE_REDIS_7_4. */
 enum name_use { NAME_OF_NOTHING, NAME_OF_STRING, NAME_OF_COLLECTION };
-struct queue_query {
-    enum queue_query_kind kind;
-    slice_t name;               /* TOPIC, KEY: of the topic. MEMBERS, DEAD, PENDING, CONSUMERS, HELD: of the consumer group; INFO: that group only.
-                                 * RANGE: of a topic that is not there yet, with 0 as its id (from FEATURE_AWAIT_STREAM on) */
-    uint64_t topic;
-    uint32_t partition;         /* KEYS, KEY_COUNT: the database; KEYS: DATABASES: all */
-    bool by_id, reverse;        /* RANGE: first and last are stream ids. PENDING by_id: the message `first` alone; older programs begin there.
-                                 * KEYS by_id: with the streams that are no keys; older programs leave them out */
-    bool omits_bodies;          /* DEAD: every message is reported as gone. Older programs ignore this. */
-    bool with_limits;           /* INFO: the reply has LIMITS_ROWs. */
-    struct stream_id first, last; /* offsets in .ms unless by_id; both included. SEEK: first. PENDING: offsets. KEYS: the cursor */
-    uint32_t count;
-    uint32_t wait_ms;           /* RANGE: nothing there yet: answered when there is, or after so long. With count 0, one
-                                 * MESSAGE_GONE says that there is (from FEATURE_LONG_COMMANDS on) */
-    slice_t ids;                /* RESOLVE: u64 ms, u64 seq each. FETCH: u64 offset each. PENDING: this consumer's alone. HELD: u32 partition, u64 offset, u64 delivery each.
-                                 * RANGE: if not empty, the key that must still hold the stream. A query that waits follows that key instead. */
-};
-void queue_query_encode(struct buf *out, const struct queue_query *q);
-bool queue_query_decode(slice_t bytes, struct queue_query *q);
 
 /* Of a group, also when it has no replica here any more. */
 void queue_counts(const struct node *n, const struct node_group *g, struct queue_sm_stats *out);
@@ -193,7 +166,6 @@ void claims_free(struct group_queue *q);
 void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */
 
 /* queue_node/message_replies.c: answers with messages in them */
-enum { FILL_BYTES_MAX = 2 * 1024 * 1024 }; /* a reply takes no further message beyond this size */
 enum { MESSAGE_GONE = 255 };                /* the flags of a message that is deleted, and has no body */
 /* As queue_log_read, but it also finds the messages of small streams. If `r` is NULL, the body may be incomplete. */
 enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);

@@ -49,6 +49,7 @@ queue_files = legacy_replay_files['queue'] + files(
   'machine/queue_position_clear.c',
   'machine/queue_priority.c',
   'machine/queue_query.c',
+  'machine/queue_query_format.c',
   'machine/queue_read_counter.c',
   'machine/queue_readiness.c',
   'machine/queue_restore.c',

@@ -15,6 +15,7 @@
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/replicated/engine/stream_key.h"
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/machine/queue_stored.h"
 
@@ -69,13 +70,7 @@ static void rest_add(struct message_reply *f, const struct delivery *d)
 
 enum queue_log_got queue_get_message(struct node_group *g, struct message_reader *r, uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
-    struct queue_appended small;
-    if (!queue_sm_small_message(queue_machine(g)->sm, topic, offset, &small)) {
-        struct queue_log *log = queue_machine(g)->log;
-        return r != NULL ? queue_log_read(log, r, topic, partition, offset, m) : queue_log_get(log, topic, partition, offset, m);
-    }
-    *m = (struct queue_message){.offset = offset, .id = small.id, .flags = small.flags, .body = small.body};
-    return QUEUE_LOG_OK;
+    return stream_read_message(queue_machine(g)->sm, queue_machine(g)->log, r, topic, partition, offset, m);
 }
 
 /* What cannot be read now, or is not what was written, is not gone: it is tried again when queue_log has tidied, and another replica is asked to

@@ -4,10 +4,10 @@
  * The queue adds two parts to the head of a snapshot. The first is the topic directory under cluster version 1. Later
  * versions leave it empty and write the directory in steps. The second is the table of chunks, the runs of consecutive
  * messages that the message store writes as a unit. */
+#include "nodes/keyspace/host/stream_links.h"
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/replicated/engine/stream_key.h"
 #include "nodes/legacy/replay/snapshots/v1.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
@@ -55,9 +55,9 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
                                  .bounds = n->opt.bounds,
                                  .lock_fence = lock_fence,
                                  .has_string = has_string,
-                                 .key_stream = stream_key_root,
-                                 .has_room = stream_has_room,
-                                 .has_free_room = stream_has_free_room,
+                                 .key_stream = group_stream_root,
+                                 .has_room = group_stream_has_room,
+                                 .has_free_room = group_stream_has_free_room,
                                  .lock_arg = &n->groups[group],
                                  .without_cache = n->layout.stream_service == SERVICE_QUEUE,
                                  .assigned_arg = &n->groups[group]};

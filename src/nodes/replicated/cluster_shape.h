@@ -52,6 +52,12 @@ static inline bool layout_group_serves(const struct service_layout *s, uint32_t 
     return group - s->groups_of[service].first < s->groups_of[service].count;
 }
 
+/* Returns the NODE_TYPE of the nodes that serve locks, the queue or the cache. */
+static inline const char *layout_node_type(uint8_t service)
+{
+    return service == SERVICE_LOCKS ? "lock_manager" : service == SERVICE_QUEUE ? "queue_node" : "cache_node";
+}
+
 /* Returns the first cluster version in which a cluster with this layout runs the command engine. */
 uint32_t layout_first_engine_version(const struct service_layout *s);
 

@@ -228,9 +228,9 @@ bool dedup_too_old(struct dedup *d, struct request_id req)
     return o != NULL && req.seq < o->low;
 }
 
-struct idem *dedup_find_idem(struct dedup *d, struct idem_key key)
+struct idem *dedup_find_idem(const struct dedup *d, struct idem_key key)
 {
-    struct map_node *n = idem_find(&d->idems, d->hash_key, key, key_of_idem);
+    struct map_node *n = idem_find((struct map *)&d->idems, d->hash_key, key, key_of_idem);
     return n != NULL ? CONTAINER_OF(n, struct idem, by_id) : NULL;
 }
 

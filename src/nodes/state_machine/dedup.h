@@ -9,7 +9,7 @@
 
 #include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/idem.h"
-#include "nodes/tenants/tenant_table.h"
+#include "nodes/state_machine/tenant_rule.h"
 #include "utils/bounds.h"
 #include "utils/buf.h"
 #include "utils/hash.h"
@@ -121,7 +121,7 @@ struct origin *dedup_origin_find(struct dedup *d, uint64_t id);                 
 void dedup_advance(struct dedup *d, struct request_id req, uint64_t low, uint64_t now_ms);
 struct record *dedup_find(struct dedup *d, struct request_id req);               /* NULL: not answered, or forgotten */
 bool dedup_too_old(struct dedup *d, struct request_id req);                      /* below its origin's low: does nothing */
-struct idem *dedup_find_idem(struct dedup *d, struct idem_key key);              /* as idem_find matches it */
+struct idem *dedup_find_idem(const struct dedup *d, struct idem_key key);              /* as idem_find matches it */
 /* Adds; the caller has looked that it is not there. Used by applies and when restoring. */
 void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t code, slice_t reply);
 void dedup_remove(struct dedup *d, struct record *take_r);

@@ -26,6 +26,17 @@ struct tenant_budget {
     uint64_t largest; /* the use of the largest database */
 };
 
+/* One node's figures for a database (tenants/tenant_table.h). State machines count in them, and never read them. */
+struct tenant_usage {
+    uint64_t used;
+    uint64_t limit;          /* tenant_limit(), which is UINT64_MAX if there is none */
+    uint64_t quota;          /* 0 means none */
+    uint64_t refusals;       /* since this node started */
+    uint64_t forgotten_ids;  /* deduplication IDs that were evicted before their time */
+    enum tenant_level level; /* by this node's own figures */
+    bool is_refused;         /* The database is refused now, possibly because of another node. */
+};
+
 /* Returns the budget for a memory setting: a sixteenth of it is the reserve, and a 256th is exempt. */
 struct tenant_budget tenant_memory_budget(uint64_t limit, const uint64_t used[DATABASES]);
 

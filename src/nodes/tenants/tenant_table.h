@@ -4,16 +4,6 @@
 
 #include "nodes/state_machine/tenant_rule.h"
 
-struct tenant_usage {
-    uint64_t used;
-    uint64_t limit;          /* tenant_limit(), which is UINT64_MAX if there is none */
-    uint64_t quota;          /* 0 means none */
-    uint64_t refusals;       /* since this node started */
-    uint64_t forgotten_ids;  /* deduplication IDs that were evicted before their time */
-    enum tenant_level level; /* by this node's own figures */
-    bool is_refused;         /* The database is refused now, possibly because of another node. */
-};
-
 struct tenant_table {
     struct tenant_usage of[RESOURCE_COUNT][DATABASES];
     /* An estimate of what applied entries have added since queues and locks were measured. Each entry counts with its

@@ -4,9 +4,9 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"

@@ -3,7 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/doors/stats/info_stats.h"
-#include "nodes/replicated/machine/engine_machine.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/service_calls.h"
 #include "utils/database.h"
 #include "utils/hash.h"

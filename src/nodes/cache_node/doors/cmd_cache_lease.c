@@ -3,8 +3,8 @@
  * Not here: who waits for a right (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/door.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/service_commands.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/legacy_handlers.h"

@@ -77,10 +77,11 @@ static inline bool cache_large_is_streamed(const struct cache_large_ref *ref)
 }
 
 /* Returns true if the store has all parts of the value that a reference names. */
-bool cache_sm_has_large(struct cache_sm *m, slice_t value);
+bool cache_sm_has_large(const struct cache_sm *m, slice_t value);
 
 /* Returns the value that a key's reference names, or NULL. It is borrowed until the key is written. */
-struct cache_large *cache_sm_find_large(struct cache_sm *m, slice_t value);
+const struct cache_large *cache_sm_find_large(const struct cache_sm *m, slice_t value);
+struct cache_large *cache_sm_editable_large(struct cache_sm *m, slice_t value);
 
 struct cache_large_ref cache_large_ref_of(const struct cache_large *l);
 

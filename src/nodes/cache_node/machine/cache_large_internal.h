@@ -38,7 +38,7 @@ struct cache_large {
 };
 
 /* Returns the value with this origin and number, or NULL. */
-struct cache_large *sm_large_find(struct cache_sm *m, const struct cache_large_ref *id);
+struct cache_large *sm_large_find(const struct cache_sm *m, const struct cache_large_ref *id);
 
 /* Adds an empty value to the store. Its origin and number must be new. */
 struct cache_large *sm_large_new(struct cache_sm *m, const struct cache_large_ref *id, enum where where);

@@ -76,7 +76,7 @@ struct cell *sm_cell(const struct cache_sm *m, slice_t key)
     return at != NULL ? *at : NULL;
 }
 
-uint64_t sm_version(struct cache_sm *m, slice_t key, const struct cell *c)
+uint64_t sm_version(const struct cache_sm *m, slice_t key, const struct cell *c)
 {
     if (c != NULL) {
         return c->version;

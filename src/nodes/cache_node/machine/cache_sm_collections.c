@@ -252,18 +252,22 @@ uint64_t cache_sm_collection_bytes(const struct cache_sm *m, slice_t value)
     return s != NULL ? s->bytes : 0;
 }
 
-void cache_sm_open_collection(struct cache_sm *m, enum collection_kind kind, slice_t value, bool for_writing,
-                              struct container *box)
+void cache_sm_open_collection(const struct cache_sm *m, enum collection_kind kind, slice_t value, struct container *box)
 {
-    struct stored_collection *s = of_value(m, value);
+    const struct stored_collection *s = of_value(m, value);
     container_init(box, kind, m->order);
     if (s != NULL) {
         box->indexed = s->data;
-        if (for_writing) {
-            keep_for_snapshot(m, s);
-        }
     } else if (value.len > 0) {
         container_borrow(box, value);
+    }
+}
+
+void cache_sm_will_change_collection(struct cache_sm *m, slice_t value)
+{
+    struct stored_collection *s = of_value(m, value);
+    if (s != NULL) {
+        keep_for_snapshot(m, s);
     }
 }
 

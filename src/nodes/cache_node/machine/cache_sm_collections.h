@@ -13,11 +13,6 @@ struct released_collections;
 /* The cache_item.type of a list. The other kinds follow in their order. */
 enum { CACHE_TYPE_LIST = 2, COLLECTION_HANDLE_BYTES = 9 };
 
-/* Initialises a container with the value of a key, or as an empty one if `value` is empty. If `for_writing` is set, a
- * large collection may be changed in place, provided that the key is written in the same entry. */
-void cache_sm_open_collection(struct cache_sm *m, enum collection_kind kind, slice_t value, bool for_writing,
-                              struct container *box);
-
 /* Returns the bytes that a large collection counts against the memory limit, or 0 if the value is a packed one. */
 uint64_t cache_sm_collection_bytes(const struct cache_sm *m, slice_t value);
 
@@ -31,5 +26,13 @@ uint64_t cache_sm_downtime(const struct cache_sm *m);
  * cache_collections_free(), which can be slow, on any thread. */
 struct released_collections *cache_sm_take_released_collections(struct cache_sm *m);
 void cache_collections_free(void *released);
+
+/* Opens the collection that is the value of a key, or an empty one if `value` is empty. The container borrows its data.
+ */
+void cache_sm_open_collection(const struct cache_sm *m, enum collection_kind kind, slice_t value,
+                              struct container *box);
+
+/* Allows such a collection to be changed in place, provided that its key is written in the same entry. */
+void cache_sm_will_change_collection(struct cache_sm *m, slice_t value);
 
 #endif

@@ -369,13 +369,13 @@ void sm_lease_run(struct cache_sm *m, const struct cache_lease_ask *a, struct bu
     }
 }
 
-bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token)
+bool cache_sm_holds_fill(const struct cache_sm *m, slice_t key, uint64_t token)
 {
     const struct fill *f = fill_find(m, key);
     return f != NULL && f->token == token;
 }
 
-bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
+bool cache_sm_may_fill(const struct cache_sm *m, slice_t key, uint64_t token, struct buf *out)
 {
     const struct cell *c = sm_cell(m, key);
     const struct fill *f = fill_find(m, key);

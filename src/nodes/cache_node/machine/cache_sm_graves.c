@@ -72,9 +72,9 @@ static uint64_t place_of(const struct cache_graves *g, uint64_t hash)
     return hash_u64(hash ^ g->hash_key);
 }
 
-static struct grave *find(struct cache_graves *g, uint64_t hash)
+static struct grave *find(const struct cache_graves *g, uint64_t hash)
 {
-    struct map_node *n = map_find(&g->by_hash, place_of(g, hash), NULL, any);
+    struct map_node *n = map_find((struct map *)&g->by_hash, place_of(g, hash), NULL, any);
     return n != NULL ? CONTAINER_OF(n, struct grave, by_hash) : NULL;
 }
 
@@ -105,7 +105,7 @@ void graves_clear(struct cache_graves *g, uint64_t version)
     g->forgotten = version;
 }
 
-uint64_t graves_version(struct cache_graves *g, uint64_t hash)
+uint64_t graves_version(const struct cache_graves *g, uint64_t hash)
 {
     const struct grave *x = find(g, hash);
     return x != NULL ? x->version : g->forgotten;

@@ -180,7 +180,7 @@ void graves_init(struct cache_graves *g, struct snap_writer *snap_writer, uint64
 void graves_fini(struct cache_graves *g);
 void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version);
 void graves_clear(struct cache_graves *g, uint64_t version);        /* every key that is not there had at most this version */
-uint64_t graves_version(struct cache_graves *g, uint64_t hash);
+uint64_t graves_version(const struct cache_graves *g, uint64_t hash);
 bool graves_restore(struct cache_graves *g, struct reader *r, uint64_t index);
 bool graves_restore_one(struct cache_graves *g, struct reader *r, uint64_t index);
 void graves_check(const struct cache_graves *g);
@@ -349,7 +349,7 @@ uint64_t sm_cells_sum(const struct cache_sm *m);                    /* Returns t
 /* Takes the reference to the large value of the new item, and releases what the old value refers to. */
 void sm_exchange_references(struct cache_sm *m, const struct cell *c, const struct cache_item *item);
 struct cell *sm_cell(const struct cache_sm *m, slice_t key);        /* NULL: neither value nor guard */
-uint64_t sm_version(struct cache_sm *m, slice_t key, const struct cell *c);
+uint64_t sm_version(const struct cache_sm *m, slice_t key, const struct cell *c);
 const char *sm_other_type(const struct cache_sm *m, slice_t key);   /* NULL: none. Asked of a key that has no value */
 /* The key's item becomes this one, which may lie in the cell itself; the cell or NULL as sm_cell found it. Returns what sm_cell would find now. */
 struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version);
@@ -384,7 +384,7 @@ bool sm_floors_restore(struct cache_sm *m, struct reader *r);
 
 /* cache_sm_watch.c */
 void sm_changes_note(struct cache_sm *m, slice_t key, uint64_t version);
-bool sm_changed_after(struct cache_sm *m, slice_t key, uint64_t index); /* the key is not there; perhaps true also when it has not */
+bool sm_changed_after(const struct cache_sm *m, slice_t key, uint64_t index); /* the key is not there; perhaps true also when it has not */
 void sm_changes_save(struct cache_sm *m);
 bool sm_changes_restore(struct cache_sm *m, struct reader *r);
 

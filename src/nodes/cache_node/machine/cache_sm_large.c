@@ -30,13 +30,18 @@ static bool id_eq(const struct map_node *x, const void *key)
     return a->origin == b->origin && a->number == b->number;
 }
 
-struct cache_large *sm_large_find(struct cache_sm *m, const struct cache_large_ref *id)
+struct cache_large *sm_large_find(const struct cache_sm *m, const struct cache_large_ref *id)
 {
-    struct map_node *x = map_find(&m->larges.by_id, id_hash(m, id), id, id_eq);
+    struct map_node *x = map_find((struct map *)&m->larges.by_id, id_hash(m, id), id, id_eq);
     return x != NULL ? CONTAINER_OF(x, struct cache_large, by_id) : NULL;
 }
 
-struct cache_large *cache_sm_find_large(struct cache_sm *m, slice_t value)
+struct cache_large *cache_sm_editable_large(struct cache_sm *m, slice_t value)
+{
+    return (struct cache_large *)cache_sm_find_large(m, value);
+}
+
+const struct cache_large *cache_sm_find_large(const struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     return cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;
@@ -260,7 +265,7 @@ static bool is_complete(const struct cache_large *l)
 
 /* --- References from keys */
 
-bool cache_sm_has_large(struct cache_sm *m, slice_t value)
+bool cache_sm_has_large(const struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     const struct cache_large *l = cache_get_large_ref(value, &s) ? sm_large_find(m, &s) : NULL;
@@ -304,7 +309,7 @@ void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s)
 
 void cache_sm_discard_large(struct cache_sm *m, slice_t value)
 {
-    struct cache_large *l = cache_sm_find_large(m, value);
+    struct cache_large *l = cache_sm_editable_large(m, value);
     if (l != NULL && l->where == UPLOADING) {
         drop(m, l);
     }

@@ -77,7 +77,7 @@ void sm_each_in_order(struct cache_sm *m, struct cache_table *t, void (*visit)(s
     free((void *)slot.cells);
 }
 
-void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
+void cache_sm_scan(const struct cache_sm *m, uint64_t now_ms, struct store_scan *scan)
 {
     struct slot_cells slot = {.scan = scan, .key_time_ms = now_ms + m->downtime_ms};
     uint64_t covered = 0;

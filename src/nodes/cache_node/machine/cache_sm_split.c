@@ -45,7 +45,7 @@ struct key_move {
  * the group in its number, so that changes. */
 static slice_t move_large(struct key_move *move, struct cache_sm *to, slice_t value)
 {
-    struct cache_large *large = cache_sm_find_large(move->from, value);
+    struct cache_large *large = cache_sm_editable_large(move->from, value);
     struct cache_large_ref ref = large->id;
     ref.number = (ref.number << 16 >> 16) | (uint64_t)to->opt.group << 48;
     if (sm_large_find(to, &ref) == NULL) {
@@ -76,7 +76,7 @@ static void move_key(void *arg, struct cell *take_c)
         item.value = move_large(move, to, item.value);
     } else if (sm_collection_bytes(move->from, take_c) > 0) {
         struct container box;
-        cache_sm_open_collection(move->from, item.type - CACHE_TYPE_LIST, item.value, false, &box);
+        cache_sm_open_collection(move->from, item.type - CACHE_TYPE_LIST, item.value, &box);
         cache_sm_add_collection(to, indexed_copy(box.indexed), handle); /* The copy shares the elements. */
         item.value = slice_of(handle, sizeof handle);
     }

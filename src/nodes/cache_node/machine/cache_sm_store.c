@@ -43,20 +43,20 @@ static struct cell *cell_at(const struct cache_sm *m, slice_t key, const struct 
     return position != NULL && position->puts == m->puts ? position->cell : sm_cell(m, key);
 }
 
-void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+void cache_sm_read(const struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                    struct store_position *position)
 {
     *position = (struct store_position){sm_cell(m, key), m->puts};
     read_cell(m, position->cell, now_ms, item);
 }
 
-void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+void cache_sm_read_again(const struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                          const struct store_position *position)
 {
     read_cell(m, cell_at(m, key, position), now_ms, item);
 }
 
-bool cache_sm_expires_between(struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms)
+bool cache_sm_expires_between(const struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms)
 {
     const struct cell *c = sm_cell(m, key);
     from_ms += m->downtime_ms;
@@ -78,7 +78,7 @@ void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n
     table_fetch_cells(table, hashes, n);
 }
 
-uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position)
+uint64_t cache_sm_version(const struct cache_sm *m, slice_t key, const struct store_position *position)
 {
     return sm_version(m, key, position->cell);
 }
@@ -155,8 +155,7 @@ bool cache_sm_is_detached(const struct store_position *position)
 }
 
 /* The preceding write has set the key's version, and has saved its old value for a snapshot in progress. */
-slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes,
-                      uint64_t node_ms)
+slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes)
 {
     struct cell *c = position->cell;
     syn_assert(position->puts == m->puts && c->detached && c->version == m->index && c->saved == m->snap.number);
@@ -169,9 +168,13 @@ slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position,
         cell_extend(c, (uint32_t)end);
     }
     string_block_write(cell_block(c), offset, bytes);
-    cell_block(c)->edited_ms = node_ms;
     db->sum += cell_hash(c, key_digest);
     return cell_value(c);
+}
+
+void cache_sm_note_edit(const struct store_position *position, uint64_t node_ms)
+{
+    cell_block(position->cell)->edited_ms = node_ms;
 }
 
 uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key)
@@ -191,7 +194,7 @@ bool cache_sm_has_room(struct cache_sm *m, uint32_t database, uint64_t bytes, un
     return has_room(m, database, 0, bytes, flags);
 }
 
-uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
+uint64_t cache_sm_growth(const struct cache_sm *m, slice_t key, const struct cache_item *item,
                          const struct store_position *position)
 {
     const struct cell *c = cell_at(m, key, position);
@@ -208,7 +211,7 @@ bool cache_sm_bound_is_provisional(const struct cache_sm *m)
  * for all keys with FLUSHALL, and that of its hash bucket, which rises with other keys. It has changed only if both say
  * so. With write-back, an owner may have written the key without the store ever seeing it, so only the version counts.
  */
-bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was)
+bool cache_sm_changed_since(const struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was)
 {
     const struct cell *c = sm_cell(m, key);
     bool existed = was & CACHE_WAS_THERE, exists = is_present(m, c, now_ms + m->downtime_ms);
@@ -216,7 +219,7 @@ bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, ui
            (sm_version(m, key, c) > index && (exists || was & CACHE_WAS_OWNED || sm_changed_after(m, key, index)));
 }
 
-bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
+bool cache_sm_is_fenced(const struct cache_sm *m, slice_t key, slice_t resource, uint64_t token)
 {
     struct cache_item item;
     struct store_position position;

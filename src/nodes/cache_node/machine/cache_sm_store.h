@@ -1,5 +1,5 @@
-/* Direct access to a group's key-value store, for the command engine (replicated/engine/key_access.c). All times are log
- * time.
+/* Direct access to a group's key-value store, for the command engine (replicated/engine/key_access.c). All times are
+ * log time.
  */
 #ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H
 #define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_STORE_H
@@ -17,14 +17,14 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms);
 void cache_sm_end(struct cache_sm *m);
 
 /* Reads a key of any type. The item is borrowed until the key is written. */
-void cache_sm_read(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+void cache_sm_read(const struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                    struct store_position *position);
 
 /* Returns true if the key exists at the log time `from_ms`, and it or one of its fields has expired by `to_ms`. */
-bool cache_sm_expires_between(struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms);
+bool cache_sm_expires_between(const struct cache_sm *m, slice_t key, uint64_t from_ms, uint64_t to_ms);
 
 /* Like cache_sm_read(), for a key that was read before. It saves the lookup if `position` is still valid. */
-void cache_sm_read_again(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
+void cache_sm_read_again(const struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache_item *item,
                          const struct store_position *position);
 
 /* Starts loading the memory of at most STORE_PREFETCH_KEYS keys that are about to be read. It changes nothing. */
@@ -32,7 +32,7 @@ void cache_sm_prefetch(const struct cache_sm *m, const slice_t *keys, uint32_t n
 enum { STORE_PREFETCH_KEYS = 16 };
 
 /* Returns the version (see cache_sm_get) of a key that has just been read. For an absent key this costs a lookup. */
-uint64_t cache_sm_version(struct cache_sm *m, slice_t key, const struct store_position *position);
+uint64_t cache_sm_version(const struct cache_sm *m, slice_t key, const struct store_position *position);
 
 enum store_flags {
     STORE_UNBOUNDED = 1, /* The memory limit does not apply. */
@@ -58,12 +58,11 @@ bool cache_sm_is_detached(const struct store_position *position);
 
 /* Writes `bytes` at `offset` of a detached string, after padding it with zeros up to their end, and returns the string.
  * The current entry must have written the key, and `position` must be newer than any write. The memory limit is not
- * checked. `node_ms` is this node's clock. */
-slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes,
-                      uint64_t node_ms);
+ * checked. */
+slice_t cache_sm_edit(struct cache_sm *m, const struct store_position *position, uint64_t offset, slice_t bytes);
 
-/* Returns the `node_ms` of the last cache_sm_edit() of a key's string, or 0. This is not part of the replicated state.
- */
+/* Record and return when a detached string was last edited, on this node's clock, or 0. This is not replicated. */
+void cache_sm_note_edit(const struct store_position *position, uint64_t node_ms);
 uint64_t cache_sm_edited_ms(const struct cache_sm *m, slice_t key);
 
 /* Deletes all keys of all databases, with their guards and leases, in constant time. */
@@ -97,7 +96,7 @@ struct store_scan {
 
 /* Lists a page of keys. As with Redis' SCAN, a key that exists from the first page to the last is listed, and a page
  * may be empty. All results depend only on the replicated state, and not on the size of this replica's hash table. */
-void cache_sm_scan(struct cache_sm *m, uint64_t now_ms, struct store_scan *scan);
+void cache_sm_scan(const struct cache_sm *m, uint64_t now_ms, struct store_scan *scan);
 
 /* Returns true if this many more bytes of a database fit within its limits. `flags` is STORE_SLACK or 0. */
 bool cache_sm_has_room(struct cache_sm *m, uint32_t database, uint64_t bytes, unsigned flags);
@@ -106,7 +105,7 @@ bool cache_sm_has_room(struct cache_sm *m, uint32_t database, uint64_t bytes, un
 uint64_t cache_sm_database_bytes(const struct cache_sm *m, uint32_t database);
 
 /* Returns the bytes by which writing this item would grow its key. `position` may be NULL. */
-uint64_t cache_sm_growth(struct cache_sm *m, slice_t key, const struct cache_item *item,
+uint64_t cache_sm_growth(const struct cache_sm *m, slice_t key, const struct cache_item *item,
                          const struct store_position *position);
 
 /* Returns true if the leader will raise the memory limit, or evict keys, when the limit is reached (memory_policy.h).
@@ -118,20 +117,20 @@ bool cache_sm_bound_is_provisional(const struct cache_sm *m);
 bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64_t bytes);
 
 /* Returns true if a watched key has changed since log index `index`. `was` holds the CACHE_WAS_* bits of that time. */
-bool cache_sm_changed_since(struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);
+bool cache_sm_changed_since(const struct cache_sm *m, slice_t key, uint64_t now_ms, uint64_t index, uint8_t was);
 
 /* Returns true if the key has seen a fencing token of `resource` that is newer than `token`. */
-bool cache_sm_is_fenced(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
+bool cache_sm_is_fenced(const struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
 
 /* Lowers the floor of `resource` in the database of `key` to `token`. Returns false if it was not higher. */
 bool cache_sm_lower_floor(struct cache_sm *m, slice_t key, slice_t resource, uint64_t token);
 
 /* Returns true if `token` is the newest lease to fill the key. */
-bool cache_sm_holds_fill(struct cache_sm *m, slice_t key, uint64_t token);
+bool cache_sm_holds_fill(const struct cache_sm *m, slice_t key, uint64_t token);
 
 /* Returns true if `token` is a lease to fill the key, and the key has not been written since it began. Otherwise it
  * appends an error. Before FEATURE_SLOW_FILLS, only the key's newest lease counts. */
-bool cache_sm_may_fill(struct cache_sm *m, slice_t key, uint64_t token, struct buf *out);
+bool cache_sm_may_fill(const struct cache_sm *m, slice_t key, uint64_t token, struct buf *out);
 
 /* Ends all leases to fill a key. */
 void cache_sm_end_fill(struct cache_sm *m, slice_t key);

@@ -35,7 +35,7 @@ void sm_changes_note(struct cache_sm *m, slice_t key, uint64_t version)
     }
 }
 
-bool sm_changed_after(struct cache_sm *m, slice_t key, uint64_t index)
+bool sm_changed_after(const struct cache_sm *m, slice_t key, uint64_t index)
 {
     if (m->changes == NULL) {
         return sm_version(m, key, sm_cell(m, key)) > index;

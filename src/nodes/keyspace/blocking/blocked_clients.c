@@ -209,7 +209,7 @@ static bool rights_refuse(struct node *n, const struct blocked_client *b, struct
     struct step_arguments args;
     struct command_context command = {.reply = error};
     struct blocking_pop pop;
-    bool valid = blocking_pop_decode(n, buf_slice(&b->command), &args, &command, &pop);
+    bool valid = blocking_pop_decode(&n->caches, buf_slice(&b->command), &args, &command, &pop);
     syn_assert(valid);
     /* Rights apply to the keys as the client wrote them, without the prefix of its database. */
     for (uint32_t i = 1; i < command.argc && command.db != 0; i++) {

@@ -2,7 +2,7 @@
  * choice is a guess. A pop that finds no element has no effect, and waiters.c serves a waiter that was left out. */
 #include "nodes/keyspace/blocking/waiter_table.h"
 
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "utils/array.h"
 #include "utils/mutant.h"
 

@@ -3,7 +3,7 @@
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/doors/sentinel/sentinel.h"
-#include "nodes/replicated/machine/engine_machine.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"

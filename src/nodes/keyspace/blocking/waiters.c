@@ -7,9 +7,8 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/blocking/attached_pops.h"
-#include "nodes/replicated/engine/execution.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/service_calls.h"
 #include "utils/errors.h"
@@ -71,13 +70,14 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     struct contents contents = {item.exists ? KEY_STRING + item.type : KEY_ABSENT, 0};
     if (contents.type == KEY_LIST || contents.type == KEY_ZSET) {
         struct buf error = {0};
-        struct execution x = {.n = n, .g = g, .now_ms = now_ms, .current.work_left = INT32_MAX};
-        execution_choose_version(&x);
-        struct command_context c = {.cmd = &PEEK, .reply = &error, .now_ms = now_ms, .run = &x};
+        struct node_execution e;
+        struct execution *x = node_execution_open(&e, n, g, now_ms);
+        x->current.work_left = INT32_MAX;
+        struct command_context c = {.cmd = &PEEK, .reply = &error, .now_ms = now_ms, .run = x};
         struct collection col;
         contents.count =
             collection_open_read(&c, waited_key_name(key), contents.type, &col) ? collection_count(&col) : 0;
-        execution_fini(&x);
+        node_execution_close(&e);
         buf_fini(&error);
     }
     return contents;
@@ -497,8 +497,9 @@ static bool decode_and_admit(struct node *n, const struct leader_request *a, con
     struct buf error = {0};
     struct step_arguments args;
     struct blocking_pop pop;
-    bool valid = blocking_pop_decode(n, request->command, &args, &(struct command_context){.reply = &error}, &pop) &&
-                 keys_belong_to(n, request->group, &pop);
+    bool valid =
+        blocking_pop_decode(&n->caches, request->command, &args, &(struct command_context){.reply = &error}, &pop) &&
+        keys_belong_to(n, request->group, &pop);
     if (valid && status == NULL) {
         add_foreign_waiter(n, a->from, request, &pop);
     } else if (valid) {

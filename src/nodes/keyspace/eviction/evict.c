@@ -1,4 +1,4 @@
-/* Decides when a group evicts keys, and removes them on every replica (docs/internals/eviction.md, "Making room"). */
+/* Decides when a group evicts keys (docs/internals/eviction.md, "Making room"). */
 #include "nodes/base_node/requests.h"
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
@@ -11,90 +11,7 @@ enum {
     /* Beyond this excess, freeing memory matters more than choosing well. Beyond the next, writes wait. */
     URGENT_BYTES = MEMORY_OVERDRAFT_BYTES / 16,
     HOLD_WRITES_BYTES = MEMORY_OVERDRAFT_BYTES / 4,
-    DELETION_WORK = 800,
 };
-
-/* Under PBFT, returns the memory limit for which the members have voted. Their votes include the overdraft. */
-static uint64_t voted_limit(const struct node_group *g)
-{
-    uint64_t bound = cache_sm_bound(cache_machine(g));
-    return bound > MEMORY_OVERDRAFT_BYTES ? bound - MEMORY_OVERDRAFT_BYTES : 0;
-}
-
-/* --- On every replica */
-
-static uint64_t quota_of(const struct node_group *g, uint32_t database)
-{
-    return engine_machine(g)->policies.quotas.bytes[RESOURCE_KEYS][database];
-}
-
-/* The quota is checked too, because it may have been raised since the request, which under PBFT any node may send. */
-static bool has_shrunk(const struct node_group *g, uint32_t database, uint64_t target)
-{
-    struct cache_sm *store = cache_machine(g);
-    if (database == DATABASES) {
-        return cache_sm_shrink_to(store, target);
-    }
-    return cache_sm_database_bytes(store, database) <= target ||
-           cache_sm_quota_excess(store, database, quota_of(g, database) / MEMORY_EVICTION_DIVISOR) == 0;
-}
-
-/* Evicts the keys in `r` until a database, or for DATABASES the group, has shrunk to `target`. */
-static void evict(struct command_context *c, struct reader r, uint32_t database, uint64_t target)
-{
-    struct node_group *g = c->run->g;
-    uint64_t evicted = 0;
-    while (!has_shrunk(g, database, target) && reader_left(&r) > 0) {
-        uint64_t version = reader_u64(&r);
-        slice_t name = reader_bytes(&r);
-        struct key key;
-        if (!r.ok || (database != DATABASES && database_of(name) != database)) {
-            command_syntax_error(c);
-            return;
-        }
-        if (!command_charge(c, DELETION_WORK) || !key_open_read(c, name, KEY_ANY, &key)) {
-            return;
-        }
-        if (key.type == KEY_ABSENT || cache_sm_version(cache_machine(g), name, &key.position) != version ||
-            !policy_evicts(replica_policy(g, name), key.expire_ms != 0)) {
-            continue;
-        }
-        if (!key_delete(c, &key)) {
-            return;
-        }
-        group_key_evicted(g, name);
-        evicted++;
-        eviction_here(c->run->n)->evicted++;
-        eviction_here(c->run->n)->evicted_as_leader += g->counts_metrics;
-    }
-    resp_u64(c->reply, evicted);
-}
-
-void evict_keys_command(struct command_context *c)
-{
-    struct reader r = reader_of(c->argv[1]);
-    uint64_t target = reader_u64(&r);
-    /* Any node may send this command under PBFT, so the replicas check that memory is really short. */
-    if (consensus_is_bft(c->run->n->opt.protocol)) {
-        uint64_t lowest = voted_limit(c->run->g) - voted_limit(c->run->g) / MEMORY_EVICTION_DIVISOR;
-        target = target > lowest ? target : lowest;
-    }
-    evict(c, r, DATABASES, target);
-}
-
-void evict_for_quota_command(struct command_context *c)
-{
-    struct reader r = reader_of(c->argv[1]);
-    uint32_t database = reader_u8(&r);
-    uint64_t target = reader_u64(&r);
-    if (r.ok && database < DATABASES) {
-        evict(c, r, database, target);
-    } else {
-        command_syntax_error(c);
-    }
-}
-
-/* --- On the leader */
 
 static uint64_t evictable_bytes(const struct node_group *g, uint32_t database)
 {
@@ -181,8 +98,8 @@ static void evict_if_due(struct node *n, struct node_group *g, uint32_t database
 void eviction_relieve(struct node *n, struct node_group *g, struct memory_view view)
 {
     struct eviction_group *state = &group_cache(g)->eviction;
-    if (cache_here(n)->is_bft && voted_limit(g) + view.others > view.limit) {
-        view.limit = voted_limit(g) + view.others;
+    if (cache_here(n)->is_bft && eviction_voted_limit(cache_machine(g)) + view.others > view.limit) {
+        view.limit = eviction_voted_limit(cache_machine(g)) + view.others;
     }
     uint64_t excess = memory_excess(&view);
     state->holds_writes = excess > HOLD_WRITES_BYTES && view.evictable + view.others_evictable > 0;
@@ -195,7 +112,7 @@ void eviction_relieve_quotas(struct node *n, struct node_group *g, uint64_t expi
     for (uint32_t i = 1, last = group_cache(g)->eviction.quota_turn; i <= DATABASES; i++) {
         uint32_t database = (last + i) % DATABASES;
         if (cache_sm_quota_excess(cache_machine(g), database, 0) > 0) {
-            struct memory_view view = {.limit = quota_of(g, database),
+            struct memory_view view = {.limit = engine_machine(g)->policies.quotas.bytes[RESOURCE_KEYS][database],
                                        .own = cache_sm_database_bytes(cache_machine(g), database),
                                        .others = cache_sm_node_memory(cache_machine(g))->elsewhere[database],
                                        .evictable = evictable_bytes(g, database)};

@@ -10,8 +10,6 @@
 
 struct cache_msg;
 struct call;
-struct command;
-struct command_context;
 struct key_usage;
 struct memory_view;
 struct node_group;
@@ -47,6 +45,9 @@ struct eviction_group {
 /* Returns policy_table.max_memory, as far as this node knows. */
 uint64_t eviction_max_memory(struct node *n);
 
+/* Notes a table of policies, unless the node has seen a newer one. */
+void eviction_learn(struct node *n, const struct policy_table *t);
+
 /* Spreads the policies, and keeps the table of uses in shape. Call it before the memory in use is measured. */
 void eviction_update(struct node *n);
 
@@ -63,11 +64,9 @@ void eviction_key_deleted(struct node *n, slice_t key);
 /* Records the IDLETIME and FREQ options of RESTORE. */
 void eviction_key_restored(struct node *n, slice_t key, uint64_t idle_s, uint8_t frequency);
 
-/* Finds the time since a key's last use on any node. Returns false inside a log entry, or if no use is recorded. */
-bool eviction_key_idle(const struct command_context *c, slice_t key, uint32_t *idle_s);
-
-/* Finds the reply of OBJECT FREQ, which is 0 inside a log entry. Returns false if the key's policy is not LFU. */
-bool eviction_key_frequency(const struct command_context *c, slice_t key, uint32_t *frequency);
+/* Finds what all nodes have recorded about a key. Returns false if there is nothing. */
+struct key_use;
+bool eviction_find_use(const struct node *n, slice_t key, struct key_use *use);
 
 /* Sends the reports that are due. */
 void eviction_send_reports(struct node *n);
@@ -90,9 +89,5 @@ void eviction_relieve_quotas(struct node *n, struct node_group *g, uint64_t expi
 
 /* Returns the time at which eviction needs a turn, or UINT64_MAX. */
 uint64_t eviction_deadline(const struct node *n);
-
-/* Returns the row of a command that only nodes send, or NULL if the version has none of this name
- * (eviction_commands.c). */
-const struct command *eviction_command(slice_t name, uint32_t cluster_version);
 
 #endif

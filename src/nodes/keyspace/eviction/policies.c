@@ -15,14 +15,9 @@
 
 enum { ANNOUNCE_INTERVAL_MS = 1000 };
 
-static bool same_choices(const struct policy_choices *a, const struct policy_choices *b)
-{
-    return memcmp(a->of, b->of, sizeof a->of) == 0;
-}
-
 /* --- What this node knows */
 
-static void learn(struct node *n, const struct policy_table *t)
+void eviction_learn(struct node *n, const struct policy_table *t)
 {
     struct eviction_node *e = eviction_here(n);
     if (t->version <= e->policies.version) {
@@ -44,7 +39,7 @@ static void learn_from_replicas(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (engine_machine(&n->groups[i]) != NULL) {
-            learn(n, &engine_machine(&n->groups[i])->policies);
+            eviction_learn(n, &engine_machine(&n->groups[i])->policies);
         }
     }
 }
@@ -102,7 +97,7 @@ bool eviction_learn_policies(struct node *n, slice_t encoded)
 {
     struct policy_table table = {0};
     bool valid = policy_table_decode(encoded, &table);
-    learn(n, &table);
+    eviction_learn(n, &table);
     return valid;
 }
 
@@ -115,55 +110,9 @@ bool eviction_receive(struct node *n, const struct cache_msg *m)
     return eviction_learn_policies(n, m->key);
 }
 
-/* --- The replicated commands */
-
 static bool decides_policies(const struct node *n, const struct node_group *g)
 {
     return g->id == node_groups_of(n, SERVICE_CACHE).first;
-}
-
-/* Returns true if the argument has a maxmemory or quotas although the cluster version has none. */
-static bool is_too_new(const struct command_context *c, size_t head_bytes)
-{
-    size_t most = head_bytes + POLICY_CHANGES_BYTES + (c->run->version >= FEATURE_REDIS_7_4 ? sizeof(uint64_t) : 0);
-    return c->run->version < FEATURE_TENANTS && c->argv[1].len > most;
-}
-
-void change_policies_command(struct command_context *c)
-{
-    struct policy_table *table = &engine_machine(c->run->g)->policies, changed = *table;
-    struct reader r = reader_of(c->argv[1]);
-    struct buf encoded = {0};
-    if (!decides_policies(c->run->n, c->run->g) || is_too_new(c, 0) || !policy_table_read_changes(&r, &changed)) {
-        command_syntax_error(c);
-        return;
-    }
-    if (!same_choices(&changed.configured, &table->configured) ||
-        !same_choices(&changed.overrides, &table->overrides) || changed.key_events != table->key_events ||
-        changed.max_memory != table->max_memory || memcmp(&changed.quotas, &table->quotas, sizeof table->quotas) != 0) {
-        /* After a restore, another group's copy can be ahead of this table. The clock makes a change overtake it. */
-        changed.version = c->wall_ms > table->version ? c->wall_ms : table->version + 1;
-        *table = changed;
-        learn(c->run->n, table);
-    }
-    policy_table_encode(table, &encoded);
-    resp_bulk(c->reply, buf_slice(&encoded));
-    buf_fini(&encoded);
-}
-
-void copy_policies_command(struct command_context *c)
-{
-    struct policy_table *table = &engine_machine(c->run->g)->policies, copy = {0};
-    if (decides_policies(c->run->n, c->run->g) || is_too_new(c, sizeof copy.version) ||
-        !policy_table_decode(c->argv[1], &copy)) {
-        command_syntax_error(c);
-        return;
-    }
-    if (copy.version > table->version) {
-        *table = copy;
-        learn(c->run->n, table);
-    }
-    resp_simple(c->reply, "OK");
 }
 
 /* Submits the choices of the setting and the changes of CONFIG SET. Either may be NULL. */
@@ -231,7 +180,7 @@ static void set_answered(struct node *n, struct gather *g, uint32_t group, slice
             gather_fail(g, reply_malformed().bytes);
             return;
         }
-        learn(n, &table);
+        eviction_learn(n, &table);
         ((struct setting_change *)g)->decided = true;
         for (uint32_t other = groups.first + 1; other < groups.first + groups.count; other++) {
             submit_copy(n, gather_write(n, g, other));
@@ -279,7 +228,7 @@ static void update_group(struct node *n, struct node_group *g)
     const struct policy_table *table = &engine_machine(g)->policies;
     struct eviction_group *state = &group_cache(g)->eviction;
     bool decides = decides_policies(n, g);
-    bool is_current = decides ? same_choices(&table->configured, &n->opt.eviction_policies)
+    bool is_current = decides ? policy_choices_equal(&table->configured, &n->opt.eviction_policies)
                               : table->version >= eviction_here(n)->policies.version;
     if (is_current || state->updating_policies || g->switch_state.phase != SWITCH_NONE) {
         return;

@@ -89,30 +89,10 @@ void eviction_key_restored(struct node *n, slice_t key, uint64_t idle_s, uint8_t
     }
 }
 
-/* The records differ between replicas, so a log entry must not see them. Nor may a transaction or script outside the
- * log, which could run again in an entry. */
-static bool find_use(const struct command_context *c, slice_t key, struct key_use *use)
+bool eviction_find_use(const struct node *n, slice_t key, struct key_use *use)
 {
-    const struct execution *x = c->run;
-    return x->entry == NULL && !c->nested && is_tracked(eviction_here(x->n), key) &&
-           key_usage_find(eviction_here(x->n)->usage, usage_hash(x->n, key), x->n->now_ms, use);
-}
-
-bool eviction_key_idle(const struct command_context *c, slice_t key, uint32_t *idle_s)
-{
-    struct key_use use = {0};
-    bool found = find_use(c, key, &use);
-    *idle_s = (uint32_t)(use.idle_ms / 1000);
-    return found;
-}
-
-bool eviction_key_frequency(const struct command_context *c, slice_t key, uint32_t *frequency)
-{
-    const struct execution *x = c->run;
-    struct key_use use = {0};
-    find_use(c, key, &use);
-    *frequency = use.frequency;
-    return policy_is_lfu(x->line == NULL ? replica_policy(x->g, key) : eviction_policy_of(x->n, database_of(key)));
+    return is_tracked(eviction_here(n), key) &&
+           key_usage_find(eviction_here(n)->usage, usage_hash(n, key), n->now_ms, use);
 }
 
 void usage_update(struct node *n)

@@ -62,7 +62,7 @@ static uint64_t coldness(const struct node *n, enum eviction_policy policy, cons
 static void visit(void *arg, const struct sampled_key *key)
 {
     struct sample *s = arg;
-    enum eviction_policy policy = replica_policy(s->g, key->name);
+    enum eviction_policy policy = key_policy(engine_machine(s->g), key->name);
     s->visited++;
     if (policy_evicts(policy, key->expire_ms != 0)) {
         *array_push(s->candidates, s->count, s->cap) =

@@ -7,7 +7,7 @@
 #include "nodes/replicated/machine/ceiling_state.h"
 #include "nodes/node_state.h"
 
-struct command;
+struct client_queue;
 struct open_batch;
 
 /* The reads of a batch need no log entry. Scripts that wait for their group's budget must not delay other clients.
@@ -80,5 +80,20 @@ static inline struct engine_node *engine_node(const struct node *n)
 {
     return n->priv[SERVICE_ENGINE];
 }
+
+/* --- Scripts on the client's node (routing/route_script.c) */
+
+/* Asks the groups other than `group` for the texts of concatenated SHAs, and then calls client_queue_supply_scripts().
+ */
+void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_queue *q);
+
+/* A node keeps a table of script texts of its own, for EVALSHA. From cluster version 8 on it gains only well-known
+ * scripts (known_scripts.h), and keeps those from before the upgrade. Both functions mark the script as recently used.
+ * The result, which is NULL for an unknown SHA, is valid until the table is next added to or cleared. */
+const struct stored_script *local_script_find(struct node *n, slice_t sha);
+const struct stored_script *local_script_add(struct node *n, slice_t text);
+
+/* Clears what this node itself remembers about scripts. */
+void scripts_forget(struct node *n);
 
 #endif

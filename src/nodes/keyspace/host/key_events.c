@@ -3,9 +3,8 @@
 #include "nodes/keyspace/host/key_events.h"
 
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/host/message_backlog.h"
-#include "nodes/replicated/machine/engine_machine.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/service_calls.h"
 #include "utils/database.h"
 #include "utils/settings/key_event_classes.h"
@@ -50,17 +49,46 @@ static enum key_event_class class_of(enum key_type type)
 }
 
 /* A command that runs on a cached copy has no entry. The replicas record its events when they execute it. */
-void key_event(struct command_context *c, slice_t name, enum key_type type, const char *event)
+void report_key_event(const struct execution *x, slice_t name, enum key_type type, const char *event)
 {
-    execution_count_change(c->run);
-    if (c->run->entry != NULL && is_enabled(c->run->g, class_of(type))) {
-        record(c->run->g, name, class_of(type), event, true);
+    if (in_entry(x) && is_enabled(x->env.report->g, class_of(type))) {
+        record(x->env.report->g, name, class_of(type), event, true);
     }
 }
 
-void group_key_evicted(struct node_group *g, slice_t name)
+void report_key_evicted(const struct execution *x, slice_t name)
 {
-    record(g, name, EVENTS_EVICTED, "evicted", false);
+    struct exec_report *r = x->env.report;
+    record(r->g, name, EVENTS_EVICTED, "evicted", false);
+    cache_here(r->n)->eviction.evicted++;
+    cache_here(r->n)->eviction.evicted_as_leader += r->g->counts_metrics;
+}
+
+void report_key_writing(const struct execution *x, slice_t name)
+{
+    struct cache_item item;
+    struct store_position position;
+    struct exec_report *r = x->env.report;
+    r->creates_key = is_enabled(r->g, EVENTS_NEW);
+    if (r->creates_key) {
+        cache_sm_read(x->env.keys, name, x->env.now_ms, &item, &position);
+        r->creates_key = !item.exists;
+    }
+}
+
+void report_key_written(const struct execution *x, const struct key *key, bool is_created)
+{
+    struct exec_report *r = x->env.report;
+    if (key->type == KEY_ABSENT) {
+        eviction_key_deleted(r->n, key->name);
+        return;
+    }
+    if (is_created) {
+        eviction_key_used(r->n, key->name, false);
+    }
+    if (r->creates_key) {
+        record(r->g, key->name, EVENTS_NEW, "new", true);
+    }
 }
 
 /* An undone write does not bring back the expired key that it had replaced, so this event is never dropped. */
@@ -70,22 +98,6 @@ void key_events_expired(void *group, slice_t name, bool only_fields, bool key_re
     if (only_fields && !key_remains) {
         record(group, name, EVENTS_GENERIC, "del", false);
     }
-}
-
-bool key_would_be_new(struct command_context *c, slice_t name)
-{
-    struct cache_item item;
-    struct store_position position;
-    if (!is_enabled(c->run->g, EVENTS_NEW)) {
-        return false;
-    }
-    cache_sm_read(cache_machine(c->run->g), name, c->now_ms, &item, &position);
-    return !item.exists;
-}
-
-void key_created_event(struct command_context *c, slice_t name)
-{
-    record(c->run->g, name, EVENTS_NEW, "new", true);
 }
 
 void key_events_new_consumer(struct node_group *g, slice_t name)

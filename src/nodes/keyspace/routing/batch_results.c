@@ -1,4 +1,7 @@
 /* Handles the reply to a batch: delivers the result of each unit, or returns the unit to its client's queue. */
+#include "nodes/keyspace/host/engine_state.h"
+#include "nodes/keyspace/host/full_disk_admission.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 #include "nodes/doors/auth/audit.h"
@@ -6,7 +9,6 @@
 #include "nodes/keyspace/host/script_calls.h"
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/scripting.h"
-#include "nodes/replicated/engine/space_need.h"
 #include "nodes/replicated/engine/unit_notes.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/split_script.h"
@@ -379,6 +381,34 @@ static bool reply_is_valid(const struct node *n, const struct open_batch *b, str
         lines += (u->bytes[0] & UNIT_LINE) != 0;
     }
     return reader_done(&results) && (has_script_calls(b) || grant_bytes == lines * LINE_GRANT_BYTES);
+}
+
+/* Logs the notes of a result (unit_notes.h), up to the first malformed one. `who` comes from audit_who(). */
+static void unit_notes_log(struct node *n, uint32_t group, slice_t notes, slice_t who)
+{
+    for (struct reader r = reader_of(notes); reader_left(&r) > 0;) {
+        struct reader note = reader_of(reader_bytes(&r));
+        struct step s;
+        bool valid = step_next(&note, &s) && s.kind == STEP_COMMAND && s.argc <= NOTE_ARGUMENTS;
+        const struct command *cmd = valid ? engine_find_command(n, s.few[0]) : NULL;
+        if (cmd == NULL) {
+            return;
+        }
+        struct buf client = {0}, what = {0};
+        buf_append_slice(&client, who);
+        audit_database(&client, s.db);
+        if (cmd->traits & TRAIT_RUNS_SCRIPT && s.argc == 3) {
+            buf_printf(&what, "script %.*s reached %.*s, and was sent by", shown_length(s.few[1]),
+                       (const char *)s.few[1].ptr, shown_length(s.few[2]), (const char *)s.few[2].ptr);
+            buf_append_slice(&what, buf_slice(&client));
+            node_log_text(n, LOG_WARN, ABOUT_GROUP(CEILING, group), buf_slice(&what));
+        } else {
+            audit_what(&what, &(struct call){.cmd = cmd, .argv = s.few, .argc = s.argc});
+            audit_write(n, SLICE_NONE, buf_slice(&client), buf_slice(&what));
+        }
+        buf_fini(&client);
+        buf_fini(&what);
+    }
 }
 
 void batch_finish(struct node *n, struct open_batch *b, struct reply a, bool resent)

@@ -4,7 +4,7 @@
  * use the client's queue, because the units there wait for its reply. */
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/connections/pipeline_order.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 static void run_handler(struct call *c, struct parked_call *p)

@@ -4,7 +4,7 @@
 #include "nodes/keyspace/routing/line_command.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
 #include "nodes/keyspace/routing/route_command.h"
 
@@ -45,15 +45,13 @@ void line_command_run(void *node, uint32_t group, slice_t op, const struct cache
     step_arguments_init(&args, &s);
     buf_clear(&change->value);
     *change = (struct cache_change){.kind = CACHE_KEEP, .value = change->value};
-    struct execution x = {.n = n,
-                          .g = &n->groups[group],
-                          .now_ms = clock.now_ms,
-                          .wall_ms = clock.wall_ms,
-                          .line = line,
-                          .line_change = change,
-                          .is_prefetch = op.ptr[1] & CACHER_COMMAND_PREFETCHES,
-                          .current = {.work_left = INT64_MAX}};
-    execution_choose_version(&x);
+    struct node_execution e;
+    struct execution *x = node_execution_open_line(&e, n, &n->groups[group], line);
+    x->env.now_ms = clock.now_ms;
+    x->env.wall_ms = clock.wall_ms;
+    x->line_change = change;
+    x->current.work_left = INT64_MAX;
+    e.report.is_prefetch = op.ptr[1] & CACHER_COMMAND_PREFETCHES;
     struct command_context c = {.cmd = row_of(op),
                                 .argv = args.argv,
                                 .argc = s.argc,
@@ -61,11 +59,12 @@ void line_command_run(void *node, uint32_t group, slice_t op, const struct cache
                                 .db = s.db,
                                 .proto = 3,
                                 .large_arg = s.large_arg,
-                                .run = &x};
+                                .run = x};
     execute_command(&c);
+    node_execution_close(&e);
     step_arguments_fini(&args);
     /* The operation itself takes the place of the reply. No RESP value begins with CACHER_COMMAND. */
-    if (x.current.needs_store) {
+    if (x->current.needs_store) {
         reply->len = c.reply_start;
         buf_append_slice(reply, op);
     }

@@ -6,12 +6,12 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/keyspace/host/engine_state.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/draining.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/keyspace/eviction/eviction.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/service_calls.h"
 
@@ -129,19 +129,16 @@ static bool may_be_changing(const struct node_group *g, slice_t keys)
 static enum unit_status try_unit(struct node *n, struct node_group *g, const struct unit *unit)
 {
     struct buf *result = &engine_node(n)->prediction;
-    struct execution x = {.n = n,
-                          .g = g,
-                          .now_ms = group_clock_read_ms(n, g),
-                          .wall_ms = n->wall_ms,
-                          .is_prediction = true,
-                          .must_be_short = true,
-                          .current = {.unit = unit, .work_left = PREDICTION_WORK}};
-    execution_choose_version(&x);
-    enum unit_status status = execute_unit(&x, &(struct batch){0}, result);
-    if (status != UNIT_NEEDS_LOG && may_be_changing(g, buf_slice(&x.keys_read))) {
+    struct node_execution e;
+    struct execution *x = node_execution_open(&e, n, g, group_clock_read_ms(n, g));
+    x->is_prediction = x->must_be_short = true;
+    x->current.unit = unit;
+    x->current.work_left = PREDICTION_WORK;
+    enum unit_status status = execute_unit(x, &(struct batch){0}, result);
+    if (status != UNIT_NEEDS_LOG && may_be_changing(g, buf_slice(&x->keys_read))) {
         status = UNIT_NEEDS_LOG;
     }
-    execution_fini(&x);
+    node_execution_close(&e);
     door_buf_used(result);
     return status;
 }

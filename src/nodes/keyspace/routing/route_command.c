@@ -6,8 +6,8 @@
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/replicated/engine/disk_admission.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/full_disk_admission.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/key_types.h"
 #include "nodes/keyspace/routing/line_command.h"
 #include "nodes/keyspace/routing/predictions.h"
@@ -169,7 +169,7 @@ static bool transaction_add_step(struct transaction *t, const struct transaction
     }
     step_put_service_op(&t->steps, s->service, s->query, s->op);
     t->writes = t->service_ops = true;
-    return step_service(&(struct step){.service = s->service}) != NULL &&
+    return service_has_steps(s->service) &&
            service_by_id(s->service)->txn_ops->add_op(t->n, &t->all[s->service], s->query, s->op);
 }
 
@@ -294,10 +294,11 @@ void engine_read(struct node *n, const char *command, slice_t key, uint64_t cook
 /* Runs a command without keys that needs no group, such as OBJECT HELP. */
 static void run_here(struct call *c, const struct engine_call *e)
 {
-    struct execution x = {.n = c->n, .line = &(struct cache_item){0}};
-    execution_choose_version(&x);
+    struct node_execution run;
+    struct execution *x = node_execution_open_line(&run, c->n, &c->n->groups[0], &(struct cache_item){0});
     execute_command(&(struct command_context){
-        .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = &x});
+        .cmd = e->cmd, .argv = e->argv, .argc = e->argc, .reply = c->reply, .db = e->db, .proto = 3, .run = x});
+    node_execution_close(&run);
 }
 
 static bool will_change_nothing(struct node *n, const struct engine_call *e, uint32_t group)

@@ -1,10 +1,10 @@
 /* Routes the commands whose keys may be in several groups, such as MGET, MSET and DEL (docs/internals/engine.md,
  * "Commands on several keys"). */
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/route_internal.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/cache_large.h"
-#include "nodes/replicated/engine/execution.h"
 #include "nodes/keyspace/routing/predictions.h"
 #include "nodes/keyspace/routing/split_keys.h"
 

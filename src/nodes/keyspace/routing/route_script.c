@@ -2,6 +2,10 @@
  *
  * A script is known to the cluster if any group has it. A group that lacks a script gets it from the node that wants to
  * run it there: from the client's EVAL, or from another group. */
+#include "nodes/keyspace/host/ceiling_votes.h"
+#include "nodes/keyspace/host/choose_receiver_counts.h"
+#include "nodes/keyspace/host/engine_state.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/scripting.h"
 
@@ -13,9 +17,6 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/transaction.h"
-#include "nodes/replicated/engine/ceiling.h"
-#include "nodes/replicated/engine/receiver_counts.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/keyspace/routing/script_control.h"
 #include "nodes/keyspace/routing/split_script.h"

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/routing/script_control.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/eviction/eviction_internal.h"

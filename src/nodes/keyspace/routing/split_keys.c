@@ -10,7 +10,7 @@
 
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/key_types.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
 #include "nodes/keyspace/routing/route_internal.h"

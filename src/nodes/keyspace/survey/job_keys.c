@@ -101,7 +101,7 @@ static bool open_key(struct job_store *store, slice_t stored, enum key_type type
     store->work_left -= LOOKUP_WORK + (int64_t)stored.len;
     cache_sm_read(store->m, stored, store->now_ms, &item, &position);
     if (type_of(&item) == type && box != NULL) {
-        cache_sm_open_collection(store->m, (enum collection_kind)(type - KEY_LIST), item.value, false, box);
+        cache_sm_open_collection(store->m, (enum collection_kind)(type - KEY_LIST), item.value, box);
     }
     return type_of(&item) == type;
 }
@@ -548,7 +548,7 @@ static bool recognise(struct job_key *k, struct job_store *store, slice_t key, c
     k->database = slice_of(key.ptr, key.len - name.len);
     for (k->layout = JOB_LAYOUTS; k->layout < JOB_LAYOUTS + N_JOB_LAYOUTS; k->layout++) {
         if (k->layout->type == type && k->layout->count != NULL && split_name(k, name)) {
-            cache_sm_open_collection(store->m, (enum collection_kind)(type - KEY_LIST), item->value, false, &k->box);
+            cache_sm_open_collection(store->m, (enum collection_kind)(type - KEY_LIST), item->value, &k->box);
             if (k->layout->confirms == NULL || k->layout->confirms(k)) {
                 return true;
             }

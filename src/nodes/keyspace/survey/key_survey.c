@@ -4,6 +4,7 @@
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_measure.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/queue_node/group_queue.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "utils/alloc.h"
@@ -134,7 +135,7 @@ static void visit_key(void *arg, slice_t key, const struct cache_item *item, uin
 {
     struct visit *v = arg;
     const struct key_type_info *type = key_type_info(KEY_STRING + item->type);
-    bytes += type->counted_bytes != NULL ? type->counted_bytes(v->g, item->value) : 0;
+    bytes += type->counted_bytes != NULL ? type->counted_bytes(queue_machine(v->g)->sm, item->value) : 0;
     v->s->bytes_in_pass[database_of(key)] += bytes;
     v->store.work_left -= key.len > KEY_WORK ? (int64_t)key.len : KEY_WORK;
     bool failed = false;

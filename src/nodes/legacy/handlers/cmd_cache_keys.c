@@ -3,7 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
-#include "nodes/replicated/engine/execution.h"
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"
 #include "nodes/legacy/handlers/other_types.h"
 #include "nodes/queue_node/group_queue.h"

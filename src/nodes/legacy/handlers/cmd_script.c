@@ -3,6 +3,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/keyspace/host/engine_state.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/legacy/replay/script_calls.h"
 #include "nodes/doors/auth/access_check.h"

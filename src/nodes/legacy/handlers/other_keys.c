@@ -2,8 +2,8 @@
  * queue, which may have a stream of that name (other_types.h).
  *
  * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/routing/route_command.h"
-#include "nodes/replicated/engine/execution.h"
 #include "utils/database.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/legacy/handlers/cache_ops_door.h"

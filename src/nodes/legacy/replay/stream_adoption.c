@@ -11,7 +11,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/replicated/engine/stream_key.h"
+#include "nodes/keyspace/host/stream_links.h"
 #include "nodes/legacy/replay/queue_keys.h"
 #include "nodes/legacy/replay/topics_keys.h"
 #include "nodes/queue_node/group_queue.h"

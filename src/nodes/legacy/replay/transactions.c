@@ -10,12 +10,12 @@
  * each node replies to its own clients. */
 #include "nodes/legacy/replay/transactions.h"
 
+#include "nodes/keyspace/host/node_execution.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/cache_node/group_cache.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/queue_node/group_queue.h"
 

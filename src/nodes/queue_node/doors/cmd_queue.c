@@ -1,8 +1,8 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/replicated/commands/service_commands.h"
-#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/doors/queue_release.h"
 

@@ -35,7 +35,7 @@ enum tenant_level part_level(const struct queue_sm *sm, const struct partition *
 
 /* Returns a bit for each database in which a transaction acknowledges messages, and at least as many as it publishes.
  * With `must_shrink`, the published messages must also take no more memory than the acknowledgements free. */
-uint32_t queue_txn_drained_databases(struct queue_sm *sm, slice_t all, bool must_shrink);
+uint32_t queue_txn_drained_databases(const struct queue_sm *sm, slice_t all, bool must_shrink);
 
 /* Says whether queue_sm_validate() has accepted the operations that are applied from now on. */
 void queue_sm_set_validated(struct queue_sm *sm, bool is_validated);

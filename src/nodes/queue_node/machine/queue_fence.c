@@ -110,7 +110,7 @@ static void fence_raise(struct queue_sm *sm, const struct fence_name *name, uint
     }
 }
 
-bool queue_is_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest)
+bool queue_is_fenced(const struct queue_sm *sm, const struct publish_item *it, uint64_t *newest)
 {
     const struct fence_name name = {it->topic, it->guard};
     const struct fence *f = fence_find(sm, &name);

@@ -501,7 +501,7 @@ void queue_head_apply(struct queue_sm *sm, const struct queue_head *h);
 void queue_dispatch(struct queue_sm *sm, struct reader *r);
 void queue_apply_end(struct queue_sm *sm);
 /* queue_settle.c: Returns the delivery that the item would settle now, or NULL. */
-const struct pend *queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it);
+const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it);
 /* queue_fence.c */
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* false: its token is remembered as the newest */
 void queue_op_reset_fence(struct queue_sm *sm, struct reader *r);

@@ -110,7 +110,7 @@ static struct pend *find_delivery(const struct queue_sm *sm, const struct positi
     return moved || former ? NULL : r;
 }
 
-const struct pend *queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)
+const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)
 {
     struct partition *p = topic_part(t, it->receipt.partition);
     const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;

@@ -336,9 +336,9 @@ void queue_txn_add(struct buf *all, slice_t op);
 void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg); /* that it names */
 bool queue_txn_publishes(slice_t all); /* false, too, of what is no transaction's */
 bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: queue_authorize.h */
-bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why);
+bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why);
 /* Returns true, and sets *newest, if a newer fencing token than the message's has been seen. It changes nothing. */
-bool queue_is_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest);
+bool queue_is_fenced(const struct queue_sm *sm, const struct publish_item *it, uint64_t *newest);
 /* queue_names.c: of the streams and topics that have partitions here; a key goes first. NULL: there is none of that name. */
 struct topic;
 const struct topic *queue_topic_named(const struct queue_sm *sm, slice_t name);

@@ -105,7 +105,7 @@ static bool is_last_hold(const struct pend *r)
     return !topic_is_log(p->topic) && !p->topic->config.stream;
 }
 
-static void balance_settle(struct queue_sm *sm, struct reader r, struct balance *b)
+static void balance_settle(const struct queue_sm *sm, struct reader r, struct balance *b)
 {
     struct queue_settle o = {0};
     struct settle_item it;
@@ -139,7 +139,7 @@ static void balance_publish(const struct queue_sm *sm, struct reader r, struct b
     }
 }
 
-uint32_t queue_txn_drained_databases(struct queue_sm *sm, slice_t all, bool must_shrink)
+uint32_t queue_txn_drained_databases(const struct queue_sm *sm, slice_t all, bool must_shrink)
 {
     struct balance b = {.must_shrink = must_shrink};
     struct reader r = steps_of(all);
@@ -162,7 +162,7 @@ struct draining {
     uint32_t databases[2];
 };
 
-static bool drains(struct queue_sm *sm, struct draining *d, const struct topic *t, bool must_shrink)
+static bool drains(const struct queue_sm *sm, struct draining *d, const struct topic *t, bool must_shrink)
 {
     if (!d->is_known[must_shrink]) {
         d->is_known[must_shrink] = true;
@@ -173,7 +173,7 @@ static bool drains(struct queue_sm *sm, struct draining *d, const struct topic *
 
 /* Returns true if all messages of a PUBLISH step can be accepted. *before counts the transaction's earlier messages,
  * and is increased by this step's. On failure `why` receives a RESP error, unless the step is malformed. */
-static bool validate_publish(struct queue_sm *sm, struct reader r, struct draining *d, uint32_t *before,
+static bool validate_publish(const struct queue_sm *sm, struct reader r, struct draining *d, uint32_t *before,
                              struct buf *why)
 {
     uint32_t n = reader_u32(&r);
@@ -228,7 +228,7 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, struct draini
     return ok && reader_done(&r);
 }
 
-static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *why)
+static bool validate_settle(const struct queue_sm *sm, struct reader r, struct buf *why)
 {
     struct queue_settle o;
     struct settle_item it;
@@ -255,7 +255,7 @@ static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *wh
     return reader_done(&items);
 }
 
-bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why)
+bool queue_sm_validate(const struct queue_sm *sm, slice_t all, struct buf *why)
 {
     struct reader r = steps_of(all);
     struct step s;

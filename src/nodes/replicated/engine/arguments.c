@@ -32,7 +32,7 @@ bool command_arity_error(struct command_context *c)
 
 struct parser command_parser(const struct command_context *c)
 {
-    return (struct parser){c->argv, c->argc, c->reply, c->run->version, .in_script = true};
+    return (struct parser){c->argv, c->argc, c->reply, c->run->env.version, .in_script = true};
 }
 
 bool command_int(struct command_context *c, slice_t arg, int64_t *out)

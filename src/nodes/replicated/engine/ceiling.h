@@ -4,6 +4,7 @@
 #ifndef SYN_NODES_REPLICATED_ENGINE_CEILING_H
 #define SYN_NODES_REPLICATED_ENGINE_CEILING_H
 
+#include "lua/scripts.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/machine/engine_machine.h"
 
@@ -21,20 +22,14 @@ static inline struct ceiling_setting ceiling_setting_or_default(struct ceiling_s
                                     s.memory_bytes != 0 ? s.memory_bytes : (uint32_t)CEILING_DEFAULT_MIB << 20};
 }
 
-/* Returns the ceiling of a group that this node hosts. */
-static inline struct ceiling group_ceiling(const struct node_group *g)
+/* Returns the ceiling of a group. */
+static inline struct ceiling ceiling_of(const struct engine_machine *m)
 {
-    struct ceiling_setting s = ceiling_setting_or_default(engine_machine(g)->ceiling.chosen);
+    struct ceiling_setting s = ceiling_setting_or_default(m->ceiling.chosen);
     return (struct ceiling){(int64_t)s.work_ms * CEILING_WORK_PER_MS, s.memory_bytes};
 }
 
-/* Returns true if this node has yet to write its settings to the group's log. Scripts should wait for that. */
-bool ceiling_vote_is_due(const struct node *n, const struct node_group *g);
-
-/* Submits the votes that are due. */
-void ceiling_update(struct node *n);
-
-/* A vote is an internal command of this name (internal_command.h). */
+/* A vote is an internal command of this name (internal_commands.h). */
 #define CEILING_VOTE_NAME "CEILING.VOTE"
 
 /* The `exec` function of a vote. Its argument is u32 milliseconds of work and u32 bytes of memory. */
@@ -51,13 +46,6 @@ enum rules_change {
     RULES_COPY,        /* encoded rules, which replace older ones */
 };
 void ceiling_rules_command(struct command_context *c);
-
-/* Returns the newest rules that this node has seen, or NULL if it has no replica. */
-const struct script_rules *ceiling_known_rules(const struct node *n);
-
-/* Counts and logs that the current unit has reached the ceiling, unless that was done before. `sha` names the script
- * that has reached it, or is NULL. */
-void ceiling_report(struct execution *x, const char *setting, const char *sha);
 
 /* Replaces the reply of a command that lacks work with the error for that. Returns false. */
 bool ceiling_error(struct command_context *c);

@@ -1,7 +1,6 @@
 /* Connects collections to keys and to the engine's budgets, and hides the expired fields of hashes (collection.h). */
 #include "nodes/replicated/engine/collection.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 #include "utils/hash.h"
@@ -27,9 +26,9 @@ _Static_assert(KEY_LIST - KEY_STRING == CACHE_TYPE_LIST && KEY_ZSET - KEY_LIST =
 
 static const uint64_t SIGN_BIT = UINT64_C(1) << 63;
 
-static struct cache_sm *store_of(const struct command_context *c)
+static const struct cache_sm *store_of(const struct command_context *c)
 {
-    return cache_machine(c->run->g);
+    return c->run->env.keys;
 }
 
 static uint64_t byte_work(const struct collection *col, size_t bytes)
@@ -66,6 +65,7 @@ static bool begin_change(struct collection *col, uint64_t work)
     if (!charge(col->c, work) || (!col->temporary && command_lacks_entry(col->c))) {
         return false;
     }
+    syn_assert(col->temporary || in_entry(col->c->run));
     col->changed = true;
     col->c->has_changed |= !col->temporary;
     return true;
@@ -115,11 +115,13 @@ static void load(struct command_context *c, enum key_type type, bool for_writing
     enum collection_kind kind = (enum collection_kind)(type - KEY_LIST);
     col->type = type;
     col->c = c;
-    uint32_t version = MUTANT("UPGRADE_PRICES") ? c->run->n->opt.version_max : c->run->g->cluster_version;
-    col->prices = version_limits(version) == &LIMITS_OF_VERSION_8 ? &PRICES_V8 : &PRICES;
+    col->prices = command_limits(c) == &LIMITS_OF_VERSION_8 ? &PRICES_V8 : &PRICES;
     col->changed = col->temporary = false;
-    cache_sm_open_collection(store_of(c), kind, col->key.type == type ? col->key.value : SLICE_NONE, for_writing,
-                             &col->data);
+    slice_t value = col->key.type == type ? col->key.value : SLICE_NONE;
+    cache_sm_open_collection(store_of(c), kind, value, &col->data);
+    if (for_writing) {
+        cache_sm_will_change_collection(writer_of(c->run)->keys, value);
+    }
 }
 
 bool collection_open_read(struct command_context *c, slice_t name, enum key_type type, struct collection *col)
@@ -136,7 +138,7 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
     if (!key_open_write(c, name, type, &col->key)) {
         return false;
     }
-    load(c, type, c->run->entry != NULL, col);
+    load(c, type, in_entry(c->run), col);
     uint64_t bytes = 0;
     for (uint32_t i = 1; i < c->argc && c->cmd->traits & TRAIT_GROWS; i++) {
         /* Only a script can pass such an argument. */
@@ -188,7 +190,7 @@ static void write_key(struct collection *col)
         key->value = container_packed(box);
         charge(col->c, byte_work(col, key->value.len));
     } else if (box->owns_indexed) {
-        cache_sm_add_collection(store_of(col->c), box->indexed, col->handle);
+        cache_sm_add_collection(writer_of(col->c->run)->keys, box->indexed, col->handle);
         box->owns_indexed = false;
         key->value = slice_of(col->handle, sizeof col->handle);
     } else {
@@ -402,7 +404,7 @@ uint64_t collection_scan(struct collection *col, uint64_t cursor, uint64_t count
 {
     charge(col->c, col->prices->lookup);
     struct scan_page page = {.col = col, .left = count, .visit = visit, .arg = arg, .elements = collection_count(col)};
-    page.is_compact = cursor == 0 && col->c->run->version >= FEATURE_WHOLE_SCANS;
+    page.is_compact = cursor == 0 && col->c->run->env.version >= FEATURE_WHOLE_SCANS;
     return container_scan(&col->data, cursor, visit_for_page, &page);
 }
 
@@ -418,7 +420,7 @@ bool collection_put(struct collection *col, const struct element *element)
 {
     struct element e = *element;
     bool was_changed = col->changed, needed_log = col->c->run->current.needs_log;
-    if (col->type == KEY_SET && col->c->run->entry == NULL && !col->temporary &&
+    if (col->type == KEY_SET && !in_entry(col->c->run) && !col->temporary &&
         find(col, e.member, &(struct element){0})) {
         return false;
     }
@@ -565,11 +567,11 @@ uint64_t command_random(struct command_context *c, uint64_t bound)
         return bits % bound;
     }
     execution_note_unseeded_draw(x);
-    if (x->entry == NULL || MUTANT("COLLECTION_RANDOM")) {
-        return prng_u64(&x->n->prng) % bound;
+    if (!in_entry(x) || MUTANT("COLLECTION_RANDOM")) {
+        return hints_random(hints_of(x)) % bound;
     }
     x->serial++;
-    return hash_u64(hash_u64(cache_sm_secret(store_of(c)) ^ hash_u64(x->entry->index)) ^ x->serial) % bound;
+    return hash_u64(hash_u64(cache_sm_secret(store_of(c)) ^ hash_u64(entry_of(x)->index)) ^ x->serial) % bound;
 }
 
 /* --- What the generic commands need */

@@ -1,9 +1,6 @@
 /* Implements disk_admission.h. */
 #include "nodes/replicated/engine/disk_admission.h"
 
-#include "nodes/base_node/routing/full_disk.h"
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/door.h"
 #include "nodes/replicated/engine/draining.h"
 #include "nodes/replicated/engine/space_need.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -16,8 +13,7 @@ static bool may_grow(const struct command *cmd)
     return (cmd->traits & TRAIT_GROWS || command_is_among(cmd, PUBLISHES)) && !command_moves_element(cmd);
 }
 
-/* If `x` is NULL, a command that may be a renewal counts as one. */
-static bool grows(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc)
+bool command_grows_disk(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     bool stores = !command_is_among(cmd, OPTIONAL_STORES);
     for (uint32_t i = 2; i < argc && !stores; i++) {
@@ -34,10 +30,10 @@ static uint32_t find_refused(const struct execution *x, const struct command *cm
     for (struct name_range range = {0}; cmd->flags & CMD_WRITE && command_next_names(cmd, argv, argc, &range);) {
         for (uint32_t i = 0; i < range.n && !range.no_db_prefix; i++) {
             uint32_t db = database_of(argv[range.at + i * range.step]);
-            enum tenant_level level = recorded_levels(x->g)->disk[db];
+            enum tenant_level level = x->env.levels->disk[db];
             bool is_refused = level == LEVEL_SCARCE ? command_is_among(cmd, PUBLISHES) : level != LEVEL_AMPLE;
             if (is_refused && !(cleaning >> db & 1) && (level == LEVEL_EXHAUSTED || !(draining >> db & 1))) {
-                return grows(x, cmd, argv, argc) ? db : DATABASES;
+                return command_grows_disk(x, cmd, argv, argc) ? db : DATABASES;
             }
         }
     }
@@ -46,7 +42,7 @@ static uint32_t find_refused(const struct execution *x, const struct command *cm
 
 bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
 {
-    budget_put_disk_refusal(out, db, recorded_levels(x->g)->disk[db]);
+    budget_put_disk_refusal(out, db, x->env.levels->disk[db]);
     return false;
 }
 
@@ -72,12 +68,11 @@ static bool may_begin_exhausted(const struct command_context *c, slice_t script,
     return !script_may_store(c, script, may_grow);
 }
 
-void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
+void disk_end_allowances(struct cache_sm *keys, const struct tenant_levels *levels)
 {
-    (void)n;
     for (uint32_t db = 0; db < DATABASES; db++) {
         if (levels->disk[db] != LEVEL_EXHAUSTED) {
-            cache_sm_end_allowances(cache_machine(g), RESOURCE_DISK, db, DRAIN_WORK);
+            cache_sm_end_allowances(keys, RESOURCE_DISK, db, DRAIN_WORK);
         }
     }
 }
@@ -92,15 +87,15 @@ bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *clean
     bool has_begun = u->disk_granted || u->changed;
     uint32_t draining = has_begun || drain_class_of_script(c, script) != DRAIN_NONE ? UINT32_MAX : 0;
     uint32_t named = c->argc > 1 && c->db == 0 ? database_of(c->argv[1]) : c->db;
-    bool may_run = has_begun || recorded_levels(x->g)->disk[named] != LEVEL_EXHAUSTED ||
-                   may_begin_exhausted(c, script, named, cleaning);
+    bool may_run =
+        has_begun || x->env.levels->disk[named] != LEVEL_EXHAUSTED || may_begin_exhausted(c, script, named, cleaning);
     uint32_t db = may_run ? find_refused(x, c->cmd, c->argv, c->argc, draining, *cleaning) : named;
-    if (*cleaning >> named & 1 && x->entry != NULL) {
+    if (*cleaning >> named & 1 && in_entry(x)) {
         uint64_t message_bytes = 0;
         for (uint32_t i = 0; i < c->argc && command_is_among(c->cmd, PUBLISHES); i++) {
             message_bytes += c->argv[i].len;
         }
-        cache_sm_deduct_messages(cache_machine(x->g), named, message_bytes);
+        cache_sm_deduct_messages(writer_of(x)->keys, named, message_bytes);
     }
     if (db == DATABASES) {
         u->disk_granted = true;
@@ -119,7 +114,7 @@ bool disk_admits_transaction(struct execution *x, struct buf *out)
     for (struct step s; db == DATABASES && step_next(&steps, &s);) {
         const struct command *cmd = s.kind == STEP_COMMAND ? execution_find_command(x, s.few[0]) : NULL;
         if (cmd != NULL && cmd->traits & TRAIT_RUNS_SCRIPT && cmd->flags & CMD_WRITE) {
-            db = recorded_levels(x->g)->disk[s.db] == LEVEL_EXHAUSTED ? s.db : DATABASES;
+            db = x->env.levels->disk[s.db] == LEVEL_EXHAUSTED ? s.db : DATABASES;
         } else if (cmd != NULL) {
             struct step_arguments args;
             step_arguments_init(&args, &s);
@@ -130,24 +125,4 @@ bool disk_admits_transaction(struct execution *x, struct buf *out)
     }
     x->current.disk_granted = draining != 0;
     return db == DATABASES || disk_refuse(x, db, out);
-}
-
-bool disk_refuses_early(struct call *c)
-{
-    struct node *n = c->n;
-    uint32_t db = c->argc > 1 && c->cmd->names[0].first == 1 ? database_of(c->argv[1]) : DATABASES;
-    if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL || !grows(NULL, c->cmd, c->argv, c->argc) ||
-        drain_class_of_command(c->cmd, c->argv, c->argc) != DRAIN_NONE) {
-        return false;
-    }
-    bool is_key = c->cmd->names[0].kind == NAME_KEY; /* The partitions of a topic may be in any group. */
-    const struct node_group *first = &n->groups[is_key ? cache_group(n, c->argv[1]) : 0];
-    for (const struct node_group *g = first; g < first + (is_key ? 1 : n->opt.groups); g++) {
-        if (!g->hosted || g->state_released || g->leader == 0 || recorded_levels(g)->disk[db] < LEVEL_FULL ||
-            full_disk_rations(n, g)) {
-            return false;
-        }
-    }
-    budget_put_disk_refusal(c->reply, db, LEVEL_FULL);
-    return true;
 }

@@ -3,13 +3,12 @@
 #ifndef SYN_NODES_REPLICATED_ENGINE_DISK_ADMISSION_H
 #define SYN_NODES_REPLICATED_ENGINE_DISK_ADMISSION_H
 
-#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/replicated/engine/execution.h"
 
 /* Returns true if the group refuses any database. The disk_admits functions need to be called only then. */
 static inline bool disk_is_short(const struct execution *x)
 {
-    const uint8_t *levels = recorded_levels(x->g)->disk;
+    const uint8_t *levels = x->env.levels->disk;
     _Static_assert(DATABASES == 2 * sizeof(uint64_t), "two words hold all levels");
     return (le64_get(levels) | le64_get(levels + sizeof(uint64_t))) != 0 && !x->is_prediction;
 }
@@ -21,8 +20,8 @@ bool disk_admits_command(struct command_context *c);
  * the script begins, and gets a bit for the database whose allowance for clean-ups it uses. */
 bool disk_admits_call(struct command_context *c, slice_t script, uint32_t *cleaning);
 
-/* Implements service.set_levels. It ends the allowances for clean-ups that are no longer needed. */
-void disk_set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels);
+/* Ends the allowances for clean-ups that are not needed at these levels. */
+void disk_end_allowances(struct cache_sm *keys, const struct tenant_levels *levels);
 
 /* Returns true if the current unit, a valid transaction, may begin. Otherwise it appends an error to `out`. */
 bool disk_admits_transaction(struct execution *x, struct buf *out);
@@ -30,8 +29,7 @@ bool disk_admits_transaction(struct execution *x, struct buf *out);
 /* Appends the error for a database that the group refuses, and returns false. */
 bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out);
 
-/* Refuses a command at the client's node, so that its data takes no room in the log or in a write-back cache. Returns
- * true if it has replied. It needs to be called only if disk_sharing.refused is not 0. */
-bool disk_refuses_early(struct call *c);
+/* Returns true if the command needs disk space. If `x` is NULL, one that may be a renewal counts as one. */
+bool command_grows_disk(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc);
 
 #endif

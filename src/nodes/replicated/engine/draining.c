@@ -2,8 +2,6 @@
 #include "nodes/replicated/engine/draining.h"
 
 #include "lua/script_calls.h"
-#include "nodes/base_node/replica/recorded_levels.h"
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/engine/space_need.h"
 #include "nodes/replicated/engine/stream_key.h"
 #include "utils/glob.h"
@@ -75,7 +73,7 @@ static struct cache_item first_key(const struct command_context *c)
 {
     struct cache_item item = {0};
     struct store_position position;
-    cache_sm_read(cache_machine(c->run->g), c->argv[1], c->run->now_ms, &item, &position);
+    cache_sm_read(c->run->env.keys, c->argv[1], c->run->env.now_ms, &item, &position);
     return item;
 }
 
@@ -144,7 +142,7 @@ static bool renews_semaphore(const struct command_context *c, slice_t script)
 
 enum drain_class drain_class_of_script(const struct command_context *c, slice_t script)
 {
-    if (c->run->version < FEATURE_TENANTS) {
+    if (c->run->env.version < FEATURE_TENANTS) {
         return DRAIN_NONE;
     }
     enum drain_class class = classify(c->cmd, c->argv, c->argc, IN_SCRIPT);
@@ -211,13 +209,13 @@ uint32_t drain_acknowledged_databases(const struct execution *x)
 bool drain_admits(struct execution *x, enum tenant_resource resource, uint32_t database, enum drain_class class,
                   uint64_t bytes)
 {
-    if (class == DRAIN_NONE || x->version < FEATURE_TENANTS) {
+    if (class == DRAIN_NONE || x->env.version < FEATURE_TENANTS) {
         return false;
     }
     /* The disk's first allowance includes messages, which only the nodes can measure. */
-    if (resource == RESOURCE_DISK && recorded_levels(x->g)->disk[database] < LEVEL_EXHAUSTED) {
+    if (resource == RESOURCE_DISK && x->env.levels->disk[database] < LEVEL_EXHAUSTED) {
         return true;
     }
     x->current.needs_log = true;
-    return x->entry != NULL && cache_sm_use_allowance(cache_machine(x->g), resource, database, class, bytes);
+    return in_entry(x) && cache_sm_use_allowance(writer_of(x)->keys, resource, database, class, bytes);
 }

@@ -2,7 +2,7 @@
  *
  * A command is a table row and one function, `exec`. The same function runs when the command is sent alone, in a
  * transaction or from a script, on every replica and on a node's cached copy of a key. It must therefore be
- * deterministic: it may use only its context, and never a node, a connection or a clock. */
+ * deterministic: it may use only its context (exec_env.h). */
 #ifndef SYN_NODES_REPLICATED_ENGINE_ENGINE_H
 #define SYN_NODES_REPLICATED_ENGINE_ENGINE_H
 
@@ -14,8 +14,7 @@
 #include "utils/version_limits.h"
 
 struct execution;
-struct node;
-struct node_group;
+struct queue_sm;
 
 /* The limit at which collection.h has stopped a command before its first change. */
 enum command_stop { STOP_NONE, STOP_WORK, STOP_REPLY };
@@ -175,32 +174,23 @@ void command_clear(struct command_context *c, uint32_t database);
 #define SPREAD_DATABASE_TEXT                                                                                           \
     "%s needs the keys of several groups, so it cannot be part of a transaction or script: send it by itself"
 
-/* --- Keyspace notifications (key_events.c) */
+/* --- Keyspace notifications */
 
 /* Records a notification about a key, such as "lpush", after the command has changed it. `type` selects the class of
  * notify-keyspace-events, and KEY_ANY means the generic class. It is published when the entry is settled, unless the
  * unit is undone. The engine itself records "new" and "expired". This changes no replicated state. */
 void key_event(struct command_context *c, slice_t name, enum key_type type, const char *event);
 
-/* Records the notification "evicted" while an entry is being applied. */
-void group_key_evicted(struct node_group *g, slice_t name);
-
 /* --- Types of keys (key_types.c) */
 
-/* What the generic commands need to know about a type other than string. The store itself frees, counts and renames
+/* What the generic commands need to know about a type other than string. The store itself counts and renames
  * collections, which therefore lack those functions. */
 struct key_type_info {
     const char *name; /* the reply of TYPE */
     /* Returns the reply of OBJECT ENCODING. If this is NULL, the reply is the name. */
     const char *(*encoding)(struct command_context *c, const struct key *key);
-    /* Frees the object of a key that was deleted or overwritten, or has expired. */
-    void (*release)(struct node_group *g, slice_t handle);
-    /* Frees the objects of all keys of this type in the group. */
-    void (*release_all)(struct node_group *g);
-    /* Returns the bytes that all objects of the group count against CACHE_MEMORY. */
-    uint64_t (*total_bytes)(const struct node_group *g);
-    /* Returns one object's share of total_bytes. */
-    uint64_t (*counted_bytes)(const struct node_group *g, slice_t handle);
+    /* Returns the bytes that one object counts against CACHE_MEMORY. */
+    uint64_t (*counted_bytes)(const struct queue_sm *queue, slice_t handle);
     /* Returns the size of one object, for MEMORY USAGE. */
     uint64_t (*bytes)(struct command_context *c, const struct key *key);
     /* Tells the object that its key has been renamed. */

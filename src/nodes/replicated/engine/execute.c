@@ -1,9 +1,12 @@
 /* Executes one unit: checks its conditions, runs its steps in order, and enforces its budgets
  * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
+#include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/lock_manager/machine/lock_sm.h"
+#include "nodes/queue_node/machine/queue_sm.h"
+#include "nodes/replicated/commands/internal/internal_commands.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/execution.h"
 
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/engine/disk_admission.h"
@@ -12,6 +15,7 @@
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/replicated/engine/unit_notes.h"
+#include "nodes/replicated/engine/writer.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -23,20 +27,20 @@ enum {
 
 const struct version_limits *command_limits(const struct command_context *c)
 {
-    return c->run->limits;
+    return c->run->env.limits;
 }
 
 const struct command *execution_find_command(const struct execution *x, slice_t name)
 {
-    const struct command *cmd = engine_find_command(x->n, name);
-    return cmd != NULL && cmd->cluster_version > x->version ? NULL : cmd;
+    const struct command *cmd = engine_caches_find_command(x->env.caches, name);
+    return cmd != NULL && cmd->cluster_version > x->env.version ? NULL : cmd;
 }
 
 bool command_lacks_entry(struct command_context *c)
 {
     struct execution *x = c->run;
     x->current.needs_log = true;
-    if (x->entry != NULL || x->line != NULL) {
+    if (in_entry(x) || x->line != NULL) {
         return false;
     }
     x->current.is_tentative = true;
@@ -63,10 +67,10 @@ static bool may_begin(struct command_context *c)
     if (!(c->cmd->flags & CMD_WRITE) || c->cmd->traits & TRAIT_RUNS_SCRIPT) {
         return true;
     }
-    if (x->entry == NULL && x->line == NULL) {
+    if (!in_entry(x) && x->line == NULL) {
         x->current.is_tentative = true;
         bool is_poll = c->cmd->names[0].kind == NAME_STREAM;
-        if (c->large_arg != 0 || !(is_poll ? group_tries_polls : group_tries_writes)(x->n, x->g)) {
+        if (c->large_arg != 0 || !hints_tries_writes(hints_of(x), is_poll)) {
             return !command_lacks_entry(c);
         }
     }
@@ -100,8 +104,8 @@ void execute_command(struct command_context *c)
     c->reply_start = c->reply->len;
     c->run->change_counted = false;
     c->run->current.reply_limit = command_reply_limit(c);
-    c->now_ms = c->run->now_ms;
-    c->wall_ms = c->run->wall_ms;
+    c->now_ms = c->run->env.now_ms;
+    c->wall_ms = c->run->env.wall_ms;
     c->subcommand = c->cmd->subcommands != NULL ? command_subcommand(c->cmd, c->argv, c->argc, c->reply) : 0;
     if (c->subcommand >= 0 && may_begin(c)) {
         /* A read converts stored deadlines to Unix time, for which the two clocks must be from the same moment. */
@@ -109,7 +113,7 @@ void execute_command(struct command_context *c)
             c->wall_ms = c->run->tentative_wall_ms;
         }
         if (c->cmd->traits & TRAIT_RUNS_SCRIPT) {
-            slot_span_add_command(&c->run->current.slots, c->cmd, c->argv, c->argc, c->db);
+            report_names(c);
         }
         if (!(c->cmd->traits & TRAIT_SCRIPTS_ONLY) || admit_scripts_only(c)) {
             c->cmd->exec(c);
@@ -120,7 +124,7 @@ void execute_command(struct command_context *c)
     }
     if (c->stop != STOP_NONE) {
         /* A script must not catch the error if it has written, or if its limit would be higher in an entry. */
-        if (c->in_script && (c->run->current.changed || c->run->entry == NULL) && command_limits(c)->runs_to_end) {
+        if (c->in_script && (c->run->current.changed || !in_entry(c->run)) && command_limits(c)->runs_to_end) {
             c->stop = STOP_WORK;
         }
         c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
@@ -150,56 +154,45 @@ void execution_use_service(struct execution *x, uint8_t service)
 void execution_fini(struct execution *x)
 {
     buf_fini(&x->keys_read);
-    buf_fini(&x->script_calls);
     buf_fini(&x->notes);
     buf_fini(&x->stream_names);
     buf_fini(&x->open_names);
     buf_fini(&x->undo.records);
     buf_fini(&x->line_writes);
     buf_fini(&x->other_writes);
-    buf_fini(&x->causes);
 }
 
 /* --- Steps */
 
-const struct service *step_service(const struct step *s)
+static bool add_to_part(struct buf *part, const struct step *s)
 {
-    const struct service *service = service_by_id(s->service);
-    return service != NULL && service->id == s->service && service->txn_ops != NULL && !service->cached_remotely
-               ? service
-               : NULL;
+    if (s->service == SERVICE_LOCKS) {
+        lock_txn_add(part, s->query, s->bytes);
+    } else if (!s->query) {
+        queue_txn_add(part, s->bytes);
+    }
+    return s->service == SERVICE_LOCKS || !s->query;
 }
 
-bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part)
+bool unit_service_part(const struct unit *u, uint8_t service, struct buf *part)
 {
     struct reader r = reader_of(u->steps);
     bool valid = true;
     for (struct step s; valid && step_next(&r, &s);) {
-        if (s.kind == STEP_SERVICE_OP && s.service == service->id) {
-            valid = service->txn_ops->add_op(n, part, s.query, s.bytes);
+        if (s.kind == STEP_SERVICE_OP && s.service == service) {
+            valid = add_to_part(part, &s);
         }
     }
     return valid && r.ok;
 }
 
-static struct applied_op service_op(const struct execution *x, uint8_t service, const struct buf *part)
-{
-    struct applied_op op = *x->entry;
-    op.id = service;
-    op.op = buf_slice(part);
-    return op;
-}
-
 /* Appends the length-prefixed reply of a lock or queue operation. */
 static void run_service_op(struct execution *x, const struct step *s, bool is_validated, struct buf *out)
 {
-    const struct txn_ops *ops = step_service(s)->txn_ops;
     struct buf part = {0};
-    ops->add_op(x->n, &part, s->query, s->bytes);
-    struct applied_op op = service_op(x, s->service, &part);
-    op.is_validated = is_validated;
+    add_to_part(&part, s);
     execution_use_service(x, s->service);
-    ops->apply(x->n, x->g, &op, out);
+    writer_apply_part(writer_of(x), s->service, buf_slice(&part), is_validated, out);
     buf_fini(&part);
 }
 
@@ -215,12 +208,12 @@ static const struct command *step_command(struct execution *x, const struct step
     slice_t name = s->few[0];
     if (!slice_eq(name, x->last_command_name)) {
         const struct command *found = execution_find_command(x, name);
-        x->last_command = found != NULL ? found : eviction_command(name, x->version);
+        x->last_command = found != NULL ? found : internal_command_find(name, x->env.version);
         x->last_command_name = name;
     }
     const struct command *cmd = x->last_command;
     bool valid = cmd != NULL && command_arity_ok(cmd, s->argc) && !(cmd->traits & TRAIT_SCRIPTS_ONLY) &&
-                 (x->entry != NULL || cmd->flags & (CMD_READ | CMD_WRITE)) &&
+                 (in_entry(x) || cmd->flags & (CMD_READ | CMD_WRITE)) &&
                  (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
                  (!(cmd->traits & TRAIT_RUNS_SCRIPT) || x->current.unit->flags & UNIT_SCRIPTS);
     return valid ? cmd : NULL;
@@ -247,15 +240,14 @@ static enum command_stop run_command(struct execution *x, const struct command *
                                 .run = x};
     x->current.large_stored = false;
     x->current.reversible &= !(cmd->traits & TRAIT_RUNS_SCRIPT);
-    /* A running cluster counts a transaction at the client's node, of which a standby knows nothing. */
-    if (c.nested && x->n->switching.is_standby && (cmd->group == NULL || strcmp(cmd->group, "pubsub") != 0)) {
-        slot_span_add_command(&x->current.slots, cmd, c.argv, c.argc, c.db);
+    if (c.nested) {
+        report_names(&c);
     }
     if (!disk_is_short(x) || c.nested || disk_admits_command(&c)) {
         execute_command(&c);
     }
-    if (s->large_arg != 0 && !x->current.large_stored && x->entry != NULL) {
-        cache_sm_discard_large(cache_machine(x->g), c.argv[s->large_arg]);
+    if (s->large_arg != 0 && !x->current.large_stored && in_entry(x)) {
+        cache_sm_discard_large(writer_of(x)->keys, c.argv[s->large_arg]);
     }
     if (has_many) {
         step_arguments_fini(&args);
@@ -284,7 +276,7 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
     }
     if (what == EXHAUSTED_MEMORY) {
         refuse(out, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
-        if (x->version >= FEATURE_TENANTS) {
+        if (x->env.version >= FEATURE_TENANTS) {
             tenant_put_refusal(out, x->current.full_database, RESOURCE_KEYS);
         }
         return UNIT_REFUSED;
@@ -293,7 +285,7 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
         return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
     }
     resp_error(out, "LIMIT", "the replies would have more than %u MiB: nothing was done, read less at a time",
-               x->limits->reply_bytes >> 20);
+               x->env.limits->reply_bytes >> 20);
     return UNIT_REFUSED;
 }
 
@@ -301,7 +293,7 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
  * delete what the failed one was meant to read. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
-    ceiling_report(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : "WORK_CEILING", NULL);
+    report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : "WORK_CEILING", NULL);
     resp_error(
         out, "LIMIT",
         "the transaction was stopped at its command %u, where it reached the ceiling for %s: its earlier writes remain",
@@ -319,7 +311,7 @@ static bool is_fenced(const struct execution *x, const struct command *cmd, cons
     while (!fenced && command_next_names(cmd, args.argv, s->argc, &range)) {
         uint64_t token;
         if (range.no_db_prefix && range.at + 1 < s->argc && digits_u64(args.argv[range.at + 1], &token)) {
-            fenced = cache_sm_is_fenced(cache_machine(x->g), args.argv[1], args.argv[range.at], token);
+            fenced = cache_sm_is_fenced(x->env.keys, args.argv[1], args.argv[range.at], token);
         }
     }
     step_arguments_fini(&args);
@@ -330,14 +322,17 @@ static enum unit_status check_services(struct execution *x, uint32_t services, s
 {
     enum unit_status status = UNIT_DONE;
     for (; services != 0 && status == UNIT_DONE; services &= services - 1) {
-        const struct service *service = service_by_id((uint8_t)__builtin_ctz(services));
+        uint8_t service = (uint8_t)__builtin_ctz(services);
         struct buf part = {0};
-        if (!unit_service_part(x->n, x->current.unit, service, &part)) {
+        if (!unit_service_part(x->current.unit, service, &part)) {
             status = refuse_malformed(out);
+        } else if (service == SERVICE_QUEUE) {
+            status = queue_sm_validate(x->env.queue, buf_slice(&part), out) ? UNIT_DONE : UNIT_REFUSED;
         } else {
-            struct applied_op op = service_op(x, service->id, &part);
-            enum txn_verdict verdict = service->txn_ops->validate(x->g, &op, out);
-            status = verdict == TXN_OK ? UNIT_DONE : verdict == TXN_UNREGISTERED ? UNIT_UNREGISTERED : UNIT_REFUSED;
+            enum lock_txn_verdict verdict = lock_sm_validate(x->env.locks, buf_slice(&part), out);
+            status = verdict == LOCK_TXN_OK        ? UNIT_DONE
+                     : verdict == LOCK_TXN_REFUSED ? UNIT_REFUSED
+                                                   : UNIT_UNREGISTERED;
         }
         buf_fini(&part);
     }
@@ -382,7 +377,7 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                                           struct buf *out)
 {
     struct reader r = reader_of(x->current.unit->steps);
-    struct cache_sm *store = cache_machine(x->g);
+    const struct cache_sm *store = x->env.keys;
     uint32_t services = 0, commands = 0;
     struct transaction_growth growth = {0};
     bool changed = false, fenced = false;
@@ -396,19 +391,20 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
         commands += s->kind != STEP_WATCH;
         if (s->kind == STEP_WATCH) {
             x->current.reads_cached_state = true;
-            changed = changed ||
-                      (cache_sm_changed_since(store, s->bytes, x->now_ms, s->index, s->was) && !MUTANT("ENGINE_WATCH"));
+            changed = changed || (cache_sm_changed_since(store, s->bytes, x->env.now_ms, s->index, s->was) &&
+                                  !MUTANT("ENGINE_WATCH"));
         } else if (cmd != NULL) {
             fenced = fenced ||
                      (cmd->names[1].no_db_prefix && s->argc > (uint32_t)cmd->names[1].first && is_fenced(x, cmd, s));
             add_growth(&growth, cmd, s);
-        } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && x->entry != NULL && step_service(s)) {
+        } else if (s->kind == STEP_SERVICE_OP && b->flags & BATCH_SERVICE_OPS && in_entry(x) &&
+                   service_has_steps(s->service)) {
             services |= 1u << s->service;
         } else {
             return refuse_malformed(out);
         }
     }
-    if (!r.ok || commands > x->limits->unit_commands) {
+    if (!r.ok || commands > x->env.limits->unit_commands) {
         return refuse_malformed(out);
     }
     enum unit_status status = check_services(x, services, out);
@@ -459,7 +455,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
             out->len = start;
             status = refuse_exhausted(x, u->exhausted, out);
-        } else if (u->exhausted >= EXHAUSTED_WORK && x->limits->runs_to_end) {
+        } else if (u->exhausted >= EXHAUSTED_WORK && x->env.limits->runs_to_end) {
             out->len = start;
             undo_log_end(x, false);
             return stop_at_ceiling(x, commands, out);
@@ -494,10 +490,7 @@ static void finish_services(struct execution *x)
     /* The unit may have copied into a message what it read from an entry that is not settled. */
     x->uses_cached_state |= x->current.services != 0 && x->current.reads_cached_state;
     for (uint32_t left = x->current.services; left != 0; left &= left - 1) {
-        const struct txn_ops *ops = service_by_id((uint8_t)__builtin_ctz(left))->txn_ops;
-        if (ops->finish != NULL) {
-            ops->finish(x->n, x->g, x->entry);
-        }
+        writer_finish_service(writer_of(x), (uint8_t)__builtin_ctz(left));
     }
 }
 
@@ -522,7 +515,7 @@ static inline void end_result(const struct execution *x, enum unit_status status
                         : u->overwrites ? LINE_OUTCOME_OVERWRITE
                                         : LINE_OUTCOME_REPEAT);
         buf_put_u64(out, u->version);
-        buf_put_u64(out, u->changed ? x->entry->index : u->version);
+        buf_put_u64(out, u->changed ? entry_of(x)->index : u->version);
     }
     if (u->unit->flags & UNIT_TRACKED) {
         /* A single byte is no valid list. It makes the client's node invalidate everything. */
@@ -550,11 +543,10 @@ static bool must_retreat(const struct execution *x)
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out)
 {
     struct unit_state *u = &x->current;
-    size_t body = begin_result(x, out), calls = x->script_calls.len;
-    uint64_t *counters = x->n->counters.total;
-    uint64_t hits = counters[COUNTER_KEY_HITS], misses = counters[COUNTER_KEY_MISSES];
+    size_t body = begin_result(x, out);
+    uint32_t hits = x->hits, misses = x->misses;
     bool has_scripts = u->unit->flags & UNIT_SCRIPTS;
-    enum unit_status status = has_scripts ? scripts_begin_unit(x, b, out) : UNIT_DONE;
+    enum unit_status status = has_scripts ? scripts_begin_unit(x, out) : UNIT_DONE;
     if (status == UNIT_DONE) {
         status = u->unit->flags & UNIT_TRANSACTION ? run_transaction(x, b, out) : run_single(x, out);
         /* A blocking pop limits its own reply, which its result wraps in another format. */
@@ -566,7 +558,7 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
     }
     if (has_scripts) {
         scripts_end_unit(x);
-        if (x->n->layout.n_classes > 0) {
+        if (x->env.cluster.layout->n_classes > 0) {
             status = script_placement_end(x, status, out, body);
         }
     }
@@ -574,18 +566,14 @@ enum unit_status execute_unit(struct execution *x, const struct batch *b, struct
         out->len = body;
         status = UNIT_AWAITS_BUDGET;
     }
-    if (x->entry == NULL && must_retreat(x)) {
+    if (!in_entry(x) && must_retreat(x)) {
         out->len = body;
         status = UNIT_NEEDS_LOG;
         /* The unit is counted when it runs again. */
-        counters[COUNTER_KEY_HITS] = hits;
-        counters[COUNTER_KEY_MISSES] = misses;
-        x->script_calls.len = calls;
+        x->hits = hits;
+        x->misses = misses;
     }
-    if (u->slots.several && status == UNIT_DONE && !x->is_prediction &&
-        (x->entry == NULL || x->n->switching.is_standby || group_is_primary(x->g))) {
-        cross_slot_count(x->n, has_scripts ? CROSS_SLOT_SCRIPT : CROSS_SLOT_COMMAND, true);
-    }
+    report_unit_end(x, status);
     end_result(x, status, out, body);
     return status;
 }

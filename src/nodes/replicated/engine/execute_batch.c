@@ -1,12 +1,11 @@
 /* Executes a batch: decides for each unit whether it runs now or is postponed, within the budgets of the batch
  * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
+#include "nodes/cache_node/machine/write_cause.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/replicated/engine/execution.h"
 
-#include "nodes/cache_node/command_writes.h"
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 #include "nodes/replicated/engine/ceiling.h"
-#include "nodes/queue_node/group_queue.h"
-#include "nodes/service_calls.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -45,7 +44,7 @@ static uint32_t prefetch_keys(const struct execution *x, struct reader r)
         }
     }
     if (n_keys > 1) {
-        cache_sm_prefetch(cache_machine(x->g), keys, n_keys);
+        cache_sm_prefetch(x->env.keys, keys, n_keys);
     }
     return n_units;
 }
@@ -62,13 +61,13 @@ struct batch_budget {
 
 static struct batch_budget batch_budget_of(const struct execution *x, size_t start)
 {
-    bool runs_to_end = x->limits->runs_to_end;
-    return (struct batch_budget){.start = start,
-                                 .client_start = start,
-                                 .unit_work =
-                                     runs_to_end && !x->must_be_short ? group_ceiling(x->g).work : LIMIT_UNIT_WORK,
-                                 .is_full = streams_await_adoption(x->g) || (x->entry != NULL && x->requester_is_full),
-                                 .must_fit_frame = !runs_to_end && x->entry == NULL};
+    bool runs_to_end = x->env.limits->runs_to_end;
+    return (struct batch_budget){
+        .start = start,
+        .client_start = start,
+        .unit_work = runs_to_end && !x->must_be_short ? ceiling_of(x->env.engine).work : LIMIT_UNIT_WORK,
+        .is_full = queue_sm_directory_streams(x->env.queue) > 0 || (in_entry(x) && x->requester_is_full),
+        .must_fit_frame = !runs_to_end && !in_entry(x)};
 }
 
 /* Returns true if the unit continues a read of several keys, which may exceed the budgets to see one moment. */
@@ -76,7 +75,8 @@ static bool continues_read(const struct execution *x, const struct batch_budget 
                            size_t at)
 {
     return (u->flags & ~(UNIT_TRACKED | UNIT_RESP3)) == UNIT_CONTINUES && budget->work <= (uint64_t)budget->unit_work &&
-           at - budget->start <= (x->requester_is_full ? UNIT_REPLY_BYTES : x->limits->reply_bytes) - LIMIT_VALUE_BYTES;
+           at - budget->start <=
+               (x->requester_is_full ? UNIT_REPLY_BYTES : x->env.limits->reply_bytes) - LIMIT_VALUE_BYTES;
 }
 
 /* Decides whether a unit, whose result would begin at the offset `at`, runs in this batch. Returns UNIT_DONE if it
@@ -84,7 +84,7 @@ static bool continues_read(const struct execution *x, const struct batch_budget 
 static enum unit_status admit_unit(const struct execution *x, const struct batch *b, struct batch_budget *budget,
                                    const struct unit *u, size_t at)
 {
-    const struct bounds *bounds = x->n->opt.bounds;
+    const struct bounds *bounds = x->env.cluster.bounds;
     if (u->flags & UNIT_NEW_CLIENT) {
         budget->client_start = at;
         budget->client_waits = false;
@@ -92,15 +92,14 @@ static enum unit_status admit_unit(const struct execution *x, const struct batch
     }
     size_t bytes = at - budget->start;
     uint64_t client_bytes = at - budget->client_start + budget->range_bytes;
-    budget->is_full |=
-        bound_reached(bounds, BOUND_BATCH_WORK, budget->work) ||
-        (x->entry != NULL ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, bytes) : bytes > UNIT_REPLY_BYTES);
+    budget->is_full |= bound_reached(bounds, BOUND_BATCH_WORK, budget->work) ||
+                       (in_entry(x) ? bound_reached(bounds, BOUND_BATCH_REPLY_BYTES, bytes) : bytes > UNIT_REPLY_BYTES);
     if (budget->client_waits || (!continues_read(x, budget, u, at) &&
                                  (budget->is_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, client_bytes)))) {
         return UNIT_DEFERRED;
     }
     bool needs_budget = u->flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED);
-    return needs_budget && cache_sm_scripts_must_wait(cache_machine(x->g)) ? UNIT_AWAITS_BUDGET : UNIT_DONE;
+    return needs_budget && cache_sm_scripts_must_wait(x->env.keys) ? UNIT_AWAITS_BUDGET : UNIT_DONE;
 }
 
 /* Runs an admitted unit. A read whose result overflows the batch's frame is postponed after all. */
@@ -124,24 +123,16 @@ static void charge_unit(const struct execution *x, struct batch_budget *budget, 
     const struct unit_state *u = &x->current;
     /* The client's later writes could delete the entries that its node has yet to fetch. */
     budget->client_waits =
-        status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && x->entry != NULL) || u->has_long_reply;
+        status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x)) || u->has_long_reply;
     budget->work += u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
     budget->work += u->script_command_work;
-    budget->range_bytes += x->entry == NULL ? u->range_bytes : 0;
+    budget->range_bytes += !in_entry(x) ? u->range_bytes : 0;
 }
 
 /* Returns true if the batch has another unit of the client of `u`. `rest` reads the units after it. */
 static bool is_pipelined(const struct unit *u, struct reader rest)
 {
     return !(u->flags & UNIT_NEW_CLIENT) || (reader_left(&rest) > 0 && !(reader_bytes(&rest).ptr[0] & UNIT_NEW_CLIENT));
-}
-
-void execution_note_cause(struct execution *x, size_t written)
-{
-    if (x->other_writes.len > written && x->entry != NULL && group_cache(x->g)->home != NULL) {
-        buf_put_u64(&x->causes, x->other_writes.len);
-        buf_put_u64(&x->causes, x->current.cause);
-    }
 }
 
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work)
@@ -151,7 +142,7 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
     uint32_t prefetched = prefetch_keys(x, r);
     uint8_t all_flags = 0;
     uint32_t client = 0;
-    bool invalidates = x->entry != NULL && group_cache(x->g)->home != NULL;
+    uint64_t cause = write_cause(b->req, client);
     for (struct unit u; batch_next_unit(&r, &u);) {
         enum unit_status status = admit_unit(x, b, &budget, &u, results->len);
         /* Storing the unit's own arguments is free, because the size of an entry limits them. */
@@ -159,10 +150,10 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         x->current.is_pipelined = is_pipelined(&u, r);
         x->client_fetches &= !(u.flags & UNIT_NEW_CLIENT);
         size_t written = x->other_writes.len;
-        if (invalidates) {
-            client += u.flags & UNIT_NEW_CLIENT;
-            x->current.cause = write_cause(b->req, client);
+        if (u.flags & UNIT_NEW_CLIENT && in_entry(x)) {
+            cause = write_cause(b->req, ++client);
         }
+        x->current.cause = cause;
         if (status == UNIT_DONE) {
             status = run_admitted(x, b, &budget, results);
         } else {
@@ -174,9 +165,8 @@ bool execute_batch(struct execution *x, const struct batch *b, struct buf *resul
         }
         charge_unit(x, &budget, status);
         x->client_fetches |= status == UNIT_NEEDS_ENTRIES;
-        execution_note_cause(x, written);
-        if (x->entry != NULL && x->current.services & 1u << SERVICE_QUEUE && x->other_writes.len > written) {
-            replies_capture(x->g, slice_of(x->other_writes.ptr + written, x->other_writes.len - written));
+        if (x->other_writes.len > written) {
+            report_writes(x, written);
         }
         if (x->attached != NULL) {
             budget.work += attached_pops_serve(x, b, written, budget.unit_work);

@@ -1,16 +1,15 @@
 /* The state of the engine while it executes a batch on a replica, or one command on a cached copy. Functions for plain
- * keys do not need this header. Streams, scripts, locks and queues do, because their data lies outside the key table.
- */
+ * keys do not need this header. */
 #ifndef SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
 #define SYN_NODES_REPLICATED_ENGINE_EXECUTION_H
 
-#include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/stats/slot_span.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/engine.h"
+#include "nodes/replicated/engine/exec_env.h"
+#include "nodes/replicated/engine/exec_report.h"
+#include "nodes/replicated/engine/local_hints.h"
 #include "nodes/replicated/engine/unit.h"
-#include "nodes/node_state.h"
-#include "nodes/service.h"
+#include "utils/assert.h"
 #include "utils/list.h"
 #include "utils/map.h"
 
@@ -32,7 +31,7 @@ struct script_caller {
     uint64_t lock_ttl_ms;    /* the LOCK_TTL of the client's node, or 0 for LOCK_TTL_MS_DEFAULT */
     uint64_t seed;           /* of the unit's random numbers, or 0 if it carries none */
     uint64_t draws;          /* how many numbers have been derived from the seed */
-    bool is_local;           /* The client is connected to this node. This must not influence a result. */
+    slice_t texts;           /* the scripts that the unit carries, each with a length prefix */
 };
 
 /* What the engine knows about the unit that it is executing. It is reset for each unit. */
@@ -52,7 +51,6 @@ struct unit_state {
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
     bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */
-    bool reached_ceiling;    /* see ceiling_report() */
     bool overwrites;         /* see key_overwritten() */
     bool needs_store;        /* the command used something that a cached copy does not have */
     bool needs_log;          /* see command_lacks_entry(); it is also set in an entry */
@@ -68,14 +66,12 @@ struct unit_state {
     uint16_t other_group;
     uint16_t admitted_databases; /* a bit for each database whose memory limit it may exceed */
     uint8_t full_database;       /* the one that was last refused memory */
-    /* The slots that its scripts and patterns have used. */
-    struct slot_span slots;
-    uint64_t range_bytes; /* the estimated size of the ranges for which its reply has placeholders */
-    uint64_t cause;       /* what its invalidations name as their cause (write_cause.h) */
-    uint64_t version;     /* the version that the key of a UNIT_LINE had */
-    size_t replied_bytes; /* the size of the replies to the transaction's earlier steps */
-    uint32_t services;    /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
-    uint32_t calls;       /* the number of commands that the unit's scripts have called */
+    uint64_t range_bytes;        /* the estimated size of the ranges for which its reply has placeholders */
+    uint64_t cause;              /* what its invalidations name as their cause (write_cause.h) */
+    uint64_t version;            /* the version that the key of a UNIT_LINE had */
+    size_t replied_bytes;        /* the size of the replies to the transaction's earlier steps */
+    uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t calls;    /* the number of commands that the unit's scripts have called */
     struct script_caller caller;
 };
 
@@ -87,14 +83,7 @@ struct undo_log {
 };
 
 struct execution {
-    struct node *n;
-    struct node_group *g;
-    /* The entry that is being applied. It is NULL for a read outside the log, and on a cached copy. */
-    const struct applied_op *entry;
-    /* The cluster version that decides how the execution behaves, and its limits (execution_choose_version). */
-    uint32_t version;
-    const struct version_limits *limits;
-    uint64_t now_ms, wall_ms;
+    struct exec_env env;
     /* Outside the log, the `wall_ms` that the batch would have in an entry, or 0. Tentative units use it. */
     uint64_t tentative_wall_ms;
     struct attached_pops *attached; /* those of the entry, or NULL */
@@ -106,11 +95,12 @@ struct execution {
     /* If `line` is set, the command's only key is this cached copy, and a change is described in `line_change`. */
     const struct cache_item *line;
     struct cache_change *line_change;
-    bool is_prefetch;    /* The read only fetches a cached copy, and counts as neither a hit nor a miss. */
-    bool is_prediction;  /* The result is discarded, so the execution must leave no trace (predictions.h). */
-    bool change_counted; /* The current command has been counted in node_group.changes. */
+    bool is_prediction; /* The result is discarded, so the execution must leave no trace (predictions.h). */
+    bool is_dry_run;    /* The prediction skips the calls of scripts that need an entry (hints_skip_call). */
 
-    struct dry_run *dry_run; /* set while a prediction looks for a script's first write (space_need.h) */
+    /* The figures for INFO: the keys that reads have found and missed, and the commands that have changed data. */
+    uint32_t hits, misses, changes;
+    bool change_counted; /* The current command is among `changes`. */
 
     /* A command increments this to get a number that no other command of the batch has, even in another unit. */
     uint32_t serial;
@@ -138,48 +128,52 @@ struct execution {
     slice_t absent_keys;     /* see SCRIPT_INFO_REDIRECTED */
     struct buf keys_read;    /* by the current unit, if it is UNIT_TRACKED or a prediction */
     struct buf notes;        /* of the current unit (unit_notes.h) */
-    struct buf script_calls; /* of the scripts that have run outside the log (script_calls.h) */
 
     /* The keys that the batch has changed, each with a length prefix: by UNIT_LINE units, and by all others. */
     struct buf line_writes, other_writes;
-    struct buf causes; /* see command_writes.causes; kept only at the leader */
     uint64_t clear_cause;
     uint32_t cleared; /* a bit for each database whose keys were all deleted, which those lists do not show */
     /* If both are set, a lock grant or a message could reveal the batch while old values are still cached. */
     bool uses_cached_state, changed_services;
 };
 
-/* Returns the row of a command that has an `exec` function, or NULL. The result is the same on every replica. */
-static inline const struct command *engine_find_command(struct node *n, slice_t name)
+static inline bool in_entry(const struct execution *x)
 {
-    return engine_caches_find_command(&n->caches, name);
+    return x->env.writer != NULL;
 }
 
-/* Sets x->version and x->limits from `n`, `g` and `entry`. Call it before the execution's first command. */
-static inline void execution_choose_version(struct execution *x)
+/* Returns the handle that every change of replicated state needs. A command that may run outside the log must call
+ * command_lacks_entry() first. */
+static inline struct writer *writer_of(const struct execution *x)
 {
-    /* A group learns a new version only with its next entry, for which a read outside the log need not wait. */
-    x->version = x->entry != NULL ? x->g->cluster_version
-                 : x->g != NULL   ? cluster_version_of(x->n, x->g)
-                                  : x->n->cluster_version;
-    x->limits = version_limits(x->version);
+    syn_assert(in_entry(x));
+    return x->env.writer;
 }
 
-/* Returns true if the group's leader runs an XREADGROUP that finds nothing outside the log. */
-static inline bool group_tries_polls(const struct node *n, const struct node_group *g)
+static inline const struct applied_op *entry_of(const struct execution *x)
 {
-    return !consensus_is_bft(n->opt.protocol) && n->cluster_version >= FEATURE_LEASE_READS &&
-           (!g->hosted || g->cluster_version >= FEATURE_LEASE_READS);
+    return writer_of(x)->entry;
 }
 
-/* Returns true if the group's leader runs writes that change nothing outside the log. With write-back it cannot tell,
- * because another node may have a newer value. */
-static inline bool group_tries_writes(const struct node *n, const struct node_group *g)
+static inline const struct local_hints *hints_of(const struct execution *x)
 {
-    return !n->opt.cache_back && group_tries_polls(n, g);
+    syn_assert(x->env.hints != NULL);
+    return x->env.hints;
 }
 
-/* Works like engine_find_command(), but returns NULL for a row that is newer than x->version. */
+/* Returns the group in which a service stores a name. */
+static inline uint32_t execution_group_of(const struct execution *x, uint8_t service, slice_t name)
+{
+    return shape_name_group(&x->env.cluster, service, name);
+}
+
+/* Returns true if the execution's group is among those of the service. */
+static inline bool execution_serves(const struct execution *x, uint8_t service)
+{
+    return layout_group_serves(x->env.cluster.layout, x->env.group, service);
+}
+
+/* Returns the row of a command that has an `exec` function in the execution's cluster version, or NULL. */
 const struct command *execution_find_command(const struct execution *x, slice_t name);
 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
@@ -196,12 +190,9 @@ void execution_note_unseeded_draw(struct execution *x);
 /* Counts the current command as a change in INFO, once however often this is called. */
 static inline void execution_count_change(struct execution *x)
 {
-    x->g->changes += x->entry != NULL && !x->change_counted;
+    x->changes += !x->change_counted;
     x->change_counted = true;
 }
-
-/* At the leader, records the current unit as the cause of the keys in other_writes from the offset `written` on. */
-void execution_note_cause(struct execution *x, size_t written);
 
 /* Executes the current unit, appends its result, and returns its status. */
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);
@@ -213,18 +204,21 @@ void postpone_unit(struct execution *x, enum unit_status status, struct buf *out
  * needs a session that the group does not know. *work receives the work that the commands have done. */
 bool execute_batch(struct execution *x, const struct batch *b, struct buf *results, uint64_t *work);
 
-/* Announces that the current unit changes the state of a service directly, which cannot be undone. The service's
- * txn_ops.finish is called when the unit ends. */
+/* Announces that the current unit changes the state of a service directly, which cannot be undone. The engine calls
+ * writer_finish_service() when the unit ends. */
 void execution_use_service(struct execution *x, uint8_t service);
 
 /* Applies a lock or queue operation for a script. `result` must be empty, and receives the operation's result. */
 void execution_apply_op(struct execution *x, uint8_t service, slice_t op, struct buf *result);
 
-/* Returns the service of a STEP_SERVICE_OP, or NULL if it takes no part in transactions. */
-const struct service *step_service(const struct step *s);
+/* Returns true for the services whose operations a STEP_SERVICE_OP may have. */
+static inline bool service_has_steps(uint8_t service)
+{
+    return service == SERVICE_LOCKS || service == SERVICE_QUEUE;
+}
 
-/* Appends the unit's operations for `service` as one part (txn_ops.add_op). Returns false if one of them is invalid. */
-bool unit_service_part(const struct node *n, const struct unit *u, const struct service *service, struct buf *part);
+/* Appends the unit's operations for such a service as one part. Returns false if one of them is invalid. */
+bool unit_service_part(const struct unit *u, uint8_t service, struct buf *part);
 
 /* Empties the undo log (key_access.c). If `restore` is true, it first restores the keys in it, and drops the messages
  * that the unit has published. */

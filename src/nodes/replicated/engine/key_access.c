@@ -1,15 +1,14 @@
 /* Opens and modifies keys for command functions, either in a group's store or in one cached copy. It also keeps the
  * undo log, with which cluster version 8 takes back a transaction or an MSET that runs into a limit. */
-#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/execution.h"
 
 #include "nodes/replicated/engine/ceiling.h"
-#include "nodes/keyspace/host/key_events.h"
 #include "nodes/replicated/engine/memory_admission.h"
-#include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/replicated/engine/string_value.h"
+#include "nodes/replicated/machine/engine_machine.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/database.h"
@@ -67,13 +66,15 @@ uint64_t command_value_limit(const struct command_context *c)
 
 bool key_may_cross_databases(struct command_context *c, slice_t name)
 {
+    const struct execution *x = c->run;
     if (c->in_script) {
         return command_error(c, "ERR", "a script can copy and move keys only within its own database");
     }
-    if (recorded_levels(c->run->g)->disk[database_of(name)] >= LEVEL_FULL) {
+    if (c->run->env.levels->disk[database_of(name)] >= LEVEL_FULL) {
         return disk_refuse(c->run, database_of(name), c->reply);
     }
-    return cache_group(c->run->n, name) == c->run->g->id || node_stream_group(c->run->n, name) == c->run->g->id ||
+    return execution_group_of(x, SERVICE_CACHE, name) == x->env.group ||
+           execution_group_of(x, x->env.cluster.layout->stream_service, name) == x->env.group ||
            command_error(c, "CROSSGROUP", "the databases live in different groups: nothing was done");
 }
 
@@ -93,9 +94,9 @@ bool key_may_read_undeclared(struct command_context *c, slice_t name, enum key_t
                              "a pattern of %s names '%.*s', which belongs to another database: nothing was done",
                              c->cmd->name, shown_length(name), (const char *)name.ptr);
     }
-    slot_span_add(&c->run->current.slots, c->argv[1], false);
-    slot_span_add(&c->run->current.slots, name, false);
-    return cache_group(x->n, name) == x->g->id ||
+    report_name(x, c->argv[1], false);
+    report_name(x, name, false);
+    return execution_group_of(x, SERVICE_CACHE, name) == x->env.group ||
            command_error(c, "CROSSGROUP",
                          "a pattern of %s names '%.*s', which lives in another group than its key: nothing was "
                          "done. " CROSSGROUP_HINT,
@@ -106,10 +107,10 @@ bool key_may_read_undeclared(struct command_context *c, slice_t name, enum key_t
 
 bool command_has_database(struct command_context *c, uint32_t database)
 {
-    struct group_span groups = database_groups(c->run->n, SERVICE_CACHE, database);
+    struct group_span groups = shape_database_groups(&c->run->env.cluster, SERVICE_CACHE, database);
     c->run->current.reads_cached_state = true;
-    c->run->current.slots.several |= c->in_script && (database == 0 || database == DATABASES);
-    return (groups.count == 1 && groups.first == c->run->g->id && !c->run->n->layout.streams_apart) ||
+    report_whole_database(c, database);
+    return (groups.count == 1 && groups.first == c->run->env.group && !c->run->env.cluster.layout->streams_apart) ||
            command_error(c, "ERR", SPREAD_DATABASE_TEXT, c->cmd->name);
 }
 
@@ -119,7 +120,7 @@ bool command_scan(struct command_context *c, struct store_scan *scan)
     if (!command_can_afford(c, (uint64_t)scan->count * SCAN_STEP_WORK)) {
         return false;
     }
-    cache_sm_scan(cache_machine(c->run->g), c->now_ms, scan);
+    cache_sm_scan(c->run->env.keys, c->now_ms, scan);
     c->run->saw_expiry |= c->run->checks_expiry;
     uint64_t work = scan->steps * SCAN_STEP_WORK + (scan->keys->len - before) * LISTED_BYTE_WORK;
     work /= command_limits(c)->scan_work_divisor;
@@ -134,9 +135,9 @@ void command_clear(struct command_context *c, uint32_t database)
 {
     struct execution *x = c->run;
     if (database == DATABASES) {
-        cache_sm_clear(cache_machine(x->g));
+        cache_sm_clear(writer_of(x)->keys);
     } else {
-        cache_sm_clear_database(cache_machine(x->g), database);
+        cache_sm_clear_database(writer_of(x)->keys, database);
     }
     x->cleared |= database == DATABASES ? UINT32_MAX : 1u << database;
     execution_count_change(x);
@@ -157,12 +158,12 @@ static bool read_item(struct command_context *c, struct key *key, struct cache_i
 {
     struct execution *x = c->run;
     if (x->line == NULL) {
-        cache_sm_read(cache_machine(x->g), key->name, c->now_ms, item, &key->position);
+        cache_sm_read(x->env.keys, key->name, c->now_ms, item, &key->position);
         if (x->checks_expiry) {
-            x->saw_expiry |= cache_sm_expires_between(cache_machine(x->g), key->name, x->g->applied_time, c->now_ms);
+            x->saw_expiry |= cache_sm_expires_between(x->env.keys, key->name, x->env.applied_time, c->now_ms);
         }
         if (x->current.unit != NULL && x->current.unit->flags & UNIT_LINE) {
-            x->current.version = cache_sm_version(cache_machine(x->g), key->name, &key->position);
+            x->current.version = cache_sm_version(x->env.keys, key->name, &key->position);
         }
         x->current.needs_store |= item->exists && item->type != 0;
         return true;
@@ -170,15 +171,6 @@ static bool read_item(struct command_context *c, struct key *key, struct cache_i
     *item = *x->line;
     item->exists = item->exists && (item->expire_ms == 0 || item->expire_ms > c->now_ms);
     return item->exists || !item->other || command_needs_store(c);
-}
-
-/* A write on a cached copy is not recorded, because it also reaches the replicas through the log. */
-static void record_use(const struct command_context *c, slice_t name)
-{
-    const struct execution *x = c->run;
-    if (!(c->cmd->traits & TRAIT_NO_TOUCH) && !x->is_prediction && (x->line == NULL || !(c->cmd->flags & CMD_WRITE))) {
-        eviction_key_used(x->n, name, x->entry == NULL);
-    }
 }
 
 static bool open_key(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
@@ -206,7 +198,7 @@ static bool open_key(struct command_context *c, slice_t name, enum key_type expe
         key->value = item.value;
         key->large = item.large;
         key->expire_ms = item.expire_ms;
-        record_use(c, name);
+        report_key_used(c, name);
     } else {
         key->type = KEY_ABSENT;
         key->value = SLICE_NONE;
@@ -236,13 +228,6 @@ static inline void note_write(struct execution *x, slice_t name)
     }
 }
 
-/* Counts a hit or a miss on one node only: the one that reads, or for a log entry the leader. */
-static void count_lookup(const struct execution *x, const struct key *key)
-{
-    bool counts = x->entry != NULL ? x->g->counts_metrics : !x->is_prefetch && !x->is_prediction;
-    x->n->counters.total[key->type != KEY_ABSENT ? COUNTER_KEY_HITS : COUNTER_KEY_MISSES] += counts;
-}
-
 bool key_open_read(struct command_context *c, slice_t name, enum key_type expected, struct key *key)
 {
     const struct unit *unit = c->run->current.unit;
@@ -252,7 +237,8 @@ bool key_open_read(struct command_context *c, slice_t name, enum key_type expect
     }
     bool opened = open_key(c, name, expected, key);
     if (opened && c->cmd->flags & CMD_READ) {
-        count_lookup(c->run, key);
+        c->run->hits += key->type != KEY_ABSENT;
+        c->run->misses += key->type == KEY_ABSENT;
     }
     return opened;
 }
@@ -262,11 +248,11 @@ bool key_open_read(struct command_context *c, slice_t name, enum key_type expect
 static bool end_fill(struct command_context *c, slice_t name)
 {
     struct execution *x = c->run;
-    if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_filling(cache_machine(x->g), name)) {
+    if (x->line == NULL && !(c->cmd->traits & TRAIT_EXPIRY_ONLY) && cache_sm_filling(x->env.keys, name)) {
         if (command_lacks_entry(c)) {
             return false;
         }
-        cache_sm_end_fill(cache_machine(x->g), name);
+        cache_sm_end_fill(writer_of(x)->keys, name);
         note_write(x, name);
     }
     return true;
@@ -284,7 +270,7 @@ bool key_abandon_fill(struct command_context *c, slice_t name)
         return false;
     }
     if (c->run->line == NULL) {
-        cache_sm_abandon_fill(cache_machine(c->run->g), name);
+        cache_sm_abandon_fill(writer_of(c->run)->keys, name);
         note_write(c->run, name);
     }
     return true;
@@ -293,8 +279,8 @@ bool key_abandon_fill(struct command_context *c, slice_t name)
 bool key_open_fill(struct command_context *c, slice_t name, uint64_t token, enum key_type expected, struct key *key)
 {
     return command_needs_store(c) && !command_lacks_entry(c) &&
-           cache_sm_may_fill(cache_machine(c->run->g), name, token, c->reply) && open_key(c, name, expected, key) &&
-           (c->run->g->cluster_version >= FEATURE_SLOW_FILLS || end_fill(c, name));
+           cache_sm_may_fill(c->run->env.keys, name, token, c->reply) && open_key(c, name, expected, key) &&
+           (c->run->env.version >= FEATURE_SLOW_FILLS || end_fill(c, name));
 }
 
 void key_close_fill(struct command_context *c, slice_t name)
@@ -309,7 +295,7 @@ void key_load_guard(struct command_context *c, struct key *key, slice_t resource
     struct execution *x = c->run;
     x->current.needs_log = true; /* A fencing check never relies on a lease. */
     if (x->line == NULL && key->guard.len == 0) {
-        key->token = cache_sm_fence_floor(cache_machine(x->g), key->name, resource);
+        key->token = cache_sm_fence_floor(x->env.keys, key->name, resource);
         key->guard = key->token > 0 ? resource : SLICE_NONE;
         x->current.needs_store |= key->token > 0;
     }
@@ -320,14 +306,16 @@ void key_overwritten(struct command_context *c)
     c->run->current.overwrites = true;
 }
 
+void key_event(struct command_context *c, slice_t name, enum key_type type, const char *event)
+{
+    execution_count_change(c->run);
+    report_key_event(c->run, name, type, event);
+}
+
+/* A transaction or script gets no hints even outside the log, because it could run again in an entry. */
 uint32_t key_idle_seconds(const struct command_context *c, const struct key *key)
 {
-    const struct execution *x = c->run;
-    uint32_t idle_s;
-    if (eviction_key_idle(c, key->name, &idle_s)) {
-        return idle_s;
-    }
-    return x->line != NULL ? cacher_idle_s(cache_here(x->n)->cacher, x->g->id, key->name) : 0;
+    return in_entry(c->run) || c->nested ? 0 : hints_idle_seconds(hints_of(c->run), key->name, c->run->line != NULL);
 }
 
 /* --- The undo log */
@@ -353,7 +341,7 @@ static bool undo_name_is(const struct map_node *node, const void *name)
 /* Adds a name to the index of the undo log. Returns false if it is there already. */
 static bool undo_index_add(struct execution *x, slice_t name)
 {
-    uint64_t hash = hash_bytes(x->n->hash_key, name);
+    uint64_t hash = hash_bytes(x->env.hash_key, name);
     if (map_find(&x->undo.by_name, hash, &name, undo_name_is) != NULL) {
         return false;
     }
@@ -371,7 +359,7 @@ static bool undo_log_add(struct execution *x, const struct key *key)
 {
     struct undo_record r;
     r.name_bytes = key->name.len;
-    cache_sm_read_again(cache_machine(x->g), key->name, x->now_ms, &r.item, &key->position);
+    cache_sm_read_again(x->env.keys, key->name, x->env.now_ms, &r.item, &key->position);
     if (key->type > KEY_STRING || key->large || r.item.type != 0 || r.item.large) {
         return false;
     }
@@ -398,7 +386,7 @@ static void undo_log_restore(struct execution *x)
         r.item.guard.ptr = end - r.item.guard.len;
         r.item.value.ptr = r.item.guard.ptr - r.item.value.len;
         end = r.item.value.ptr - r.name_bytes;
-        cache_sm_write(cache_machine(x->g), slice_of(end, r.name_bytes), &r.item, NULL, STORE_UNBOUNDED);
+        cache_sm_write(writer_of(x)->keys, slice_of(end, r.name_bytes), &r.item, NULL, STORE_UNBOUNDED);
         note_write(x, slice_of(end, r.name_bytes));
     }
 }
@@ -406,9 +394,9 @@ static void undo_log_restore(struct execution *x)
 void undo_log_end(struct execution *x, bool restore)
 {
     x->current.cause = restore ? 0 : x->current.cause; /* The client has not changed these keys after all. */
-    message_backlog_end_unit(x->n, x->g, restore || unit_awaits_memory(&x->current));
+    report_changes_end(x, restore || unit_awaits_memory(&x->current));
     if (x->current.created_larges) {
-        cache_sm_publish_larges(cache_machine(x->g));
+        cache_sm_publish_larges(writer_of(x)->keys);
         x->current.created_larges = false;
     }
     if (x->undo.bytes == 0) {
@@ -458,33 +446,28 @@ static bool modify_store(struct command_context *c, struct key *key)
         item.large = key->large;
         item.expire_ms = key->expire_ms;
     }
-    syn_assert(x->entry != NULL && c->cmd->flags & CMD_WRITE);
+    syn_assert(c->cmd->flags & CMD_WRITE);
     bool shares = key->type == KEY_STRING && key->detached != NULL && key->detached == key->value.ptr;
     if (key->type == KEY_STRING && !shares && !c->prepaid && !command_charge(c, item.value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
-    bool reversible = u->reversible && !x->limits->runs_to_end && undo_log_add(x, key);
+    bool reversible = u->reversible && !x->env.limits->runs_to_end && undo_log_add(x, key);
     /* A collection may have been changed in place, so its command has checked the memory limit beforehand. */
     bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS)) && !c->prepaid;
     unsigned flags = bounded ? memory_slack(x) : STORE_UNBOUNDED;
     flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0) | (shares ? STORE_SHARED : 0);
-    bool is_new = exists && key_would_be_new(c, key->name);
-    enum store_result result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags);
+    report_key_writing(x, key->name);
+    enum store_result result = cache_sm_write(writer_of(x)->keys, key->name, &item, &key->position, flags);
     if (result == STORE_NO_MEMORY) {
         if (!memory_may_exceed(c, database_of(key->name),
-                               cache_sm_growth(cache_machine(x->g), key->name, &item, &key->position))) {
+                               cache_sm_growth(x->env.keys, key->name, &item, &key->position))) {
             return false;
         }
-        result = cache_sm_write(cache_machine(x->g), key->name, &item, &key->position, flags | STORE_UNBOUNDED);
+        result = cache_sm_write(writer_of(x)->keys, key->name, &item, &key->position, flags | STORE_UNBOUNDED);
     }
     if (result == STORE_PARTS_MISSING) {
         return command_error(c, "BUSY",
                              "parts of the value are not in memory any more: nothing was done, send it again");
-    }
-    if (!exists) {
-        eviction_key_deleted(x->n, key->name);
-    } else if (result == STORE_CREATED) {
-        eviction_key_used(x->n, key->name, false);
     }
     u->changed = true;
     u->reversible = reversible;
@@ -493,9 +476,7 @@ static bool modify_store(struct command_context *c, struct key *key)
     /* A cached copy of another type records only that the key exists. */
     x->uses_cached_state |= key->type <= KEY_STRING || result == STORE_CREATED;
     note_write(x, key->name);
-    if (is_new) {
-        key_created_event(c, key->name);
-    }
+    report_key_written(x, key, result == STORE_CREATED);
     return true;
 }
 
@@ -505,7 +486,7 @@ bool key_modified(struct command_context *c, struct key *key)
         return false;
     }
     if (key->type == KEY_STRING && !key->large &&
-        key->value.len > bound_of(c->run->n->opt.bounds, BOUND_STRING_BYTES) && command_limits(c)->runs_to_end) {
+        key->value.len > bound_of(c->run->env.cluster.bounds, BOUND_STRING_BYTES) && command_limits(c)->runs_to_end) {
         return string_store_split(c, key);
     }
     /* Only the store keeps a large value alive, so a cached copy must not be newer than its key there. */
@@ -515,7 +496,8 @@ bool key_modified(struct command_context *c, struct key *key)
     if (c->run->line == NULL) {
         return modify_store(c, key);
     }
-    if (c->run->n->opt.cache_back && memory_needs_leader(c, key->name)) {
+    if (c->run->env.version >= FEATURE_TENANTS && c->cmd->traits & TRAIT_GROWS &&
+        hints_write_needs_leader(hints_of(c->run), database_of(key->name))) {
         return command_needs_store(c);
     }
     modify_line(c->run, key);

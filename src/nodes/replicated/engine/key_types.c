@@ -1,4 +1,4 @@
-/* Lists the types of keys, and passes the store's notifications about handles on to them. */
+/* Lists the types of keys. */
 #include "nodes/replicated/engine/collection.h"
 #include "nodes/replicated/engine/key_types.h"
 #include "nodes/replicated/engine/stream_key.h"
@@ -19,29 +19,6 @@ enum key_class command_key_class(const struct command *cmd, const slice_t *argv)
         return cmd->names[0].kind == NAME_STREAM ? KEYS_STREAMS : KEYS_OTHERS;
     }
     return strcmp(cmd->name, "RESTORE") != 0 ? KEYS_ANY : rdb_payload_is_stream(argv[3]) ? KEYS_STREAMS : KEYS_OTHERS;
-}
-
-void key_types_release(void *group, uint8_t type, slice_t handle)
-{
-    TYPES[KEY_STRING + type]->release(group, handle);
-}
-
-void key_types_release_all(void *group)
-{
-    for (enum key_type type = KEY_STRING + 1; type < KEY_LIST; type++) {
-        if (TYPES[type]->release_all != NULL) {
-            TYPES[type]->release_all(group);
-        }
-    }
-}
-
-uint64_t key_types_bytes(void *group)
-{
-    uint64_t bytes = 0;
-    for (enum key_type type = KEY_STRING + 1; type < KEY_LIST; type++) {
-        bytes += TYPES[type]->total_bytes != NULL ? TYPES[type]->total_bytes(group) : 0;
-    }
-    return bytes;
 }
 
 uint64_t key_value_bytes(struct command_context *c, const struct key *key)

@@ -1,4 +1,4 @@
-/* What routing and the key store need to know about the types of keys. Commands use key_type_info() (engine.h). */
+/* What routing needs to know about the types of keys. Commands use key_type_info() (engine.h). */
 #ifndef SYN_NODES_REPLICATED_ENGINE_KEY_TYPES_H
 #define SYN_NODES_REPLICATED_ENGINE_KEY_TYPES_H
 
@@ -14,10 +14,5 @@ enum key_class command_key_class(const struct command *cmd, const slice_t *argv)
 
 /* The text of RESTORE's error BUSYKEY. */
 #define BUSY_KEY_TEXT "Target key name already exists."
-
-/* The callbacks of cache_sm_options for keys whose value is a handle. `group` is a struct node_group. */
-void key_types_release(void *group, uint8_t type, slice_t handle);
-void key_types_release_all(void *group);
-uint64_t key_types_bytes(void *group);
 
 #endif

@@ -1,7 +1,6 @@
 /* Applies CACHE_MEMORY to commands, transactions and scripts (memory_admission.h). Everything here is deterministic. */
 #include "nodes/replicated/engine/memory_admission.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/replicated/cluster_features.h"
@@ -21,15 +20,15 @@ enum {
 /* The store makes room by dropping what it can do without, which it may do only in an entry. */
 static bool store_has_room(struct execution *x, uint32_t database, uint64_t bytes, unsigned flags)
 {
-    struct cache_sm *store = cache_machine(x->g);
-    if (x->entry != NULL) {
+    if (in_entry(x)) {
+        struct cache_sm *store = writer_of(x)->keys;
         bool has_room = cache_sm_has_room(store, database, bytes, flags);
         if (has_room && bytes > 0) {
             cache_sm_end_allowances(store, RESOURCE_KEYS, database, DRAIN_NONE);
         }
         return has_room;
     }
-    bool fits = cache_sm_fits(store, database, bytes);
+    bool fits = cache_sm_fits(x->env.keys, database, bytes);
     x->current.needs_log |= !fits;
     return fits;
 }
@@ -37,7 +36,7 @@ static bool store_has_room(struct execution *x, uint32_t database, uint64_t byte
 /* Returns true if a unit that has not written may store these bytes. */
 static bool has_room(struct execution *x, uint32_t database, uint64_t bytes)
 {
-    struct cache_sm *store = cache_machine(x->g);
+    const struct cache_sm *store = x->env.keys;
     if (store_has_room(x, database, bytes, 0)) {
         return true;
     }
@@ -51,9 +50,9 @@ static bool has_room(struct execution *x, uint32_t database, uint64_t bytes)
  * all such scripts. */
 static bool has_reserve(struct execution *x, uint32_t database)
 {
-    bool has_reserve = cache_sm_has_script_reserve(cache_machine(x->g), database);
-    if (has_reserve && x->entry != NULL) { /* What scripts add must not use up the later allowances. */
-        cache_sm_end_allowances(cache_machine(x->g), RESOURCE_KEYS, database, DRAIN_WORK);
+    bool has_reserve = cache_sm_has_script_reserve(x->env.keys, database);
+    if (has_reserve && in_entry(x)) { /* What scripts add must not use up the later allowances. */
+        cache_sm_end_allowances(writer_of(x)->keys, RESOURCE_KEYS, database, DRAIN_WORK);
     }
     return has_reserve || has_room(x, database, 1);
 }
@@ -61,7 +60,7 @@ static bool has_reserve(struct execution *x, uint32_t database)
 /* A quota can be lowered by more than the reserve for scripts. The allowances then take its place. */
 static bool has_script_allowance(struct execution *x, uint32_t database, enum drain_class class)
 {
-    return !x->current.expects_memory && cache_sm_group_has_script_reserve(cache_machine(x->g)) &&
+    return !x->current.expects_memory && cache_sm_group_has_script_reserve(x->env.keys) &&
            drain_admits(x, RESOURCE_KEYS, database, class != DRAIN_NONE ? class : DRAIN_WORK, 0);
 }
 
@@ -69,8 +68,8 @@ static bool has_script_allowance(struct execution *x, uint32_t database, enum dr
 static void note_refusal(struct execution *x, uint32_t database, uint64_t bytes)
 {
     x->current.full_database = (uint8_t)database;
-    if (x->entry != NULL && !unit_awaits_memory(&x->current)) {
-        memory_sharing_refused(x->g, database, bytes);
+    if (in_entry(x) && !unit_awaits_memory(&x->current)) {
+        report_memory_refused(x, database, bytes);
     }
 }
 
@@ -79,7 +78,7 @@ static bool refuse(struct command_context *c, uint32_t database, uint64_t bytes)
     c->run->current.exhausted = EXHAUSTED_MEMORY;
     note_refusal(c->run, database, bytes);
     command_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");
-    if (c->run->version >= FEATURE_TENANTS) {
+    if (c->run->env.version >= FEATURE_TENANTS) {
         tenant_put_refusal(c->reply, database, RESOURCE_KEYS);
     }
     return false;
@@ -88,7 +87,7 @@ static bool refuse(struct command_context *c, uint32_t database, uint64_t bytes)
 /* Admits a consumer's transaction, or else its command `c`, to a full database. */
 static bool admits_draining(struct execution *x, const struct command_context *c, uint32_t database, uint64_t bytes)
 {
-    if (x->entry == NULL || x->current.expects_memory || x->version < FEATURE_TENANTS) {
+    if (!in_entry(x) || x->current.expects_memory || x->env.version < FEATURE_TENANTS) {
         return false;
     }
     enum drain_class class = DRAIN_NONE;
@@ -105,17 +104,17 @@ static bool admits_draining(struct execution *x, const struct command_context *c
 bool memory_admits_transaction(struct execution *x, struct transaction_growth growth)
 {
     uint32_t databases = growth.databases | growth.others;
-    if (x->version < FEATURE_TENANTS) { /* All databases have the same limit, so database 0 stands for them. */
+    if (x->env.version < FEATURE_TENANTS) { /* All databases have the same limit, so database 0 stands for them. */
         databases = databases != 0 || x->current.unit->flags & UNIT_SCRIPTS;
         growth.databases = growth.databases != 0;
     }
     x->current.admitted_databases = (uint16_t)databases;
     for (; databases != 0; databases &= databases - 1) {
         uint32_t database = (uint32_t)__builtin_ctz(databases);
-        bool admitted =
-            growth.databases >> database & 1
-                ? has_room(x, database, growth.bytes) || admits_draining(x, NULL, database, growth.bytes)
-                : !x->limits->runs_to_end || has_reserve(x, database) || has_script_allowance(x, database, DRAIN_WORK);
+        bool admitted = growth.databases >> database & 1
+                            ? has_room(x, database, growth.bytes) || admits_draining(x, NULL, database, growth.bytes)
+                            : !x->env.limits->runs_to_end || has_reserve(x, database) ||
+                                  has_script_allowance(x, database, DRAIN_WORK);
         if (!admitted) {
             note_refusal(x, database, growth.bytes);
             return false;
@@ -129,14 +128,14 @@ static bool adds_nothing(const struct command_context *c, slice_t script)
 {
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
     bool may_begin = !c->in_script || need == SPACE_RENEWS || (need == SPACE_FREES && !(c->cmd->traits & TRAIT_GROWS));
-    return c->run->version >= FEATURE_TENANTS && may_begin && !script_may_store(c, script, command_may_grow_keys);
+    return c->run->env.version >= FEATURE_TENANTS && may_begin && !script_may_store(c, script, command_may_grow_keys);
 }
 
 /* `c` is the first write of the script with this text, or the command that runs it. */
 static bool admits_script(struct command_context *c, slice_t script, bool needs_room)
 {
     struct execution *x = c->run;
-    if (x->current.changed || x->current.memory_granted || !x->limits->runs_to_end) {
+    if (x->current.changed || x->current.memory_granted || !x->env.limits->runs_to_end) {
         return true;
     }
     uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->db);
@@ -190,8 +189,7 @@ bool memory_admits_call(struct command_context *c, slice_t script)
 
 unsigned memory_slack(const struct execution *x)
 {
-    return x->current.changed && !x->current.reversible && x->g->cluster_version < FEATURE_LONG_COMMANDS ? STORE_SLACK
-                                                                                                         : 0;
+    return x->current.changed && !x->current.reversible && x->env.version < FEATURE_LONG_COMMANDS ? STORE_SLACK : 0;
 }
 
 /* Returns true if a unit that has been admitted may go on in this database. Its admission to a small database must not
@@ -199,8 +197,8 @@ unsigned memory_slack(const struct execution *x)
 static bool may_finish(struct command_context *c, uint32_t database)
 {
     struct execution *x = c->run;
-    bool allowed = x->version < FEATURE_TENANTS || !c->nested || x->current.admitted_databases >> database & 1 ||
-                   cache_sm_has_script_reserve(cache_machine(x->g), database);
+    bool allowed = x->env.version < FEATURE_TENANTS || !c->nested || x->current.admitted_databases >> database & 1 ||
+                   cache_sm_has_script_reserve(x->env.keys, database);
     x->current.admitted_databases |= (uint16_t)(allowed << database);
     return allowed;
 }
@@ -223,18 +221,9 @@ bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes)
 
 bool command_may_take_over(struct command_context *c, slice_t name, uint64_t bytes)
 {
-    if (!c->nested && recorded_levels(c->run->g)->disk[database_of(name)] >= LEVEL_FULL) {
+    if (!c->nested && c->run->env.levels->disk[database_of(name)] >= LEVEL_FULL) {
         return disk_refuse(c->run, database_of(name), c->reply);
     }
-    return c->run->version < FEATURE_TENANTS ||
-           command_has_room(c, name,
-                            cache_sm_quota_admits(cache_machine(c->run->g), database_of(name), bytes) ? 1 : bytes);
-}
-
-bool memory_needs_leader(const struct command_context *c, slice_t name)
-{
-    const struct tenant_usage *usage = &c->run->n->tenants.of[RESOURCE_KEYS][database_of(name)];
-    return c->run->version >= FEATURE_TENANTS && c->cmd->traits & TRAIT_GROWS &&
-           (usage->is_refused || c->run->n->disk_sharing.refused >> database_of(name) & 1 ||
-            (usage->quota != 0 && !c->run->g->hosted));
+    return c->run->env.version < FEATURE_TENANTS ||
+           command_has_room(c, name, cache_sm_quota_admits(c->run->env.keys, database_of(name), bytes) ? 1 : bytes);
 }

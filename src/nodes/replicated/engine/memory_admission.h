@@ -4,6 +4,7 @@
 #define SYN_NODES_REPLICATED_ENGINE_MEMORY_ADMISSION_H
 
 #include "nodes/replicated/engine/execution.h"
+#include "utils/database.h"
 
 /* Returns the database of a command's first key, which in database 0 may have the prefix of another. */
 static inline uint32_t memory_charged_database(const struct command *cmd, const slice_t *argv, uint32_t argc,
@@ -22,9 +23,6 @@ struct transaction_growth {
 
 /* Returns true if a transaction may begin. */
 bool memory_admits_transaction(struct execution *x, struct transaction_growth growth);
-
-/* With write-back, returns true if a write may lack room, so that the key's owner must not acknowledge it. */
-bool memory_needs_leader(const struct command_context *c, slice_t name);
 
 /* Returns true if a script that has a "#!lua" line and may write can begin. Otherwise the reply has an error. */
 bool memory_admits_script(struct command_context *c, slice_t script, bool allows_oom);

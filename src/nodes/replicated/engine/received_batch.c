@@ -4,7 +4,7 @@
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 
-bool batch_locate_units(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
+bool batch_locate_units(const struct engine_machine *m, uint32_t version, slice_t op, struct received_batch *in)
 {
     struct batch *b = &in->b;
     in->upload = NULL;
@@ -25,8 +25,7 @@ bool batch_locate_units(const struct node_group *g, uint32_t version, slice_t op
         if (!upload_part_decode(b->units, &in->part)) {
             return false;
         }
-        struct upload *u =
-            upload_table_find(&engine_machine(g)->uploads, (struct request_id){b->req.origin, in->part.number});
+        struct upload *u = upload_table_find(&m->uploads, (struct request_id){b->req.origin, in->part.number});
         if (b->flags & BATCH_PART || u == NULL || u->bytes.len != in->part.offset) {
             b->units = SLICE_NONE;
             return true;
@@ -37,9 +36,9 @@ bool batch_locate_units(const struct node_group *g, uint32_t version, slice_t op
     return true;
 }
 
-bool batch_receive(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in)
+bool batch_receive(const struct engine_machine *m, uint32_t version, slice_t op, struct received_batch *in)
 {
-    return batch_locate_units(g, version, op, in) &&
+    return batch_locate_units(m, version, op, in) &&
            ((in->b.flags & (BATCH_PART | BATCH_UPLOADED) && in->upload == NULL) ||
             batch_units_are_valid(&in->b, version_limits(version)));
 }
@@ -59,16 +58,16 @@ void batch_put_declared_keys(const struct batch *b, uint8_t flags, struct buf *o
     }
 }
 
-bool batch_service_request(const struct node *n, const struct batch *b, const struct service *s, struct buf *payload)
+bool batch_service_request(const struct batch *b, uint8_t service, struct buf *payload)
 {
     struct reader units = reader_of(b->units);
     struct buf part = {0};
     struct unit u;
-    bool any = b->flags & BATCH_SERVICE_OPS && step_service(&(struct step){.service = s->id}) != NULL &&
-               batch_next_unit(&units, &u) && unit_service_part(n, &u, s, &part) && part.len > 0;
+    bool any = b->flags & BATCH_SERVICE_OPS && service_has_steps(service) && batch_next_unit(&units, &u) &&
+               unit_service_part(&u, service, &part) && part.len > 0;
     buf_clear(payload);
     if (any) {
-        buf_put_u8(payload, s->id);
+        buf_put_u8(payload, service);
         buf_append_slice(payload, buf_slice(&part));
     }
     buf_fini(&part);

@@ -5,7 +5,6 @@
 
 #include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/replicated/engine/unit.h"
-#include "nodes/service.h"
 
 /* A batch in a request or an entry. */
 struct received_batch {
@@ -22,16 +21,16 @@ static inline slice_t batch_operation(slice_t payload)
 }
 
 /* Finds the units of a batch under a cluster version, without checking them. Returns false if its head is malformed. */
-bool batch_locate_units(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in);
+bool batch_locate_units(const struct engine_machine *m, uint32_t version, slice_t op, struct received_batch *in);
 
 /* Decodes a batch under a cluster version. Returns false if it is malformed. */
-bool batch_receive(const struct node_group *g, uint32_t version, slice_t op, struct received_batch *in);
+bool batch_receive(const struct engine_machine *m, uint32_t version, slice_t op, struct received_batch *in);
 
 /* Appends the declared keys of the units that have all of `flags`, in the format of command_writes.h. */
 void batch_put_declared_keys(const struct batch *b, uint8_t flags, struct buf *out);
 
 /* Puts the batch's operations for a service into `payload`, as if they were a request of their own. Returns false if it
  * has none, or if they are malformed, in which case the batch is refused when it is applied. */
-bool batch_service_request(const struct node *n, const struct batch *b, const struct service *s, struct buf *payload);
+bool batch_service_request(const struct batch *b, uint8_t service, struct buf *payload);
 
 #endif

@@ -7,18 +7,9 @@
 #ifndef SYN_NODES_REPLICATED_ENGINE_RECEIVER_COUNTS_H
 #define SYN_NODES_REPLICATED_ENGINE_RECEIVER_COUNTS_H
 
-#include "nodes/doors/conn.h"
 #include "nodes/replicated/engine/execution.h"
 
 enum { RECEIVER_COUNTS_BYTES_MAX = 1024 };
-
-/* Puts the counts for a call of EVAL or EVALSHA into `out`, which must be empty. `text_needs_counts` is false if the
- * script's text is known not to mention PUBLISH or NUMSUB. */
-void receiver_counts_put(const struct call *c, bool text_needs_counts, struct buf *out);
-
-/* At a leader, returns a gateway's batch with this node's counts in its units. The result is `payload` itself or
- * points into `out`. A malformed batch stays as it is. */
-slice_t receiver_counts_complete(struct node *n, const struct node_group *g, slice_t payload, struct buf *out);
 
 /* On a replica, returns the number of a channel's subscribers, with or without those by pattern. It is 1 for a channel
  * that the counts do not cover, because libraries take 0 to mean that they can stop publishing. */

@@ -2,8 +2,6 @@
  * written continues up to LIMIT_REPLY_CEILING_BYTES. In cluster version 8, the replies of an entry must fit a frame. */
 #include "nodes/replicated/engine/reply_limits.h"
 
-#include "nodes/legacy_handlers.h"
-
 enum {
     SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */
     WAITING_READ_BYTES = 16 * 1024,
@@ -17,17 +15,16 @@ static bool is_transaction(const struct execution *x)
 /* Returns true if the unit is a read that is sent again later if its reply turns out to be long. */
 static bool may_await_room(const struct execution *x)
 {
-    if (x->entry != NULL || x->current.unit == NULL) {
+    if (in_entry(x) || x->current.unit == NULL) {
         return false;
     }
-    return x->limits->runs_to_end
-               ? x->requester_is_full
-               : !is_transaction(x) && x->n->legacy != NULL && !x->n->legacy->long_replies_have_room(x->n);
+    return x->env.limits->runs_to_end ? x->requester_is_full
+                                      : !is_transaction(x) && hints_long_replies_are_full(hints_of(x));
 }
 
 static size_t unit_reply_limit(const struct execution *x)
 {
-    const struct version_limits *limits = x->limits;
+    const struct version_limits *limits = x->env.limits;
     if (may_await_room(x)) {
         /* Reads that are going to be deferred must not use up the batch's work, which would slow down every turn. */
         return x->long_read_waits ? WAITING_READ_BYTES : UNIT_REPLY_BYTES;
@@ -35,14 +32,14 @@ static size_t unit_reply_limit(const struct execution *x)
     if (limits->runs_to_end) {
         return x->current.changed ? LIMIT_REPLY_CEILING_BYTES : limits->reply_bytes;
     }
-    return x->entry == NULL && x->current.unit != NULL && !is_transaction(x) ? LONG_REPLY_BYTES_MAX : UNIT_REPLY_BYTES;
+    return !in_entry(x) && x->current.unit != NULL && !is_transaction(x) ? LONG_REPLY_BYTES_MAX : UNIT_REPLY_BYTES;
 }
 
 size_t command_reply_limit(const struct command_context *c)
 {
     const struct execution *x = c->run;
     if (c->in_script) {
-        return x->limits->runs_to_end ? unit_reply_limit(x) : LONG_REPLY_BYTES_MAX;
+        return x->env.limits->runs_to_end ? unit_reply_limit(x) : LONG_REPLY_BYTES_MAX;
     }
     size_t limit = unit_reply_limit(x), replied = x->current.replied_bytes;
     return replied + SHORT_REPLY_BYTES < limit ? limit - replied : SHORT_REPLY_BYTES;
@@ -67,7 +64,7 @@ static bool transaction_fits_frame(size_t bytes)
 
 enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, struct buf *out, size_t start)
 {
-    const struct version_limits *limits = x->limits;
+    const struct version_limits *limits = x->env.limits;
     struct unit_state *u = &x->current;
     size_t bytes = out->len - start;
     if (may_await_room(x) && (bytes > UNIT_REPLY_BYTES || u->exhausted == EXHAUSTED_REPLY)) {
@@ -86,8 +83,7 @@ enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, 
     if (bytes <= limits->reply_bytes || (limits->runs_to_end && u->changed)) {
         return status;
     }
-    if (!limits->runs_to_end && x->entry == NULL && !u->needs_entries && x->n->legacy != NULL) {
-        x->n->legacy->long_reply_keep(x->n, out, start);
+    if (!limits->runs_to_end && !in_entry(x) && !u->needs_entries && hints_keep_long_reply(hints_of(x), out, start)) {
         u->has_long_reply = u->needs_entries = true;
         return UNIT_NEEDS_ENTRIES;
     }

@@ -5,6 +5,7 @@
  * that has written. */
 #include "nodes/replicated/engine/ceiling.h"
 
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "utils/hash.h"
 
@@ -119,11 +120,12 @@ bool script_call_parse(const slice_t *argv, uint32_t argc, const char *sha, stru
 
 bool runaways_refuse_unit(struct execution *x, struct buf *out)
 {
-    const struct ceiling_state *state = &engine_machine(x->g)->ceiling;
+    const struct ceiling_state *state = &x->env.engine->ceiling;
     struct reader steps = reader_of(x->current.unit->steps);
-    bool refused = false, checks = state->rules.n_denied > 0 || runaways_exist(state, x->now_ms);
+    bool refused = false, checks = state->rules.n_denied > 0 || runaways_exist(state, x->env.now_ms);
     for (struct step s; checks && !refused && step_next(&steps, &s);) {
-        const struct command *cmd = s.kind == STEP_COMMAND && s.argc > 1 ? engine_find_command(x->n, s.few[0]) : NULL;
+        const struct command *cmd =
+            s.kind == STEP_COMMAND && s.argc > 1 ? engine_caches_find_command(x->env.caches, s.few[0]) : NULL;
         if (cmd == NULL || !(cmd->traits & TRAIT_RUNS_SCRIPT)) {
             continue;
         }
@@ -140,8 +142,8 @@ bool runaways_refuse_unit(struct execution *x, struct buf *out)
             refused = true;
             resp_error(out, "NOPERM",
                        "an administrator has denied this script: nothing was done, see SCRIPT ALLOW. script: %s", sha);
-        } else if (valid && runaways_exist(state, x->now_ms) &&
-                   runaways_restraint(state, &call, x->now_ms) == RESTRAINT_REFUSE) {
+        } else if (valid && runaways_exist(state, x->env.now_ms) &&
+                   runaways_restraint(state, &call, x->env.now_ms) == RESTRAINT_REFUSE) {
             refused = true;
             runaways_put_error(sha, out);
         }

@@ -5,8 +5,6 @@
  * So is a script that has changed nothing, if a key that it missed turns out to be a stream. */
 #include "nodes/replicated/engine/script_placement.h"
 
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/service_api.h"
 #include "nodes/replicated/engine/key_types.h"
 #include "nodes/replicated/engine/stream_key.h"
 
@@ -46,13 +44,13 @@ static bool key_exists(const struct execution *x, slice_t name)
 {
     struct cache_item item;
     struct store_position position;
-    cache_sm_read(cache_machine(x->g), name, x->now_ms, &item, &position);
+    cache_sm_read(x->env.keys, name, x->env.now_ms, &item, &position);
     return item.exists;
 }
 
 static void list_if_absent(const struct execution *x, struct buf *names, slice_t name)
 {
-    if (names->len < LISTED_NAMES_BYTES && KEY_FITS(x->limits, name) && !key_exists(x, name)) {
+    if (names->len < LISTED_NAMES_BYTES && KEY_FITS(x->env.limits, name) && !key_exists(x, name)) {
         buf_put_bytes(names, name);
     }
 }
@@ -111,17 +109,18 @@ static bool means_stream(const struct command_context *c, slice_t name)
         return (replaces_destination(c) ? x->open_names.len < LISTED_NAMES_BYTES : key_exists(x, name)) ||
                is_no_key(x, name);
     }
-    return stream_key_root(x->g, name) != 0 || is_no_key(x, name) || is_listed(x, buf_slice(&x->stream_names), name);
+    return stream_key_root(x->env.keys, name, x->env.applied_time) != 0 || is_no_key(x, name) ||
+           is_listed(x, buf_slice(&x->stream_names), name);
 }
 
 static bool in_stream_group(const struct execution *x)
 {
-    return x->n->layout.streams_apart && node_group_serves(x->n, x->g->id, SERVICE_QUEUE);
+    return x->env.cluster.layout->streams_apart && execution_serves(x, SERVICE_QUEUE);
 }
 
 static uint8_t service_of_name(const struct command_context *c, enum name_kind kind, slice_t name)
 {
-    const struct service_layout *layout = &c->run->n->layout;
+    const struct service_layout *layout = c->run->env.cluster.layout;
     if (kind == NAME_RESOURCE) {
         return SERVICE_LOCKS;
     }
@@ -144,20 +143,20 @@ static bool has_no_effect(const struct execution *x)
 /* A redirection leads from the key groups to those of another service, so there is at most one. */
 static bool may_redirect(const struct execution *x, uint8_t service)
 {
-    return x->version >= FEATURE_ENGINE_EVERYWHERE && !x->current.placed && has_no_effect(x) &&
-           node_group_serves(x->n, x->g->id, SERVICE_CACHE) && !node_group_serves(x->n, x->g->id, service);
+    return x->env.version >= FEATURE_ENGINE_EVERYWHERE && !x->current.placed && has_no_effect(x) &&
+           execution_serves(x, SERVICE_CACHE) && !execution_serves(x, service);
 }
 
 bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t name)
 {
     struct execution *x = c->run;
     uint8_t service = service_of_name(c, kind, name);
-    uint32_t group = node_name_group(x->n, service, name);
-    slot_span_add(&x->current.slots, name, kind == NAME_RESOURCE);
-    if (group == x->g->id) {
+    uint32_t group = execution_group_of(x, service, name);
+    report_name(x, name, kind == NAME_RESOURCE);
+    if (group == x->env.group) {
         if (in_stream_group(x)) {
             note_stream_name(&x->stream_names, name);
-        } else if (x->n->layout.streams_apart && c->cmd->traits & TRAIT_ANY_TYPE && has_no_effect(x)) {
+        } else if (x->env.cluster.layout->streams_apart && c->cmd->traits & TRAIT_ANY_TYPE && has_no_effect(x)) {
             list_if_absent(x, &x->open_names, name);
         }
         return true;
@@ -173,7 +172,7 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
             "KEYS. To combine streams with other keys, create the cluster with STREAMS_WITH=cache",
             shown_length(name), (const char *)name.ptr);
     }
-    if (x->n->layout.messages_apart && !node_group_serves(x->n, x->g->id, service)) {
+    if (x->env.cluster.layout->messages_apart && !execution_serves(x, service)) {
         return command_error(c, "CROSSGROUP",
                              "'%.*s' is on other nodes than the script's other names, because NODE_TYPE separates the "
                              "services. Any earlier writes remain. To combine streams with other keys, create the "
@@ -186,9 +185,7 @@ bool script_may_use_here(struct command_context *c, enum name_kind kind, slice_t
 
 bool script_may_call_here(struct command_context *c)
 {
-    static const char *const NODE_TYPES[SERVICE_IDS] = {
-        [SERVICE_LOCKS] = "lock_manager", [SERVICE_QUEUE] = "queue_node", [SERVICE_CACHE] = "cache_node"};
-    const struct service_layout *layout = &c->run->n->layout;
+    const struct service_layout *layout = c->run->env.cluster.layout;
     if (c->run->current.redirected) {
         return command_error(c, "CROSSGROUP", "the script will run in another group");
     }
@@ -198,8 +195,8 @@ bool script_may_call_here(struct command_context *c)
         return true;
     }
     uint8_t service = command_service(c->cmd->name);
-    return !(layout->missing >> service & 1) ||
-           command_error(c, "NOSERVICE", "this cluster has no %s, which %s needs", NODE_TYPES[service], c->cmd->name);
+    return !(layout->missing >> service & 1) || command_error(c, "NOSERVICE", "this cluster has no %s, which %s needs",
+                                                              layout_node_type(service), c->cmd->name);
 }
 
 void script_note_call(struct command_context *c)
@@ -245,7 +242,7 @@ static void put_redirection(const struct execution *x, enum redirection_kind kin
                             struct buf *out, size_t body)
 {
     struct buf head = {0}, absent_keys = {0};
-    if (x->n->layout.streams_apart && kind != REDIRECT_DELETE_KEYS) {
+    if (x->env.cluster.layout->streams_apart && kind != REDIRECT_DELETE_KEYS) {
         list_absent_keys(x, &absent_keys);
     }
     buf_put_u8(&head, (uint8_t)kind);

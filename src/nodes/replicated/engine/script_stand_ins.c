@@ -92,8 +92,8 @@ static const struct command ROWS[] = {
 const struct command *script_find_command(const struct execution *x, slice_t name)
 {
     const struct command *cmd = execution_find_command(x, name);
-    for (size_t i = 0; cmd == NULL && x->version >= FEATURE_REDIS_7_4 && i < sizeof ROWS / sizeof ROWS[0]; i++) {
-        cmd = slice_ieq(name, ROWS[i].name) && ROWS[i].cluster_version <= x->version ? &ROWS[i] : NULL;
+    for (size_t i = 0; cmd == NULL && x->env.version >= FEATURE_REDIS_7_4 && i < sizeof ROWS / sizeof ROWS[0]; i++) {
+        cmd = slice_ieq(name, ROWS[i].name) && ROWS[i].cluster_version <= x->env.version ? &ROWS[i] : NULL;
     }
     return cmd;
 }

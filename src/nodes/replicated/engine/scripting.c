@@ -4,20 +4,16 @@
 
 #include "lua/shebang.h"
 #include "nodes/replicated/access/absent_commands.h"
-#include "nodes/access/accounts.h"
+#include "nodes/replicated/access/rights.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/database_names.h"
-#include "nodes/state_machine/request_origin.h"
-#include "nodes/cache_node/group_cache.h"
-#include "nodes/doors/door.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/disk_admission.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/receiver_counts.h"
-#include "nodes/keyspace/host/script_calls.h"
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/script_stand_ins.h"
-#include "nodes/replicated/engine/space_need.h"
 #include "nodes/replicated/engine/unit_notes.h"
 #include "utils/alloc.h"
 #include "utils/database.h"
@@ -32,16 +28,21 @@ enum { WORK_NAME = 100, WORK_RULE_BYTE = 32, WORK_SKIPPED_CALL = 500 };
 /* The work after which the scripts of a unit give up outside the log. Only an entry can restrain a runaway script. */
 enum { TENTATIVE_WORK = 4 * 1000 * 1000 };
 
-static struct script_table *table_of(const struct execution *x)
+static const struct script_table *table_of(const struct execution *x)
 {
-    return &engine_machine(x->g)->scripts;
+    return &x->env.engine->scripts;
+}
+
+static struct script_table *writable_table(const struct execution *x)
+{
+    return &writer_of(x)->engine->scripts;
 }
 
 /* The group's budget for scripts is replicated. Outside the log, only the budget of the turn applies. */
 static void charge_group(const struct execution *x, uint64_t work)
 {
-    if (x->entry != NULL) {
-        cache_sm_charge_scripts(cache_machine(x->g), work);
+    if (in_entry(x)) {
+        cache_sm_charge_scripts(writer_of(x)->keys, work);
     }
 }
 
@@ -64,7 +65,8 @@ static bool put_missing_scripts(struct execution *x, size_t count_max, struct bu
     size_t start = out->len;
     for (struct step s; out->len - start < count_max * SCRIPT_SHA_BYTES && step_next(&steps, &s);) {
         struct reader args = reader_of(s.bytes);
-        const struct command *cmd = s.kind == STEP_COMMAND ? engine_find_command(x->n, reader_bytes(&args)) : NULL;
+        const struct command *cmd =
+            s.kind == STEP_COMMAND ? engine_caches_find_command(x->env.caches, reader_bytes(&args)) : NULL;
         slice_t sha = cmd != NULL && cmd->exec == evalsha_command ? reader_bytes(&args) : SLICE_NONE;
         if (sha.len == SCRIPT_SHA_BYTES && script_table_find(table_of(x), sha) == NULL &&
             !lists_sha(slice_of(out->ptr + start, out->len - start), sha)) {
@@ -79,48 +81,47 @@ static bool compile_rules(struct execution *x, slice_t rules)
     struct access_user user;
     access_user_init(&user);
     bool valid = access_user_parse(&user, rules, NULL) == NULL &&
-                 (x->version >= FEATURE_DATABASE_RULES || !user.saw_database_rule);
+                 (x->env.version >= FEATURE_DATABASE_RULES || !user.saw_database_rule);
     x->current.caller.rights = xmalloc(sizeof *x->current.caller.rights);
-    access_rights_compile(x->current.caller.rights, &user, access_catalogue_of(x->n));
+    access_rights_compile(x->current.caller.rights, &user, x->env.catalogue);
     access_user_fini(&user);
     x->current.work_left -= (int64_t)rules.len * WORK_RULE_BYTE;
     charge_group(x, rules.len * WORK_RULE_BYTE);
     return valid;
 }
 
-enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out)
+enum unit_status scripts_begin_unit(struct execution *x, struct buf *out)
 {
-    const struct version_limits *limits = x->limits;
+    const struct version_limits *limits = x->env.limits;
     struct script_caller *caller = &x->current.caller;
     struct reader r = reader_of(x->current.unit->script_info);
     uint8_t flags = reader_u8(&r);
-    if (x->n->layout.n_classes > 0 && x->version >= FEATURE_ENGINE_EVERYWHERE) {
+    if (x->env.cluster.layout->n_classes > 0 && x->env.version >= FEATURE_ENGINE_EVERYWHERE) {
         script_placement_begin(x, flags & SCRIPT_INFO_REDIRECTED, &r);
     }
     caller->user = reader_u64(&r);
-    caller->is_local = x->n->doors != NULL && origin_is(b->req.origin, x->n->origin);
     slice_t rules = reader_bytes(&r);
     caller->rule_bytes = rules.len;
-    if (flags & SCRIPT_INFO_LOCK_TTL && x->version >= FEATURE_LONG_COMMANDS) {
+    if (flags & SCRIPT_INFO_LOCK_TTL && x->env.version >= FEATURE_LONG_COMMANDS) {
         caller->lock_ttl_ms = reader_u64(&r);
         r.ok = r.ok && caller->lock_ttl_ms <= LIMIT_TTL_MS;
     }
     /* The sender may learn of an upgrade before the leader does. Unless it can lie, its seed proves that every replica
      * can read one. */
-    if (flags & SCRIPT_INFO_SEED && (x->version >= FEATURE_SCRIPT_SEEDS || !consensus_is_bft(x->n->opt.protocol))) {
+    if (flags & SCRIPT_INFO_SEED && (x->env.version >= FEATURE_SCRIPT_SEEDS || x->env.cluster.bft_members == 0)) {
         caller->seed = reader_u64(&r);
     }
-    if (flags & SCRIPT_INFO_RECEIVERS && x->version >= FEATURE_REDIS_7_4) {
+    if (flags & SCRIPT_INFO_RECEIVERS && x->env.version >= FEATURE_REDIS_7_4) {
         caller->receiver_counts = reader_bytes(&r);
         r.ok = r.ok && caller->receiver_counts.len <= RECEIVER_COUNTS_BYTES_MAX;
     }
-    if (x->dry_run != NULL) {
-        x->dry_run->texts = slice_of(r.p, reader_left(&r));
+    caller->texts = slice_of(r.p, reader_left(&r));
+    if (x->is_dry_run) {
         return r.ok && (rules.len == 0 || compile_rules(x, rules)) ? UNIT_DONE : UNIT_REFUSED;
     }
-    if (x->entry == NULL) {
+    if (!in_entry(x)) {
         x->current.is_tentative = true;
-        if (reader_left(&r) > 0 || !group_tries_writes(x->n, x->g) || ceiling_vote_is_due(x->n, x->g)) {
+        if (reader_left(&r) > 0 || !hints_tries_scripts(hints_of(x))) {
             x->current.needs_log = true;
             return UNIT_NEEDS_LOG;
         }
@@ -128,7 +129,7 @@ enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, 
     bool valid = r.ok && (rules.len == 0 || compile_rules(x, rules));
     while (valid && reader_left(&r) > 0) {
         slice_t text = reader_bytes(&r);
-        valid = r.ok && text.len <= limits->script_text_bytes && script_table_add(table_of(x), text) != NULL;
+        valid = r.ok && text.len <= limits->script_text_bytes && script_table_add(writable_table(x), text) != NULL;
     }
     if (!valid) {
         resp_error(out, "ERR", "the script request is malformed: nothing was done");
@@ -147,13 +148,13 @@ void scripts_end_unit(struct execution *x)
         access_rights_fini(x->current.caller.rights);
         free(x->current.caller.rights);
     }
-    if (x->entry == NULL) {
+    if (!in_entry(x)) {
         return;
     }
-    struct script_table *table = table_of(x);
+    struct script_table *table = writable_table(x);
     uint64_t valid = table->by_sha.count - table->classes[SCRIPTS_INVALID].count;
-    script_table_trim(table, x->limits);
-    x->n->counters.total[COUNTER_EVICTED_SCRIPTS] += valid - table->by_sha.count;
+    script_table_trim(table, x->env.limits);
+    report_scripts_evicted(x, valid - table->by_sha.count);
 }
 
 /* --- redis.call */
@@ -166,11 +167,9 @@ struct invocation {
     uint32_t cleaning; /* See disk_admits_call(). */
     uint32_t n_keys;
     bool read_only;
-    uint64_t message_bytes;           /* what it has added to streams and topics, if script_is_rationed() */
     enum exhausted last_limit;        /* the limit at which its last command was refused, if any */
     slice_t *sorted_keys;             /* the declared keys with their prefix; NULL until a name is looked up */
     struct buf names, argv, stripped; /* for the database prefix */
-    struct buf last_error;            /* of the last command, until it is counted in INFO errorstats */
 };
 
 static int compare_names(const void *left, const void *right)
@@ -229,9 +228,9 @@ static bool may_use_names(struct invocation *v, struct command_context *c)
 /* Returns the entry of any command that exists in the cluster version, even one that scripts cannot call, or NULL. */
 static const struct access_entry *existing_command(const struct execution *x, slice_t name)
 {
-    const struct access_catalogue *k = access_catalogue_of(x->n);
+    const struct access_catalogue *k = x->env.catalogue;
     uint32_t id = access_command_id(k, name);
-    return id != UINT32_MAX && k->entries[id].cmd->cluster_version <= x->version ? &k->entries[id] : NULL;
+    return id != UINT32_MAX && k->entries[id].cmd->cluster_version <= x->env.version ? &k->entries[id] : NULL;
 }
 
 /* Implements script_host.check_access. */
@@ -242,9 +241,9 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
     const struct script_caller *caller = &x->current.caller;
     const struct access_entry *e = existing_command(x, argv[0]);
     /* Older cluster versions know no such subcommand, and so check SCRIPT itself. */
-    bool is_too_new = x->version < FEATURE_SCRIPT_CONTROL && argc > 1 && access_controls_scripts(argv[0], argv[1]);
+    bool is_too_new = x->env.version < FEATURE_SCRIPT_CONTROL && argc > 1 && access_controls_scripts(argv[0], argv[1]);
     /* In older cluster versions, QUEUE.LEAVE has a fixed number of arguments. */
-    bool is_too_long = x->version < FEATURE_DELIVERY_ENDINGS && argc > 6 && slice_ieq(argv[0], "QUEUE.LEAVE");
+    bool is_too_long = x->env.version < FEATURE_DELIVERY_ENDINGS && argc > 6 && slice_ieq(argv[0], "QUEUE.LEAVE");
     struct access_refusal refusal;
     uint64_t work = (uint64_t)caller->rule_bytes * argc;
     scripts_add_work(v->lua, work);
@@ -254,10 +253,9 @@ static void check_access(void *arg, const slice_t *argv, uint32_t argc, struct b
         resp_error(reply, "ERR", "Wrong number of args for redis.acl_check_cmd()");
     } else {
         /* A script that cannot pay for the check ends before it sees the result. */
-        resp_bool(reply,
-                  caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
-                                             access_rights_allow(caller->rights, access_catalogue_of(x->n), e->cmd,
-                                                                 argv, is_too_new ? 1 : argc, v->eval->db, &refusal)));
+        resp_bool(reply, caller->rights == NULL || ((int64_t)work <= scripts_work_left(v->lua) &&
+                                                    access_rights_allow(caller->rights, x->env.catalogue, e->cmd, argv,
+                                                                        is_too_new ? 1 : argc, v->eval->db, &refusal)));
     }
 }
 
@@ -268,7 +266,7 @@ static bool may_call(const struct invocation *v, struct command_context *c)
     const struct command *cmd = c->cmd;
     struct access_refusal refusal;
     if (cmd == NULL || cmd->traits & TRAIT_RUNS_SCRIPT || cmd->flags & CMD_ADMIN || cmd->exec == script_command) {
-        const char *reason = absent_command_reason_at(c->argv[0], c->run->version);
+        const char *reason = absent_command_reason_at(c->argv[0], c->run->env.version);
         bool exists = existing_command(c->run, c->argv[0]) != NULL;
         return command_error(c, "ERR", "%s: '%.*s'%s%s",
                              exists ? "This Redis command is not allowed from script"
@@ -289,7 +287,7 @@ static bool may_call(const struct invocation *v, struct command_context *c)
         return false;
     }
     if (caller->rights != NULL &&
-        !access_rights_allow(caller->rights, access_catalogue_of(c->run->n), cmd, c->argv, c->argc, c->db, &refusal)) {
+        !access_rights_allow(caller->rights, c->run->env.catalogue, cmd, c->argv, c->argc, c->db, &refusal)) {
         return command_error(c, "ERR", "The user executing the script can't %s",
                              refusal.verdict == ACCESS_NO_COMMAND    ? "run this command or subcommand"
                              : refusal.verdict == ACCESS_NO_DATABASE ? "access a database that the command needs"
@@ -311,7 +309,7 @@ static void execute_dry(struct command_context *c)
     execute_command(c);
     if (u->needs_log && c->stop == STOP_WORK) {
         u->work_left = work_left - WORK_SKIPPED_CALL;
-        u->exhausted = dry_run_skip_call(c) ? EXHAUSTED_NOTHING : EXHAUSTED_WORK;
+        u->exhausted = hints_skip_call(hints_of(c->run), c) ? EXHAUSTED_NOTHING : EXHAUSTED_WORK;
         c->reply->len = c->reply_start;
         bool pops_several = strstr(c->cmd->name, "POP") != NULL && c->cmd->traits & TRAIT_FREES &&
                             (c->argc > 2 || c->cmd->name[0] == 'Z');
@@ -325,12 +323,11 @@ static void execute_call(struct invocation *v, struct command_context *c)
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
     bool is_admitted = c->run->current.changed && !c->run->current.must_not_store;
-    if ((c->run->n->layout.n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
+    if ((c->run->env.cluster.layout->n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
         (!disk_is_short(c->run) || disk_admits_call(c, v->text, &v->cleaning)) &&
         (is_admitted || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c, v->text))) {
-        (c->run->dry_run != NULL ? execute_dry : execute_command)(c);
-        v->message_bytes += script_is_rationed(c->run) ? script_call_message_bytes(c) : 0;
-        if (c->run->n->layout.n_classes > 0) {
+        (c->run->is_dry_run ? execute_dry : execute_command)(c);
+        if (c->run->env.cluster.layout->n_classes > 0) {
             script_note_call(c);
         }
     }
@@ -340,25 +337,6 @@ static void execute_call(struct invocation *v, struct command_context *c)
             buf_swap(c->reply, &v->stripped);
         }
     }
-}
-
-static void count_last_error(struct invocation *v)
-{
-    if (v->last_error.len > 0) {
-        script_calls_count_error(v->eval->run, buf_slice(&v->last_error));
-        buf_clear(&v->last_error);
-    }
-}
-
-static void report_call(struct invocation *v, const struct command_context *c, const slice_t *argv, bool allowed)
-{
-    bool failed = c->reply->len > 0 && c->reply->ptr[0] == '-';
-    count_last_error(v);
-    if (failed) {
-        buf_append(&v->last_error, c->reply->ptr, c->reply->len - strlen("\r\n"));
-    }
-    bool rejected = !allowed || v->last_limit == EXHAUSTED_MEMORY;
-    script_calls_count(c, argv, rejected ? SCRIPT_CALL_REJECTED : failed ? SCRIPT_CALL_FAILED : SCRIPT_CALL_DONE);
 }
 
 /* Implements script_host.call. One command may cost as much as the script has left. */
@@ -388,12 +366,13 @@ static void call_command(void *arg, const slice_t *argv, uint32_t argc, struct b
     /* A command that cannot pay ends the script. No limit that a script meets takes its transaction back. */
     v->last_limit = x->current.exhausted;
     bool out_of_work = x->current.exhausted == EXHAUSTED_WORK ||
-                       (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && x->limits->runs_to_end);
+                       (x->current.exhausted == EXHAUSTED_REPLY && x->current.changed && x->env.limits->runs_to_end);
     scripts_add_work(v->lua, (uint64_t)(out_of_work ? budget + 1 : budget - x->current.work_left));
     x->current.exhausted = EXHAUSTED_NOTHING;
-    if ((x->current.caller.is_local || x->entry == NULL) && !x->current.redirected) {
-        report_call(v, &c, argv, allowed);
-    }
+    report_script_call(&c, argv,
+                       !allowed || v->last_limit == EXHAUSTED_MEMORY ? SCRIPT_CALL_REJECTED
+                       : reply->len > 0 && reply->ptr[0] == '-'      ? SCRIPT_CALL_FAILED
+                                                                     : SCRIPT_CALL_DONE);
 }
 
 /* --- The commands */
@@ -405,7 +384,7 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     struct execution *x = c->run;
     /* The transaction's other commands keep the work that they need to store their own arguments. */
     int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve;
-    if (x->entry == NULL && x->dry_run == NULL && budget > TENTATIVE_WORK) {
+    if (!in_entry(x) && !x->is_dry_run && budget > TENTATIVE_WORK) {
         budget = TENTATIVE_WORK;
     }
     int64_t left = budget, unused = x->current.work_left - budget;
@@ -413,26 +392,26 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
     request.sha = s->sha;
     bool is_seeded = execution_draw(x, &request.seed);
     if (!is_seeded) {
-        uint64_t moment = x->entry != NULL ? x->entry->index : prng_u64(&x->n->prng);
-        request.seed = hash_u64(hash_u64(cache_sm_secret(cache_machine(x->g)) ^ moment) + x->scripts_run++);
+        uint64_t moment = in_entry(x) ? entry_of(x)->index : hints_random(hints_of(x));
+        request.seed = hash_u64(hash_u64(cache_sm_secret(x->env.keys) ^ moment) + x->scripts_run++);
     }
     request.work = &left;
-    if (x->limits->runs_to_end) {
-        request.ceiling = group_ceiling(x->g);
+    if (x->env.limits->runs_to_end) {
+        request.ceiling = ceiling_of(x->env.engine);
     }
     request.command_work = &x->current.script_command_work;
     uint64_t commands_before = *request.command_work;
-    struct script_outcome outcome = scripts_run(cache_scripts(x->n), &request, host, c->reply);
+    struct script_outcome outcome = scripts_run(x->env.lua, &request, host, c->reply);
     /* A script's own seed usually comes from TIME. */
     if (outcome.drew_random && (!is_seeded || outcome.set_seed)) {
         execution_note_unseeded_draw(x);
     }
-    if (outcome.compile_work > 0 && x->entry != NULL) {
+    if (outcome.compile_work > 0 && in_entry(x)) {
         bool loads = host == NULL || s->class == SCRIPTS_LOADED;
-        script_table_use(table_of(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
-        left -= script_table_pays_compiling(table_of(x), s) ? (int64_t)outcome.compile_work : 0;
+        script_table_use(writable_table(x), s, !outcome.compiled ? SCRIPTS_INVALID : loads ? SCRIPTS_LOADED : s->class);
+        left -= script_table_pays_compiling(writable_table(x), s) ? (int64_t)outcome.compile_work : 0;
     }
-    costly_add_work(x->n, outcome.from_image ? 0 : outcome.compile_work);
+    report_script_compiled(x, outcome.from_image ? 0 : outcome.compile_work);
     x->current.work_left = budget <= 0 ? budget + unused : (left > 0 ? left : 0) + unused;
     x->current.needs_log |= budget - left >= TENTATIVE_WORK;
     charge_group(x, (uint64_t)(budget - left) + *request.command_work - commands_before);
@@ -442,44 +421,21 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
 static void on_abort(struct command_context *c, const struct script_call *call, enum script_abort_reason why)
 {
     struct execution *x = c->run;
-    struct ceiling_state *state = &engine_machine(x->g)->ceiling;
     if (command_lacks_entry(c)) {
         return;
     }
+    struct ceiling_state *state = &writer_of(x)->engine->ceiling;
     if (why == SCRIPT_INTERRUPTED) {
         runaways_put_error(call->sha, c->reply);
-    } else if (why != SCRIPT_PANICKED && x->limits->runs_to_end) {
+    } else if (why != SCRIPT_PANICKED && x->env.limits->runs_to_end) {
         x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
-        runaways_add(state, call, x->now_ms);
-        if (x->version >= FEATURE_BOUNDED_PAUSES) {
-            runaways_allow_for_pause(state, x->now_ms);
+        runaways_add(state, call, x->env.now_ms);
+        if (x->env.version >= FEATURE_BOUNDED_PAUSES) {
+            runaways_allow_for_pause(state, x->env.now_ms);
         }
         const char *setting = why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY";
-        ceiling_report(x, setting, call->sha);
+        report_ceiling(x, setting, call->sha);
         unit_notes_add_runaway(c, call->sha, setting);
-    }
-}
-
-/* Returns a nonzero hash of the call's arguments and of the group's number of changes. */
-static uint64_t hash_inputs(const struct command_context *c)
-{
-    uint64_t hash = c->run->g->changes;
-    for (uint32_t i = 2; i < c->argc; i++) {
-        hash = hash_bytes(hash, c->argv[i]);
-    }
-    return hash | 1;
-}
-
-/* Notices a script that wanted to write outside the log, and then does not in its entry although no data has changed.
- * It uses a clock as a source of chance, and would write too rarely if it were still tried outside the log first. */
-static void note_run(const struct command_context *c, struct stored_script *s)
-{
-    bool needs_log = c->run->current.needs_log;
-    if (c->run->entry != NULL) {
-        s->is_unrepeatable |= !needs_log && s->stopped_attempt != 0 && s->stopped_attempt == hash_inputs(c);
-        s->stopped_attempt = 0;
-    } else if (needs_log && c->run->dry_run == NULL) {
-        s->stopped_attempt = hash_inputs(c);
     }
 }
 
@@ -491,7 +447,7 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
         return false;
     }
     /* A script that is in use must not be evicted, so it renews its place in the table from time to time. */
-    if (c->run->entry == NULL && c->run->dry_run == NULL &&
+    if (!in_entry(c->run) && !c->run->is_dry_run &&
         (s->is_unrepeatable || !script_table_is_warm(table_of(c->run), s)) && command_lacks_entry(c)) {
         return false;
     }
@@ -499,7 +455,7 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
     uint32_t n_keys = call.n_keys;
     struct invocation v = {.eval = c,
                            .text = s->text,
-                           .lua = cache_scripts(c->run->n),
+                           .lua = c->run->env.lua,
                            .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
     if (flags != 0 && !v.read_only && !memory_admits_script(c, s->text, flags & SHEBANG_ALLOW_OOM)) {
@@ -514,29 +470,20 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
                                      .args = c->argv + 3 + n_keys,
                                      .n_args = c->argc - 3 - v.n_keys};
     /* A script in a transaction gets no trial, because the other commands would run without it. */
-    const struct ceiling_state *state = &engine_machine(c->run->g)->ceiling;
+    const struct ceiling_state *state = &c->run->env.engine->ceiling;
     if (runaways_exist(state, c->now_ms) && !c->nested &&
         runaways_restraint(state, &call, c->now_ms) != RESTRAINT_NONE) {
-        request.trial_work = group_ceiling(c->run->g).work / TRIAL_SHARE;
+        request.trial_work = ceiling_of(c->run->env.engine).work / TRIAL_SHARE;
     }
-    uint64_t size_before = script_is_rationed(c->run) ? space_estimate_state(c->run->g) : 0;
+    report_script_begin(c);
     enum script_abort_reason aborted =
         run_stored(c, s, request, &(struct script_host){&v, call_command, check_access}).aborted;
-    if (script_is_rationed(c->run)) {
-        script_note_growth(c->run, s, size_before, space_estimate_state(c->run->g) + v.message_bytes);
-    }
     if (aborted != SCRIPT_NOT_ABORTED) {
         on_abort(c, &call, aborted);
     }
-    note_run(c, s);
-    s->last_run = c->run->current.needs_log ? LAST_RUN_NEEDED_LOG : LAST_RUN_READ;
-    /* An error that ends the script is counted as the script's reply. */
-    slice_t reply = slice_of(c->reply->ptr + c->reply_start, c->reply->len - c->reply_start);
-    if (reply.len < v.last_error.len || !slice_eq(slice_of(reply.ptr, v.last_error.len), buf_slice(&v.last_error))) {
-        count_last_error(&v);
-    }
+    report_script_end(c, s);
     /* A transaction must not go on to write after its script has been refused. */
-    if ((v.last_limit == EXHAUSTED_MEMORY || v.last_limit == EXHAUSTED_REPLY) && reply.ptr[0] == '-' &&
+    if ((v.last_limit == EXHAUSTED_MEMORY || v.last_limit == EXHAUSTED_REPLY) && c->reply->ptr[c->reply_start] == '-' &&
         command_limits(c)->runs_to_end) {
         c->run->current.exhausted = v.last_limit;
     }
@@ -545,16 +492,15 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
     buf_fini(&v.names);
     buf_fini(&v.argv);
     buf_fini(&v.stripped);
-    buf_fini(&v.last_error);
     return aborted == SCRIPT_NOT_ABORTED;
 }
 
 void eval_command(struct command_context *c)
 {
-    if (c->run->entry == NULL) {
+    if (!in_entry(c->run)) {
         command_lacks_entry(c); /* The text has to be stored. */
     } else if (!scripts_is_too_long(c->argv[1], command_limits(c)->script_text_bytes, c->reply)) {
-        eval_run_script(c, script_table_add(table_of(c->run), c->argv[1]));
+        eval_run_script(c, script_table_add(writable_table(c->run), c->argv[1]));
     }
 }
 
@@ -571,11 +517,11 @@ void evalsha_command(struct command_context *c)
 void script_command(struct command_context *c)
 {
     struct execution *x = c->run;
-    struct script_table *table = table_of(x);
+    const struct script_table *table = table_of(x);
     bool may_write = x->current.unit->flags & UNIT_SCRIPTS;
     if (slice_ieq(c->argv[1], "EXISTS")) {
         resp_array(c->reply, c->argc - 1);
-        resp_int(c->reply, x->g->id);
+        resp_int(c->reply, x->env.group);
         for (uint32_t i = 2; i < c->argc; i++) {
             resp_int(c->reply, script_table_find(table, c->argv[i]) != NULL);
         }
@@ -585,16 +531,16 @@ void script_command(struct command_context *c)
     } else if (may_write && command_lacks_entry(c)) {
         return;
     } else if (slice_ieq(c->argv[1], "FLUSH") && may_write) {
-        script_table_clear(table);
-        scripts_forget(x->n);
+        script_table_clear(writable_table(x));
+        report_scripts_flushed(x);
         x->current.changed = true;
         x->current.reversible = false;
         resp_array(c->reply, 1);
-        resp_int(c->reply, x->g->id);
+        resp_int(c->reply, x->env.group);
     } else if (!slice_ieq(c->argv[1], "LOAD") || c->argc != 3 || !may_write) {
         command_syntax_error(c);
     } else if (!scripts_is_too_long(c->argv[2], command_limits(c)->script_text_bytes, c->reply)) {
-        struct stored_script *s = script_table_add(table, c->argv[2]);
+        struct stored_script *s = script_table_add(writable_table(x), c->argv[2]);
         if (run_stored(c, s, (struct script_request){0}, NULL).compiled) {
             resp_bulk_str(c->reply, s->sha);
         }

@@ -9,8 +9,6 @@
 
 #include "nodes/replicated/engine/execution.h"
 
-struct client_queue;
-
 enum script_info_flags {
     /* The node has looked for the unit's missing scripts in the other groups, so EVALSHA may answer NOSCRIPT. */
     SCRIPT_INFO_SEARCHED = 1,
@@ -23,11 +21,9 @@ enum script_info_flags {
     SCRIPT_INFO_LOCK_TTL = 128,
 };
 
-/* --- On a replica (scripting.c) */
-
 /* Prepares the current unit, which has UNIT_SCRIPTS. Returns UNIT_DONE if it may run, and otherwise appends the body of
  * the returned status. scripts_end_unit() must follow in either case. */
-enum unit_status scripts_begin_unit(struct execution *x, const struct batch *b, struct buf *out);
+enum unit_status scripts_begin_unit(struct execution *x, struct buf *out);
 void scripts_end_unit(struct execution *x);
 
 /* Runs the script with the keys and arguments of `c`, which is an EVAL or one of its variants.
@@ -41,20 +37,5 @@ bool eval_run_script(struct command_context *c, struct stored_script *s);
 void eval_command(struct command_context *c);
 void evalsha_command(struct command_context *c);
 void script_command(struct command_context *c);
-
-/* --- On the client's node (route_script.c) */
-
-/* Asks the groups other than `group` for the texts of concatenated SHAs, and then calls client_queue_supply_scripts().
- */
-void scripts_search(struct node *n, uint32_t group, slice_t shas, struct client_queue *q);
-
-/* A node keeps a table of script texts of its own, for EVALSHA. From cluster version 8 on it gains only well-known
- * scripts (known_scripts.h), and keeps those from before the upgrade. Both functions mark the script as recently used.
- * The result, which is NULL for an unknown SHA, is valid until the table is next added to or cleared. */
-const struct stored_script *local_script_find(struct node *n, slice_t sha);
-const struct stored_script *local_script_add(struct node *n, slice_t text);
-
-/* Clears what this node itself remembers about scripts. */
-void scripts_forget(struct node *n);
 
 #endif

@@ -6,13 +6,11 @@
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/queue_node/log/queue_log.h"
 
-struct applied_op;
-
 /* An opened stream. */
 struct stream {
-    struct key key;      /* has the type KEY_ABSENT if the name belongs to a topic of QUEUE.CREATE */
-    struct queue_sm *sm; /* for the queue_sm_* queries; changes go through stream_apply() */
-    uint64_t topic;      /* 0 if the stream does not exist */
+    struct key key;            /* has the type KEY_ABSENT if the name belongs to a topic of QUEUE.CREATE */
+    const struct queue_sm *sm; /* for the queue_sm_* queries; changes go through stream_apply() */
+    uint64_t topic;            /* 0 if the stream does not exist */
 };
 
 /* Opens a stream. If no key has the name, but this group has a topic of QUEUE.CREATE with that name, the topic is used.
@@ -63,20 +61,28 @@ bool stream_may_take_name(struct command_context *c, slice_t name);
  * so RENAMENX, MOVE and COPY must not give the name to another stream unless they may replace it. */
 bool stream_exists_without_key(struct command_context *c, slice_t name);
 
-/* The callback stream_bytes of struct cache_sm_options. */
-uint64_t stream_database_bytes(void *group, uint32_t database);
+/* Works like queue_log_read(), but also finds the messages of small streams. If `r` is NULL, it does not load any. */
+enum queue_log_got stream_read_message(const struct queue_sm *sm, struct queue_log *log, struct message_reader *r,
+                                       uint64_t topic, uint32_t partition, uint64_t offset, struct queue_message *m);
 
-/* The callbacks key_stream, has_room and has_free_room of struct queue_sm_options. `group` is a struct node_group. */
-uint64_t stream_key_root(void *group, slice_t name);
-bool stream_has_room(void *group, slice_t name, uint64_t bytes);
-bool stream_has_free_room(void *group, slice_t name, uint64_t bytes);
+/* Return the root of a stream's ID, from the value of its key or from its name. It is 0 if there is no such stream. */
+uint64_t stream_handle_root(slice_t handle);
+uint64_t stream_key_root(const struct cache_sm *store, slice_t name, uint64_t now_ms);
 
-/* The callback has_unlisted of struct cache_sm_options. */
-bool stream_may_lack_key(void *group);
+/* These implement has_room and has_free_room of struct queue_sm_options. */
+bool stream_has_room(struct cache_sm *store, slice_t name, uint64_t bytes);
+bool stream_has_free_room(const struct cache_sm *store, slice_t name, uint64_t bytes);
 
-/* Updates a key after an operation of the queue has changed or deleted the stream of that name. If the name is free and
- * has an unattached stream that was used, the key is created with this TTL, where 0 means none. */
-void stream_key_update(struct node *n, struct node_group *g, const struct applied_op *e, slice_t name, uint64_t ttl_ms);
+/* The new state of a stream's key. The item's value points to `handle`. */
+struct stream_key_update {
+    struct cache_item item;
+    uint8_t handle[sizeof(uint64_t)];
+};
+
+/* Returns true if the key must be written, after an operation of the queue has changed or deleted the stream of that
+ * name. If the name is free and has an unattached stream that was used, the key gets this TTL, where 0 means none. */
+bool stream_key_prepare_update(const struct cache_sm *store, struct queue_sm *sm, slice_t name, uint64_t now_ms,
+                               uint64_t ttl_ms, struct stream_key_update *u);
 
 extern const struct key_type_info STREAM_TYPE;
 

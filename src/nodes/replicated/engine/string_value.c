@@ -1,21 +1,20 @@
 /* Reads, stores and edits strings, whether they are held whole or in parts (string_value.h). */
 #include "nodes/replicated/engine/string_value.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/engine/execution.h"
 
 #include <string.h>
 
 enum { EDIT_WORK = 300 };
 
-static struct cache_sm *store_of(const struct command_context *c)
+static const struct cache_sm *store_of(const struct command_context *c)
 {
-    return cache_machine(c->run->g);
+    return c->run->env.keys;
 }
 
 static uint64_t whole_bytes_max(const struct execution *x)
 {
-    return bound_of(x->n->opt.bounds, BOUND_STRING_BYTES);
+    return bound_of(x->env.cluster.bounds, BOUND_STRING_BYTES);
 }
 
 /* --- Reading */
@@ -98,7 +97,7 @@ static bool reply_large(struct command_context *c, const struct key *key, uint64
     cache_get_large_ref(key->value, &range.of);
     if (!c->nested && (!can_join || (is_whole_reply && cache_large_is_streamed(&range.of)))) {
         if (c->run->line == NULL) {
-            cache_large_mark_read(cache_sm_find_large(store_of(c), key->value));
+            report_large_read(c->run, key);
         }
         cache_put_large_range(c->reply, &range);
         return true;
@@ -169,7 +168,7 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     struct cache_item item;
     struct buf value = {0};
     bool was_prepaid = c->prepaid;
-    bound_reached(c->run->n->opt.bounds, BOUND_STRING_BYTES, ref.bytes);
+    bound_reached(c->run->env.cluster.bounds, BOUND_STRING_BYTES, ref.bytes);
     cache_put_large_ref(&value, &ref);
     key->type = KEY_STRING;
     key->value = buf_slice(&value);
@@ -178,7 +177,8 @@ static void store_parts(struct command_context *c, struct key *key, const struct
     syn_assert(stored);
     c->prepaid = was_prepaid;
     buf_fini(&value);
-    cache_sm_has_room(store_of(c), database_of(key->name), 1, 0); /* The replaced value gives way if memory is short. */
+    cache_sm_has_room(writer_of(c->run)->keys, database_of(key->name), 1,
+                      0); /* The replaced value gives way if memory is short. */
     cache_sm_read(store_of(c), key->name, c->now_ms, &item, &key->position);
     key->value = item.value;
 }
@@ -188,8 +188,8 @@ bool string_store_split(struct command_context *c, struct key *key)
     if (!pay_for_parts(c, key, key->value.len, key->value.len / COPY_BYTES_PER_WORK)) {
         return false;
     }
-    struct cache_large *l = cache_sm_create_large(store_of(c), c->run->g->id, false);
-    cache_sm_extend_large(store_of(c), l, key->value.ptr, key->value.len);
+    struct cache_large *l = cache_sm_create_large(writer_of(c->run)->keys, c->run->env.group, false);
+    cache_sm_extend_large(writer_of(c->run)->keys, l, key->value.ptr, key->value.len);
     store_parts(c, key, l);
     return true;
 }
@@ -203,7 +203,8 @@ bool string_edits_in_place(const struct command_context *c, const struct key *ke
 
 static void edit_detached(const struct command_context *c, struct key *key, uint64_t offset, slice_t bytes)
 {
-    key->value = cache_sm_edit(store_of(c), &key->position, offset, bytes, c->run->n->now_ms);
+    key->value = cache_sm_edit(writer_of(c->run)->keys, &key->position, offset, bytes);
+    report_string_edited(c->run, key);
     key->detached = key->value.ptr;
 }
 
@@ -224,14 +225,14 @@ static bool begin_detached_edit(struct command_context *c, struct key *key, uint
 
 static bool begin_large_edit(struct command_context *c, struct key *key, uint64_t len, uint64_t written)
 {
-    struct cache_sm *store = store_of(c);
-    struct cache_large *old = key->large ? cache_sm_find_large(store, key->value) : NULL;
+    struct cache_sm *store = writer_of(c->run)->keys;
+    struct cache_large *old = key->large ? cache_sm_editable_large(store, key->value) : NULL;
     bool moves = old != NULL && cache_large_ref_of(old).number & CACHE_LARGE_EDITABLE && !cache_large_is_shared(old);
     uint64_t old_len = string_length(key), copied = written + len - (moves ? old_len : 0);
     if (!pay_for_parts(c, key, len, EDIT_WORK + copied / COPY_BYTES_PER_WORK)) {
         return false;
     }
-    struct cache_large *l = cache_sm_create_large(store, c->run->g->id, true);
+    struct cache_large *l = cache_sm_create_large(store, c->run->env.group, true);
     if (moves) {
         cache_sm_move_large(store, l, old);
     }
@@ -256,7 +257,7 @@ bool string_begin_edit(struct command_context *c, struct key *key, uint64_t len,
 void string_overwrite(struct command_context *c, struct key *key, uint64_t offset, slice_t bytes)
 {
     if (key->large) {
-        cache_large_write(cache_sm_find_large(store_of(c), key->value), offset, bytes);
+        cache_large_write(cache_sm_editable_large(writer_of(c->run)->keys, key->value), offset, bytes);
     } else {
         edit_detached(c, key, offset, bytes);
     }

@@ -23,6 +23,9 @@ enum batch_flags {
     BATCH_MAY_USE_LEASE = 128,
 };
 
+/* In cluster version 8, a read may have a reply of this size. */
+enum { LONG_REPLY_BYTES_MAX = 32 * 1024 * 1024 };
+
 /* A batch's reply begins with the log index and the length of the results. */
 enum { BATCH_REPLY_HEAD_BYTES = sizeof(uint64_t) + sizeof(uint32_t) };
 

@@ -1,19 +1,17 @@
-/* Writes and logs the notes of a unit's result (unit_notes.h). What is noted is part of the cluster version. */
+/* Writes the notes of a unit's result (unit_notes.h). What is noted is part of the cluster version. */
 #include "nodes/replicated/engine/unit_notes.h"
 
-#include "nodes/doors/auth/audit.h"
-#include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
 #include "utils/database.h"
 
-enum { NOTE_ARGUMENTS = 6, NOTE_ARGUMENT_BYTES = 300, TOPIC_NOTES_BYTES = 4096 };
+enum { NOTE_ARGUMENT_BYTES = 300, TOPIC_NOTES_BYTES = 4096 };
 
 /* Adds a note, unless the unit has an equal one. That bounds the notes of flushes, which have no arguments. */
 static void add_note(const struct command_context *c, const slice_t *argv, uint32_t argc)
 {
     struct execution *x = c->run;
     struct buf note = {0};
-    bool adds = x->entry != NULL && x->version >= FEATURE_SCRIPT_CONTROL;
+    bool adds = in_entry(x) && x->env.version >= FEATURE_SCRIPT_CONTROL;
     step_put_command(&note, c->db, 0, argv, argc);
     for (struct reader r = reader_of(buf_slice(&x->notes)); adds && reader_left(&r) > 0;) {
         adds = !slice_eq(reader_bytes(&r), buf_slice(&note));
@@ -33,7 +31,7 @@ static bool drops_messages(const struct command_context *c, slice_t reply)
                  (strcmp(name, "XDELEX") == 0 && c->argc > 5) ||
                  (strcmp(name, "XGROUP") == 0 && (slice_ieq(c->argv[1], "SETID") || slice_ieq(c->argv[1], "DESTROY")));
     return drops && !slice_eq(reply, SLICE_LIT(":0\r\n")) &&
-           queue_sm_topic_without_key(queue_machine(c->run->g)->sm, c->argv[c->cmd->names[0].first], &config) != 0 &&
+           queue_sm_topic_without_key(c->run->env.queue, c->argv[c->cmd->names[0].first], &config) != 0 &&
            !config.stream;
 }
 
@@ -62,31 +60,4 @@ void unit_notes_add_command(const struct command_context *c)
 void unit_notes_add_runaway(const struct command_context *c, const char *sha, const char *setting)
 {
     add_note(c, (slice_t[]){SLICE_LIT("EVALSHA"), slice_str(sha), slice_str(setting)}, 3);
-}
-
-void unit_notes_log(struct node *n, uint32_t group, slice_t notes, slice_t who)
-{
-    for (struct reader r = reader_of(notes); reader_left(&r) > 0;) {
-        struct reader note = reader_of(reader_bytes(&r));
-        struct step s;
-        bool valid = step_next(&note, &s) && s.kind == STEP_COMMAND && s.argc <= NOTE_ARGUMENTS;
-        const struct command *cmd = valid ? engine_find_command(n, s.few[0]) : NULL;
-        if (cmd == NULL) {
-            return;
-        }
-        struct buf client = {0}, what = {0};
-        buf_append_slice(&client, who);
-        audit_database(&client, s.db);
-        if (cmd->traits & TRAIT_RUNS_SCRIPT && s.argc == 3) {
-            buf_printf(&what, "script %.*s reached %.*s, and was sent by", shown_length(s.few[1]),
-                       (const char *)s.few[1].ptr, shown_length(s.few[2]), (const char *)s.few[2].ptr);
-            buf_append_slice(&what, buf_slice(&client));
-            node_log_text(n, LOG_WARN, ABOUT_GROUP(CEILING, group), buf_slice(&what));
-        } else {
-            audit_what(&what, &(struct call){.cmd = cmd, .argv = s.few, .argc = s.argc});
-            audit_write(n, SLICE_NONE, buf_slice(&client), buf_slice(&what));
-        }
-        buf_fini(&client);
-        buf_fini(&what);
-    }
 }

@@ -7,13 +7,12 @@
 
 #include "nodes/replicated/engine/execution.h"
 
+enum { NOTE_ARGUMENTS = 6 };
+
 /* Notes a command that has just run, if it needs an audit line that the client's node does not write by itself. */
 void unit_notes_add_command(const struct command_context *c);
 
 /* Notes that a script was stopped at the limit that `setting` names. */
 void unit_notes_add_runaway(const struct command_context *c, const char *sha, const char *setting);
-
-/* Logs the notes of a result, up to the first malformed one. `who` comes from audit_who(). */
-void unit_notes_log(struct node *n, uint32_t group, slice_t notes, slice_t who);
 
 #endif

@@ -1,7 +1,10 @@
 /* Creates, snapshots and restores the replicated state of the command engine (engine_machine.h). */
 #include "nodes/replicated/machine/engine_machine.h"
 
+#include "nodes/service_ids.h"
 #include "utils/alloc.h"
+#include "utils/database.h"
+#include "utils/mutant.h"
 
 #include <stdlib.h>
 
@@ -17,13 +20,11 @@ enum {
 /* The values of engine_machine.table for the last two tables. */
 enum { HANDOVER_TABLE = DEDUP_TABLES + SCRIPTS_INVALID, UPLOAD_TABLE };
 
-static void *create(struct node *n, uint32_t group)
+struct engine_machine *engine_machine_new(const struct bounds *bounds, uint64_t hash_key, bool no_dedup)
 {
-    const struct bounds *bounds = n->opt.bounds;
     struct engine_machine *m = xcalloc(1, sizeof *m);
-    (void)group;
-    m->no_dedup = consensus_is_bft(n->opt.protocol);
-    dedup_init(&m->dedup, n->hash_key, bound_of(bounds, BOUND_IDEM_MS), (uint32_t)bound_of(bounds, BOUND_IDEM_ENTRIES));
+    m->no_dedup = no_dedup;
+    dedup_init(&m->dedup, hash_key, bound_of(bounds, BOUND_IDEM_MS), (uint32_t)bound_of(bounds, BOUND_IDEM_ENTRIES));
     m->dedup.bounds = bounds;
     dedup_join(&m->dedup, &m->snap_writer, 1, REC_ORIGIN);
     script_table_init(&m->scripts, &m->snap_writer, 1 + DEDUP_TABLES);
@@ -32,7 +33,7 @@ static void *create(struct node *n, uint32_t group)
     return m;
 }
 
-static void destroy(void *machine)
+void engine_machine_free(void *machine)
 {
     struct engine_machine *m = machine;
     snap_abort(&m->snap_writer);
@@ -45,20 +46,20 @@ static void destroy(void *machine)
     free(m);
 }
 
-static uint64_t digest(const void *machine)
+uint64_t engine_machine_digest(const void *machine)
 {
     const struct engine_machine *m = machine;
     return m->digest ^ policy_table_hash(&m->policies) ^ m->scripts.digest ^ m->ceiling.digest;
 }
 
 /* Resets the digest to 1, or leaves it 0, which marks an empty machine. */
-static void reset_digest(void *machine)
+void engine_machine_reset_digest(void *machine)
 {
     struct engine_machine *m = machine;
     m->digest = m->digest != 0;
 }
 
-static uint64_t state_hash(const void *machine)
+uint64_t engine_machine_state_hash(const void *machine)
 {
     const struct engine_machine *m = machine;
     return dedup_hash(&m->dedup) ^ policy_table_hash(&m->policies) ^ script_table_hash(&m->scripts) ^
@@ -66,7 +67,7 @@ static uint64_t state_hash(const void *machine)
            expired_moves_hash(&m->expired_moves);
 }
 
-static uint64_t snapshot_bytes(const void *machine)
+uint64_t engine_machine_snapshot_bytes(const void *machine)
 {
     const struct engine_machine *m = machine;
     return m->dedup.n_records * sizeof(struct record) + m->dedup.n_idems * sizeof(struct idem) +
@@ -74,7 +75,7 @@ static uint64_t snapshot_bytes(const void *machine)
            m->uploads.bytes;
 }
 
-static void begin_snapshot(void *machine, uint32_t version, struct buf *head, struct buf *files)
+void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *head, struct buf *files)
 {
     struct engine_machine *m = machine;
     (void)version, (void)head, (void)files;
@@ -118,7 +119,7 @@ static bool write_table(struct engine_machine *m, size_t bytes)
                                    : script_table_write(&m->scripts, m->table - DEDUP_TABLES, bytes);
 }
 
-static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
+bool engine_machine_snapshot_step(void *machine, size_t bytes, struct buf *out, uint8_t *id)
 {
     struct engine_machine *m = machine;
     struct snap_writer *writer = &m->snap_writer;
@@ -134,7 +135,7 @@ static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t 
     return snap_drain(writer, bytes, out);
 }
 
-static void abort_snapshot(void *m)
+void engine_machine_snapshot_abort(void *m)
 {
     snap_abort(&((struct engine_machine *)m)->snap_writer);
 }
@@ -175,35 +176,25 @@ static bool load(void *arg, uint8_t kind, slice_t body)
     return m->end ? body.len == 0 : kind < REC_END && dedup_restore(&m->dedup, kind - REC_ORIGIN, body, m->now_ms);
 }
 
-static bool restore_piece(void *m, uint8_t id, slice_t bytes)
+bool engine_machine_restore_piece(void *m, uint8_t id, slice_t bytes)
 {
     (void)id;
     return record_reader_feed(&((struct engine_machine *)m)->in, bytes, load, m);
 }
 
-static bool restore_end(void *machine)
+bool engine_machine_restore_end(void *machine)
 {
     const struct engine_machine *m = machine;
     return m->head == m->end && record_reader_done(&m->in);
 }
 
-static bool is_ahead(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
+bool engine_machine_is_ahead(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms)
 {
     (void)index, (void)downtime_ms;
     return ((const struct engine_machine *)m)->now_ms > log_ms;
 }
 
-const struct machine_ops ENGINE_MACHINE = {
-    .create = create,
-    .free = destroy,
-    .digest = digest,
-    .state_hash = state_hash,
-    .snapshot_bytes = snapshot_bytes,
-    .reset_digest = reset_digest,
-    .snapshot_begin = begin_snapshot,
-    .snapshot_step = step_snapshot,
-    .snapshot_abort = abort_snapshot,
-    .restore_piece = restore_piece,
-    .restore_end = restore_end,
-    .is_ahead = is_ahead,
-};
+enum eviction_policy key_policy(const struct engine_machine *m, slice_t key)
+{
+    return policy_table_lookup(&m->policies, MUTANT("EVICTION_DATABASE") ? 1 : database_of(key));
+}

@@ -10,7 +10,6 @@
 #include "nodes/replicated/machine/policy_table.h"
 #include "nodes/replicated/machine/script_table.h"
 #include "nodes/replicated/machine/upload_table.h"
-#include "nodes/node_state.h"
 #include "nodes/state_machine/dedup.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "nodes/state_machine/snapshot_writer.h"
@@ -36,14 +35,22 @@ struct engine_machine {
     bool no_dedup;
 };
 
-extern const struct machine_ops ENGINE_MACHINE;
+struct engine_machine *engine_machine_new(const struct bounds *bounds, uint64_t hash_key, bool no_dedup);
 
-/* Implements service.split (engine_split.c). */
-void engine_split(struct group_split *s);
+/* Returns the eviction policy that replicas enforce for a key. */
+enum eviction_policy key_policy(const struct engine_machine *m, slice_t key);
 
-static inline struct engine_machine *engine_machine(const struct node_group *g)
-{
-    return g->machine[SERVICE_ENGINE];
-}
+/* These implement struct machine_ops (service.h). */
+void engine_machine_free(void *machine);
+uint64_t engine_machine_digest(const void *machine);
+uint64_t engine_machine_state_hash(const void *machine);
+uint64_t engine_machine_snapshot_bytes(const void *machine);
+void engine_machine_reset_digest(void *machine);
+void engine_machine_snapshot_begin(void *machine, uint32_t version, struct buf *head, struct buf *files);
+bool engine_machine_snapshot_step(void *machine, size_t bytes, struct buf *out, uint8_t *id);
+void engine_machine_snapshot_abort(void *m);
+bool engine_machine_restore_piece(void *m, uint8_t id, slice_t bytes);
+bool engine_machine_restore_end(void *machine);
+bool engine_machine_is_ahead(const void *m, uint64_t index, uint64_t log_ms, uint64_t downtime_ms);
 
 #endif

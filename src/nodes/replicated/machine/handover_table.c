@@ -51,9 +51,9 @@ static bool has_id(const struct map_node *node, const void *key)
     return id->origin == other->origin && id->seq == other->seq;
 }
 
-struct handover *handover_table_find(struct handover_table *t, struct request_id id)
+struct handover *handover_table_find(const struct handover_table *t, struct request_id id)
 {
-    struct map_node *node = map_find(&t->by_id, request_id_hash(id), &id, has_id);
+    struct map_node *node = map_find((struct map *)&t->by_id, request_id_hash(id), &id, has_id);
     return node != NULL ? CONTAINER_OF(node, struct handover, by_id) : NULL;
 }
 

@@ -44,7 +44,7 @@ void handover_table_init(struct handover_table *t, struct snap_writer *writer, u
 void handover_table_fini(struct handover_table *t);
 
 /* Returns the handover with this ID, or NULL. */
-struct handover *handover_table_find(struct handover_table *t, struct request_id id);
+struct handover *handover_table_find(const struct handover_table *t, struct request_id id);
 
 /* Returns true if no further handover may be added. */
 bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version);

@@ -5,6 +5,8 @@
 #include "utils/settings/eviction_policy.h"
 #include "utils/settings/key_event_classes.h"
 
+#include <string.h>
+
 struct policy_table {
     uint64_t version;                 /* grows with every change; 0 if there has been none */
     struct policy_choices configured; /* from the setting MAXMEMORY_POLICY */
@@ -44,5 +46,10 @@ bool policy_table_read_changes(struct reader *r, struct policy_table *t);
 
 /* Returns a hash of the table, which is 0 while its version is 0. */
 uint64_t policy_table_hash(const struct policy_table *t);
+
+static inline bool policy_choices_equal(const struct policy_choices *a, const struct policy_choices *b)
+{
+    return memcmp(a->of, b->of, sizeof a->of) == 0;
+}
 
 #endif

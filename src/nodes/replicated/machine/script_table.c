@@ -97,13 +97,13 @@ static bool has_sha(const struct map_node *node, const void *sha)
     return memcmp(CONTAINER_OF(node, struct stored_script, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
 }
 
-static struct stored_script *find_lower_case(struct script_table *t, const char *sha)
+static struct stored_script *find_lower_case(const struct script_table *t, const char *sha)
 {
-    struct map_node *node = map_find(&t->by_sha, script_sha_hash(sha), sha, has_sha);
+    struct map_node *node = map_find((struct map *)&t->by_sha, script_sha_hash(sha), sha, has_sha);
     return node != NULL ? CONTAINER_OF(node, struct stored_script, by_sha) : NULL;
 }
 
-struct stored_script *script_table_find(struct script_table *t, slice_t sha)
+struct stored_script *script_table_find(const struct script_table *t, slice_t sha)
 {
     if (t->by_sha.count == 0 || sha.len != SCRIPT_SHA_BYTES) {
         return NULL;

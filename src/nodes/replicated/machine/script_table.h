@@ -27,7 +27,7 @@ struct stored_script {
     enum last_run last_run; /* on this replica; a hint that is not replicated */
     /* By how much its runs have enlarged the data since this group_space.rationed_from. Neither is replicated. */
     uint64_t grown_bytes, grown_from;
-    /* These two are not replicated either. See note_run() in scripting.c. */
+    /* These two are not replicated either. See note_run() in keyspace/host/script_calls.c. */
     uint64_t stopped_attempt;
     bool is_unrepeatable;
     slice_t text;
@@ -55,7 +55,7 @@ void script_table_fini(struct script_table *t);
 
 /* Returns the script with this SHA-1, in upper or lower case, or NULL. It stays valid until the table is trimmed or
  * cleared. */
-struct stored_script *script_table_find(struct script_table *t, slice_t sha);
+struct stored_script *script_table_find(const struct script_table *t, slice_t sha);
 
 /* Returns the script with this text. A new one is added as SCRIPTS_EVALUATED. */
 struct stored_script *script_table_add(struct script_table *t, slice_t text);

@@ -1,7 +1,6 @@
 /* Executes the pops that are attached to a batch (attached_pops.h). Everything here is deterministic. */
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/machine/engine_machine.h"
 #include "utils/alloc.h"
@@ -30,9 +29,9 @@ static bool has_name(const struct map_node *node, const void *name)
     return slice_eq(CONTAINER_OF(node, struct attached_key, by_name)->name, *(const slice_t *)name);
 }
 
-static struct attached_key *find_key(const struct node *n, struct attached_pops *a, slice_t name)
+static struct attached_key *find_key(uint64_t hash_key, struct attached_pops *a, slice_t name)
 {
-    struct map_node *node = map_find(&a->by_name, hash_bytes(n->hash_key, name), &name, has_name);
+    struct map_node *node = map_find(&a->by_name, hash_bytes(hash_key, name), &name, has_name);
     return node != NULL ? CONTAINER_OF(node, struct attached_key, by_name) : NULL;
 }
 
@@ -43,7 +42,7 @@ static bool next_key(struct reader *r, struct attached_key *key)
     return r->ok;
 }
 
-struct attached_pops *attached_pops_new(const struct node *n, slice_t encoded)
+struct attached_pops *attached_pops_new(uint64_t hash_key, slice_t encoded)
 {
     struct attached_key key;
     size_t count = 0;
@@ -53,10 +52,10 @@ struct attached_pops *attached_pops_new(const struct node *n, slice_t encoded)
     struct attached_pops *a = xcalloc(1, sizeof *a + count * sizeof key);
     map_init(&a->by_name);
     for (struct reader r = reader_of(encoded); next_key(&r, &key);) {
-        if (find_key(n, a, key.name) == NULL) {
+        if (find_key(hash_key, a, key.name) == NULL) {
             struct attached_key *added = &a->keys[a->by_name.count];
             *added = key;
-            map_insert(&a->by_name, &added->by_name, hash_bytes(n->hash_key, key.name));
+            map_insert(&a->by_name, &added->by_name, hash_bytes(hash_key, key.name));
         }
     }
     return a;
@@ -85,7 +84,7 @@ static bool take_pop(const struct execution *x, struct attached_key *key, slice_
 {
     struct cache_item item;
     struct store_position position;
-    cache_sm_read(cache_machine(x->g), key->name, x->now_ms, &item, &position);
+    cache_sm_read(x->env.keys, key->name, x->env.now_ms, &item, &position);
     enum key_type type = item.exists ? KEY_STRING + item.type : KEY_ABSENT;
     struct reader *pops = type == KEY_LIST ? &key->list_pops : type == KEY_ZSET ? &key->zset_pops : NULL;
     while (pops != NULL && pops->ok && reader_left(pops) > 0) {
@@ -94,7 +93,7 @@ static bool take_pop(const struct execution *x, struct attached_key *key, slice_
         struct step s;
         struct request_id id;
         if (step_next(pops, &s) && s.kind == STEP_HANDOVER && wants_zset == (type == KEY_ZSET) &&
-            read_id(s.bytes, &id) && handover_table_find(&engine_machine(x->g)->handovers, id) == NULL) {
+            read_id(s.bytes, &id) && handover_table_find(&x->env.engine->handovers, id) == NULL) {
             *step = slice_of(start, (size_t)(pops->p - start));
             *op = s.bytes;
             return true;
@@ -107,7 +106,7 @@ static bool take_pop(const struct execution *x, struct attached_key *key, slice_
 static void run_pop(struct execution *x, const struct batch *b, struct executed_pop *pop, slice_t step, int64_t work)
 {
     struct attached_pops *a = x->attached;
-    const struct bounds *bounds = x->n->opt.bounds;
+    const struct bounds *bounds = x->env.cluster.bounds;
     struct unit u = {.steps = step};
     struct unit_result result;
     size_t written = x->other_writes.len;
@@ -115,7 +114,9 @@ static void run_pop(struct execution *x, const struct batch *b, struct executed_
     buf_clear(&a->result);
     execute_unit(x, b, &a->result);
     x->current.unit = NULL;
-    execution_note_cause(x, written);
+    if (x->other_writes.len > written) {
+        report_writes(x, written);
+    }
     struct reader r = reader_of(buf_slice(&a->result));
     bool done = unit_result_next(&r, u.flags, &result) && result.status == UNIT_DONE && result.body.ptr[0] != POP_AGAIN;
     if (done) {
@@ -137,7 +138,7 @@ uint64_t attached_pops_serve(struct execution *x, const struct batch *b, size_t 
     while (written < x->other_writes.len && !a->stopped) {
         slice_t name =
             slice_of(x->other_writes.ptr + written + sizeof(uint32_t), le32_get(x->other_writes.ptr + written));
-        struct attached_key *key = find_key(x->n, a, name);
+        struct attached_key *key = find_key(x->env.hash_key, a, name);
         written += sizeof(uint32_t) + name.len;
         for (slice_t step; key != NULL && !a->stopped && take_pop(x, key, &step, &pop.op);) {
             run_pop(x, b, &pop, step, pop_work);

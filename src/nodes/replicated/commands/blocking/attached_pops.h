@@ -9,7 +9,7 @@
 struct attached_pops;
 
 /* Indexes the attached pops of an entry, and borrows their bytes. Whatever is malformed in them is ignored. */
-struct attached_pops *attached_pops_new(const struct node *n, slice_t encoded);
+struct attached_pops *attached_pops_new(uint64_t hash_key, slice_t encoded);
 void attached_pops_free(struct attached_pops *take_a);
 
 /* Executes the pops in x->attached for which a unit has brought elements. It must be called after every unit of the

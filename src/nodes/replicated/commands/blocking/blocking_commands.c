@@ -2,6 +2,7 @@
  * they never wait. Their handler, which makes a client wait, is in blocked_clients.c. */
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
 
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/lists/list_pops.h"
@@ -86,8 +87,8 @@ bool blocking_pop_parse(struct command_context *c, struct blocking_pop *pop)
     return (!moves || parse_move(c, pop)) && parse_timeout(c, c->argv[c->argc - 1], &pop->timeout_ms);
 }
 
-bool blocking_pop_decode(struct node *n, slice_t step, struct step_arguments *args, struct command_context *c,
-                         struct blocking_pop *pop)
+bool blocking_pop_decode(struct engine_caches *caches, slice_t step, struct step_arguments *args,
+                         struct command_context *c, struct blocking_pop *pop)
 {
     struct reader r = reader_of(step);
     struct step s;
@@ -96,7 +97,7 @@ bool blocking_pop_decode(struct node *n, slice_t step, struct step_arguments *ar
         return false;
     }
     step_arguments_init(args, &s);
-    c->cmd = engine_find_command(n, args->argv[0]);
+    c->cmd = engine_caches_find_command(caches, args->argv[0]);
     c->argv = args->argv;
     c->argc = s.argc;
     c->db = s.db;

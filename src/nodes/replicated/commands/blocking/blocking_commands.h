@@ -3,6 +3,7 @@
 #define SYN_NODES_REPLICATED_COMMANDS_BLOCKING_BLOCKING_COMMANDS_H
 
 #include "nodes/replicated/engine/collection.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/unit.h"
 
 struct blocking_pop {
@@ -23,8 +24,8 @@ bool blocking_pop_parse(struct command_context *c, struct blocking_pop *pop);
 
 /* Decodes the command step of a blocking pop into `c`, whose reply must be set, and parses it. Returns false if it is
  * anything else or invalid. In either case the caller must free `args` with step_arguments_fini(). */
-bool blocking_pop_decode(struct node *n, slice_t step, struct step_arguments *args, struct command_context *c,
-                         struct blocking_pop *pop);
+bool blocking_pop_decode(struct engine_caches *caches, slice_t step, struct step_arguments *args,
+                         struct command_context *c, struct blocking_pop *pop);
 
 /* Opens the first of the keys that is not empty for writing. Returns false if there is none, or with an error in the
  * reply. */

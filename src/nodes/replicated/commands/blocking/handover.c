@@ -4,8 +4,6 @@
 
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
-#include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/write_cause.h"
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
 #include "nodes/replicated/engine/execution.h"
@@ -65,13 +63,13 @@ void handover_put_report(struct buf *op, enum handover_action action, struct req
 /* Returns true if the entry may act for this pop. Under PBFT only the process of the client's node may. */
 static bool may_act_for(const struct execution *x, struct request_id id)
 {
-    return x->entry->requester == 0 || origin_is(id.origin, x->entry->origin);
+    return entry_of(x)->requester == 0 || origin_is(id.origin, entry_of(x)->origin);
 }
 
 /* Returns how far key time is ahead of log time. */
 static uint64_t downtime_ms(const struct command_context *c)
 {
-    return cache_sm_downtime(cache_machine(c->run->g));
+    return cache_sm_downtime(c->run->env.keys);
 }
 
 /* --- Popping */
@@ -93,7 +91,8 @@ static bool name_aside_key(struct command_context *c, slice_t key, struct buf *n
         buf_append_str(name, tagged ? "{" : "");
         buf_append_slice(name, key);
         buf_append_str(name, tagged ? "}:undelivered" : ":undelivered");
-        if (KEY_FITS(command_limits(c), buf_slice(name)) && cache_group(c->run->n, buf_slice(name)) == c->run->g->id &&
+        if (KEY_FITS(command_limits(c), buf_slice(name)) &&
+            execution_group_of(c->run, SERVICE_CACHE, buf_slice(name)) == c->run->env.group &&
             database_of(buf_slice(name)) == database_of(key)) {
             return true;
         }
@@ -156,8 +155,8 @@ static enum pop_outcome run_pop(struct pop_context *p)
     if (p->handover.reply.len == 0 || p->handover.reply.ptr[0] == '-') {
         return p->handover.reply.len == 0 ? POP_AGAIN : POP_FAILED;
     }
-    p->handover.due_ms = p->c.run->entry->time_ms + handover_lease_ms(p->handover.reply.len);
-    handover_table_add(&engine_machine(p->c.run->g)->handovers, &p->handover);
+    p->handover.due_ms = entry_of(p->c.run)->time_ms + handover_lease_ms(p->handover.reply.len);
+    handover_table_add(&writer_of(p->c.run)->engine->handovers, &p->handover);
     return POP_TAKEN;
 }
 
@@ -167,7 +166,7 @@ static void serve_successors(struct pop_context *p, struct request_id id, const 
                              uint32_t count, struct buf *out)
 {
     struct execution *x = p->c.run;
-    struct engine_machine *m = engine_machine(x->g);
+    struct engine_machine *m = writer_of(x)->engine;
     size_t start = out->len - first->reply.len;
     bool has_popped = p->handover.reply.len > 0;
     p->is_successor = true;
@@ -176,11 +175,12 @@ static void serve_successors(struct pop_context *p, struct request_id id, const 
         p->handover.id = id;
         struct handover *existing = handover_table_find(&m->handovers, id);
         if (existing != NULL && existing->index == first->index) {
-            handover_table_renew(&m->handovers, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
+            handover_table_renew(&m->handovers, existing,
+                                 entry_of(x)->time_ms + handover_lease_ms(existing->reply.len));
             buf_append_slice(out, existing->reply);
         } else if (has_popped && existing == NULL &&
                    (p->pop.destination == NULL || !expired_moves_contain(&m->expired_moves, id)) &&
-                   !handover_table_is_full(&m->handovers, x->version) && run_pop(p) == POP_TAKEN) {
+                   !handover_table_is_full(&m->handovers, x->env.version) && run_pop(p) == POP_TAKEN) {
             buf_append_slice(out, p->handover.reply);
         } else {
             return;
@@ -190,7 +190,7 @@ static void serve_successors(struct pop_context *p, struct request_id id, const 
 
 static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
 {
-    struct handover_table *table = &engine_machine(x->g)->handovers;
+    struct handover_table *table = &writer_of(x)->engine->handovers;
     struct request_id id = request_id_read(r);
     uint64_t term = reader_u64(r);
     uint8_t flags = reader_u8(r);
@@ -198,22 +198,22 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     struct step_arguments args;
     struct pop_context p = {.c = {.reply = &reply, .proto = flags & POP_RESP3 ? 3 : 2, .run = x},
                             .takes_nothing = flags & POP_TAKE_NOTHING};
-    struct pop_result result = {POP_AGAIN, x->entry->index, .wall_ms = x->wall_ms};
-    bool valid =
-        blocking_pop_decode(x->n, slice_of(r->p, reader_left(r)), &args, &p.c, &p.pop) && r->ok && may_act_for(x, id);
+    struct pop_result result = {POP_AGAIN, entry_of(x)->index, .wall_ms = x->env.wall_ms};
+    bool valid = blocking_pop_decode(x->env.caches, slice_of(r->p, reader_left(r)), &args, &p.c, &p.pop) && r->ok &&
+                 may_act_for(x, id);
     /* A later leader may already have served the waiter that an earlier one chose. */
-    bool current = valid && (term == 0 || term == x->entry->term);
+    bool current = valid && (term == 0 || term == entry_of(x)->term);
     struct handover *existing = current ? handover_table_find(table, id) : NULL;
     if (existing != NULL) {
-        handover_table_renew(table, existing, x->entry->time_ms + handover_lease_ms(existing->reply.len));
-        result = (struct pop_result){POP_TAKEN, existing->index, x->wall_ms, .reply = existing->reply};
+        handover_table_renew(table, existing, entry_of(x)->time_ms + handover_lease_ms(existing->reply.len));
+        result = (struct pop_result){POP_TAKEN, existing->index, x->env.wall_ms, .reply = existing->reply};
     } else if (current && p.pop.destination != NULL &&
-               expired_moves_contain(&engine_machine(x->g)->expired_moves, id)) {
+               expired_moves_contain(&writer_of(x)->engine->expired_moves, id)) {
         result.outcome = POP_FAILED;
         result.reply = SLICE_LIT("-UNCERTAIN an element was moved, but its reply did not reach this node in time: look "
                                  "at the destination\r\n");
-    } else if (current &&
-               (p.takes_nothing ? x->version >= FEATURE_POP_CHECKS : !handover_table_is_full(table, x->version))) {
+    } else if (current && (p.takes_nothing ? x->env.version >= FEATURE_POP_CHECKS
+                                           : !handover_table_is_full(table, x->env.version))) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         x->current.cause = write_cause(id, 0);
         result.outcome = run_pop(&p);
@@ -222,7 +222,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
     if (valid) {
         pop_result_put(out, &result);
     }
-    if (result.outcome == POP_TAKEN && x->version >= FEATURE_PIPELINED_POPS) {
+    if (result.outcome == POP_TAKEN && x->env.version >= FEATURE_PIPELINED_POPS) {
         serve_successors(&p, id, &result, flags / POP_SUCCESSOR, out);
     }
     step_arguments_fini(&args);
@@ -345,7 +345,7 @@ static bool put_back(struct execution *x, const struct handover *h, bool maybe_d
 
 static bool execute_report(struct execution *x, enum handover_action action, struct reader *r, struct buf *out)
 {
-    struct handover_table *table = &engine_machine(x->g)->handovers;
+    struct handover_table *table = &writer_of(x)->engine->handovers;
     bool returned = false;
     if (action == HANDOVER_CONFIRM ? reader_left(r) % REPORT_ITEM_BYTES != 0 : reader_left(r) != REPORT_ITEM_BYTES) {
         return false;
@@ -354,10 +354,10 @@ static bool execute_report(struct execution *x, enum handover_action action, str
         struct handover *h = handover_table_find(table, request_id_read(r));
         uint64_t index = reader_u64(r);
         if (h != NULL && h->index == index &&
-            (action == HANDOVER_EXPIRE ? h->due_ms <= x->entry->time_ms : may_act_for(x, h->id))) {
+            (action == HANDOVER_EXPIRE ? h->due_ms <= entry_of(x)->time_ms : may_act_for(x, h->id))) {
             returned = action != HANDOVER_CONFIRM && put_back(x, h, action == HANDOVER_EXPIRE);
-            if (action == HANDOVER_EXPIRE && h->flags & HANDOVER_MOVED && x->version >= FEATURE_LATE_REQUESTS) {
-                expired_moves_add(&engine_machine(x->g)->expired_moves, h->id);
+            if (action == HANDOVER_EXPIRE && h->flags & HANDOVER_MOVED && x->env.version >= FEATURE_LATE_REQUESTS) {
+                expired_moves_add(&writer_of(x)->engine->expired_moves, h->id);
             }
             handover_table_remove(table, h);
         }
@@ -370,7 +370,7 @@ bool handover_execute(struct execution *x, slice_t op, struct buf *out)
 {
     struct reader r = reader_of(op);
     uint8_t action = reader_u8(&r);
-    if (x->entry == NULL || action < HANDOVER_POP || action > HANDOVER_EXPIRE) {
+    if (!in_entry(x) || action < HANDOVER_POP || action > HANDOVER_EXPIRE) {
         return false;
     }
     return action == HANDOVER_POP ? execute_pop(x, &r, out) : execute_report(x, action, &r, out);

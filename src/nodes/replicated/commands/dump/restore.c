@@ -3,7 +3,6 @@
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/dump/dump.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/keys/expire.h"
 #include "nodes/replicated/engine/collection.h"
@@ -135,11 +134,11 @@ static bool restore_collection(struct restore *r, enum key_type type)
 static bool belongs_here(struct restore *r, enum rdb_type type)
 {
     const struct execution *x = r->c->run;
-    uint8_t service = type == RDB_STREAM ? x->n->layout.stream_service : SERVICE_CACHE;
-    return (x->n->layout.all & layout_service_bit(service_by_id(service)) &&
-            node_name_group(x->n, service, r->key.name) == x->g->id) ||
+    uint8_t service = type == RDB_STREAM ? x->env.cluster.layout->stream_service : SERVICE_CACHE;
+    return (!(x->env.cluster.layout->missing >> service & 1) &&
+            execution_group_of(x, service, r->key.name) == x->env.group) ||
            command_error(r->c, "NOSERVICE", "this type of key needs nodes with NODE_TYPE=%s: nothing was done",
-                         service_by_id(service)->node_type);
+                         layout_node_type(service));
 }
 
 static bool restore_value(struct restore *r)
@@ -163,7 +162,7 @@ static bool restore_payload(struct restore *r)
 {
     struct command_context *c = r->c;
     struct key argument = {.type = KEY_STRING, .value = c->argv[PAYLOAD_ARG], .large = c->large_arg == PAYLOAD_ARG};
-    if (argument.large && !cache_sm_has_large(cache_machine(c->run->g), argument.value)) {
+    if (argument.large && !cache_sm_has_large(c->run->env.keys, argument.value)) {
         return command_error(c, "BUSY",
                              "parts of the payload are no longer in memory: nothing was done, send it again");
     }
@@ -238,8 +237,8 @@ static void restore_command(struct command_context *c)
     }
     resp_simple(c->reply, "OK");
     if (!r.is_absent) {
-        eviction_key_restored(c->run->n, r.key.name, o.idle_s > 0 ? (uint64_t)o.idle_s : 0,
-                              o.frequency > 0 ? (uint8_t)o.frequency : 0);
+        report_key_restored(c->run, r.key.name, o.idle_s > 0 ? (uint64_t)o.idle_s : 0,
+                            o.frequency > 0 ? (uint8_t)o.frequency : 0);
         key_event(c, r.key.name, KEY_ANY, "restore");
     } else if (r.key.type != KEY_ABSENT && key_delete(c, &r.key)) {
         key_event(c, r.key.name, KEY_ANY, "del");

@@ -5,6 +5,7 @@
  */
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "rdb/hll.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/string_value.h"
@@ -42,7 +43,7 @@ struct counter {
 /* Returns the key's place among the node's recent counts, which other keys share. */
 static struct recent_count *recent_count_of(const struct command_context *c, slice_t name)
 {
-    struct engine_caches *e = &c->run->n->caches;
+    struct engine_caches *e = c->run->env.caches;
     e->hll_counts = e->hll_counts != NULL ? e->hll_counts : xcalloc(RECENT_COUNTS, sizeof *e->hll_counts);
     return &e->hll_counts[hash_bytes(0, name) % RECENT_COUNTS];
 }

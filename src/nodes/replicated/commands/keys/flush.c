@@ -1,13 +1,12 @@
 /* Implements FLUSHALL and FLUSHDB. Each group that has keys of the database deletes them atomically, in one entry. That
  * entry replaces the table of a large database, and deletes the keys of a small one individually. */
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/write_cause.h"
+#include "nodes/queue_node/machine/queue_key_streams.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/commands/keys/key_arguments.h"
 #include "nodes/replicated/engine/execution.h"
 
-#include "nodes/replicated/engine/stream_key.h"
 #include "nodes/replicated/machine/engine_machine.h"
 #include "utils/database.h"
 
@@ -37,26 +36,26 @@ static bool delete_each_key(struct command_context *c, uint64_t n_keys)
 
 static void flush_keys(struct command_context *c)
 {
-    const struct cache_sm *store = cache_machine(c->run->g);
+    const struct cache_sm *store = c->run->env.keys;
     uint32_t database = c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db;
     uint64_t n_keys = cache_sm_database(store, c->db).keys;
     struct cache_sm_stats all;
     cache_sm_stats(store, &all);
-    bool has_tables = c->run->g->cluster_version >= FEATURE_DATABASE_TABLES;
+    bool has_tables = c->run->env.version >= FEATURE_DATABASE_TABLES;
     bool is_alone = database == 0 && (has_tables ? !cache_sm_uses_other_databases(store) : n_keys == all.keys);
     uint64_t scanned = has_tables || n_keys == 0 ? n_keys : all.keys;
     if (!flush_options_are_valid(c->argv, c->argc)) {
         command_syntax_error(c);
     } else if (c->nested && !command_has_database(c, database)) {
         return;
-    } else if (database == DATABASES || (is_alone && !stream_may_lack_key(c->run->g))) {
+    } else if (database == DATABASES || (is_alone && !queue_sm_has_streams_without_keys(c->run->env.queue))) {
         command_clear(c, DATABASES);
         resp_simple(c->reply, "OK");
     } else if (c->run->current.unit->flags & UNIT_DECLARED_ONLY) {
         command_error(c, "LIMIT",
                       "with CACHE_WRITE_POLICY=back, this database cannot be flushed atomically: nothing was deleted, "
                       "send FLUSHDB by itself");
-    } else if (has_tables && bound_reached(c->run->n->opt.bounds, BOUND_PORTION_KEYS, n_keys)) {
+    } else if (has_tables && bound_reached(c->run->env.cluster.bounds, BOUND_PORTION_KEYS, n_keys)) {
         if (command_charge(c, cache_sm_linked_keys(store, database) * DELETION_WORK)) {
             command_clear(c, database);
             resp_simple(c->reply, "OK");
@@ -73,15 +72,15 @@ static void flush_command(struct command_context *c)
 {
     flush_keys(c);
     bool flushes = c->reply->ptr[c->reply_start] != '-' || (!c->nested && flush_options_are_valid(c->argv, c->argc));
-    c->run->current.cause |= flushes ? CAUSE_FLUSH : 0;
-    if (flushes) {
-        bool all = c->cmd->traits & TRAIT_ALL_DATABASES;
-        deletion_notes_add(c->run->g, all ? DELETION_FLUSHALL : DELETION_FLUSHDB, all ? 0 : c->db, SLICE_NONE);
+    if (!flushes) {
+        return;
     }
-    uint32_t leases = flushes ? cache_sm_end_fills_of(cache_machine(c->run->g), c->db) : 0;
-    c->run->current.work_left -= (int64_t)leases * SCAN_STEP_WORK;
-    if (flushes && handover_table_flush(&engine_machine(c->run->g)->handovers,
-                                        c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db)) {
+    struct writer *w = writer_of(c->run);
+    uint32_t database = c->cmd->traits & TRAIT_ALL_DATABASES ? DATABASES : c->db;
+    c->run->current.cause |= CAUSE_FLUSH;
+    report_flush(c->run, database);
+    c->run->current.work_left -= (int64_t)cache_sm_end_fills_of(w->keys, c->db) * SCAN_STEP_WORK;
+    if (handover_table_flush(&w->engine->handovers, database)) {
         c->run->current.changed = true;
         c->run->current.reversible = false;
     }

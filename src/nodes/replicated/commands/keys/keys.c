@@ -65,7 +65,7 @@ static uint64_t counted_bytes(struct command_context *c, const struct key *key)
 {
     const struct key_type_info *type = key_type_info(key->type);
     return key->name.len +
-           (type->counted_bytes != NULL ? type->counted_bytes(c->run->g, key->value) : key_value_bytes(c, key));
+           (type->counted_bytes != NULL ? type->counted_bytes(c->run->env.queue, key->value) : key_value_bytes(c, key));
 }
 
 /* Moves an existing key to a new name. Returns false with an error in the reply. Otherwise *moved says whether the key

@@ -1,9 +1,9 @@
 /* Implements the commands that examine values: OBJECT, MEMORY and LCS. */
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
 
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/string_value.h"
+#include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/replicated/string_ops/cache_lcs.h"
 #include "utils/number.h"
 
@@ -55,16 +55,16 @@ void object_help(struct buf *reply)
     command_help(reply, "OBJECT", LINES, sizeof LINES / sizeof LINES[0]);
 }
 
-/* Returns false for the streams on queue nodes. No policy applies to them, and their frequency is 0. */
-static bool has_eviction(const struct command_context *c)
+/* No policy applies to the streams on queue nodes, and their frequency is 0. */
+static bool has_frequency(const struct execution *x, slice_t key)
 {
-    return c->run->line != NULL || node_group_serves(c->run->n, c->run->g->id, SERVICE_CACHE);
+    return x->line != NULL ? policy_is_lfu(hints_policy(hints_of(x), database_of(key)))
+                           : policy_is_lfu(key_policy(x->env.engine, key)) || !execution_serves(x, SERVICE_CACHE);
 }
 
 static void object_command(struct command_context *c)
 {
     struct key key;
-    uint32_t frequency;
     int sub = c->subcommand;
     if (sub == OBJECT_HELP) {
         object_help(c->reply);
@@ -74,8 +74,8 @@ static void object_command(struct command_context *c)
         resp_null(c->reply);
     } else if (sub == OBJECT_ENCODING) {
         resp_bulk_str(c->reply, encoding_of(c, &key));
-    } else if (sub == OBJECT_FREQ && (eviction_key_frequency(c, key.name, &frequency) || !has_eviction(c))) {
-        resp_int(c->reply, frequency);
+    } else if (sub == OBJECT_FREQ && has_frequency(c->run, key.name)) {
+        resp_int(c->reply, in_entry(c->run) || c->nested ? 0 : hints_frequency(hints_of(c->run), key.name));
     } else if (sub == OBJECT_FREQ) {
         command_error(c, "ERR",
                       "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when "

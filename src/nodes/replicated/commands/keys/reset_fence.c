@@ -1,5 +1,4 @@
 /* Implements CACHE.RESETFENCE, with which an operator lowers the fencing token that a key remembers. */
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/execution.h"
 
@@ -19,7 +18,7 @@ static void reset_fence_command(struct command_context *c)
     key.guard = c->argv[2];
     key.token = token;
     if (!lowers || key_modified(c, &key)) {
-        resp_int(c->reply, cache_sm_lower_floor(cache_machine(c->run->g), key.name, c->argv[2], token) || lowers);
+        resp_int(c->reply, cache_sm_lower_floor(writer_of(c->run)->keys, key.name, c->argv[2], token) || lowers);
     }
 }
 

@@ -4,7 +4,6 @@
  * A client's cursor is the store's cursor times the number of groups, plus the group that comes next. */
 #include "nodes/replicated/commands/keys/scan.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/execution.h"
@@ -190,8 +189,7 @@ static void list_command(struct command_context *c)
     struct execution *x = c->run;
     struct listing l;
     struct buf page = {0};
-    struct cluster_shape shape = node_shape(x->n);
-    const char *error = listing_init(&l, &shape, c->db, c->argv, c->argc);
+    const char *error = listing_init(&l, &x->env.cluster, c->db, c->argv, c->argc);
     bool ok = (error == NULL || command_error(c, "ERR", "%s", error)) && command_has_database(c, c->db);
     bool is_metered = command_limits(c)->runs_to_end; /* Cluster version 8 charges for the worst case. */
     l.page.keys = &page;
@@ -200,11 +198,11 @@ static void list_command(struct command_context *c)
         if (!execution_draw(x, &bits)) {
             execution_note_unseeded_draw(x);
             x->serial++;
-            bits = x->entry != NULL ? hash_u64(hash_u64(x->entry->index) ^ x->serial) : prng_u64(&x->n->prng);
+            bits = in_entry(x) ? hash_u64(hash_u64(entry_of(x)->index) ^ x->serial) : hints_random(hints_of(x));
         }
         listing_start_at_random(&l, bits);
     } else if (l.kind == LIST_COUNT) {
-        l.found = cache_sm_database(cache_machine(x->g), c->db).keys;
+        l.found = cache_sm_database(x->env.keys, c->db).keys;
         l.groups_left = 0;
     }
     for (bool more = !listing_is_complete(&l); ok && more; buf_clear(&page)) {
@@ -215,7 +213,7 @@ static void list_command(struct command_context *c)
              command_reply_fits(c, l.keys.len);
     }
     if (ok) {
-        listing_put_reply(&l, x->n->opt.groups, c->reply);
+        listing_put_reply(&l, x->env.cluster.groups, c->reply);
     }
     buf_fini(&page);
     buf_fini(&l.keys);

@@ -1,5 +1,4 @@
 /* Executes the lock commands that scripts call. A client's are submitted by lock_manager/doors/cmd_lock.c. */
-#include "nodes/lock_manager/group_locks.h"
 #include "nodes/replicated/commands/locks/lock_arguments.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/replicated/engine/execution.h"
@@ -8,7 +7,7 @@
 
 static bool lock_is_here(struct command_context *c, slice_t resource)
 {
-    return node_name_group(c->run->n, SERVICE_LOCKS, resource) == c->run->g->id ||
+    return execution_group_of(c->run, SERVICE_LOCKS, resource) == c->run->env.group ||
            command_error(c, "CROSSGROUP", "the lock '%.*s' lives in another group than this script. " CROSSGROUP_HINT,
                          shown_length(resource), (const char *)resource.ptr);
 }
@@ -34,7 +33,7 @@ void lock_acquire_command(struct command_context *c)
     struct lock_arguments a;
     char owner[64];
     if (lock_parse_acquire(&p, &a)) {
-        snprintf(owner, sizeof owner, "script:%llu/%u", (unsigned long long)x->entry->index, ++x->serial);
+        snprintf(owner, sizeof owner, "script:%llu/%u", (unsigned long long)entry_of(x)->index, ++x->serial);
         a.op.owner = a.op.owner.len > 0 ? a.op.owner : slice_str(owner);
         a.op.ttl_ms = a.op.ttl_ms != 0 ? a.op.ttl_ms : x->current.caller.lock_ttl_ms;
         apply(c, &a);
@@ -70,7 +69,7 @@ static void query_lock(struct command_context *c, enum lock_query_kind kind)
     struct parser p = command_parser(c);
     struct lock_query q;
     if (lock_parse_query(&p, kind, &q) && lock_is_here(c, q.resource)) {
-        lock_sm_query(lock_machine(c->run->g), c->now_ms, &q, c->reply);
+        lock_sm_query(c->run->env.locks, c->now_ms, &q, c->reply);
     }
 }
 

@@ -1,7 +1,6 @@
 /* Implements publish.h. */
 #include "nodes/replicated/commands/pubsub/publish.h"
 
-#include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/replicated/engine/receiver_counts.h"
 
 enum { MESSAGE_WORK = 500, MESSAGE_BYTE_WORK = 4 };
@@ -25,8 +24,8 @@ bool publish_is_valid(struct command_context *c, const struct version_limits *li
 static bool group_may_publish(struct command_context *c)
 {
     const struct execution *x = c->run;
-    return node_group_serves(x->n, x->g->id, SERVICE_CACHE) || x->version < FEATURE_ENGINE_EVERYWHERE ||
-           (layout_relays_messages(&x->n->layout) && x->current.unit->flags & UNIT_TRANSACTION) ||
+    return execution_serves(x, SERVICE_CACHE) || x->env.version < FEATURE_ENGINE_EVERYWHERE ||
+           (layout_relays_messages(x->env.cluster.layout) && x->current.unit->flags & UNIT_TRANSACTION) ||
            command_error(c, "CROSSGROUP",
                          "the transaction or script runs on other nodes than pub/sub: nothing was published, send the "
                          "message by itself");
@@ -34,10 +33,10 @@ static bool group_may_publish(struct command_context *c)
 
 void publish_command(struct command_context *c)
 {
-    struct message m = {publish_kind_of(c->cmd), c->argv[1], c->argv[2], false};
+    slice_t channel = c->argv[1], payload = c->argv[2];
     if (publish_is_valid(c, command_limits(c)) && group_may_publish(c) &&
-        command_charge(c, MESSAGE_WORK + (m.channel.len + m.payload.len) * MESSAGE_BYTE_WORK)) {
-        message_backlog_add(c->run->n, c->run->g, &m, true);
-        resp_u64(c->reply, receiver_counts_find(c, m.kind, m.channel, true));
+        command_charge(c, MESSAGE_WORK + (channel.len + payload.len) * MESSAGE_BYTE_WORK)) {
+        report_published(c->run, publish_kind_of(c->cmd), channel, payload);
+        resp_u64(c->reply, receiver_counts_find(c, publish_kind_of(c->cmd), channel, true));
     }
 }

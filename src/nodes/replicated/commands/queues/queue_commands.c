@@ -1,10 +1,10 @@
 /* Executes the queue commands that scripts call. A client's are submitted by the handlers in queue_node/doors/. */
-#include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/replicated/commands/queues/queue_arguments.h"
 #include "nodes/replicated/commands/queues/queue_replies.h"
 #include "nodes/replicated/commands/service_commands.h"
+#include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/execution.h"
 #include "utils/alloc.h"
 
@@ -13,7 +13,7 @@
 /* Returns the topic argv[1], or NULL with an error in the reply. */
 static const struct topic *find_topic(struct command_context *c)
 {
-    const struct topic *t = queue_topic_named(queue_machine(c->run->g)->sm, c->argv[1]);
+    const struct topic *t = queue_topic_named(c->run->env.queue, c->argv[1]);
     if (t == NULL) {
         command_error(c, "NOTOPIC",
                       "there is no topic '%.*s' in this script's group, and a script cannot create one: send "
@@ -28,9 +28,9 @@ static uint32_t choose_partition(struct execution *x, const struct topic *t, con
 {
     uint32_t partitions = queue_topic_partitions(t);
     return partitions > 1 && (o->has_key || o->id.len > 0)
-               ? partition_rings_find(&x->n->caches.rings, x->n->opt.virtual_nodes, partitions,
+               ? partition_rings_find(&x->env.caches->rings, x->env.cluster.virtual_nodes, partitions,
                                       o->has_key ? o->key : o->id)
-               : queue_topic_part_here(t, x->entry->index + ++x->serial);
+               : queue_topic_part_here(t, entry_of(x)->index + ++x->serial);
 }
 
 void queue_publish_command(struct command_context *c)
@@ -53,8 +53,8 @@ void queue_publish_command(struct command_context *c)
     /* The operation is applied like a step of a transaction, which expects its fence to have been checked. */
     struct publish_row row = {.status = PUBLISH_FENCED};
     bool answered = false;
-    if (x->version < FEATURE_SCRIPT_FENCES || item.guard.len == 0 ||
-        !queue_is_fenced(queue_machine(x->g)->sm, &item, &row.offset)) {
+    if (x->env.version < FEATURE_SCRIPT_FENCES || item.guard.len == 0 ||
+        !queue_is_fenced(x->env.queue, &item, &row.offset)) {
         execution_apply_op(x, SERVICE_QUEUE, buf_slice(&op), &result);
         struct reader r = reader_of(buf_slice(&result));
         reply_head_get(&r);
@@ -63,7 +63,7 @@ void queue_publish_command(struct command_context *c)
     if (answered && (row.status == PUBLISH_OK || row.status == PUBLISH_DUPLICATE)) {
         put_message_id(c->reply, c->argv[1], item.partition, row.offset);
     } else {
-        put_publish_refusal(c->reply, x->version, row.status, c->argv[1], row.offset, &item);
+        put_publish_refusal(c->reply, x->env.version, row.status, c->argv[1], row.offset, &item);
     }
     buf_fini(&body);
     buf_fini(&op);

@@ -128,7 +128,7 @@ static void put_member(struct outcome *result, slice_t member, double score)
 /* Returns the slot that has a gathered member, or else the empty one where it belongs. */
 static uint32_t *find_slot(const struct outcome *result, slice_t member)
 {
-    uint64_t at = hash_bytes(result->members.c->run->n->hash_key, member);
+    uint64_t at = hash_bytes(result->members.c->run->env.hash_key, member);
     for (;; at++) {
         uint32_t *slot = &result->slots[at & (result->n_slots - 1)];
         if (*slot == 0 || slice_eq(result->gathered[*slot - 1].member, member)) {

@@ -1,8 +1,8 @@
 /* Appends entries to the reply of a stream command, or a placeholder for them if they may be on disk. */
+#include "nodes/queue_node/machine/queue_query_format.h"
 #include "nodes/replicated/commands/streams/stream_state.h"
 
 #include "nodes/replicated/engine/execution.h"
-#include "nodes/queue_node/group_queue.h"
 #include "utils/hash.h"
 
 enum {
@@ -44,7 +44,7 @@ struct entry_array {
 static struct entry_array array_begin(const struct command_context *c, const struct stream *s, bool must_complete)
 {
     const struct execution *x = c->run;
-    bool pipelined = x->entry != NULL && x->current.is_pipelined && x->version >= FEATURE_STREAM_PIPELINES;
+    bool pipelined = in_entry(x) && x->current.is_pipelined && x->env.version >= FEATURE_STREAM_PIPELINES;
     must_complete = (must_complete || c->nested) && !stream_has_old_limits(c);
     return (struct entry_array){.reader.blocks = must_complete || (pipelined && !stream_is_small(s)),
                                 .must_complete = must_complete,

@@ -51,7 +51,7 @@ static void put_group_progress(struct buf *reply, const struct position *group)
 static uint64_t consumer_idle_ms(const struct command_context *c, const struct consumer *consumer)
 {
     uint64_t idle_ms = stream_elapsed_ms(c, consumer->seen_ms), unpolled_ms = stream_elapsed_ms(c, consumer->polled_ms);
-    return c->run->entry == NULL && consumer->polled_ms != 0 && unpolled_ms < idle_ms ? unpolled_ms : idle_ms;
+    return !in_entry(c->run) && consumer->polled_ms != 0 && unpolled_ms < idle_ms ? unpolled_ms : idle_ms;
 }
 
 /* Appends the fields "pel-count" and "pending" of a group, or of one of its consumers if that is not NULL. */

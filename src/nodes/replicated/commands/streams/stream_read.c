@@ -80,11 +80,10 @@ static bool open_source(struct command_context *c, const struct read_options *o,
 /* Opens a stream again, without counting another hit or miss. */
 static bool reopen_source(struct command_context *c, const struct read_options *o, uint32_t i, struct source *from)
 {
-    uint64_t *counters = c->run->n->counters.total;
-    uint64_t hits = counters[COUNTER_KEY_HITS], misses = counters[COUNTER_KEY_MISSES];
+    uint32_t hits = c->run->hits, misses = c->run->misses;
     bool ok = open_source(c, o, i, from);
-    counters[COUNTER_KEY_HITS] = hits;
-    counters[COUNTER_KEY_MISSES] = misses;
+    c->run->hits = hits;
+    c->run->misses = misses;
     return ok;
 }
 
@@ -126,7 +125,7 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
     needs->pend_bytes += n * each;
     bool has_allowance = position_has_allowance(from->s.sm, from->group, needs->pend_bytes, 0);
     if (!has_allowance && each > 0 && n > 0 && !u->changed && !u->memory_granted &&
-        !stream_has_room(c->run->g, from->s.key.name, needs->pend_bytes)) {
+        !stream_has_room(writer_of(c->run)->keys, from->s.key.name, needs->pend_bytes)) {
         uint64_t allowed =
             held + each < LIMIT_STREAM_ALLOWANCE_BYTES ? (LIMIT_STREAM_ALLOWANCE_BYTES - held) / each : 1;
         o->count = allowed < o->count ? (uint32_t)allowed : o->count;
@@ -178,7 +177,7 @@ static bool prepare_group_read(struct command_context *c, const struct source *f
  */
 static bool may_hand_back(const struct command_context *c)
 {
-    return !c->nested && c->run->version >= FEATURE_STREAM_PIPELINES;
+    return !c->nested && c->run->env.version >= FEATURE_STREAM_PIPELINES;
 }
 
 /* Returns true if reading the stream changes no replicated state, because a known consumer finds no new entry. If a
@@ -199,9 +198,7 @@ static bool claim_new_entries(struct command_context *c, const struct source *fr
     struct reader result;
     claim.keeps_consumer = stream_follows_7_4(c);
     if (is_empty_poll(c, from, o)) {
-        if (!c->run->is_prediction) {
-            queue_sm_note_poll(from->s.sm, &claim, c->now_ms);
-        }
+        report_empty_poll(c->run, &claim);
         return true;
     }
     queue_put_claim(&op, &claim);
@@ -298,7 +295,7 @@ static bool handler_can_read(const struct command_context *c, const struct read_
 /* Returns true if the command would be handed back with a cursor for each stream. */
 static bool returns_cursors(const struct command_context *c, const struct read_options *o)
 {
-    return !c->nested && o->group.len == 0 && c->run->version >= FEATURE_STREAM_CURSORS;
+    return !c->nested && o->group.len == 0 && c->run->env.version >= FEATURE_STREAM_CURSORS;
 }
 
 /* Adds the size of the stream's part of the reply to *bytes. Returns true if the sum exceeds HAND_BACK_BYTES. */
@@ -339,7 +336,7 @@ static bool must_go_on(struct command_context *c, const struct read_options *o)
 static struct stream_cursor cursor_of(const struct command_context *c, const struct source *from)
 {
     const struct stream *s = &from->s;
-    struct stream_cursor at = {.topic = s->topic, .group = c->run->g->id};
+    struct stream_cursor at = {.topic = s->topic, .group = c->run->env.group};
     if (s->topic != 0) {
         const struct partition *p = stream_partition(s);
         at.after = from->only_new ? p->last_id : from->after;

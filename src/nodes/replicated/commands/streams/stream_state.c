@@ -6,7 +6,7 @@
 
 bool stream_follows_7_4(const struct command_context *c)
 {
-    return c->run->version >= FEATURE_REDIS_7_4;
+    return c->run->env.version >= FEATURE_REDIS_7_4;
 }
 
 bool stream_open(struct command_context *c, slice_t name, struct stream *s)

@@ -209,7 +209,7 @@ static bool check_published(struct command_context *c, enum publish_status statu
         return command_error(c, "BUSY", "the partition has too many delayed messages: nothing was done, retry later");
     case PUBLISH_NO_MEMORY:
         command_error(c, "OOM", "the topics have filled QUEUE_MEMORY: nothing was done, consume messages or raise it");
-        budget_name_database(c->reply, c->run->g->cluster_version, c->argv[1]);
+        budget_name_database(c->reply, c->run->env.version, c->argv[1]);
         return false;
     case PUBLISH_FULL:
         return command_error(c, "BUSY", TOO_MANY_CHUNKS);

@@ -148,7 +148,7 @@ static int64_t count_bits(slice_t value, int64_t at, int64_t last)
  * afterwards, and only as far as the reply depends on them. */
 static bool checks_arguments_first(const struct command_context *c)
 {
-    return c->run->version >= FEATURE_REDIS_7_4;
+    return c->run->env.version >= FEATURE_REDIS_7_4;
 }
 
 static bool open_range(struct command_context *c, bool (*parse)(struct command_context *, struct bit_range *),

@@ -2,7 +2,6 @@
  * follow it. A writer is a client ID of the engine's deduplication table, whose request is its last write's number. */
 #include "nodes/replicated/commands/strings/since_option.h"
 
-#include "nodes/cache_node/group_cache.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/machine/engine_machine.h"
@@ -16,12 +15,12 @@ enum { WRITER_BYTES_MAX = 32 };
 
 bool since_is_at(const struct command_context *c, uint32_t i)
 {
-    return i + 1 < c->argc && slice_ieq(c->argv[i], "SINCE") && c->run->version >= FEATURE_SINCE;
+    return i + 1 < c->argc && slice_ieq(c->argv[i], "SINCE") && c->run->env.version >= FEATURE_SINCE;
 }
 
 static uint64_t current_index(const struct execution *x)
 {
-    return x->entry != NULL ? x->entry->index : x->g->applied;
+    return in_entry(x) ? entry_of(x)->index : x->env.applied;
 }
 
 /* Returns a period such that every writer who has written within it is still remembered. It is half of what log time
@@ -36,7 +35,7 @@ static uint64_t remembered_ms(const struct engine_machine *m)
 static void reply_with_mark(struct command_context *c, bool done, uint32_t elements)
 {
     char mark[32];
-    snprintf(mark, sizeof mark, "%llu@%u", (unsigned long long)current_index(c->run), c->run->g->id);
+    snprintf(mark, sizeof mark, "%llu@%u", (unsigned long long)current_index(c->run), c->run->env.group);
     c->reply->len = c->reply_start;
     resp_array(c->reply, elements);
     resp_int(c->reply, done);
@@ -55,7 +54,7 @@ static bool parse_since(const struct command_context *c, slice_t arg, struct sin
 {
     const uint8_t *slash = arg.len > 0 ? memchr(arg.ptr, '/', arg.len) : NULL;
     *s = (struct since){0};
-    if (slash == NULL || c->run->version < FEATURE_NUMBERED_WRITES) {
+    if (slash == NULL || c->run->env.version < FEATURE_NUMBERED_WRITES) {
         return parse_mark(arg, &s->index, &s->group);
     }
     size_t len = (size_t)(slash - arg.ptr);
@@ -90,13 +89,13 @@ bool since_holds(struct command_context *c, uint32_t mark_arg, struct since *s)
     if (!command_needs_store(c) || !key_open_read(c, c->argv[1], KEY_ANY, &key)) {
         return false;
     }
-    struct engine_machine *m = engine_machine(x->g);
+    const struct engine_machine *m = x->env.engine;
     const struct idem *last = s->number != 0 ? dedup_find_idem(&m->dedup, writer_key(c, s)) : NULL;
     le64_put(s->digest, s->number != 0 ? write_digest(c, mark_arg) : 0);
     bool is_new = last == NULL || last->scope.request < s->number;
     /* A position in another log says nothing about this one. */
-    uint64_t index = s->group == x->g->id && s->index <= current_index(x) ? s->index : 0;
-    if (is_new && cache_sm_version(cache_machine(x->g), key.name, &key.position) <= index) {
+    uint64_t index = s->group == x->env.group && s->index <= current_index(x) ? s->index : 0;
+    if (is_new && cache_sm_version(x->env.keys, key.name, &key.position) <= index) {
         return true;
     }
     /* Two copies of a process, restored from one memory image, give different writes the same number. */
@@ -118,7 +117,7 @@ void since_finish(struct command_context *c, const struct since *s)
     reply_with_mark(c, true, 2);
     /* A unit that has changed nothing may be running outside the log, and is harmless to repeat. */
     if (s->number != 0 && c->run->current.changed) {
-        struct engine_machine *m = engine_machine(c->run->g);
+        struct engine_machine *m = writer_of(c->run)->engine;
         struct idem *last = dedup_find_idem(&m->dedup, writer_key(c, s));
         if (last != NULL) {
             dedup_remove_idem(&m->dedup, last);

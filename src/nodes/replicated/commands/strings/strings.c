@@ -3,7 +3,6 @@
 #include "nodes/replicated/engine/string_value.h"
 
 #include "nodes/replicated/commands/keys/expire.h"
-#include "nodes/keyspace/routing/route_command.h"
 #include "utils/number.h"
 
 #include <string.h>

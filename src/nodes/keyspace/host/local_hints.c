@@ -1,0 +1,61 @@
+/* Implements replicated/engine/local_hints.h. */
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/eviction/key_usage.h"
+#include "nodes/keyspace/host/ceiling_votes.h"
+#include "nodes/keyspace/host/node_execution.h"
+#include "nodes/legacy_handlers.h"
+#include "nodes/service_calls.h"
+
+uint64_t hints_random(const struct local_hints *h)
+{
+    return prng_u64(&h->n->prng);
+}
+
+bool hints_tries_writes(const struct local_hints *h, bool is_poll)
+{
+    return (is_poll ? group_tries_polls : group_tries_writes)(h->n, h->g);
+}
+
+bool hints_tries_scripts(const struct local_hints *h)
+{
+    return group_tries_writes(h->n, h->g) && !ceiling_vote_is_due(h->n, h->g);
+}
+
+bool hints_write_needs_leader(const struct local_hints *h, uint32_t database)
+{
+    const struct tenant_usage *usage = &h->n->tenants.of[RESOURCE_KEYS][database];
+    return h->n->opt.cache_back &&
+           (usage->is_refused || h->n->disk_sharing.refused >> database & 1 || (usage->quota != 0 && !h->g->hosted));
+}
+
+uint32_t hints_idle_seconds(const struct local_hints *h, slice_t key, bool is_cached)
+{
+    struct key_use use;
+    return eviction_find_use(h->n, key, &use) ? (uint32_t)(use.idle_ms / 1000)
+           : is_cached                        ? cacher_idle_s(cache_here(h->n)->cacher, h->g->id, key)
+                                              : 0;
+}
+
+uint32_t hints_frequency(const struct local_hints *h, slice_t key)
+{
+    struct key_use use;
+    return eviction_find_use(h->n, key, &use) ? use.frequency : 0;
+}
+
+enum eviction_policy hints_policy(const struct local_hints *h, uint32_t database)
+{
+    return eviction_policy_of(h->n, database);
+}
+
+bool hints_long_replies_are_full(const struct local_hints *h)
+{
+    return h->n->legacy != NULL && !h->n->legacy->long_replies_have_room(h->n);
+}
+
+bool hints_keep_long_reply(const struct local_hints *h, struct buf *out, size_t start)
+{
+    if (h->n->legacy != NULL) {
+        h->n->legacy->long_reply_keep(h->n, out, start);
+    }
+    return h->n->legacy != NULL;
+}

@@ -1,0 +1,54 @@
+/* The queries that a leader answers about its queue, and the placeholders in the results of stream commands.
+ * queue_node/group_queue.h describes their replies. */
+#ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_QUERY_FORMAT_H
+#define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_QUERY_FORMAT_H
+
+#include "nodes/queue_node/machine/queue_sm.h"
+
+/* A reply takes no further message beyond this size. */
+enum { FILL_BYTES_MAX = 2 * 1024 * 1024 };
+
+/* clang-format off */
+enum queue_query_kind {
+    QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK,
+    QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
+    QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
+    QQ_HELD,                                  /* from cluster version 6 on; only older releases send it */
+    QQ_STREAM, QQ_STREAMS, QQ_ADOPTION,       /* from FEATURE_ENGINE on */
+    QQ_STATES, QQ_SCAN, QQ_SLOTS,             /* from FEATURE_JOBS on */
+    QQ_MAX
+};
+/* clang-format on */
+
+/* The meaning of a field depends on the kind of query. */
+struct queue_query {
+    enum queue_query_kind kind;
+    /* The topic for TOPIC and KEY, and the consumer group for MEMBERS, DEAD, PENDING, CONSUMERS, HELD and INFO. A RANGE
+     * with the topic ID 0 names a topic that does not exist yet (FEATURE_AWAIT_STREAM). */
+    slice_t name;
+    uint64_t topic;
+    uint32_t partition; /* For KEYS and KEY_COUNT this is the database. KEYS also accepts DATABASES. */
+    /* With `by_id`, a RANGE has stream IDs, PENDING selects only the message `first`, and KEYS includes the streams
+     * that are no keys. Older programs ignore it for the last two. */
+    bool by_id, reverse;
+    bool omits_bodies; /* DEAD reports every message as gone. Older programs ignore this. */
+    bool with_limits;  /* The reply to INFO has LIMITS_ROWs. */
+    /* An inclusive range, of offsets in `ms` unless `by_id` is set. SEEK uses only `first`, which is the cursor of
+     * KEYS.
+     */
+    struct stream_id first, last;
+    uint32_t count;
+    /* An empty RANGE waits this long for a message. If `count` is 0, one MESSAGE_GONE reports that there is one
+     * (FEATURE_LONG_COMMANDS). */
+    uint32_t wait_ms;
+    /* RESOLVE lists pairs of u64 ms and seq, FETCH u64 offsets, and HELD a u32 partition, u64 offset and u64 delivery
+     * each. PENDING may name a consumer. RANGE may name the key that must hold the stream, which it follows if it
+     * waits.
+     */
+    slice_t ids;
+};
+
+void queue_query_encode(struct buf *out, const struct queue_query *q);
+bool queue_query_decode(slice_t bytes, struct queue_query *q);
+
+#endif

@@ -1,0 +1,35 @@
+/* What a command may learn from the node that runs it outside the log. An entry has no hints, because replicas would
+ * get different answers. keyspace/host/local_hints.c implements these functions. */
+#ifndef SYN_NODES_REPLICATED_ENGINE_LOCAL_HINTS_H
+#define SYN_NODES_REPLICATED_ENGINE_LOCAL_HINTS_H
+
+#include "utils/buf.h"
+#include "utils/settings/eviction_policy.h"
+
+struct command_context;
+struct local_hints;
+
+uint64_t hints_random(const struct local_hints *h);
+
+/* Return true if the group's leader runs outside the log a write that changes nothing, or an XREADGROUP that finds
+ * nothing, or a script. */
+bool hints_tries_writes(const struct local_hints *h, bool is_poll);
+bool hints_tries_scripts(const struct local_hints *h);
+
+/* With write-back, returns true if a write may lack room, so that the key's owner must not acknowledge it. */
+bool hints_write_needs_leader(const struct local_hints *h, uint32_t database);
+
+/* These return what OBJECT IDLETIME and OBJECT FREQ show. `is_cached` says that the command runs on a cached copy. */
+uint32_t hints_idle_seconds(const struct local_hints *h, slice_t key, bool is_cached);
+uint32_t hints_frequency(const struct local_hints *h, slice_t key);
+enum eviction_policy hints_policy(const struct local_hints *h, uint32_t database);
+
+/* In cluster version 8, a node keeps a long reply for its client to fetch. The second function replaces the reply,
+ * which begins at `start`, with a placeholder. It returns false if the program cannot do that. */
+bool hints_long_replies_are_full(const struct local_hints *h);
+bool hints_keep_long_reply(const struct local_hints *h, struct buf *out, size_t start);
+
+/* Notes a command that a dry run cannot execute. Returns true if the script may still be admitted, and should go on. */
+bool hints_skip_call(const struct local_hints *h, struct command_context *c);
+
+#endif
