@@ -106,8 +106,8 @@ static void metrics(struct node *n, struct buf *out)
     buf_printf(out, "synaxis_toy_mark{node_id=\"%s\"} %llu\n", node_name_of(n, n->opt.self), value);
 }
 
-static const struct command ROWS[] = {
-    {"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.", "[mark]", "0.5.0", NO_NAMES}};
+static const struct command ROWS[] = {{"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.",
+                                       "[mark]", "0.5.0", FEATURE_ENGINE, NO_NAMES}};
 static const struct command_table COMMANDS = COMMAND_TABLE(ROWS);
 static const struct route PATHS[] = {{"/toy", METHOD_GET, .command = "TOY", .view = {.put = view}}};
 static const struct route_table ROUTES = ROUTE_TABLE(PATHS);

@@ -322,19 +322,19 @@ static void handle_cluster(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CLUSTER.NODES", 1, CMD_READ, handle_cluster_nodes, "cluster", "Shows the members as this node sees them.", "", "0.1.0", NO_NAMES},
-    {"CLUSTER.GROUPS", 1, CMD_READ, handle_cluster_groups, "cluster", "Shows the leader, term, commit index and lag of each Raft group.", "", "0.1.0", NO_NAMES},
+    {"CLUSTER.NODES", 1, CMD_READ, handle_cluster_nodes, "cluster", "Shows the members as this node sees them.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+    {"CLUSTER.GROUPS", 1, CMD_READ, handle_cluster_groups, "cluster", "Shows the leader, term, commit index and lag of each Raft group.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER.ADD", 2, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_add, "cluster", "Adds a member. Replicas move to it one at a time in each Raft group.",
-     "[id@]host:port", "0.1.0", NO_NAMES},
+     "[id@]host:port", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER.REMOVE", 2, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_remove, "cluster", "Removes a member, after its replicas have moved to other nodes.", "id",
-     "0.1.0", NO_NAMES},
+     "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER.TRANSFER", 3, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_transfer, "cluster", "Transfers the leadership of a Raft group to a node.",
-     "group id", "0.1.0", NO_NAMES},
+     "group id", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER.REBALANCE", 1, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_rebalance, "cluster", "Transfers the leadership of every Raft group to its preferred node at once.",
-     "", "0.1.0", NO_NAMES},
+     "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER.UPGRADE", 1, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_cluster_upgrade, "cluster",
-     "Raises the cluster version to the newest that all nodes support. Afterwards, releases that lack this version cannot join.", "", "0.4.0", NO_NAMES},
+     "Raises the cluster version to the newest that all nodes support. Afterwards, releases that lack this version cannot join.", "", "0.4.0", FEATURE_ENGINE, NO_NAMES},
     {"CLUSTER", -2, CMD_READ, handle_cluster, "cluster", "Reports that Redis Cluster mode is disabled. Use CLUSTER.NODES to see the members.",
-     "subcommand", "0.1.0", NO_NAMES},
+     "subcommand", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_cluster_rows = COMMAND_TABLE(ROWS);

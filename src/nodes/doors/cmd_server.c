@@ -83,11 +83,11 @@ static void handle_shutdown(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES, time_command, TRAIT_SCRIPTS_ONLY},
-    {"ROLE", 1, CMD_FAST, handle_role, "server", "Returns master on every node that can serve requests, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
+    {"TIME", 1, CMD_TXN_OK | CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES, time_command, TRAIT_SCRIPTS_ONLY},
+    {"ROLE", 1, CMD_FAST, handle_role, "server", "Returns master on every node that can serve requests, and slave on one that cannot.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Returns the number of replicas that hold the acknowledged writes. A majority always holds them.",
-     "numreplicas timeout", "0.1.0", NO_NAMES},
-    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Returns an empty list, because modules are not supported.", "<LIST | HELP>", "0.1.0", NO_NAMES},
-    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Transfers this node's leaderships and stops it. The options have no effect, except that ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
+     "numreplicas timeout", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Returns an empty list, because modules are not supported.", "<LIST | HELP>", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Transfers this node's leaderships and stops it. The options have no effect, except that ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_server_rows = COMMAND_TABLE(ROWS);

@@ -219,6 +219,6 @@ static void handle_command(struct call *c)
 
 static const struct command ROWS[] = {
     {"COMMAND", -1, CMD_READ, handle_command, "server", "Describes the commands.", "[COUNT | LIST | INFO | DOCS | GETKEYS | GETKEYSANDFLAGS | HELP] [argument ...]",
-     "0.1.0", NO_NAMES},
+     "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table command_docs_rows = COMMAND_TABLE(ROWS);

@@ -109,9 +109,9 @@ static const struct command ROWS[] = {
     {"SELECT", 2, CMD_TXN_OK | CMD_FAST, handle_select, "connection",
      "Selects a database, which is a separate namespace. Each of the databases 1 to 15 keeps all its names in one Raft "
      "group.",
-     "index", "0.1.0", NO_NAMES},
+     "index", "0.1.0", FEATURE_ENGINE, NO_NAMES},
     {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server",
      "Not supported: always returns an error. Have clients SELECT the other database instead.", "database database",
-     "0.4.0", NO_NAMES},
+     "0.4.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table databases_rows = COMMAND_TABLE(ROWS);

@@ -5,6 +5,7 @@
 #ifndef SYN_NODES_REPLICATED_COMMAND_ROW_H
 #define SYN_NODES_REPLICATED_COMMAND_ROW_H
 
+#include "nodes/replicated/cluster_features.h"
 #include "utils/buf.h"
 #include "utils/metrics.h"
 #include "utils/version_limits.h"
@@ -111,6 +112,8 @@ enum command_traits {
      * through key_modified(), collection.h or stream_change(). For a command on keys, TRAIT_FREES and
      * TRAIT_EXPIRY_ONLY imply this. */
     TRAIT_CONDITIONAL = 1 << 22,
+    /* The handler itself refuses a client below the row's cluster version, with the error that releases have given. */
+    TRAIT_CHECKS_VERSION = 1 << 23,
 };
 
 /* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */
@@ -172,10 +175,15 @@ struct command {
     const char *syntax;
     /* The Synaxis release that introduced the command. */
     const char *since;
+    /* The first cluster version that has the row, or FEATURE_ENGINE if it is older than the engine. Below a later
+     * version, replicas treat the command as unknown, as the older release does, and clients get LOADING. */
+    uint32_t cluster_version;
     /* The key positions that COMMAND INFO reports. They are 0 for commands for which Redis reports none, and for those
      * whose topic a client would mistake for a key. These fields and `names` are filled by one of the NAMES macros
      * below. */
-    int first_key, last_key, key_step;
+    struct {
+        int first_key, last_key, key_step;
+    };
     struct name_spec names[2];
     /* The function with which the command engine executes the command (replicated/engine/engine.h), or NULL if it does
      * not. */
@@ -183,9 +191,6 @@ struct command {
     uint32_t traits; /* a combination of enum command_traits */
     /* The subcommands that are checked together with the arity, before MULTI queues the command; or NULL. */
     const struct subcommand_spec *subcommands;
-    /* The cluster version that added the row, or 0 if it is as old as the engine. Below that version, replicas treat
-     * the command as unknown, as the older release does, and clients get LOADING. */
-    uint32_t cluster_version;
 };
 
 /* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */
@@ -206,18 +211,19 @@ static inline enum metric_operation command_operation(const struct command *cmd)
     return (enum metric_operation)(cmd->flags >> 24);
 }
 
-/* These macros follow `since` in a row of a command table.
+/* These macros follow `cluster_version` in a row of a command table. If a row leaves out its version, the compiler
+ * reports a "field name not in record or union initializer".
  * - NAMES takes the key positions for COMMAND INFO, followed by one or two struct name_spec initialisers.
  * - PLAIN_NAMES declares one range of names of kind `of`, which COMMAND INFO reports as keys.
  * - HIDDEN_NAMES declares such a range without reporting it in COMMAND INFO.
  * - NO_NAMES is for a command without names. */
 /* clang-format off */
-#define NAMES(first, last, step, ...) first, last, step, .names = {__VA_ARGS__}
+#define NAMES(first, last, step, ...) {.first_key = (first), .last_key = (last), .key_step = (step)}, .names = {__VA_ARGS__}
 #define PLAIN_NAMES(of, from, to, by, ...) \
     NAMES(from, to, by, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
 #define HIDDEN_NAMES(of, from, to, by, ...) \
     NAMES(0, 0, 0, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
-#define NO_NAMES 0, 0, 0, .names = {{0}}
+#define NO_NAMES NAMES(0, 0, 0, {0})
 /* clang-format on */
 
 /* The commands that one source file implements. The table follows the handlers in that file, and is listed in

@@ -114,10 +114,10 @@ static void handle_cache_stats(struct call *c)
 
 static const struct command ROWS[] = {
     {"CACHE.GET", 2, CMD_READ | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CACHE_READ), handle_cache_look, "cache", "Returns a value with its version, and the MESI state of this node's cached copy.", "key",
-     "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
-    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_state, "cache", "Shows a key's stored state and directory entry at its leader, and its cached copy on every node. An unknown version is null.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
+     "0.3.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
+    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_state, "cache", "Shows a key's stored state and directory entry at its leader, and its cached copy on every node. An unknown version is null.", "key", "0.3.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
     {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the cached copies of a key on all nodes, and returns their number. Fails with UNCERTAIN if at least half of the nodes do not reply.", "key",
-     "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"CACHE.STATS", 1, CMD_READ, handle_cache_stats, "cache", "Shows this node's counts of cached copies, hits, misses, coherence requests and leases.", "", "0.3.0", NO_NAMES},
+     "0.3.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"CACHE.STATS", 1, CMD_READ, handle_cache_stats, "cache", "Shows this node's counts of cached copies, hits, misses, coherence requests and leases.", "", "0.3.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_cache_rows = COMMAND_TABLE(ROWS);

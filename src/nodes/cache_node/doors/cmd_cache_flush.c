@@ -43,6 +43,6 @@ void cache_flushes_timers(struct node *n)
 }
 
 static const struct command ROWS[] = {
-    {"CACHE.FLUSH", 1, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flush, "cache", "Replicates this node's unflushed writes, and replies when that is done.", "", "0.3.0", NO_NAMES},
+    {"CACHE.FLUSH", 1, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flush, "cache", "Replicates this node's unflushed writes, and replies when that is done.", "", "0.3.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_cache_flush_rows = COMMAND_TABLE(ROWS);

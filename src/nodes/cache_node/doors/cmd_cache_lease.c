@@ -96,6 +96,6 @@ static void handle_cache_lease(struct call *c)
 static const struct command ROWS[] = {
     {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns the value of a key. If the key is missing, one caller gets a lease to fill it with SET ... FILL, and the others can wait for the value.",
-     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token] [RENEW token FILL milliseconds]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1), fill_lease_command, TRAIT_OWN_HANDLER},
+     "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token] [RENEW token FILL milliseconds]", "0.3.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 1, 1, 1), fill_lease_command, TRAIT_OWN_HANDLER},
 };
 const struct command_table cmd_cache_lease_rows = COMMAND_TABLE(ROWS);

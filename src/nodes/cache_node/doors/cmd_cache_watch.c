@@ -130,6 +130,6 @@ static void handle_watch(struct call *c)
 static const struct command ROWS[] = {
     {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_MANY_BYTES | CMD_METRIC(CACHE_READ),
      handle_watch, "transactions", "Makes the next transaction abort if any of these keys changes before EXEC.",
-     "key [key ...]", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1), NULL, TRAIT_ANY_TYPE},
+     "key [key ...]", "0.4.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 1, -1, 1), NULL, TRAIT_ANY_TYPE},
 };
 const struct command_table cmd_cache_watch_rows = COMMAND_TABLE(ROWS);

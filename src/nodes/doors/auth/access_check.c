@@ -175,5 +175,6 @@ bool access_refuses_in(struct call *c, uint32_t database)
         return true;
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c, database)) ||
-           (conn_is_subscriber(conn) && refuse_subscribed(c)) || (c->cmd->cluster_version != 0 && refuse_too_new(c));
+           (conn_is_subscriber(conn) && refuse_subscribed(c)) ||
+           (c->cmd->cluster_version > FEATURE_ENGINE && !(c->cmd->traits & TRAIT_CHECKS_VERSION) && refuse_too_new(c));
 }

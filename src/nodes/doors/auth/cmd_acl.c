@@ -501,6 +501,6 @@ static const struct command ROWS[] = {
      "<SETUSER username [rule ...] | GETUSER username | DELUSER username ... | LIST | USERS | WHOAMI | CAT [category] "
      "| DRYRUN username command [argument ...] | LOG [count | RESET] | "
      "GENPASS [bits] | LOAD | SAVE | HELP>",
-     "0.4.0", NO_NAMES},
+     "0.4.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_acl_rows = COMMAND_TABLE(ROWS);

@@ -221,6 +221,6 @@ static void handle_client(struct call *c)
 
 static const struct command ROWS[] = {
     {"CLIENT", -2, CMD_READ | CMD_KEEPS_CACHING, handle_client, "connection",
-     "Names, lists and closes client connections.", "subcommand [argument ...]", "0.1.0", NO_NAMES},
+     "Names, lists and closes client connections.", "subcommand [argument ...]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_client_rows = COMMAND_TABLE(ROWS);

@@ -222,6 +222,6 @@ static const struct command ROWS[] = {
      "Emulates Redis Sentinel, so that drivers fail over to another node when theirs fails. The master is "
      "called " SENTINEL_MASTER " by default.",
      "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>",
-     "0.4.0", NO_NAMES},
+     "0.4.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_sentinel_rows = COMMAND_TABLE(ROWS);

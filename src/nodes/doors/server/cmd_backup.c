@@ -154,6 +154,6 @@ static const struct command ROWS[] = {
      "MARK [PARTIAL] | LOG cluster group first last | HOLD archive mark-time gap-time mark | REPORT condition location "
      "archive | RETIRE "
      "id",
-     "0.4.0", NO_NAMES},
+     "0.4.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

@@ -574,6 +574,6 @@ static const struct command ROWS[] = {
      "database 3), "
      "notify-keyspace-events and eviction policies (maxmemory-policy, and maxmemory-policy-db0 to "
      "maxmemory-policy-db15). RESETSTAT resets the counters of INFO.",
-     "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},
+     "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_config_rows = COMMAND_TABLE(ROWS);

@@ -99,6 +99,7 @@ static const struct command ROWS[] = {
     {"CLUSTER.SWITCH", -2, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_switch, "cluster",
      "Seals the cluster for a switch to a standby, so that it refuses clients, or abandons, shows or commits that "
      "switch.",
-     "BEGIN | ABANDON | STATUS | COMMIT id standby [cluster]", "0.8.0", NO_NAMES},
+     "BEGIN | ABANDON | STATUS | COMMIT id standby [cluster]", "0.8.0", FEATURE_SWITCH, NO_NAMES,
+     .traits = TRAIT_CHECKS_VERSION},
 };
 const struct command_table cmd_switch_rows = COMMAND_TABLE(ROWS);

@@ -172,6 +172,6 @@ static const struct command ROWS[] = {
      "Waits until all earlier writes are on this node's disk, if numlocal is 1, and on the disks of numreplicas other "
      "nodes. Returns both counts, even after the timeout, which is in milliseconds. If this node has no replica of a "
      "Raft group, the group's leader counts as local.",
-     "numlocal numreplicas timeout", "0.7.0", NO_NAMES, .cluster_version = FEATURE_REDIS_7_4},
+     "numlocal numreplicas timeout", "0.7.0", FEATURE_REDIS_7_4, NO_NAMES},
 };
 const struct command_table cmd_waitaof_rows = COMMAND_TABLE(ROWS);

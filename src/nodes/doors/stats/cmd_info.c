@@ -363,6 +363,6 @@ static const struct command ROWS[] = {
     {"INFO", -1, CMD_READ, handle_info, "server",
      "Shows information and statistics about this node. In commandstats, `usec` is the time from each command to its "
      "reply, including waits, with a resolution of one millisecond.",
-     "[section ...]", "0.1.0", NO_NAMES},
+     "[section ...]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_info_rows = COMMAND_TABLE(ROWS);

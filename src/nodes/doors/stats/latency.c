@@ -149,6 +149,6 @@ static const struct command ROWS[] = {
      "Shows when replies of this node took at least latency-monitor-threshold milliseconds (the event \"command\"), "
      "and a histogram for each command.",
      "<LATEST | DOCTOR | HISTORY event | GRAPH event | HISTOGRAM [command ...] | RESET [event ...] | HELP>", "0.1.0",
-     NO_NAMES},
+     FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table latency_rows = COMMAND_TABLE(ROWS);

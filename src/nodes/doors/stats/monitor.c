@@ -95,6 +95,6 @@ static void handle_monitor(struct call *c)
 static const struct command ROWS[] = {
     {"MONITOR", 1, CMD_ADMIN, handle_monitor, "server",
      "Streams every command that this node's clients send, until RESET or until the connection closes.", "", "0.4.0",
-     NO_NAMES},
+     FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table monitor_rows = COMMAND_TABLE(ROWS);

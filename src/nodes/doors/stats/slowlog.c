@@ -298,6 +298,6 @@ static const struct command ROWS[] = {
     {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server",
      "Shows the latest commands of this node's clients whose replies took at least slowlog-log-slower-than "
      "microseconds, including replication.",
-     "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},
+     "<GET [count] | LEN | RESET | HELP>", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table slowlog_rows = COMMAND_TABLE(ROWS);

@@ -311,14 +311,14 @@ static const struct command ROWS[] = {
     {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
      "Starts a transaction: the commands up to EXEC are executed atomically. With KEYSPACE=sharded, their names must "
      "be in one Raft group.",
-     "", "0.4.0", NO_NAMES},
+     "", "0.4.0", FEATURE_ENGINE, NO_NAMES},
     {"EXEC", 1, CMD_NOT_QUEUED, handle_exec, "transactions",
      "Executes the commands queued since MULTI as one log entry and returns their replies. If a watched key has "
      "changed, executes nothing and returns null.",
-     "", "0.4.0", NO_NAMES},
+     "", "0.4.0", FEATURE_ENGINE, NO_NAMES},
     {"DISCARD", 1, CMD_FAST | CMD_NOT_QUEUED, handle_discard, "transactions",
-     "Discards the commands queued since MULTI, and unwatches all keys.", "", "0.4.0", NO_NAMES},
+     "Discards the commands queued since MULTI, and unwatches all keys.", "", "0.4.0", FEATURE_ENGINE, NO_NAMES},
     {"UNWATCH", 1, CMD_FAST | CMD_TXN_OK, handle_unwatch, "transactions", "Stops watching all keys.", "", "0.4.0",
-     NO_NAMES},
+     FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table multi_rows = COMMAND_TABLE(ROWS);

@@ -175,12 +175,12 @@ static void handle_pubsub(struct call *c)
 static const struct command ROWS[] = {
     {"PUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
      "Sends a message to the subscribers of a channel at all nodes, and returns their number.", "channel message",
-     "0.6.0", NO_NAMES, publish_command},
+     "0.6.0", FEATURE_ENGINE, NO_NAMES, publish_command},
     {"SPUBLISH", 3, KEY_WRITE | CMD_FAST, handle_publish, "pubsub",
      "Sends a message to the subscribers of a shard channel, and replies as PUBLISH does.", "shardchannel message",
-     "0.6.0", NO_NAMES, publish_command},
+     "0.6.0", FEATURE_ENGINE, NO_NAMES, publish_command},
     {"PUBSUB", -2, CMD_MANY_BYTES, handle_pubsub, "pubsub", "Lists channels and counts subscribers, over all nodes.",
      "<CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel ...]>",
-     "0.6.0", NO_NAMES, .subcommands = PUBSUB_SUBCOMMANDS},
+     "0.6.0", FEATURE_ENGINE, NO_NAMES, .subcommands = PUBSUB_SUBCOMMANDS},
 };
 const struct command_table publish_rows = COMMAND_TABLE(ROWS);

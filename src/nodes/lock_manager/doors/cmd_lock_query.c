@@ -138,19 +138,19 @@ static void handle_lock_unwatch(struct call *c)
 
 static const struct command ROWS[] = {
     {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Returns 1 if no newer token has been granted for the resource, even if this token's lock has expired. Otherwise returns 0 and the newest token.", "resource token",
-     "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
-    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
+     "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
+    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1), lock_check_command, TRAIT_SCRIPTS_ONLY},
     {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Returns the milliseconds for which this owner still holds the lock with this token, or 0 if it does not. The lock must have this mode or a stronger one, and this META if one is given. Under PBFT, trust the result only if f+1 nodes confirm it.",
-     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_info_command, TRAIT_SCRIPTS_ONLY},
+     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.6.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), lock_info_command, TRAIT_SCRIPTS_ONLY},
     {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists the locks that have a holder or a waiter, page by page.",
-     "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
+     "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
-     "[DOT] [GROUP group]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
+     "[DOT] [GROUP group]", "0.1.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "resource"})},
     {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",
-     "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. After the event moved, some may be missing: watch again, at another node if this one refuses, and then read LOCK.INFO.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Cancels LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", NO_NAMES},
+     "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. After the event moved, some may be missing: watch again, at another node if this one refuses, and then read LOCK.INFO.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Cancels LOCK.WATCH.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_lock_query_rows = COMMAND_TABLE(ROWS);

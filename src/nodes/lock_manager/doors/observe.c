@@ -275,8 +275,8 @@ static const struct command ROWS[] = {
     {"LOCK.OBSERVE", -2, CMD_READ | CMD_BLOCKING | CMD_METRIC(LOCK_READ), handle_lock_observe, "lock",
      "Returns the token, owner and META of the exclusive holder. The token is 0 if there is none. With CHANGED, it "
      "first waits until the token differs or WAIT has passed.",
-     "resource [CHANGED token WAIT milliseconds]", "0.8.0",
-     PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource"), .cluster_version = FEATURE_SEMAPHORES},
+     "resource [CHANGED token WAIT milliseconds]", "0.8.0", FEATURE_SEMAPHORES,
+     PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
 };
 const struct command_table observe_rows = COMMAND_TABLE(ROWS);
 

@@ -302,34 +302,37 @@ static const struct command ROWS[] = {
      "Deletes up to 10,000 delayed, waiting or dead messages for all consumer groups, and returns how many. It skips "
      "those in flight, unless FORCE is given. "
      "After an error, some may have been deleted.",
-     "topic [FORCE] id [id ...]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic [FORCE] id [id ...]", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .traits = TRAIT_CHECKS_VERSION},
     {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue",
      "Lists up to COUNT dead letters of a consumer group (100 by default), in the order in which they died. "
      "For the next page, pass the last one's cursor to AFTER. Only an empty page marks the end.",
-     "topic GROUP group [COUNT count] [AFTER cursor]", "0.2.0",
+     "topic GROUP group [COUNT count] [AFTER cursor]", "0.2.0", FEATURE_ENGINE,
      HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
     {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue",
      "Makes dead letters available again, and returns how many: all, the first COUNT, or those with the given IDs.",
-     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.DISCARD", -4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_MANY_ARGS | CMD_METRIC(QUEUE_CHANGE),
      handle_queue_discard, "queue",
      "Deletes dead letters of a consumer group, and returns how many: all, those that QUEUE.DLQ lists with the same "
      "COUNT, or those with the given IDs. After an error, some may have been deleted.",
-     "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group [COUNT count | ID id [id ...]]", "0.8.0", FEATURE_QUEUE_CONTROL,
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
     {"QUEUE.LIMIT", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_limit, "queue",
      "Limits a consumer group's messages in flight, and its rate of deliveries. An omitted limit is kept, and 0 "
      "removes one. "
      "It creates a missing consumer group, and a missing topic with one partition. A topic in several Raft groups "
      "needs SPLIT; "
      "after an error, only some of them may have the new limits.",
-     "topic GROUP group [CONCURRENCY count] [RATE count milliseconds [BURST count]] [SPLIT]", "0.9.0",
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .cluster_version = FEATURE_JOBS},
+     "topic GROUP group [CONCURRENCY count] [RATE count milliseconds [BURST count]] [SPLIT]", "0.9.0", FEATURE_JOBS,
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
     {"QUEUE.PAUSE", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_pause, "queue",
      "Stops deliveries to a consumer group. Messages in flight can still be acknowledged. "
      "After an error, some partitions may be paused.",
-     "topic GROUP group", "0.8.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group", "0.8.0", FEATURE_QUEUE_CONTROL, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
+     .traits = TRAIT_CHECKS_VERSION},
     {"QUEUE.RESUME", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_resume, "queue",
-     "Resumes deliveries to a paused consumer group.", "topic GROUP group", "0.8.0",
-     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "Resumes deliveries to a paused consumer group.", "topic GROUP group", "0.8.0", FEATURE_QUEUE_CONTROL,
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), .traits = TRAIT_CHECKS_VERSION},
 };
 const struct command_table cmd_queue_control_rows = COMMAND_TABLE(ROWS);

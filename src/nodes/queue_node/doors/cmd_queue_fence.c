@@ -61,7 +61,7 @@ static const struct command ROWS[] = {
      handle_queue_resetfence, "queue",
      "Lowers the highest FENCE token that a topic has recorded for a resource to the given token. Returns 1, or 0 if "
      "the recorded token is not greater.",
-     "topic resource token", "0.6.0",
+     "topic resource token", "0.6.0", FEATURE_ENGINE,
      NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2})},
 };
 const struct command_table cmd_queue_fence_rows = COMMAND_TABLE(ROWS);

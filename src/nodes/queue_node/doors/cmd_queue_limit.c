@@ -1,4 +1,5 @@
 /* Implements QUEUE.LIMIT, which sends each Raft group of a topic its share of a consumer group's limits. */
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_limits.h"
@@ -113,6 +114,7 @@ void handle_queue_limit(struct call *c)
     bool splits = false;
     slice_t group;
     bool valid = arg_group(c, 2, &group) && parse_options(c, &change, &splits) &&
+                 arg_needs_version(c, c->cmd->name, FEATURE_JOBS) &&
                  call_topic(c, c->argv[1], WANT_OR_CREATE_SINGLE) != NULL;
     struct topic_ref *t = valid ? control_topic(c, c->cmd->name) : NULL;
     for (uint32_t g = 0; t != NULL && g < c->n->opt.groups; g++) {

@@ -439,14 +439,14 @@ static void handle_queue_peek(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics, oldest first. Unless NOSTREAMS is given, the list also has the streams, in no defined position.", "[NOSTREAMS]", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
+    {"QUEUE.LIST", -1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics, oldest first. Unless NOSTREAMS is given, the list also has the streams, in no defined position.", "[NOSTREAMS]", "0.2.0", FEATURE_ENGINE, NAMES(0, 0, 0, {.reply_names = "topic"})},
     {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
-     "topic [MEMBERS group]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic [MEMBERS group]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how many messages of a consumer group are ready, delayed, in flight or dead, how long the oldest has been ready, whether it is paused, and its limits.",
-     "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.INFO", 2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_info, "queue", "Shows a topic, its partitions and the positions of its consumer groups.", "topic",
-     "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},
+     "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},
     {"QUEUE.PEEK", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_peek, "queue", "Reads messages of a partition without consuming them.",
-     "topic partition offset [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+     "topic partition offset [COUNT count]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
 };
 const struct command_table cmd_queue_query_rows = COMMAND_TABLE(ROWS);

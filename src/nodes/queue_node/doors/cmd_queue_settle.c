@@ -275,20 +275,20 @@ static void handle_queue_forget(struct call *c)
 
 static const struct command ROWS[] = {
     {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries, so that the consumer group does not receive their messages again. Returns their number, or fails with STALERECEIPT if none of the receipts is valid.",
-     "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt [receipt ...]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_ack_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Rejects a delivery, so that the message is delivered again, optionally after a delay. With SILENT, the attempt is not counted. With FATAL, the message becomes a dead letter at once.",
-     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_nack_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Sets the visibility deadline of a delivery to the given number of milliseconds from the present.",
-     "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
+     "topic GROUP group receipt milliseconds", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1), queue_extend_command, TRAIT_SCRIPTS_ONLY},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds). A bare number from 10^12 on is a time.",
-     "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.FORGET", 4, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
-     "Deletes a consumer group that has no members, with its dead letters. Its unfinished messages stay if another consumer group needs them, or if it was the last.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "Deletes a consumer group that has no members, with its dead letters. Its unfinished messages stay if another consumer group needs them, or if it was the last.", "topic GROUP group", "0.2.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PURGE", 2, CMD_WRITE | CMD_REPLY_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_purge, "queue",
      "Deletes all messages of a topic, including delayed ones, those in flight and dead letters, and returns how many. The topic, its options and its consumer groups remain. "
      "Each partition is purged separately, so a message that is published meanwhile may remain.",
-     "topic", "0.6.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic", "0.6.0", FEATURE_ENGINE, HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_settle_rows = COMMAND_TABLE(ROWS);

@@ -221,12 +221,12 @@ static const struct command ROWS[] = {
     {"QUEUE.STATE", -4, CMD_READ | CMD_BIG_REPLY | CMD_MANY_ARGS | CMD_METRIC(QUEUE_READ), handle_queue_state, "queue",
      "Shows whether each message is ready, delayed, blocked, in_flight, retrying, dead, finished or unknown. "
      "Without GROUP, it sees no deliveries.",
-     "topic [GROUP group] ID id [id ...]", "0.9.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id"),
-     .cluster_version = FEATURE_JOBS},
+     "topic [GROUP group] ID id [id ...]", "0.9.0", FEATURE_JOBS,
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
     {"QUEUE.SCAN", -6, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_scan, "queue",
      "Lists up to COUNT messages (100 by default) that are delayed, blocked, in_flight, retrying or dead. "
      "The cursor is 0 at both ends, and any page may be empty.",
-     "topic [GROUP group] CURSOR cursor STATE state [COUNT count]", "0.9.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1),
-     .cluster_version = FEATURE_JOBS},
+     "topic [GROUP group] CURSOR cursor STATE state [COUNT count]", "0.9.0", FEATURE_JOBS,
+     HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
 const struct command_table cmd_queue_states_rows = COMMAND_TABLE(ROWS);

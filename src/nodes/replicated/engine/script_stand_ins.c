@@ -83,16 +83,16 @@ static void pubsub_command(struct command_context *c)
 }
 
 static const struct command ROWS[] = {
-    {"SELECT", 2, .group = "connection", .exec = select_command},
-    {"WAIT", 3, .group = "server", .exec = wait_command},
-    {"WAITAOF", 4, .group = "server", .exec = waitaof_command},
+    {"SELECT", 2, .group = "connection", .exec = select_command, .cluster_version = FEATURE_REDIS_7_4},
+    {"WAIT", 3, .group = "server", .exec = wait_command, .cluster_version = FEATURE_REDIS_7_4},
+    {"WAITAOF", 4, .group = "server", .exec = waitaof_command, .cluster_version = FEATURE_REDIS_7_4},
     {"PUBSUB", -2, .group = "pubsub", .exec = pubsub_command, .cluster_version = FEATURE_SCRIPT_NUMSUB},
 };
 
 const struct command *script_find_command(const struct execution *x, slice_t name)
 {
     const struct command *cmd = execution_find_command(x, name);
-    for (size_t i = 0; cmd == NULL && x->env.version >= FEATURE_REDIS_7_4 && i < sizeof ROWS / sizeof ROWS[0]; i++) {
+    for (size_t i = 0; cmd == NULL && i < sizeof ROWS / sizeof ROWS[0]; i++) {
         cmd = slice_ieq(name, ROWS[i].name) && ROWS[i].cluster_version <= x->env.version ? &ROWS[i] : NULL;
     }
     return cmd;

@@ -215,7 +215,7 @@ static void dump_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"DUMP", 2, KEY_READ | CMD_BIG_REPLY, engine_handle, "generic",
-     "Returns the value of a key in Redis' serialization format, for RESTORE.", "key", "0.7.0", ONE_KEY, dump_command,
-     TRAIT_ANY_TYPE, .cluster_version = FEATURE_REDIS_7_4},
+     "Returns the value of a key in Redis' serialization format, for RESTORE.", "key", "0.7.0", FEATURE_REDIS_7_4,
+     ONE_KEY, dump_command, TRAIT_ANY_TYPE},
 };
 const struct command_table dump_rows = COMMAND_TABLE(ROWS);

@@ -248,7 +248,7 @@ static void restore_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"RESTORE", -4, KEY_WRITE | CMD_LONG_ARG, engine_handle, "generic",
      "Creates a key from the reply to DUMP of Synaxis, Redis or Valkey.",
-     "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "0.7.0", ONE_KEY,
-     restore_command, TRAIT_ANY_TYPE | TRAIT_GROWS, .cluster_version = FEATURE_REDIS_7_4},
+     "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "0.7.0", FEATURE_REDIS_7_4,
+     ONE_KEY, restore_command, TRAIT_ANY_TYPE | TRAIT_GROWS},
 };
 const struct command_table restore_rows = COMMAND_TABLE(ROWS);

@@ -206,13 +206,13 @@ static void geodist_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"GEOADD", -5, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "geo", "Adds members with positions to a sorted set.",
-     "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]", "0.7.0", ONE_KEY, geoadd_command,
-     TRAIT_GROWS, .cluster_version = FEATURE_REDIS_7_4},
+     "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]", "0.7.0", FEATURE_REDIS_7_4,
+     ONE_KEY, geoadd_command, TRAIT_GROWS},
     {"GEOPOS", -2, KEY_READ | CMD_MANY_ARGS, engine_handle, "geo", "Returns the longitude and latitude of members.",
-     "key [member [member ...]]", "0.7.0", ONE_KEY, geopos_command, .cluster_version = FEATURE_REDIS_7_4},
+     "key [member [member ...]]", "0.7.0", FEATURE_REDIS_7_4, ONE_KEY, geopos_command},
     {"GEOHASH", -2, KEY_READ | CMD_MANY_ARGS, engine_handle, "geo", "Returns the positions of members as geohashes.",
-     "key [member [member ...]]", "0.7.0", ONE_KEY, geohash_command, .cluster_version = FEATURE_REDIS_7_4},
+     "key [member [member ...]]", "0.7.0", FEATURE_REDIS_7_4, ONE_KEY, geohash_command},
     {"GEODIST", -4, KEY_READ, engine_handle, "geo", "Returns the distance between two members.",
-     "key member1 member2 [M | KM | FT | MI]", "0.7.0", ONE_KEY, geodist_command, .cluster_version = FEATURE_REDIS_7_4},
+     "key member1 member2 [M | KM | FT | MI]", "0.7.0", FEATURE_REDIS_7_4, ONE_KEY, geodist_command},
 };
 const struct command_table geo_rows = COMMAND_TABLE(ROWS);

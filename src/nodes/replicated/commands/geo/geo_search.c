@@ -337,20 +337,20 @@ static void geosearchstore_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"GEOSEARCH", -7, KEY_READ | CMD_BIG_REPLY, engine_handle, "geo", "Returns the members within a circle or a box.",
-     "key " AREA ORDER DETAILS, "0.7.0", ONE_KEY, geosearch_command, .cluster_version = FEATURE_REDIS_7_4},
+     "key " AREA ORDER DETAILS, "0.7.0", FEATURE_REDIS_7_4, ONE_KEY, geosearch_command},
     {"GEOSEARCHSTORE", -8, KEY_WRITE, engine_handle, "geo", "Stores the result of GEOSEARCH in a key.",
-     "destination source " AREA ORDER " [STOREDIST]", "0.7.0", TWO_KEYS, geosearchstore_command, TRAIT_GROWS,
-     .cluster_version = FEATURE_REDIS_7_4},
+     "destination source " AREA ORDER " [STOREDIST]", "0.7.0", FEATURE_REDIS_7_4, TWO_KEYS, geosearchstore_command,
+     TRAIT_GROWS},
     {"GEORADIUS", -6, KEY_WRITE | CMD_BIG_REPLY, engine_handle, "geo",
      "Returns or stores the members within a distance of a position.", "key longitude latitude " RADIUS STORE, "0.7.0",
-     KEY_AND_DESTINATION(6), georadius_command, TRAIT_GROWS, .cluster_version = FEATURE_REDIS_7_4},
+     FEATURE_REDIS_7_4, KEY_AND_DESTINATION(6), georadius_command, TRAIT_GROWS},
     {"GEORADIUS_RO", -6, KEY_READ | CMD_BIG_REPLY, engine_handle, "geo", "The same as GEORADIUS, but without STORE.",
-     "key longitude latitude " RADIUS, "0.7.0", ONE_KEY, georadius_command, .cluster_version = FEATURE_REDIS_7_4},
+     "key longitude latitude " RADIUS, "0.7.0", FEATURE_REDIS_7_4, ONE_KEY, georadius_command},
     {"GEORADIUSBYMEMBER", -5, KEY_WRITE | CMD_BIG_REPLY, engine_handle, "geo",
      "Returns or stores the members within a distance of a member.", "key member " RADIUS STORE, "0.7.0",
-     KEY_AND_DESTINATION(5), georadiusbymember_command, TRAIT_GROWS, .cluster_version = FEATURE_REDIS_7_4},
+     FEATURE_REDIS_7_4, KEY_AND_DESTINATION(5), georadiusbymember_command, TRAIT_GROWS},
     {"GEORADIUSBYMEMBER_RO", -5, KEY_READ | CMD_BIG_REPLY, engine_handle, "geo",
-     "The same as GEORADIUSBYMEMBER, but without STORE.", "key member " RADIUS, "0.7.0", ONE_KEY,
-     georadiusbymember_command, .cluster_version = FEATURE_REDIS_7_4},
+     "The same as GEORADIUSBYMEMBER, but without STORE.", "key member " RADIUS, "0.7.0", FEATURE_REDIS_7_4, ONE_KEY,
+     georadiusbymember_command},
 };
 const struct command_table geo_search_rows = COMMAND_TABLE(ROWS);

@@ -165,12 +165,11 @@ static void pfmerge_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"PFADD", -2, KEY_WRITE | CMD_FAST | CMD_MANY_ARGS, engine_handle, "hyperloglog",
      "Adds elements to a HyperLogLog, and returns 1 if that changed it.", "key [element [element ...]]", "0.7.0",
-     ONE_KEY, pfadd_command, TRAIT_CACHED | TRAIT_GROWS, .cluster_version = FEATURE_REDIS_7_4},
+     FEATURE_REDIS_7_4, ONE_KEY, pfadd_command, TRAIT_CACHED | TRAIT_GROWS},
     {"PFCOUNT", -2, KEY_READ | CMD_MANY_ARGS, engine_handle, "hyperloglog",
-     "Estimates the number of distinct elements in the union of HyperLogLogs.", "key [key ...]", "0.7.0", ALL_KEYS,
-     pfcount_command, TRAIT_CACHED, .cluster_version = FEATURE_REDIS_7_4},
+     "Estimates the number of distinct elements in the union of HyperLogLogs.", "key [key ...]", "0.7.0",
+     FEATURE_REDIS_7_4, ALL_KEYS, pfcount_command, TRAIT_CACHED},
     {"PFMERGE", -2, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "hyperloglog", "Merges HyperLogLogs into the first one.",
-     "destination [source [source ...]]", "0.7.0", ALL_KEYS, pfmerge_command, TRAIT_GROWS,
-     .cluster_version = FEATURE_REDIS_7_4},
+     "destination [source [source ...]]", "0.7.0", FEATURE_REDIS_7_4, ALL_KEYS, pfmerge_command, TRAIT_GROWS},
 };
 const struct command_table hyperloglog_rows = COMMAND_TABLE(ROWS);

@@ -88,10 +88,10 @@ static void flush_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"FLUSHALL", -1, KEY_WRITE | CMD_REPLY_AUDITED | CMD_ALONE, handle_flush, "server",
-     "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES, flush_command,
+     "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", FEATURE_ENGINE, NO_NAMES, flush_command,
      TRAIT_OWN_HANDLER | TRAIT_FREES | TRAIT_ALL_DATABASES},
     {"FLUSHDB", -1, KEY_WRITE | CMD_REPLY_AUDITED | CMD_ALONE, handle_flush, "server",
-     "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES, flush_command,
+     "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", FEATURE_ENGINE, NO_NAMES, flush_command,
      TRAIT_OWN_HANDLER | TRAIT_FREES | TRAIT_WHOLE_DATABASE},
 };
 const struct command_table flush_rows = COMMAND_TABLE(ROWS);

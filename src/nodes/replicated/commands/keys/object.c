@@ -166,12 +166,13 @@ static void lcs_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"LCS", -3, KEY_READ, handle_lcs, "string", "Finds the longest common subsequence of two strings.",
-     "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1), lcs_command},
+     "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "0.3.0", FEATURE_ENGINE,
+     PLAIN_NAMES(NAME_KEY, 1, 2, 1), lcs_command},
     {"OBJECT", -2, KEY_READ, handle_object, "generic", "Shows how the value of a key is stored.",
-     "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), object_command,
-     TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH, OBJECT_SUBCOMMANDS},
+     "<ENCODING | REFCOUNT | IDLETIME | FREQ> key | HELP", "0.3.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 2, 2, 1),
+     object_command, TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH, OBJECT_SUBCOMMANDS},
     {"MEMORY", -2, CMD_READ | CMD_TXN_OK, engine_handle, "server", "Estimates the memory that a key uses.",
-     "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", PLAIN_NAMES(NAME_KEY, 2, 2, 1), memory_command,
-     TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH, MEMORY_SUBCOMMANDS},
+     "<USAGE key [SAMPLES count] | DOCTOR | PURGE | HELP>", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 2, 2, 1),
+     memory_command, TRAIT_ANY_TYPE | TRAIT_CACHED | TRAIT_NO_TOUCH, MEMORY_SUBCOMMANDS},
 };
 const struct command_table object_rows = COMMAND_TABLE(ROWS);

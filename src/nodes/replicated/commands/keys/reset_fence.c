@@ -27,7 +27,7 @@ static const struct command ROWS[] = {
      handle_reset_fence, "cache",
      "Lowers the highest FENCE token that a key has recorded for a resource to the given token. Returns 1, or 0 if the "
      "recorded token is not greater.",
-     "key resource token", "0.6.0",
+     "key resource token", "0.6.0", FEATURE_ENGINE,
      NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 2, .no_db_prefix = true}),
      reset_fence_command},
 };

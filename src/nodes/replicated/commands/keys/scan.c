@@ -222,14 +222,14 @@ static void list_command(struct command_context *c)
 #define LISTS_NAMES NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})
 
 static const struct command ROWS[] = {
-    {"RANDOMKEY", 1, KEY_READ, handle_short_read, "generic", "Returns a random key.", "", "0.3.0", LISTS_NAMES,
-     list_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_WHOLE_DATABASE},
+    {"RANDOMKEY", 1, KEY_READ, handle_short_read, "generic", "Returns a random key.", "", "0.3.0", FEATURE_ENGINE,
+     LISTS_NAMES, list_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_WHOLE_DATABASE},
     {"KEYS", 2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists the keys that match a pattern.", "pattern",
-     "0.3.0", LISTS_NAMES, list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
+     "0.3.0", FEATURE_ENGINE, LISTS_NAMES, list_command, TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
     {"SCAN", -2, KEY_READ | CMD_ALONE, handle_list, "generic", "Lists keys page by page.",
-     "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", LISTS_NAMES, list_command,
+     "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", FEATURE_ENGINE, LISTS_NAMES, list_command,
      TRAIT_OWN_HANDLER | TRAIT_WHOLE_DATABASE},
-    {"DBSIZE", 1, KEY_READ, handle_short_read, "server", "Counts the keys.", "", "0.1.0", NO_NAMES, list_command,
-     TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_WHOLE_DATABASE},
+    {"DBSIZE", 1, KEY_READ, handle_short_read, "server", "Counts the keys.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES,
+     list_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_WHOLE_DATABASE},
 };
 const struct command_table scan_rows = COMMAND_TABLE(ROWS);

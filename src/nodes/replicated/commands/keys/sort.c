@@ -349,11 +349,11 @@ static void sort_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"SORT", -2, KEY_WRITE | CMD_BIG_REPLY, engine_handle, "generic",
      "Sorts the elements of a list, set or sorted set, and returns or stores them.", OPTIONS " [STORE destination]",
-     "0.6.0",
+     "0.6.0", FEATURE_ENGINE,
      NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1},
            {.kind = NAME_KEY, .first = 2, .keyword = "STORE", .options = "BY GET LIMIT LIMIT STORE"}),
      sort_command, TRAIT_GROWS},
     {"SORT_RO", -2, KEY_READ | CMD_BIG_REPLY, engine_handle, "generic", "The same as SORT, but without STORE.", OPTIONS,
-     "0.6.0", ONE_KEY, sort_command},
+     "0.6.0", FEATURE_ENGINE, ONE_KEY, sort_command},
 };
 const struct command_table sort_rows = COMMAND_TABLE(ROWS);

@@ -235,22 +235,23 @@ static void lpos_command(struct command_context *c)
 }
 
 static const struct command ROWS[] = {
-    {"LLEN", 2, KEY_READ | CMD_FAST, engine_handle, "list", "Returns the length of a list.", "key", "0.6.0", ONE_KEY,
-     llen_command},
+    {"LLEN", 2, KEY_READ | CMD_FAST, engine_handle, "list", "Returns the length of a list.", "key", "0.6.0",
+     FEATURE_ENGINE, ONE_KEY, llen_command},
     {"LINDEX", 3, KEY_READ | CMD_BIG_REPLY, engine_handle, "list", "Returns the element at an index.", "key index",
-     "0.6.0", ONE_KEY, lindex_command},
+     "0.6.0", FEATURE_ENGINE, ONE_KEY, lindex_command},
     {"LRANGE", 4, KEY_READ | CMD_BIG_REPLY, engine_handle, "list", "Returns a range of elements.", "key start stop",
-     "0.6.0", ONE_KEY, lrange_command},
+     "0.6.0", FEATURE_ENGINE, ONE_KEY, lrange_command},
     {"LPOS", -3, KEY_READ | CMD_BIG_REPLY, engine_handle, "list", "Returns the indexes of matching elements.",
-     "key element [RANK rank] [COUNT num-matches] [MAXLEN len]", "0.6.0", ONE_KEY, lpos_command},
+     "key element [RANK rank] [COUNT num-matches] [MAXLEN len]", "0.6.0", FEATURE_ENGINE, ONE_KEY, lpos_command},
     {"LSET", 4, KEY_WRITE, engine_handle, "list", "Replaces the element at an index.", "key index element", "0.6.0",
-     ONE_KEY, lset_command, TRAIT_GROWS},
+     FEATURE_ENGINE, ONE_KEY, lset_command, TRAIT_GROWS},
     {"LINSERT", 5, KEY_WRITE, engine_handle, "list", "Inserts an element before or after another one.",
-     "key <BEFORE | AFTER> pivot element", "0.6.0", ONE_KEY, linsert_command, TRAIT_GROWS | TRAIT_CONDITIONAL},
+     "key <BEFORE | AFTER> pivot element", "0.6.0", FEATURE_ENGINE, ONE_KEY, linsert_command,
+     TRAIT_GROWS | TRAIT_CONDITIONAL},
     {"LREM", 4, KEY_WRITE, engine_handle, "list",
      "Removes matching elements: all if count is 0, and from the end if it is negative.", "key count element", "0.6.0",
-     ONE_KEY, lrem_command, TRAIT_FREES},
+     FEATURE_ENGINE, ONE_KEY, lrem_command, TRAIT_FREES},
     {"LTRIM", 4, KEY_WRITE, engine_handle, "list", "Removes all elements outside a range.", "key start stop", "0.6.0",
-     ONE_KEY, ltrim_command, TRAIT_FREES},
+     FEATURE_ENGINE, ONE_KEY, ltrim_command, TRAIT_FREES},
 };
 const struct command_table lists_rows = COMMAND_TABLE(ROWS);

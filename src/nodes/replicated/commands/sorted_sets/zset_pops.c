@@ -67,13 +67,14 @@ static void zmpop_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"ZPOPMIN", -2, KEY_WRITE | CMD_FAST, engine_handle, "sorted-set",
-     "Removes and returns the members with the lowest scores.", "key [count]", "0.6.0", ONE_KEY, zpopmin_command,
-     TRAIT_FREES},
+     "Removes and returns the members with the lowest scores.", "key [count]", "0.6.0", FEATURE_ENGINE, ONE_KEY,
+     zpopmin_command, TRAIT_FREES},
     {"ZPOPMAX", -2, KEY_WRITE | CMD_FAST, engine_handle, "sorted-set",
-     "Removes and returns the members with the highest scores.", "key [count]", "0.6.0", ONE_KEY, zpopmax_command,
-     TRAIT_FREES},
+     "Removes and returns the members with the highest scores.", "key [count]", "0.6.0", FEATURE_ENGINE, ONE_KEY,
+     zpopmax_command, TRAIT_FREES},
     {"ZMPOP", -4, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "sorted-set",
      "Removes and returns the lowest or highest members of the first sorted set that exists.",
-     "numkeys key [key ...] <MIN | MAX> [COUNT count]", "0.6.0", COUNTED_KEYS(1), zmpop_command, TRAIT_FREES},
+     "numkeys key [key ...] <MIN | MAX> [COUNT count]", "0.6.0", FEATURE_ENGINE, COUNTED_KEYS(1), zmpop_command,
+     TRAIT_FREES},
 };
 const struct command_table zset_pops_rows = COMMAND_TABLE(ROWS);

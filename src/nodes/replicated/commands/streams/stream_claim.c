@@ -260,10 +260,10 @@ static const struct command ROWS[] = {
      "Takes over pending entries.",
      "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time] [RETRYCOUNT count] [FORCE] "
      "[JUSTID] [LASTID id]",
-     "0.2.0", ONE_STREAM, xclaim_command, TRAIT_FOR_CONSUMERS},
+     "0.2.0", FEATURE_ENGINE, ONE_STREAM, xclaim_command, TRAIT_FOR_CONSUMERS},
     {"XAUTOCLAIM", -6, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_FAST, engine_handle, "stream",
      "Takes over the pending entries that have been idle for a given time.",
-     "key group consumer min-idle-time start [COUNT count] [JUSTID]", "0.2.0", ONE_STREAM, xautoclaim_command,
-     TRAIT_FOR_CONSUMERS},
+     "key group consumer min-idle-time start [COUNT count] [JUSTID]", "0.2.0", FEATURE_ENGINE, ONE_STREAM,
+     xautoclaim_command, TRAIT_FOR_CONSUMERS},
 };
 const struct command_table stream_claim_rows = COMMAND_TABLE(ROWS);

@@ -218,14 +218,14 @@ static void xackdel_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"XDEL", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Deletes entries.",
-     "key id [id ...]", "0.2.0", ONE_STREAM, xdel_command, TRAIT_FREES | TRAIT_CONDITIONAL},
+     "key id [id ...]", "0.2.0", FEATURE_ENGINE, ONE_STREAM, xdel_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XDELEX", -5, STREAM_WRITE(QUEUE_CHANGE) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream",
      "Deletes entries. DELREF also acknowledges them in all groups, and ACKED keeps those that a group still needs.",
-     "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", "0.7.0", ONE_STREAM, xdelex_command, TRAIT_FREES,
-     .cluster_version = FEATURE_REDIS_7_4},
+     "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", "0.7.0", FEATURE_REDIS_7_4, ONE_STREAM, xdelex_command,
+     TRAIT_FREES},
     {"XACKDEL", -6, STREAM_WRITE(ACK) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream",
      "Acknowledges pending entries, and deletes them as XDELEX does.",
-     "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", "0.7.0", ONE_STREAM, xackdel_command, TRAIT_FREES,
-     .cluster_version = FEATURE_REDIS_7_4},
+     "key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]", "0.7.0", FEATURE_REDIS_7_4, ONE_STREAM,
+     xackdel_command, TRAIT_FREES},
 };
 const struct command_table stream_delete_rows = COMMAND_TABLE(ROWS);

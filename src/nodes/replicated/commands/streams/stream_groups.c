@@ -274,12 +274,14 @@ static void xpending_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"XGROUP", -2, STREAM_WRITE(QUEUE_CHANGE), engine_handle, "stream",
      "Creates, moves and destroys consumer groups, and creates and deletes consumers.", "subcommand [argument ...]",
-     "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xgroup_command, TRAIT_GROWS | TRAIT_FOR_CONSUMERS, XGROUP_SUBCOMMANDS},
+     "0.2.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xgroup_command, TRAIT_GROWS | TRAIT_FOR_CONSUMERS,
+     XGROUP_SUBCOMMANDS},
     {"XACK", -4, STREAM_WRITE(ACK) | CMD_MANY_ARGS | CMD_FAST, engine_handle, "stream", "Acknowledges entries.",
-     "key group id [id ...]", "0.2.0", ONE_STREAM, xack_command, TRAIT_FREES | TRAIT_CONDITIONAL},
+     "key group id [id ...]", "0.2.0", FEATURE_ENGINE, ONE_STREAM, xack_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XPENDING", -3, STREAM_READ, engine_handle, "stream",
      "Shows the entries that were delivered and not acknowledged. ALL adds those without a consumer, as after "
      "QUEUE.NACK.",
-     "key group [[IDLE milliseconds | ALL] start end count [consumer]]", "0.2.0", ONE_STREAM, xpending_command},
+     "key group [[IDLE milliseconds | ALL] start end count [consumer]]", "0.2.0", FEATURE_ENGINE, ONE_STREAM,
+     xpending_command},
 };
 const struct command_table stream_groups_rows = COMMAND_TABLE(ROWS);

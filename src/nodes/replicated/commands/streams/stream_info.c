@@ -234,7 +234,7 @@ static void xinfo_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"XINFO", -2, STREAM_READ, engine_handle, "stream", "Shows a stream, its consumer groups or their consumers.",
-     "<STREAM | GROUPS | CONSUMERS> key [group]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1), xinfo_command, 0,
-     XINFO_SUBCOMMANDS},
+     "<STREAM | GROUPS | CONSUMERS> key [group]", "0.2.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_STREAM, 2, 2, 1),
+     xinfo_command, 0, XINFO_SUBCOMMANDS},
 };
 const struct command_table stream_info_rows = COMMAND_TABLE(ROWS);

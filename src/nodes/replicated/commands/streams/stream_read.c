@@ -417,20 +417,20 @@ static void xreadgroup_command(struct command_context *c)
 
 static const struct command ROWS[] = {
     {"XLEN", 2, STREAM_READ | CMD_FAST, engine_handle, "stream", "Counts the entries of a stream.", "key", "0.2.0",
-     ONE_STREAM, xlen_command},
+     FEATURE_ENGINE, ONE_STREAM, xlen_command},
     {"XRANGE", -4, STREAM_READ | CMD_BIG_REPLY, engine_handle, "stream", "Reads the entries between two IDs.",
-     "key start end [COUNT count]", "0.2.0", ONE_STREAM, xrange_command},
+     "key start end [COUNT count]", "0.2.0", FEATURE_ENGINE, ONE_STREAM, xrange_command},
     {"XREVRANGE", -4, STREAM_READ | CMD_BIG_REPLY, engine_handle, "stream",
-     "Reads the entries between two IDs, newest first.", "key end start [COUNT count]", "0.2.0", ONE_STREAM,
-     xrevrange_command},
+     "Reads the entries between two IDs, newest first.", "key end start [COUNT count]", "0.2.0", FEATURE_ENGINE,
+     ONE_STREAM, xrevrange_command},
     {"XREAD", -4, CMD_READ | CMD_TXN_OK | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream",
      "Reads the entries of streams after the given IDs, and can wait for them.",
-     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", STREAMS_AFTER("COUNT BLOCK"),
-     xread_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN},
+     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", FEATURE_ENGINE,
+     STREAMS_AFTER("COUNT BLOCK"), xread_command, TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN},
     {"XREADGROUP", -7, STREAM_WRITE(CONSUME) | CMD_BIG_REPLY | CMD_BLOCKING, handle_xreadgroup, "stream",
      "Reads new entries for a member of a consumer group, or that consumer's pending entries.",
      "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0",
-     STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command,
+     FEATURE_ENGINE, STREAMS_AFTER("GROUP GROUP COUNT BLOCK"), xreadgroup_command,
      TRAIT_OWN_HANDLER | TRAIT_TAKES_TURN | TRAIT_FREES | TRAIT_CONDITIONAL},
 };
 const struct command_table stream_read_rows = COMMAND_TABLE(ROWS);

@@ -382,11 +382,11 @@ static const struct command ROWS[] = {
      "Appends an entry to a stream. Creates the stream if it does not exist.",
      "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field "
      "value [field value ...]",
-     "0.2.0", ONE_STREAM, xadd_command, TRAIT_GROWS},
+     "0.2.0", FEATURE_ENGINE, ONE_STREAM, xadd_command, TRAIT_GROWS},
     {"XTRIM", -4, STREAM_WRITE(QUEUE_CHANGE), engine_handle, "stream", "Deletes the oldest entries.",
-     "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]", "0.2.0", ONE_STREAM,
-     xtrim_command, TRAIT_FREES | TRAIT_CONDITIONAL},
+     "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]", "0.2.0", FEATURE_ENGINE,
+     ONE_STREAM, xtrim_command, TRAIT_FREES | TRAIT_CONDITIONAL},
     {"XSETID", -3, STREAM_WRITE(QUEUE_CHANGE) | CMD_FAST, engine_handle, "stream", "Sets a stream's last ID.",
-     "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", ONE_STREAM, xsetid_command},
+     "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", FEATURE_ENGINE, ONE_STREAM, xsetid_command},
 };
 const struct command_table stream_write_rows = COMMAND_TABLE(ROWS);

@@ -243,8 +243,8 @@ static const struct command ROWS[] = {
      "Reads, sets and increments integers within a string.",
      "key [GET encoding offset | SET encoding offset value | INCRBY encoding offset increment | OVERFLOW <WRAP | SAT | "
      "FAIL> ...]",
-     "0.6.0", ONE_KEY, bitfield_command, TRAIT_CACHED | TRAIT_GROWS},
+     "0.6.0", FEATURE_ENGINE, ONE_KEY, bitfield_command, TRAIT_CACHED | TRAIT_GROWS},
     {"BITFIELD_RO", -2, KEY_READ | CMD_FAST | CMD_MANY_ARGS, engine_handle, "bitmap", "Reads integers within a string.",
-     "key [GET encoding offset ...]", "0.6.0", ONE_KEY, bitfield_command, TRAIT_CACHED},
+     "key [GET encoding offset ...]", "0.6.0", FEATURE_ENGINE, ONE_KEY, bitfield_command, TRAIT_CACHED},
 };
 const struct command_table bitfield_rows = COMMAND_TABLE(ROWS);

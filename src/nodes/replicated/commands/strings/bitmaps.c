@@ -359,15 +359,15 @@ static void bitop_command(struct command_context *c)
 static const struct command ROWS[] = {
     {"BITOP", -4, KEY_WRITE | CMD_MANY_ARGS, engine_handle, "bitmap",
      "Combines strings bit by bit, stores the result and returns its length.",
-     "<AND | OR | XOR | NOT> destkey key [key ...]", "0.6.0", PLAIN_NAMES(NAME_KEY, 2, -1, 1), bitop_command,
-     TRAIT_GROWS},
+     "<AND | OR | XOR | NOT> destkey key [key ...]", "0.6.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_KEY, 2, -1, 1),
+     bitop_command, TRAIT_GROWS},
     {"SETBIT", 4, KEY_WRITE, engine_handle, "bitmap", "Sets one bit of a string and returns its previous value.",
-     "key offset value", "0.3.0", ONE_KEY, setbit_command, TRAIT_CACHED | TRAIT_GROWS},
+     "key offset value", "0.3.0", FEATURE_ENGINE, ONE_KEY, setbit_command, TRAIT_CACHED | TRAIT_GROWS},
     {"GETBIT", 3, KEY_READ | CMD_FAST, engine_handle, "bitmap", "Returns one bit of a string.", "key offset", "0.3.0",
-     ONE_KEY, getbit_command, TRAIT_CACHED},
+     FEATURE_ENGINE, ONE_KEY, getbit_command, TRAIT_CACHED},
     {"BITCOUNT", -2, KEY_READ, engine_handle, "bitmap", "Counts the bits that are set.", "key [start end [BYTE | BIT]]",
-     "0.3.0", ONE_KEY, bitcount_command, TRAIT_CACHED},
+     "0.3.0", FEATURE_ENGINE, ONE_KEY, bitcount_command, TRAIT_CACHED},
     {"BITPOS", -3, KEY_READ, engine_handle, "bitmap", "Finds the first bit that is set, or clear.",
-     "key bit [start [end [BYTE | BIT]]]", "0.3.0", ONE_KEY, bitpos_command, TRAIT_CACHED},
+     "key bit [start [end [BYTE | BIT]]]", "0.3.0", FEATURE_ENGINE, ONE_KEY, bitpos_command, TRAIT_CACHED},
 };
 const struct command_table bitmaps_rows = COMMAND_TABLE(ROWS);
