@@ -14,6 +14,7 @@ foreach t : [
   'doors',
   'effects',
   'engine',
+  'replicated_boundary',
   'events',
   'failure_detector',
   'forward_replies',
@@ -106,3 +107,12 @@ test('slow_primary', executable('test_slow_primary', 'test_slow_primary.c', link
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')
 test('switch', executable('test_switch', 'test_switch.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 120)
+
+# A command's row must compile only if it states its first cluster version.
+row = '''#include "nodes/replicated/command_row.h"
+const struct command ROW = {"X", 1, 0, NULL, "server", "A summary.", "", "0.1.0", VERSION NAMED};'''
+foreach named : ['NO_NAMES', 'PLAIN_NAMES(NAME_KEY, 1, 1, 1)']
+  row_args = ['-I' + meson.project_source_root() / 'src', '-DNAMED=' + named]
+  assert(cc.compiles(row, args : row_args + '-DVERSION=FEATURE_ENGINE,') and not cc.compiles(row, args : row_args + '-DVERSION='),
+    'a command row without a cluster version must not compile')
+endforeach

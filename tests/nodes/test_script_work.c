@@ -157,17 +157,20 @@ static void test_a_snapshot_holds_the_ceiling_and_its_restraints(void **state)
     one_run(&o, 100);
     uint32_t restraining = 0;
     for (uint32_t i = 0; i < o.options.groups; i++) {
-        struct engine_machine *m = engine_machine(&o.node->groups[i]), *copy = ENGINE_MACHINE.create(o.node, i);
+        struct engine_machine *m = engine_machine(&o.node->groups[i]),
+                              *copy = service_by_id(SERVICE_ENGINE)->machine->create(o.node, i);
         struct buf piece = {0};
         uint8_t id = 0;
-        ENGINE_MACHINE.snapshot_begin(m, FEATURE_LONG_COMMANDS, NULL, NULL);
-        ENGINE_MACHINE.snapshot_step(m, LIMIT_FRAME_BYTES, &piece, &id);
-        assert_true(ENGINE_MACHINE.restore_piece(copy, id, buf_slice(&piece)) && ENGINE_MACHINE.restore_end(copy));
+        service_by_id(SERVICE_ENGINE)->machine->snapshot_begin(m, FEATURE_LONG_COMMANDS, NULL, NULL);
+        service_by_id(SERVICE_ENGINE)->machine->snapshot_step(m, LIMIT_FRAME_BYTES, &piece, &id);
+        assert_true(service_by_id(SERVICE_ENGINE)->machine->restore_piece(copy, id, buf_slice(&piece)) &&
+                    service_by_id(SERVICE_ENGINE)->machine->restore_end(copy));
         assert_int_equal(copy->ceiling.chosen.work_ms, o.options.work_ceiling_ms);
-        assert_int_equal(ENGINE_MACHINE.digest(copy), ENGINE_MACHINE.digest(m));
+        assert_int_equal(service_by_id(SERVICE_ENGINE)->machine->digest(copy),
+                         service_by_id(SERVICE_ENGINE)->machine->digest(m));
         assert_int_equal(copy->ceiling.rules.n_denied, 1);
         restraining += runaways_exist(&copy->ceiling, copy->now_ms);
-        ENGINE_MACHINE.free(copy);
+        service_by_id(SERVICE_ENGINE)->machine->free(copy);
         buf_fini(&piece);
     }
     assert_int_equal(restraining, 1);

@@ -284,6 +284,14 @@ def test_scripts_get_the_results_of_version_10():
     compare_with('0f1b047')
 
 
+def test_scripts_get_the_results_of_version_9():
+    compare_with('f38ca02')
+
+
+def test_scripts_get_the_results_of_version_8():
+    compare_with('68e3423')
+
+
 def test_a_known_difference_is_reported():
     """Release 0.9.0 wrongly knows QUEUE.LIMIT at version 10. This shows that each program's own results are compared."""
     comparison = Comparison('5c298e9', founder='0f1b047')

@@ -15,6 +15,7 @@ Rules, by the word a finding carries:
   path      an absolute path of somebody's machine
   undefined, unused, constant, label, protocol: structure_names.py
   layer, legacy: structure_layers.py
+  replicated: structure_replicated.py
 
 Usage: tools/lint/check_structure.py [ROOT]      exit code 0: clean, 1: findings, one a line as file:line: rule: text
 """
@@ -26,6 +27,7 @@ import sys
 
 import structure_layers
 import structure_names
+import structure_replicated
 
 FILE_LINES_MAX = 700
 FUNCTION_LINES_MAX = 70
@@ -64,7 +66,7 @@ SERVICE_ARROWS = {
 }
 # These reach services only through src/nodes/service.h and service_calls.h.
 KNOWS_NO_SERVICE = re.compile(r'src/nodes/(base_node/.*|doors/.*|state_machine/.*|node\.c|service\.[ch]|service_calls\.h)$')
-PARTS_OF_THEIR_OWN = ('machine', 'log', 'ops', 'coherence')  # of a service: what does not know the node
+PARTS_OF_THEIR_OWN = ('machine', 'log', 'coherence')  # of a service: what does not know the node
 
 IMPURE_HEADERS = re.compile(
     r'^(unistd|fcntl|poll|netdb|dirent|signal|time|dlfcn|syslog|termios|spawn|aio|mqueue|semaphore|'
@@ -279,7 +281,10 @@ def check_tree(root):
     def report(name, line, rule, text):
         findings.append(f'{name}:{line}: {rule}: {text}')
     structure_names.check(texts, report)
-    structure_layers.check(names, list_includes(texts, files), report)
+    includes = list_includes(texts, files)
+    structure_layers.check(names, includes, report)
+    sources = {name: strip_c(text) for name, text in texts.items() if name.startswith('src/nodes/') and name.endswith(('.c', '.h'))}
+    structure_replicated.check(sources, includes, report)
     return len(checked), findings
 
 

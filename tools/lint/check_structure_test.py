@@ -59,7 +59,8 @@ PLANTED = [
     ('service', 'src/nodes/base_node/replica/apply.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/lock_manager/fencing.h', '#include "nodes/lock_manager/machine/lock_sm.h"\n'),
     ('service', 'src/nodes/service_calls.h', '#include "nodes/lock_manager/fencing.h"\n'),
-    ('layer', 'src/nodes/state_machine/dedup.c', HEAD + '#include "../node.h"\n'),
+    ('replicated', 'src/nodes/state_machine/dedup.c', HEAD + '#include "../node.h"\n'),
+    ('layer', 'src/nodes/queue_node/log/queue_log.c', HEAD + '#include "nodes/node.h"\n'),
     ('layer', 'src/nodes/geo/geo.c', HEAD),
     ('legacy', 'src/nodes/doors/old.c', HEAD + '#include "nodes/legacy/handlers/old.h"\n'),
     ('uv', 'src/cli/cli.c', HEAD + '#include <uv.h>\n'),
@@ -98,8 +99,8 @@ class Planted(unittest.TestCase):
 def planted_test(rule, name, text):
     def test(self):
         found = self.findings({name: text})
-        if rule == 'service':  # Such an include may also point upward.
-            found = [line for line in found if ': layer: ' not in line]
+        if rule in ('service', 'replicated'):  # Such an include may also point upward, or leave the replicated code.
+            found = [line for line in found if f': {rule}: ' in line]
         self.assertEqual(len(found), 1, found)
         self.assertRegex(found[0], f'^{name}:[0-9]+: {rule}: ')
     return test

@@ -40,6 +40,9 @@ def folders(*patterns: str) -> str:
     return f'({"|".join(patterns)})/[^/]+'
 
 
+# The code that every replica runs. structure_replicated.py keeps it apart from the node.
+FROZEN_FILES = r'(replicated|state_machine|\w+/machine)/.+'
+
 # The files that connect the layers: they dispatch events, fill in tables of hooks, or inspect a service for tests.
 WIRING = (
     r'(node|node_api|node_lifecycle|shutdown|services|service_(calls|seal)|gateway_admission|access/access_service)\.c',
@@ -50,18 +53,15 @@ WIRING = (
 
 # The lowest layer comes first. A file that matches several layers belongs to the highest of them.
 LAYERS = (
-    Layer('building blocks', folders('state_machine', 'tenants')),
-    Layer('core', folders(r'base_node(/\w+)?') + '|[^/]+'),
-    Layer('state machines', folders('lock_manager/machine', 'queue_node/(machine|log)',
-                                    'cache_node/(machine|coherence)', 'replicated/(machine|string_ops)')),
-    Layer('access', folders('access', 'replicated/access')),
-    Layer('doors', folders(r'doors(/\w+)?', 'replicated')),
+    Layer('replicated code', FROZEN_FILES + r'|service_ids\.h|' + folders('queue_node/log')),
+    Layer('core', folders(r'base_node(/\w+)?', 'tenants') + r'|(?!service_ids\.h)[^/]+'),
+    Layer('access and coherence', folders('access', 'cache_node/coherence')),
+    Layer('doors', folders(r'doors(/\w+)?')),
     Layer('services', folders('lock_manager', 'queue_node', 'cache_node')),
-    Layer('engine', folders('replicated/engine', 'keyspace/host')),
-    Layer('eviction and survey', folders('keyspace/eviction', 'keyspace/survey')),
+    Layer('engine host', folders('keyspace/host', 'keyspace/eviction', 'keyspace/survey')),
     Layer('cache doors', folders('cache_node/doors')),
     Layer('routing', folders('keyspace/routing')),
-    Layer('commands', folders(r'replicated/commands(/\w+)?') + r'|cache_node/doors/cmd_\w+\.c'),
+    Layer('cache commands', r'cache_node/doors/cmd_\w+\.c'),
     Layer('blocking and pub/sub', folders('keyspace/blocking', 'keyspace/pubsub')),
     Layer('lock and queue doors', folders('lock_manager/doors', 'queue_node/doors')),
     Layer('wiring', '|'.join(WIRING)),
@@ -77,22 +77,16 @@ EXCEPTIONS: Mapping[tuple[str, str], str] = {
         'A long reply is pulled only when the clients have memory for it, and the doors keep that account.',
     ('access/accounts.c', 'doors/doors.h'):
         'Connections must release a deleted account in the middle of the update, before it is freed.',
-    ('replicated/access/command_catalogue.h', 'doors/command.h'):
-        'Access rules name the rows of commands, and the doors check each command against those rules.',
     ('cache_node/group_cache.h', 'keyspace/eviction/eviction.h'):
         'The cache embeds the state of eviction, and it and the engine report every use of a key to it.',
-    ('cache_node/memory_sharing.c', 'replicated/engine/ceiling.h'):
+    ('cache_node/memory_sharing.c', 'keyspace/host/ceiling_votes.h'):
         'A leader votes on the ceiling whenever it revises its memory bound and its eviction policies.',
     ('cache_node/node_cacher.c', 'keyspace/routing/line_command.h'):
         'The cacher holds a command until its cached copy is ready, and then hands it back to routing.',
-    ('queue_node/group_queue.c', 'replicated/engine/stream_key.h'):
+    ('queue_node/group_queue.c', 'keyspace/host/stream_links.h'):
         'A queue operation that changes a stream must update its key in the same log entry.',
-    ('queue_node/queue_machine.c', 'replicated/engine/stream_key.h'):
+    ('queue_node/queue_machine.c', 'keyspace/host/stream_links.h'):
         'The queue machine is created with callbacks for the keys and the memory limit of streams.',
-    ('replicated/engine/execute.c', 'replicated/commands/blocking/handover.h'):
-        'A handover is a kind of step in the log, but it is built on the pop commands.',
-    ('replicated/engine/execute_batch.c', 'replicated/commands/blocking/attached_pops.h'):
-        'The pops of waiting clients run between the units of a batch.',
     ('cache_node/doors/cache_door.c', 'keyspace/routing/route_command.h'):
         'Split commands, tracking and fill leases issue further commands, which must be routed.',
     ('cache_node/doors/cache_door.c', 'keyspace/routing/line_command.h'):

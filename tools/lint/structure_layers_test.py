@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Tests the rules of structure_layers.py on small lists of includes."""
+"""Tests the rules of structure_layers.py and structure_replicated.py on small lists of includes."""
 import unittest
 
 import structure_layers as layers
+import structure_replicated as replicated
 
-ENGINE = 'replicated/engine/execute.c'
+HOST = 'keyspace/host/exec_report.c'
 ROUTING = 'keyspace/routing/client_queue.h'
 
 
@@ -23,12 +24,20 @@ def legacy_findings(sources, header):
     return found
 
 
+def replicated_findings(pairs=(), sources=None):
+    includes = [layers.Include(layers.NODES + source, 7, layers.NODES + header) for source, header in pairs]
+    found = []
+    replicated.check({layers.NODES + path: code for path, code in (sources or {}).items()}, includes,
+                     lambda path, line, *_: found.append((path.removeprefix(layers.NODES), line)))
+    return found
+
+
 class Layers(unittest.TestCase):
     def test_the_same_and_lower_layers_may_be_included(self):
-        self.assertEqual(layer_findings([(ENGINE, 'replicated/engine/unit.h'), (ENGINE, 'node_state.h')]), [])
+        self.assertEqual(layer_findings([(HOST, 'replicated/engine/unit.h'), (HOST, 'node_state.h')]), [])
 
     def test_an_upward_include_is_reported_at_its_line(self):
-        self.assertEqual(layer_findings([(ENGINE, ROUTING)]), [(layers.NODES + ENGINE, 7)])
+        self.assertEqual(layer_findings([(HOST, ROUTING)]), [(layers.NODES + HOST, 7)])
 
     def test_only_the_wiring_of_a_service_may_include_every_layer(self):
         self.assertEqual(layer_findings([('cache_node/cache_service.c', ROUTING)]), [])
@@ -36,13 +45,13 @@ class Layers(unittest.TestCase):
             self.assertEqual(len(layer_findings([(source, ROUTING)])), 1, source)
 
     def test_an_exception_covers_one_file_and_one_header(self):
-        for other in ((ENGINE, 'replicated/commands/handlers.h'), ('replicated/engine/unit.c', ROUTING)):
-            self.assertEqual(layer_findings([(ENGINE, ROUTING), other], [(ENGINE, ROUTING)]),
+        for other in ((HOST, 'keyspace/routing/route_command.h'), ('replicated/engine/unit.c', ROUTING)):
+            self.assertEqual(layer_findings([(HOST, ROUTING), other], [(HOST, ROUTING)]),
                              [(layers.NODES + other[0], 7)])
 
     def test_an_exception_is_stale_if_its_include_is_gone_or_not_upward(self):
-        downward = (ENGINE, 'node_state.h')
-        for exception in ((ENGINE, ROUTING), downward):
+        downward = (HOST, 'node_state.h')
+        for exception in ((HOST, ROUTING), downward):
             self.assertEqual(layer_findings([downward], [exception]), [(layers.THIS_FILE, 1)])
 
     def test_a_new_folder_needs_a_layer(self):
@@ -62,6 +71,34 @@ class Legacy(unittest.TestCase):
     def test_only_the_handlers_include_their_headers(self):
         outside = ['src/nodes/node.c', layers.LEGACY + 'replay/a.c']
         self.assertEqual(legacy_findings([*outside, layers.LEGACY_HANDLERS + 'a.c'], 'handlers/a.h'), outside)
+
+
+class Replicated(unittest.TestCase):
+    FROZEN = ('replicated/engine/execute.c', 'replicated/commands/keys/keys.c', 'lock_manager/machine/lock_sm.c', 'state_machine/dedup.h')
+
+    def test_frozen_code_includes_only_frozen_code(self):
+        for source in self.FROZEN:
+            self.assertEqual(replicated_findings([(source, 'queue_node/machine/queue_sm.h'), (source, 'service_ids.h')]), [])
+            for header in ('node_state.h', 'doors/command.h', ROUTING, 'cache_node/group_cache.h', 'legacy/handlers/streams.h'):
+                self.assertEqual(replicated_findings([(source, header), (HOST, header)]), [(source, 7)])
+
+    def test_an_open_header_must_not_lead_to_the_node(self):
+        chain = [(self.FROZEN[0], 'legacy/replay/a.h'), ('legacy/replay/a.h', 'legacy/replay/b.h'), ('legacy/replay/b.h', 'legacy/replay/a.h')]
+        self.assertEqual(replicated_findings(chain), [])
+        self.assertEqual(replicated_findings([*chain, ('legacy/replay/b.h', 'node_state.h')]), [(self.FROZEN[0], 7)])
+
+    def test_frozen_code_cannot_declare_the_node_itself(self):
+        code = 'struct node_id;\nvoid cache_send(struct node *n);\n'
+        self.assertEqual(replicated_findings(sources={self.FROZEN[0]: code, HOST: code}), [(self.FROZEN[0], 2)])
+
+    def test_an_exec_function_must_be_frozen(self):
+        code = 'void a_command(struct command_context *c);\nstatic void b_command(struct command_context *c)\n{\n}\n'
+        self.assertEqual(replicated_findings(sources={self.FROZEN[1]: code, 'doors/cmd_conn.c': code}), [('doors/cmd_conn.c', 2)])
+
+    def test_a_report_returns_nothing(self):
+        reports = replicated.REPORTS.removeprefix(layers.NODES)
+        code = 'void report_flush(const struct execution *x);\nbool report_is_full(const struct execution *x);\n'
+        self.assertEqual(replicated_findings(sources={reports: code}), [(reports, 2)])
 
 
 if __name__ == '__main__':
