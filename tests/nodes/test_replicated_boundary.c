@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/lock_manager/machine/lock_sm.h"
 
 #include <setjmp.h>
 #include <signal.h>
@@ -57,7 +58,10 @@ static void end_fill_lease(struct command_context *c)
 
 static void change_locks(struct command_context *c)
 {
-    execution_apply_op(c->run, SERVICE_LOCKS, SLICE_LIT("?"), c->reply);
+    struct buf op = {0};
+    lock_op_encode(&op, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = &c->argv[1], .lock_id = 1});
+    execution_apply_op(c->run, SERVICE_LOCKS, buf_slice(&op), c->reply);
+    buf_fini(&op);
 }
 
 static void clear_keys_in_entry(struct command_context *c)
