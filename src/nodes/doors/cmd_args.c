@@ -9,7 +9,7 @@ const struct version_limits *doors_limits(const struct node *n)
 
 struct parser call_parser(const struct call *c)
 {
-    return (struct parser){c->argv, c->argc, c->reply, c->n->cluster_version, .hides_prefix = c->conn != NULL && c->conn->selected};
+    return (struct parser){c->argv, c->argc, c->reply, c->n->cluster_version, .hides_prefix = c->conn != NULL && c->conn->db != 0};
 }
 
 bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t max, uint64_t *out)

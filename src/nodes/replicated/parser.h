@@ -10,7 +10,7 @@ struct parser {
     uint32_t argc;
     struct buf *reply;
     uint32_t version; /* the cluster version */
-    /* A script can store an error, so it must get the one that the release of its cluster version gave. */
+    /* A script has called the command. It can store an error, which must be that of its cluster version's release. */
     bool in_script;
     bool hides_prefix; /* The sizes in errors leave out the prefix of a name's database. */
 };

@@ -28,7 +28,7 @@ struct unit_upload {
 /* The engine's private memory for each group. */
 struct engine_group {
     struct open_batch *filling[BATCH_CLASSES]; /* the batches that client_queues_flush() is filling */
-    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling.h) */
+    bool is_voting;                            /* a vote on the ceiling is in flight (ceiling_votes.h) */
     uint64_t ceiling_log_ms;                   /* when a command that reaches the ceiling may next be logged */
     /* The version of the script rules that the group has confirmed to this node, and when they may next be sent. */
     uint64_t rules_version, rules_retry_ms;

@@ -1,5 +1,5 @@
 /* Runs the command engine on this node: builds its environment (replicated/engine/exec_env.h), and receives its
- * reports. Nothing in this folder decides the result of an entry. */
+ * reports. Only the writer and stream_links.c take part in the result of an entry. */
 #ifndef SYN_NODES_KEYSPACE_HOST_NODE_EXECUTION_H
 #define SYN_NODES_KEYSPACE_HOST_NODE_EXECUTION_H
 

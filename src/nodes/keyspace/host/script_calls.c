@@ -52,7 +52,7 @@ void report_script_begin(const struct command_context *c)
 void report_script_call(const struct command_context *c, const slice_t *argv, enum script_call_outcome outcome)
 {
     struct exec_report *r = c->run->env.report;
-    if (r->is_rationed && outcome == SCRIPT_CALL_DONE) {
+    if (r->is_rationed && outcome != SCRIPT_CALL_REJECTED) {
         r->message_bytes += script_call_message_bytes(c);
     }
     if ((in_entry(c->run) && !r->has_client) || c->run->current.redirected) {

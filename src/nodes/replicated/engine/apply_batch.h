@@ -9,7 +9,8 @@
 /* Stores the part of a BATCH_PART. Returns the number of bytes that its upload has. */
 uint64_t batch_store_part(struct engine_machine *m, const struct applied_op *e, const struct received_batch *in);
 
-/* Returns true if the batch must be executed. Otherwise it appends the reply that the batch had, if that is known. */
+/* Returns true if the batch must be executed. Otherwise it appends the reply that the batch had, if that is known. The
+ * caller frees x->attached. */
 bool batch_begin(struct execution *x, const struct received_batch *in, struct buf *earlier_reply);
 
 /* Ends the entry. `reply` is empty unless the batch was executed. A batch that `awaits_session` will be sent again. */

@@ -38,7 +38,7 @@ struct exec_env {
     const struct local_hints *hints; /* NULL in an entry (local_hints.h) */
     struct exec_report *report;      /* only for output (exec_report.h) */
 
-    /* These make commands faster or safer, and never decide a result. */
+    /* These belong to the node, but give the same answers on every node. */
     struct engine_caches *caches;
     struct scripts *lua;
     const struct access_catalogue *catalogue;

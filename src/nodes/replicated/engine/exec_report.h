@@ -1,5 +1,5 @@
 /* What an execution tells its node: statistics, notifications and log lines. None of it is replicated, so these
- * functions return nothing and cannot change the execution. keyspace/host/exec_report.c implements them. */
+ * functions return nothing and cannot change the result of an entry. keyspace/host/exec_report.c implements them. */
 #ifndef SYN_NODES_REPLICATED_ENGINE_EXEC_REPORT_H
 #define SYN_NODES_REPLICATED_ENGINE_EXEC_REPORT_H
 

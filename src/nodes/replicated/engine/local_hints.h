@@ -11,9 +11,10 @@ struct local_hints;
 
 uint64_t hints_random(const struct local_hints *h);
 
-/* Return true if the group's leader runs outside the log a write that changes nothing, or an XREADGROUP that finds
- * nothing, or a script. */
+/* Returns true if a write may be tried outside the log, in case it changes nothing. A poll is an XREADGROUP. */
 bool hints_tries_writes(const struct local_hints *h, bool is_poll);
+
+/* Returns true if a script may be tried outside the log. */
 bool hints_tries_scripts(const struct local_hints *h);
 
 /* With write-back, returns true if a write may lack room, so that the key's owner must not acknowledge it. */

@@ -119,6 +119,9 @@ struct read_needs {
 static bool new_entries_fit(struct command_context *c, const struct source *from, struct read_options *o, uint64_t n,
                             struct read_needs *needs)
 {
+    if (n > 0 && command_lacks_entry(c)) {
+        return false;
+    }
     const struct unit_state *u = &c->run->current;
     uint64_t each = o->no_ack ? 0 : STREAM_PEND_BYTES + pend_name_bytes(o->consumer.len),
              held = from->group->pend_bytes;
