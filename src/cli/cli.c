@@ -6,7 +6,6 @@
 
 #include "cli/commands.h"
 #include "cli/terminal/help.h"
-#include "utils/assert.h"
 #include "utils/settings/redis_conf.h"
 
 #include <stdlib.h>

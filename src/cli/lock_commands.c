@@ -12,7 +12,6 @@
 #include "communication/resp_values.h"
 #include "utils/text/text.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>

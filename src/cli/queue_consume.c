@@ -7,7 +7,6 @@
  * Nodes that restart, and elections, do not end it: it asks the next node, or the same one again. */
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
-#include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/queue_output.h"
 #include "client/system.h"

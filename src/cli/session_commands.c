@@ -1,5 +1,4 @@
 /* synaxis session create, keepalive, end, list: a session holds locks together and ends with all of them. */
-#include "cli/cli.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 

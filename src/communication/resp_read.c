@@ -5,8 +5,6 @@
 
 #include "utils/text/decimal.h"
 
-#include <stdlib.h>
-
 enum { DEPTH_MAX = 256, LINE_MAX_BYTES = 64 * 1024 };
 
 /* The line at r (without CRLF). */

@@ -2,9 +2,6 @@
 #include "io/shell.h"
 
 #include "nodes/disk_job.h"
-#include "utils/assert.h"
-
-#include <stdlib.h>
 
 static void job_done(void *arg, struct log_job *done)
 {

@@ -9,7 +9,6 @@
 #include "utils/limits.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 

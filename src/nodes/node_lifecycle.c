@@ -4,7 +4,6 @@
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/base_node/gateways/relay.h"

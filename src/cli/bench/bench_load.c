@@ -7,7 +7,6 @@
 #include "cli/bench/bench_loop.h"
 #include "cli/bench/bench_wire.h"
 #include "cli/cli_ask.h"
-#include "communication/resp.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -2,7 +2,6 @@
  * status file, so it also answers while a base is being loaded. It interprets no request, and sends only numbers. */
 #include "io/offline/archive_standby.h"
 
-#include "communication/resp_fields.h"
 #include "communication/resp_values.h"
 #include "io/exit_codes.h"
 #include "io/network/listen_address.h"

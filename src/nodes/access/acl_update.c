@@ -2,9 +2,7 @@
  * reverse order. Requests and worker jobs refer to an update by its ID, so they never hold a pointer to a freed one. */
 #include "nodes/access/acl_update.h"
 
-#include "communication/resp.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"
 

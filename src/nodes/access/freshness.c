@@ -6,7 +6,6 @@
 #include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 

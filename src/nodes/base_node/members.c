@@ -5,7 +5,6 @@
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/zones.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
@@ -15,8 +14,6 @@
 #include "communication/resp.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
-
-#include <stdio.h>
 
 enum { DUTY_EVERY_MS = 200, VERSION_WAIT_MS = 3000 };
 

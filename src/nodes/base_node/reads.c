@@ -7,11 +7,7 @@
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/base_node/replica/durable_copies.h"
-#include "nodes/base_node/members.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/link_flow.h"
@@ -20,7 +16,6 @@
 
 #include "communication/resp.h"
 #include "utils/alloc.h"
-#include "utils/limits.h"
 
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query)
 {

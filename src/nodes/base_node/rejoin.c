@@ -9,12 +9,8 @@
  * who stood in that term or before, since their logs are older.
  * How a wholly new cluster begins is bootstrap.c's. */
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/placement.h"
-#include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
-#include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 

@@ -9,14 +9,11 @@
  * Invariants: Q1 every request is answered exactly once, or cancelled. Q2 a request keeps its number however often it is sent
  * (R15). Q3 only a request that was never sent or proposed is answered "certainly not done". */
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/recovery/switch_refusal.h"
-#include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/base_node/routing/write_order.h"

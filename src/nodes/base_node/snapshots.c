@@ -9,8 +9,6 @@
 #include "nodes/base_node/snapshots/snapshot_receiver.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/recovery/old_copy.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"

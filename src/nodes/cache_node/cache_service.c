@@ -3,7 +3,6 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/links.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/machine/cache_authorize.h"
 #include "nodes/cache_node/cache_reply_format.h"

@@ -13,7 +13,6 @@
 #include "nodes/cache_node/command_writes.h"
 
 #include "lua/scripts.h"
-#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/legacy/replay/cache_writes.h"
 #include "utils/alloc.h"

@@ -1,5 +1,4 @@
 /* Arguments of commands: numbers, modes, names; each refusal says what was given and what is accepted. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 
 const struct version_limits *doors_limits(const struct node *n)

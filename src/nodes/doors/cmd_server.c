@@ -3,7 +3,6 @@
 #include "nodes/doors/metadata/command_metadata.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/replicated/engine/engine.h"
-#include "nodes/service_calls.h"
 #include "utils/number.h"
 
 static void handle_time(struct call *c)

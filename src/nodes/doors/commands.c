@@ -10,7 +10,6 @@
 #include "nodes/doors/connections/pipeline_order.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/multi.h"
-#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "nodes/doors/connections/strict_redis.h"

@@ -3,7 +3,6 @@
 #include "nodes/doors/door.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/admission.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/gateway_doors.h"

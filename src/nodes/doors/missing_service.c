@@ -5,8 +5,6 @@
  * costs other commands nothing. */
 #include "nodes/doors/service_api.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-
 static const struct service *service_of(const struct service_api *k)
 {
     services_each (s) {

@@ -5,7 +5,6 @@
  * (doors/connections/pipeline_order.c). */
 #include "nodes/lock_manager/batcher.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_batch.h"

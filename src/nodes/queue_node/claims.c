@@ -11,7 +11,6 @@
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
  * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
  * C3 a wait queue is checked again after each of its claims leaves the log, so no message is left while a claim waits. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"

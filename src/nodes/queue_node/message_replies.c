@@ -6,7 +6,6 @@
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
@@ -19,7 +18,6 @@
 #include "nodes/service_calls.h"
 #include "nodes/queue_node/machine/queue_stored.h"
 
-#include "communication/resp.h"
 #include "utils/alloc.h"
 #include "utils/version_limits.h"
 

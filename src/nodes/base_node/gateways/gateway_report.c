@@ -7,7 +7,6 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
-#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"

@@ -1,9 +1,7 @@
 /* The CACHE.* commands, a GET that hits, and commands of several keys that are done key by key. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/keyspace/routing/deferred_reads.h"
-#include "utils/limits.h"
 
 bool cache_get_hit(struct call *c)
 {

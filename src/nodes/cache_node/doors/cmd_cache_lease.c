@@ -11,8 +11,6 @@
 #include "utils/limits.h"
 #include "utils/number.h"
 
-#include <stdlib.h>
-
 enum { FILL_MS = 5000 };
 
 static bool right_words(struct call *c, struct right_words *o)

@@ -1,7 +1,6 @@
 /* Implements WATCH. It queries the current state of each key and records it as a condition for the connection's next
  * transaction (nodes/doors/transactions/multi.h). */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/transactions/multi.h"
 

@@ -9,7 +9,6 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"

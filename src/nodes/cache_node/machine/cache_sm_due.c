@@ -7,8 +7,6 @@
 #include "utils/heap.h"
 #include "utils/slice_order.h"
 
-#include <stdlib.h>
-
 enum { CAP_MIN = 64 };
 
 static bool comes_before(const void *left, const void *right)

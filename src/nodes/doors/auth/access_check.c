@@ -6,7 +6,6 @@
 #include "nodes/doors/auth/access_check.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/server/cmd_waitaof.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/state_machine/idem.h"

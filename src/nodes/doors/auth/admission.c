@@ -8,7 +8,6 @@
 
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/peers/peer_table.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/doors/service_api.h"

@@ -5,7 +5,6 @@
 #include "nodes/access/acl_update.h"
 #include "nodes/doors/auth/audit.h"
 #include "utils/alloc.h"
-#include "utils/limits.h"
 
 #include <sodium.h>
 #include <stdio.h>

@@ -16,7 +16,6 @@
 #include "nodes/replicated/access/password.h"
 #include "nodes/base_node/gateways/gateway_credentials.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/service_calls.h"

@@ -1,6 +1,5 @@
 /* Implements CLIENT LIST, CLIENT INFO and CLIENT KILL. The filters and error texts follow Redis. */
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/killed_users.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/connections/blocked_command.h"

@@ -16,7 +16,6 @@
  * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
  * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred.
  * Later reads of its key are deferred with it (keyspace/routing/deferred_reads.c). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/stats/info_stats.h"

@@ -6,7 +6,6 @@
  * sent, so that the parser finds the start of the next command. */
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/service_api.h"
-#include "nodes/doors/connections/overload.h"
 
 static const struct long_arg_ops *ops_of(const struct command *cmd)
 {

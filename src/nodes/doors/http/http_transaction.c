@@ -3,7 +3,6 @@
 #include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/transactions/multi.h"
-#include "nodes/doors/connections/overload.h"
 
 #include "nodes/doors/service_api.h"
 #include "utils/alloc.h"

@@ -18,7 +18,6 @@
 #include "nodes/doors/http/serving.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
 #include "utils/alloc.h"
-#include "utils/glob.h"
 #include "utils/hash.h"
 
 enum {

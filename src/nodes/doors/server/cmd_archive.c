@@ -2,7 +2,6 @@
 #include "nodes/doors/server/cmd_archive.h"
 
 #include "communication/archive_codec.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/recovery/switch_state.h"

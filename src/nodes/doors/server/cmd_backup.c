@@ -1,5 +1,4 @@
 /* Implements CLUSTER.BACKUP, the command through which `synaxis backup` fetches snapshots. Any node accepts it. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "communication/resp_fields.h"
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/backup_source.h"

@@ -1,6 +1,5 @@
 /* Implements the CONFIG command. It shows Synaxis' own settings, and those that Redis tools query with the values that
  * describe this server. A few can change at run time; any other change is refused with a reason. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/server/quota_settings.h"
 #include "nodes/doors/service_api.h"

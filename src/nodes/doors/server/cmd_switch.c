@@ -1,7 +1,6 @@
 /* Implements cmd_switch.h. */
 #include "nodes/doors/server/cmd_switch.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/doors/connections/blocked_command.h"
 

@@ -2,13 +2,11 @@
  * command began, and asks again, after growing pauses, until there are enough or the time is up. */
 #include "nodes/doors/server/cmd_waitaof.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/replica/durable_copies.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/gather.h"
 #include "nodes/replicated/engine/script_stand_ins.h"
 #include "utils/alloc.h"
-#include "utils/number.h"
 
 #include <stdlib.h>
 

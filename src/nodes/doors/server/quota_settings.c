@@ -2,7 +2,6 @@
 #include "nodes/doors/server/quota_settings.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/base_node/membership/placement.h"
 
 #include <stdio.h>
 

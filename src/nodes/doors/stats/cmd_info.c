@@ -17,7 +17,6 @@
 
 #include <ctype.h>
 #include <limits.h>
-#include <stdio.h>
 
 static bool is_section_requested(const struct call *c, const char *section)
 {

@@ -5,7 +5,6 @@
 #include "nodes/doors/auth/admission.h"
 #include "nodes/doors/subscriptions/channel.h"
 #include "nodes/doors/connections/output_chain.h"
-#include "nodes/doors/sentinel/sentinel.h"
 #include "utils/alloc.h"
 #include "utils/glob.h"
 #include "utils/hash.h"

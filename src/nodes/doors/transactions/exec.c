@@ -6,7 +6,6 @@
 #include "nodes/doors/transactions/transaction.h"
 
 #include "nodes/base_node/gateways/cluster_usage.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/auth/audit.h"

@@ -6,7 +6,6 @@
 #include "nodes/doors/transactions/multi.h"
 
 #include "nodes/replicated/access/absent_commands.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"

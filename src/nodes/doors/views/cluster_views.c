@@ -3,7 +3,6 @@
 
 #include "communication/json_merge.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/zones.h"
 #include "nodes/base_node/peers/peer_table.h"

@@ -4,7 +4,6 @@
 
 #include "nodes/access/freshness.h"
 #include "nodes/base_node/gateways/gateway_outage.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/access_check.h"

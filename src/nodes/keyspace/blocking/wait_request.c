@@ -2,7 +2,6 @@
 #include "nodes/keyspace/blocking/wait_request.h"
 
 #include "nodes/base_node/gateways/gateway_outage.h"
-#include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/engine/unit.h"
 
 enum { HEADER_BYTES = 1 + sizeof(uint64_t) };

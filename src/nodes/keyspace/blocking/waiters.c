@@ -3,7 +3,6 @@
  * other nodes, called foreign, only hold places in its queues. */
 #include "nodes/keyspace/blocking/waiter_table.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/doors/cache_door.h"

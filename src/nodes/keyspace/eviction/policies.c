@@ -5,7 +5,6 @@
  * missed. Nodes that host no such group learn the table from announcements. */
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/gather.h"
 #include "nodes/keyspace/eviction/key_usage.h"

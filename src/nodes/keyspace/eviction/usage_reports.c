@@ -6,7 +6,6 @@
 #include "nodes/keyspace/eviction/eviction_internal.h"
 
 #include "nodes/keyspace/eviction/key_usage.h"
-#include "nodes/service_calls.h"
 #include "utils/hash.h"
 
 enum {

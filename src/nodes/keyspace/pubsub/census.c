@@ -6,7 +6,6 @@
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/replicated/access/rights.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/auth/access_check.h"

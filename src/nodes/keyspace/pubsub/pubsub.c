@@ -2,7 +2,6 @@
 #include "nodes/keyspace/pubsub/pubsub_state.h"
 
 #include "nodes/base_node/gateways/gateway_outage.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

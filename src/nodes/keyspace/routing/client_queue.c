@@ -2,7 +2,6 @@
 #include "nodes/keyspace/routing/client_queue_internal.h"
 
 #include "nodes/cache_node/doors/gateway_tracking.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/routing/predictions.h"

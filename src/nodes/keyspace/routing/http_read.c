@@ -5,7 +5,6 @@
 #include "nodes/keyspace/routing/http_read.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/gather.h"
 #include "nodes/replicated/database_names.h"
 #include "utils/alloc.h"

@@ -11,7 +11,6 @@
 #include "nodes/replicated/engine/draining.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/scripting.h"
-#include "nodes/keyspace/eviction/eviction.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/service_calls.h"
 

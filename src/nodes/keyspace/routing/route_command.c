@@ -2,7 +2,6 @@
 #include "nodes/keyspace/routing/route_command.h"
 
 #include "nodes/base_node/peers/link_flow.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/fill_right.h"
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"

@@ -1,6 +1,5 @@
 /* Sends FLUSHALL and FLUSHDB to every group that has keys of the database. If a group's entry would exceed the
  * ceiling, this node deletes its keys in portions (cache_many.c). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/replicated/commands/keys/key_arguments.h"

@@ -1,7 +1,6 @@
 /* Serves SCAN, KEYS, RANDOMKEY and DBSIZE outside transactions and scripts. They ask the leaders of the database's
  * groups one after the other, a page at a time, so that they work on a database of any size. With write-back, they miss
  * a new key until its owner has flushed it. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/replicated/commands/keys/scan.h"

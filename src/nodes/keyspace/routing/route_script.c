@@ -10,7 +10,6 @@
 #include "nodes/replicated/engine/scripting.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/metadata/command_metadata.h"

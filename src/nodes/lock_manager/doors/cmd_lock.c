@@ -2,7 +2,6 @@
  *
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
  * other, whatever connection they came from (connection pools; docs/internals/locks.md, "The lock table"). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/stats/cross_slot_count.h"
 #include "nodes/replicated/commands/service_commands.h"
@@ -12,8 +11,6 @@
 #include "utils/limits.h"
 #include "utils/mutant.h"
 #include "utils/number.h"
-
-#include <stdio.h>
 
 /* CONNECTION: the connection's own session, made at its first use; until it is there the command is not consumed. */
 static bool use_connection_session(struct call *c, struct lock_arguments *o)

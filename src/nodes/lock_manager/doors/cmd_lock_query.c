@@ -1,7 +1,6 @@
 /* LOCK.* and SESSION.* commands that read: one query, answered by the group's leader after a confirmed read round. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "utils/limits.h"
 

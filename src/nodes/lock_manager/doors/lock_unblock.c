@@ -6,7 +6,6 @@
  * (lock_withdraw), and the client receives an error. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "utils/errors.h"
 

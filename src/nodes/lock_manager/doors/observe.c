@@ -5,9 +5,7 @@
  * reply but cannot make it wrong. */
 #include "nodes/lock_manager/doors/observe.h"
 
-#include "communication/resp_fields.h"
 #include "nodes/access/freshness.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/http/http_fields.h"

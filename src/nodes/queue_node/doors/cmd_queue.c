@@ -1,5 +1,4 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/replicated/commands/service_commands.h"
@@ -7,7 +6,6 @@
 #include "nodes/queue_node/doors/queue_release.h"
 
 #include "nodes/doors/auth/access_check.h"
-#include "utils/hash.h"
 
 bool arg_option(struct call *c, uint32_t i, slice_t *v)
 {

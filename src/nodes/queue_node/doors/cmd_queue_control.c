@@ -2,7 +2,6 @@
  * QUEUE_OP_CONTROL to the Raft groups that they concern, and add up their counts. */
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/dead_letters.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/reply_rows.h"

@@ -2,7 +2,6 @@
  * sent to every group that has a partition of the topic. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/auth/audit.h"
 
 static void on_result(struct multi *m, uint32_t group, slice_t reply)

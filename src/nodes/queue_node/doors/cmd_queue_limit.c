@@ -1,5 +1,4 @@
 /* Implements QUEUE.LIMIT, which sends each Raft group of a topic its share of a consumer group's limits. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_limits.h"

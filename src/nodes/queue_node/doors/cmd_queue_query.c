@@ -2,7 +2,6 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/readiness_view.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"

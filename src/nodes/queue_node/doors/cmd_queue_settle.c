@@ -1,7 +1,6 @@
 /* QUEUE.* commands on deliveries and positions: ACK, NACK, EXTEND, SEEK, PURGE. Each asks every group that it concerns, and sums up. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/replicated/commands/service_commands.h"
 #include "nodes/queue_node/doors/write_queue.h"
 #include "utils/alloc.h"

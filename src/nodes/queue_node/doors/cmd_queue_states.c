@@ -1,6 +1,5 @@
 /* Implements QUEUE.STATE and QUEUE.SCAN, which ask the leaders of a topic's Raft groups (machine/queue_states.h). */
 #include "communication/resp_fields.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/queue_states.h"

@@ -2,7 +2,6 @@
  *
  * The engine executes XREAD (replicated/commands/streams/stream_read.c), and xread.c completes what it hands back. XREADGROUP with > is a claim like
  * QUEUE.CONSUME's, unless cmd_stream_route.c passes it to the engine. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/replicated/engine/engine.h"

@@ -3,7 +3,6 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/route_command.h"

@@ -3,7 +3,6 @@
 #include "nodes/queue_node/doors/dead_letters.h"
 
 #include "communication/resp_fields.h"
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/cmd_queue_control.h"
 #include "nodes/queue_node/machine/queue_control.h"
 #include "nodes/queue_node/machine/reply_rows.h"

@@ -3,7 +3,6 @@
  * One JOIN carries all that must be heard of; a member lives while its last connection is open, or it was used within its TTL,
  * but no longer than MAXPOLL after its last poll. Not
  * responsible for who gets what (topics.h) nor for taking messages (queue_consume.c). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 

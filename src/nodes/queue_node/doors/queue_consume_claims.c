@@ -1,7 +1,6 @@
 /* The claims of a consume: which groups it asks, and what their answers mean for it (docs/internals/queue.md, "Claims"). The invariants are queue_consume.c's.
  *
  * Not here: its beginning, its end and its time (queue_consume.c), what a message looks like (queue_view.c). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/queue_node/doors/queue_offers.h"
 #include "nodes/queue_node/machine/reply_rows.h"

@@ -1,5 +1,4 @@
 /* Gives back the deliveries that no client will receive (docs/internals/queue.md, "Giving messages back"). */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/queue_node/machine/reply_rows.h"

@@ -4,7 +4,6 @@
  * does not know a topic which is there has not been told of it yet: it has nothing to say where that is harmless (missing_ok), else it is asked again. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/array.h"
 
 void multi_hold(struct multi *m, struct topic_ref *t)

@@ -4,7 +4,6 @@
  * changes a list that its caller may be walking. */
 #include "nodes/queue_node/doors/queue_offers.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"

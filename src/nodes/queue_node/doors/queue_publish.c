@@ -3,7 +3,6 @@
 
 #include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
-#include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"

@@ -1,8 +1,6 @@
 /* Returns the messages of a consumer that leaves (queue_release.h). */
 #include "nodes/queue_node/doors/queue_release.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
-
 bool release_check_arguments(struct call *c)
 {
     if (c->argc == LEAVE_KEEP_AT) {

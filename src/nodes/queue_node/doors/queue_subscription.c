@@ -4,7 +4,6 @@
  * The directory records whether that has been done. Until it has, each member that joins sends GROUP_SUBSCRIBE to every
  * Raft group of the topic, and reports success with its next renewal. No command of a new consumer group succeeds
  * before the directory has that report. */
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/doors/queue_offers.h"
 
 #include "utils/alloc.h"

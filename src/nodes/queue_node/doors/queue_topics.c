@@ -4,7 +4,6 @@
  * stay in their order. Not responsible for what topics are (topics.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/legacy_handlers.h"
 #include "utils/alloc.h"

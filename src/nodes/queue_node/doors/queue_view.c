@@ -2,7 +2,6 @@
  *
  * Not here: what HTTP answers (http_queue_view.c), and who is given what (queue_consume.c). */
 #include "nodes/queue_node/doors/queue_door.h"
-#include "utils/number.h"
 
 void put_headers(struct buf *b, const struct message *msg)
 {

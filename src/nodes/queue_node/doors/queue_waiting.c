@@ -5,7 +5,6 @@
  * is idle or waits at a Raft group that offers nothing. */
 #include "nodes/queue_node/doors/queue_offers.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/mutant.h"
 
 /* A node keeps this many claims at a Raft group that has no messages. They commit together with the next publishes. */

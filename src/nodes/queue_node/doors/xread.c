@@ -8,7 +8,6 @@
  * waits for a limited time, and is renewed shortly before that, so that the leader is never without one. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 
-#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/client_queue.h"

@@ -3,7 +3,6 @@
 #include "nodes/replicated/access/access_table.h"
 
 #include "utils/array.h"
-#include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/slice_order.h"
 

@@ -4,7 +4,6 @@
 
 #include "nodes/replicated/access/password.h"
 #include "utils/array.h"
-#include "utils/assert.h"
 
 #include <stdlib.h>
 

@@ -9,7 +9,6 @@
 #include "utils/hash.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <strings.h>
 
 #define C(name) (1u << CATEGORY_##name)

@@ -4,9 +4,7 @@
  * (f + 1)th lowest vote, which lies between those of two correct members. */
 #include "nodes/replicated/engine/ceiling.h"
 
-#include "nodes/replicated/cluster_features.h"
 #include "nodes/state_machine/request_origin.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>

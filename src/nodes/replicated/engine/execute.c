@@ -1,6 +1,5 @@
 /* Executes one unit: checks its conditions, runs its steps in order, and enforces its budgets
  * (docs/internals/engine.md, "Budgets"). Everything here is deterministic. */
-#include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/replicated/commands/internal/internal_commands.h"

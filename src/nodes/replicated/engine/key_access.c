@@ -8,7 +8,6 @@
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/string_value.h"
-#include "nodes/replicated/machine/engine_machine.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/database.h"

@@ -6,7 +6,6 @@
 #include "utils/alloc.h"
 #include "utils/number.h"
 #include "utils/assert.h"
-#include "utils/limits.h"
 
 #include <stdlib.h>
 

@@ -1,5 +1,4 @@
 /* Executes the queue commands that scripts call. A client's are submitted by the handlers in queue_node/doors/. */
-#include "nodes/queue_node/machine/queue_fence.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/replicated/commands/queues/queue_arguments.h"
 #include "nodes/replicated/commands/queues/queue_replies.h"
