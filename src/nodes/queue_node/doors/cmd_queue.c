@@ -13,12 +13,6 @@ bool arg_option(struct call *c, uint32_t i, slice_t *v)
     return queue_parse_value(&p, i, v);
 }
 
-bool arg_delay(struct call *c, slice_t v, uint64_t *ms)
-{
-    struct parser p = call_parser(c);
-    return queue_parse_delay(&p, v, ms);
-}
-
 static bool config_option(struct call *c, slice_t word, slice_t v, struct topic_config *o)
 {
     if (slice_ieq(word, "PARTITIONS")) {

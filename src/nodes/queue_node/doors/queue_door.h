@@ -99,7 +99,6 @@ static inline slice_t topic_name(const struct topic_ref *t) { return slice_of(t-
 bool arg_option(struct call *c, uint32_t i, slice_t *v);     /* the value behind option i */
 bool arg_group(struct call *c, uint32_t at, slice_t *group);  /* GROUP name */
 
-bool arg_delay(struct call *c, slice_t v, uint64_t *ms);      /* the value of DELAY */
 extern const struct command queue_publish_many; /* for the HTTP door */
 /* cmd_queue_query.c: a consumer group as one map: members, generation, lag; topic GROUP group */
 extern const struct command queue_group_info;
