@@ -4,6 +4,7 @@
 #include "cli/backup/backup_command.h"
 #include "cli/backup/backup_file.h"
 #include "cli/cli.h"
+#include "utils/compare.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -34,16 +35,6 @@ static void request_base(int signal_number)
 {
     (void)signal_number;
     base_is_requested = true;
-}
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 /* Returns 0 if the file is missing. */

@@ -5,6 +5,8 @@
  * otherwise retransmit later. Safety depends on none of these. */
 #include "consensus/pbft/pbft_internal.h"
 
+#include "utils/compare.h"
+
 enum {
     /* A correct primary needs one round trip to order a run. Agreeing on the batch takes as long, plus a write. */
     AGREEMENT_FACTOR = 2,
@@ -15,16 +17,6 @@ enum {
     DETOUR_MS = 2000,
     DETOUR_BYTES_MAX = 16 * 1024, /* Further copies of larger messages could themselves congest a link. */
 };
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 /* --- Detours */
 
@@ -57,12 +49,12 @@ static void report_decision(struct pbft *r, const struct pbft_slot *s, size_t by
  * without the primary, so the time that they need shows what the network and the machines can do. */
 static uint64_t wasted_ms(const struct pbft *r, const struct pbft_slot *s, size_t bytes)
 {
-    uint64_t free_ms = larger(larger(r->progress_ms, r->view_since_ms), r->pace.paused_ms);
-    uint64_t waited_ms = minus(s->pre_prepared_ms, larger(pbft_waiting_since_ms(r), free_ms));
+    uint64_t free_ms = max_u64(max_u64(r->progress_ms, r->view_since_ms), r->pace.paused_ms);
+    uint64_t waited_ms = minus_or_zero(s->pre_prepared_ms, max_u64(pbft_waiting_since_ms(r), free_ms));
     uint64_t allowed_ms = ((uint64_t)r->o.resend_ms << r->pace.doublings) / 2 +
                           AGREEMENT_FACTOR * (r->now_ms - s->pre_prepared_ms) + bytes / PBFT_SLOW_BYTES_PER_MS;
     /* A single delay is left to the view change timer. */
-    uint64_t ms = minus(waited_ms, allowed_ms);
+    uint64_t ms = minus_or_zero(waited_ms, allowed_ms);
     return ms < r->o.view_ms / 2 ? ms : r->o.view_ms / 2;
 }
 
@@ -70,7 +62,7 @@ static void judge_primary(struct pbft *r, const struct pbft_slot *s, size_t byte
 {
     struct pbft_pace *pace = &r->pace;
     uint64_t forgiven_ms = r->now_ms / TOLERATED_SHARE - r->progress_ms / TOLERATED_SHARE, ms = wasted_ms(r, s, bytes);
-    pace->wasted_ms = minus((pace->view == r->view ? pace->wasted_ms : 0) + ms, forgiven_ms);
+    pace->wasted_ms = minus_or_zero((pace->view == r->view ? pace->wasted_ms : 0) + ms, forgiven_ms);
     pace->view = r->view;
     if (ms > 0 && pace->wasted_ms > r->o.resend_ms) {
         pbft_detour_begin(r, r->o.self); /* Backups without clients of their own can then time the primary too. */

@@ -2,16 +2,13 @@
  * version in Debian 12 reads only the root cgroup, and so misses the limit of a systemd service. */
 #include "io/memory/machine_memory.h"
 
+#include "utils/compare.h"
+
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
-
-static uint64_t smaller_limit(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Returns the limit in a cgroup's file, or UINT64_MAX if the file is missing or contains "max". */
 static uint64_t limit_in_file(const char *hierarchy, const char *cgroup, const char *name)
@@ -35,7 +32,7 @@ static uint64_t limit_of_ancestors(const char *hierarchy, char *cgroup, const ch
     uint64_t limit = limit_in_file(hierarchy, cgroup, name);
     for (char *slash; (slash = strrchr(cgroup, '/')) != NULL;) {
         *slash = '\0';
-        limit = smaller_limit(limit, limit_in_file(hierarchy, cgroup, name));
+        limit = min_u64(limit, limit_in_file(hierarchy, cgroup, name));
     }
     return limit;
 }
@@ -58,9 +55,9 @@ uint64_t cgroup_memory_bytes(const char *membership, const char *mount)
         }
         *cgroup++ = '\0';
         if (controllers[0] == '\0') {
-            limit = smaller_limit(limit, limit_of_ancestors(mount, cgroup, "memory.max"));
+            limit = min_u64(limit, limit_of_ancestors(mount, cgroup, "memory.max"));
         } else if (strstr(controllers, "memory") != NULL) {
-            limit = smaller_limit(limit, limit_of_ancestors(version1, cgroup, "memory.limit_in_bytes"));
+            limit = min_u64(limit, limit_of_ancestors(version1, cgroup, "memory.limit_in_bytes"));
         }
     }
     fclose(f);
@@ -77,7 +74,7 @@ uint64_t machine_memory_bytes(void)
 {
     long pages = sysconf(_SC_PHYS_PAGES), page_bytes = sysconf(_SC_PAGESIZE);
     uint64_t bytes = pages > 0 && page_bytes > 0 ? (uint64_t)pages * (uint64_t)page_bytes : UINT64_MAX;
-    bytes = smaller_limit(bytes, cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup"));
-    bytes = smaller_limit(bytes, smaller_limit(process_limit(RLIMIT_AS), process_limit(RLIMIT_DATA)));
+    bytes = min_u64(bytes, cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup"));
+    bytes = min_u64(bytes, min_u64(process_limit(RLIMIT_AS), process_limit(RLIMIT_DATA)));
     return bytes != UINT64_MAX ? bytes : 0;
 }

@@ -13,6 +13,7 @@
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/memory_policy.h"
+#include "utils/compare.h"
 
 enum {
     /* A report can be lost, so it is repeated even if nothing has changed. */
@@ -28,11 +29,6 @@ enum {
     /* A database counts as refused if it has no room for this much, or for the write that it was last refused. */
     SMALL_WRITE_BYTES = 256,
 };
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static uint64_t distance(uint64_t a, uint64_t b)
 {
@@ -52,7 +48,7 @@ static uint64_t chosen_limit(const struct node *n)
 
 uint64_t memory_sharing_limit(const struct node *n)
 {
-    return chosen_limit(n) != 0 ? smaller(chosen_limit(n), memory_sharing_capacity(n)) : n->opt.cache_memory_bytes;
+    return chosen_limit(n) != 0 ? min_u64(chosen_limit(n), memory_sharing_capacity(n)) : n->opt.cache_memory_bytes;
 }
 
 /* Returns the quota that several groups share, or 0. Only database 0 can lie in more than one. */
@@ -63,8 +59,8 @@ static uint64_t shared_quota(const struct node *n)
 
 static uint64_t step_bytes(const struct node *n)
 {
-    uint64_t limit = shared_quota(n) != 0 ? smaller(shared_quota(n), memory_sharing_limit(n)) : memory_sharing_limit(n);
-    return smaller(limit / STEP_DIVISOR, STEP_BYTES_MAX);
+    uint64_t limit = shared_quota(n) != 0 ? min_u64(shared_quota(n), memory_sharing_limit(n)) : memory_sharing_limit(n);
+    return min_u64(limit / STEP_DIVISOR, STEP_BYTES_MAX);
 }
 
 static bool shares_by_use(const struct node *n, const struct node_group *g)
@@ -106,7 +102,7 @@ uint64_t memory_sharing_directory_bytes(const struct node *n)
     struct cache_usage sum = node_usage(n);
     uint64_t bytes = sum.directory_keys <= DIRECTORY_KEYS ? sum.directory_bytes
                                                           : sum.directory_bytes / sum.directory_keys * DIRECTORY_KEYS;
-    return smaller(bytes, memory_sharing_limit(n) / DIRECTORY_SHARE);
+    return min_u64(bytes, memory_sharing_limit(n) / DIRECTORY_SHARE);
 }
 
 uint64_t memory_sharing_used_bytes(const struct node *n)
@@ -153,13 +149,13 @@ static uint64_t measure_exempt(struct node *n)
             s->restored_bytes = bytes;
         }
         if (is_restored_for_others(n, g)) {
-            leaving += smaller(bytes, s->restored_bytes);
+            leaving += min_u64(bytes, s->restored_bytes);
         } else if (limit >= s->restored_limit) { /* An operator who lowers the limit asks for eviction. */
             staying += s->restored_bytes;
             staying_now += bytes;
         }
     }
-    uint64_t kept = smaller(staying, staying_now) + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);
+    uint64_t kept = min_u64(staying, staying_now) + memory_sharing_directory_bytes(n) + eviction_usage_bytes(n);
     uint64_t excess = cache_here(n)->eviction.evicts && kept > limit ? kept - limit : 0;
     note_restored_excess(n, excess);
     return leaving + excess;
@@ -167,7 +163,7 @@ static uint64_t measure_exempt(struct node *n)
 
 static void deduct_exempt(const struct node_group *g, uint64_t exempt, struct memory_view *view)
 {
-    uint64_t of_others = smaller(exempt, view->others);
+    uint64_t of_others = min_u64(exempt, view->others);
     view->limit += exempt - of_others;
     /* A replica that still awaits its data reports an empty node, or its leader would evict to make that data fit. */
     view->others = g->applied > 0 ? view->others - of_others : 0;
@@ -202,7 +198,7 @@ static bool is_refused(const struct node *n, uint32_t database)
 {
     const struct tenant_usage *usage = &n->tenants.of[RESOURCE_KEYS][database];
     /* One oversized write does not make a database full. */
-    uint64_t bytes = SMALL_WRITE_BYTES + smaller(cache_here(n)->eviction.refused_bytes[database], usage->used / 4);
+    uint64_t bytes = SMALL_WRITE_BYTES + min_u64(cache_here(n)->eviction.refused_bytes[database], usage->used / 4);
     for (uint32_t i = 0; i < n->opt.groups && usage->used + usage->quota > 0; i++) {
         const struct cache_sm *store = cache_machine(&n->groups[i]);
         if (store != NULL && (usage->used == 0 || cache_sm_database_bytes(store, database) > 0) &&
@@ -254,7 +250,7 @@ static bool node_memory_is_outdated(const struct node *n, const struct cache_sm 
                     view->own + view->others > view->limit - view->limit / MEMORY_DRIFT_DIVISOR;
     return (is_short && drift > step_bytes(n)) ||
            (quota != 0 && distance(now->elsewhere[0], recorded->elsewhere[0]) >
-                              step_bytes(n) + (quota - smaller(used, quota)) / MEMORY_DRIFT_DIVISOR);
+                              step_bytes(n) + (quota - min_u64(used, quota)) / MEMORY_DRIFT_DIVISOR);
 }
 
 /* --- Reports */
@@ -326,7 +322,7 @@ static bool add_reports(struct node *n, const struct node_group *g, struct memor
         }
         /* CONFIG SET maxmemory must not overfill a smaller node, even one that is down at the moment. */
         if (report != NULL && report->capacity != 0 && chosen_limit(n) != 0 && !has_only_streams(n, g->id)) {
-            view->limit = smaller(view->limit, report->capacity);
+            view->limit = min_u64(view->limit, report->capacity);
         }
         voters += member->voter;
         known += member->voter && (valid || member->id == n->opt.self);

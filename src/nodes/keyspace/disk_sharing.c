@@ -8,6 +8,7 @@
 #include "nodes/queue_node/log/queue_log_bft.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_internal.h"
+#include "utils/compare.h"
 
 #include <sys/param.h>
 
@@ -27,11 +28,6 @@ enum {
 };
 
 static const uint64_t RESERVE_BYTES_MAX = UINT64_C(2) << 30;
-
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 /* Returns the budget as it would be after a snapshot of every group, so that the length of the log refuses nobody. Its
  * limit and reserve add up to the low mark. It has no limit if the disk's size is unknown, or too small to share. */
@@ -107,17 +103,17 @@ static enum tenant_level choose_level(struct node *n, uint32_t db, uint32_t refu
     }
     uint64_t of_disk = reserve != 0 ? reserve / ALLOWANCE_DIVISOR : UINT64_MAX;
     uint64_t of_quota = u->quota != 0 ? MAX(u->quota / ALLOWANCE_DIVISOR, QUOTA_ALLOWANCE_BYTES_MIN) : UINT64_MAX;
-    return excess(u->used, s->full_at_bytes[db]) > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
+    return minus_or_zero(u->used, s->full_at_bytes[db]) > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
 }
 
 /* Keeps the log, and the writes that are admitted before a refusal takes effect, from crossing the reserve. */
 static void protect_reserve(struct node *n, struct tenant_budget b)
 {
-    uint64_t room = excess(b.limit + b.reserve, b.total);
+    uint64_t room = minus_or_zero(b.limit + b.reserve, b.total);
     n->disk.slack = MAX(room, b.reserve / 4);
-    uint64_t pace = excess(room, b.reserve) / FILL_ROOM_MS + n->disk.slack / FILL_RESERVE_MS;
+    uint64_t pace = minus_or_zero(room, b.reserve) / FILL_ROOM_MS + n->disk.slack / FILL_RESERVE_MS;
     /* If snapshots fall behind, writes slow down before the log needs a segment for which there is no room. */
-    if (space_pinned_log_bytes(n) > n->disk.segment * 3 / 4 + excess(room, n->disk.segment) / 2) {
+    if (space_pinned_log_bytes(n) > n->disk.segment * 3 / 4 + minus_or_zero(room, n->disk.segment) / 2) {
         pace = n->disk.slack / FILL_LAGGING_MS + (pace != 0);
     }
     /* A disk that the other replicas outvote is left to fill up, so that it does not slow them down. */
@@ -148,7 +144,7 @@ void disk_sharing_measure(struct node *n)
     for (uint32_t db = 0; db < DATABASES; db++) {
         used[db] += queues[db].disk + n->tenants.of[RESOURCE_LOCKS][db].used;
         b.largest = MAX(b.largest, used[db]);
-        deleted = excess(deleted, used[db]);
+        deleted = minus_or_zero(deleted, used[db]);
     }
     /* A small database must not become the largest while the files of a deleted backlog still take the room. */
     b.largest = MAX(b.largest, MAX(deleted / 2, b.reserve));

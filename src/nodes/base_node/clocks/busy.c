@@ -6,6 +6,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "utils/compare.h"
 
 enum {
     INTERVAL_MS_MAX = 100,
@@ -28,16 +29,6 @@ enum {
     WORKING_SHARE = 3,
     STARVED_MS = 30000,
 };
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* --- The record of pauses */
 

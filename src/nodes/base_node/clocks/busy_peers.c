@@ -5,6 +5,7 @@
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "utils/compare.h"
 
 enum {
     /* A peer counts as slow while its lateness exceeds SLOW_MS. Lateness is the time that the peer has spent in pauses
@@ -16,11 +17,6 @@ enum {
     COMMAND_CEILINGS = 4,
     DEFAULT_CEILING_MS = 5000,
 };
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 /* Returns true if `other` is in a pause that began no later than that of `p`, or at about the same time. */
 static bool pauses_with(const struct node *n, const struct node_peer *other, const struct node_peer *p)
@@ -57,12 +53,12 @@ static void follow_pause(const struct node *n, struct busy_peer *p, uint64_t ela
     bool continues = p->elapsed_ms >= BUSY_PAUSE_MS && elapsed_ms >= p->elapsed_ms &&
                      (follows_own ? !consensus_is_bft(n->opt.protocol) : gap_ms < GRACE_PERIOD_MS);
     if (!continues) {
-        p->lateness_ms = minus(p->lateness_ms, gap_ms / LATENESS_FADE);
+        p->lateness_ms = minus_or_zero(p->lateness_ms, gap_ms / LATENESS_FADE);
         p->is_shared = own->until_ms != 0 && n->now_ms < own->until_ms + 2 * (uint64_t)BUSY_PAUSE_MS;
         p->is_slow = p->lateness_ms > SLOW_MS;
         /* Frames that waited during this node's pause belong to a pause that began with it. */
         bool has_waited = own->until_ms != 0 && n->now_ms < own->until_ms + BUSY_PAUSE_MS;
-        p->from_ms = has_waited ? own->from_ms : minus(n->now_ms, BUSY_PAUSE_MS + node_busy_interval_ms(n));
+        p->from_ms = has_waited ? own->from_ms : minus_or_zero(n->now_ms, BUSY_PAUSE_MS + node_busy_interval_ms(n));
     }
     p->lateness_ms += follows_own ? 0 : gap_ms < BUSY_PAUSE_MS ? gap_ms : BUSY_PAUSE_MS;
     p->lateness_ms = p->lateness_ms < LATENESS_MS_MAX ? p->lateness_ms : LATENESS_MS_MAX;
@@ -101,7 +97,7 @@ static void honour_pause(struct node *n, const struct node_peer *p)
     } else {
         /* A series of brief periods postpones each deadline by the same short time. */
         uint64_t at_ms = n->now_ms - n->now_ms % BUSY_PAUSE_MS;
-        grace_cover(n, minus(at_ms, BUSY_PAUSE_MS), minus(at_ms, BUSY_PAUSE_MS));
+        grace_cover(n, minus_or_zero(at_ms, BUSY_PAUSE_MS), minus_or_zero(at_ms, BUSY_PAUSE_MS));
     }
     if (is_needed || (!is_bft && (is_one_command || delays_requests))) {
         busy_wait_for_peers(n, n->now_ms + n->opt.election_ms_min, n->now_ms - p->busy.from_ms);

@@ -12,6 +12,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
+#include "utils/compare.h"
 
 enum {
     /* An idle leader writes a tick at the first multiple of TICK_GRID_MS after TICK_MS has passed, that is every 900
@@ -34,11 +35,6 @@ enum {
     PBFT_SLOW_MS_MAX = 30000,
     PAUSE_ENTRY_MS = 200, /* An idle Raft leader records a pause after this time. */
 };
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out)
 {

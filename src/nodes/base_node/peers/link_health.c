@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/replica/successor.h"
 #include "nodes/node_state.h"
+#include "utils/compare.h"
 
 #include <inttypes.h>
 
@@ -46,11 +47,6 @@ enum {
     SETTLE_ELECTIONS = 3,
 };
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* --- This node's findings */
 
 static void add_incident(struct incidents *series, uint64_t now_ms, uint64_t gap_ms_max)
@@ -61,7 +57,7 @@ static void add_incident(struct incidents *series, uint64_t now_ms, uint64_t gap
         gap_ms = 0;
     }
     series->count += series->count < SERIES_MIN;
-    series->longest_gap_ms = larger(series->longest_gap_ms, gap_ms);
+    series->longest_gap_ms = max_u64(series->longest_gap_ms, gap_ms);
     series->last_ms = now_ms;
 }
 
@@ -76,10 +72,10 @@ static bool has_restarted(const struct node *n, const struct node_peer *p, uint3
  * gap since then, or 0 if that is not known yet. */
 static bool has_stalled(const struct node *n, const struct link_gaps *gaps, uint64_t peer_gap_ms)
 {
-    uint64_t explained_ms = larger(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
+    uint64_t explained_ms = max_u64(peer_gap_ms, gaps->last_peer_gap_ms) + n->link_health.lag_ms - gaps->lag_ms[0];
     bool was_paused = n->now_ms - n->link_health.duty_ms > STALL_MS_MIN; /* lag_ms does not include that yet. */
-    uint64_t stall_ms = larger(STALL_MS_MIN, n->opt.election_ms_min / 2);
-    return !was_paused && gaps->last_receive_gap_ms >= larger(explained_ms + stall_ms, RETRANSMISSION_GAP_MS);
+    uint64_t stall_ms = max_u64(STALL_MS_MIN, n->opt.election_ms_min / 2);
+    return !was_paused && gaps->last_receive_gap_ms >= max_u64(explained_ms + stall_ms, RETRANSMISSION_GAP_MS);
 }
 
 /* A link that has broken may stall again soon after the HELLO. It works only once it has carried data for an election
@@ -120,14 +116,14 @@ void link_health_on_link_up(struct node *n, struct node_peer *p, bool restarted)
 
 void link_health_on_data(const struct node *n, struct node_peer *p)
 {
-    p->health.gaps.receive_gap_ms = larger(p->health.gaps.receive_gap_ms, n->now_ms - p->heard_ms);
+    p->health.gaps.receive_gap_ms = max_u64(p->health.gaps.receive_gap_ms, n->now_ms - p->heard_ms);
     p->heard_ms = n->now_ms;
 }
 
 void link_health_on_send(const struct node *n, struct node_peer *p)
 {
     struct link_gaps *gaps = &p->health.gaps;
-    gaps->send_gap_ms = larger(gaps->send_gap_ms, n->now_ms - gaps->sent_ms);
+    gaps->send_gap_ms = max_u64(gaps->send_gap_ms, n->now_ms - gaps->sent_ms);
     gaps->sent_ms = n->now_ms;
 }
 
@@ -138,7 +134,7 @@ static void end_period(struct node *n, struct node_peer *p, uint64_t peer_gap_ms
     struct peer_link_health *h = &p->health;
     struct link_gaps *gaps = &h->gaps;
     if (has_stalled(n, gaps, peer_gap_ms)) {
-        add_incident(&h->disruptions, larger(p->heard_ms, h->disruptions.last_ms), DISRUPTION_GAP_MS);
+        add_incident(&h->disruptions, max_u64(p->heard_ms, h->disruptions.last_ms), DISRUPTION_GAP_MS);
     }
     gaps->last_receive_gap_ms = gaps->receive_gap_ms;
     gaps->last_peer_gap_ms = peer_gap_ms;
@@ -305,7 +301,7 @@ static struct standing standing_of(const struct node *n, const struct findings *
 /* Returns true if the node has more unreliable links than the other ends can be blamed for. */
 static bool has_bad_network(const struct node *n, const struct standing *standing)
 {
-    return standing->unreliable_links > larger(1, liars_max(n));
+    return standing->unreliable_links > max_u64(1, liars_max(n));
 }
 
 static void set_unreliable(struct node *n, struct node_peer *p, bool unreliable)
@@ -509,7 +505,7 @@ static void abandon_bad_leaders(struct node *n)
 static bool needs_testing(const struct node *n, const struct node_peer *p)
 {
     const struct peer_link_health *h = &p->health;
-    uint64_t silence_ms = larger(h->gaps.receive_gap_ms, n->now_ms - p->heard_ms);
+    uint64_t silence_ms = max_u64(h->gaps.receive_gap_ms, n->now_ms - p->heard_ms);
     bool is_overdue = h->report_ms != 0 && silence_ms >= n->opt.election_ms_max + STALL_MS_MIN;
     return is_overdue || has_stalled(n, &h->gaps, 0) || is_suspect(n, p);
 }

@@ -6,6 +6,7 @@
  * consists of live data is not rewritten at all. */
 #include "nodes/base_node/snapshots/snapshot_policy.h"
 
+#include "utils/compare.h"
 #include "utils/mutant.h"
 
 enum {
@@ -24,15 +25,6 @@ enum {
 /* Long commands take few bytes in the log, but much time to replay. They cause a snapshot once their work exceeds that
  * of the snapshot by about ten seconds. */
 static const uint64_t REPLAY_WORK_MIN = UINT64_C(10) * 1000 * 1000 * 1000, WORK_PER_STATE_BYTE = 20;
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Returns the expected size of new snapshots of all groups. */
 static uint64_t next_state(const struct snapshot_disk *d)

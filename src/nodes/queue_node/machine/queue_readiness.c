@@ -4,16 +4,7 @@
 #include "nodes/queue_node/machine/queue_delayed.h"
 #include "nodes/queue_node/machine/queue_priority.h"
 #include "nodes/queue_node/machine/queue_limits.h"
-
-static uint64_t less(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
+#include "utils/compare.h"
 
 /* Counts the records from the offset `from` on that the position has not taken, and that are due or not. */
 static uint64_t records_ahead(const struct position *pos, bool due, uint64_t from)
@@ -21,7 +12,7 @@ static uint64_t records_ahead(const struct position *pos, bool due, uint64_t fro
     const struct delay_index *index = pos->part->delays;
     uint64_t count = 0;
     for (unsigned priority = 0; index != NULL && priority < PRIORITIES; priority++) {
-        count += delay_tree_count(index->trees[due][priority], later(from, pos->lane_next[priority]));
+        count += delay_tree_count(index->trees[due][priority], max_u64(from, pos->lane_next[priority]));
     }
     return count;
 }
@@ -29,7 +20,8 @@ static uint64_t records_ahead(const struct position *pos, bool due, uint64_t fro
 /* Counts the other messages that it has not taken. They have been ready since they were published. */
 static uint64_t undelayed_ahead(const struct position *pos, uint64_t from)
 {
-    return less(position_lag_from(pos, from), records_ahead(pos, false, from) + records_ahead(pos, true, from));
+    return minus_or_zero(position_lag_from(pos, from),
+                         records_ahead(pos, false, from) + records_ahead(pos, true, from));
 }
 
 /* Returns the wall time of the first of those, or UINT64_MAX. */
@@ -56,8 +48,8 @@ static uint64_t first_due_ms(const struct position *pos)
     uint64_t first =
         list_empty(&pos->ready) ? UINT64_MAX : pend_ready_ms(CONTAINER_OF(pos->ready.next, struct pend, in_consumer));
     for (unsigned priority = 0; index != NULL && priority < PRIORITIES; priority++) {
-        first = delay_tree_earliest(index->trees[true][priority], pos->slot, later(pos->next, pos->lane_next[priority]),
-                                    first);
+        first = delay_tree_earliest(index->trees[true][priority], pos->slot,
+                                    max_u64(pos->next, pos->lane_next[priority]), first);
     }
     return first;
 }
@@ -72,7 +64,7 @@ bool queue_sm_is_paused(const struct queue_sm *sm, uint64_t topic, uint32_t part
 
 uint64_t position_count_ready(const struct position *pos)
 {
-    return pos->n_available + less(position_lag(pos), records_ahead(pos, false, pos->next));
+    return pos->n_available + minus_or_zero(position_lag(pos), records_ahead(pos, false, pos->next));
 }
 
 uint64_t newcomer_count_ready(const struct partition *p)
@@ -98,11 +90,11 @@ struct queue_readiness queue_sm_readiness(const struct queue_sm *sm, uint64_t to
         pos = &newcomer;
     }
     uint64_t not_due = records_ahead(pos, false, pos->next);
-    struct queue_readiness readiness = {
-        .ready = pos != &newcomer ? position_count_ready(pos) : newcomer_count_ready(p),
-        .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
-        .oldest_ready_ms = later(less(log_ms, first_due_ms(pos)), less(wall_ms, first_undelayed_ms(pos))),
-        .is_paused = pos->is_paused};
+    struct queue_readiness readiness = {.ready = pos != &newcomer ? position_count_ready(pos) : newcomer_count_ready(p),
+                                        .delayed = pos != &newcomer ? pos->n_delayed + not_due : p->n_delayed,
+                                        .oldest_ready_ms = max_u64(minus_or_zero(log_ms, first_due_ms(pos)),
+                                                                   minus_or_zero(wall_ms, first_undelayed_ms(pos))),
+                                        .is_paused = pos->is_paused};
     if (pos->limiter != NULL) {
         limiter_describe(sm, pos->limiter, log_ms, &readiness);
     }

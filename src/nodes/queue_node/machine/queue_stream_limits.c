@@ -1,6 +1,8 @@
 /* Bounds the consumer groups of streams by memory (docs/internals/queue.md, "Memory"). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/compare.h"
+
 bool position_has_allowance(const struct queue_sm *sm, const struct position *pos, uint64_t pend_bytes,
                             uint64_t consumer_bytes)
 {
@@ -42,23 +44,18 @@ uint64_t part_group_bytes(const struct partition *p)
     return bytes;
 }
 
-static uint64_t excess(uint64_t amount, uint64_t limit)
-{
-    return amount > limit ? amount - limit : 0;
-}
-
 uint64_t position_excess_bytes(const struct queue_sm *sm, const struct position *pos)
 {
     const struct bounds *b = sm->opt.bounds;
     uint64_t pends = (bound_of(b, BOUND_PENDING) + bound_of(b, BOUND_DEAD)) * STREAM_PEND_BYTES;
     uint64_t consumers = bound_of(b, BOUND_CONSUMERS) * (STREAM_CONSUMER_BYTES + LIMIT_CONSUMER_BYTES);
-    return excess(pos->pend_bytes, pends) +
-           excess(pos->consumer_bytes, STREAM_GROUP_BYTES + LIMIT_CONSUMER_BYTES + consumers);
+    return minus_or_zero(pos->pend_bytes, pends) +
+           minus_or_zero(pos->consumer_bytes, STREAM_GROUP_BYTES + LIMIT_CONSUMER_BYTES + consumers);
 }
 
 uint64_t part_excess_bytes(const struct queue_sm *sm, uint32_t n_positions)
 {
-    return excess(n_positions, bound_of(sm->opt.bounds, BOUND_POSITIONS)) * STREAM_GROUP_BYTES;
+    return minus_or_zero(n_positions, bound_of(sm->opt.bounds, BOUND_POSITIONS)) * STREAM_GROUP_BYTES;
 }
 
 uint64_t part_counted_group_bytes(const struct queue_sm *sm, const struct partition *p)
