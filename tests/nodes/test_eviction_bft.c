@@ -26,7 +26,7 @@ static void forge_eviction(struct four *f, const char *key, uint64_t age)
     buf_put_u64(&argument, 0);
     buf_put_u64(&argument, version - age);
     buf_put_bytes(&argument, slice_str(key));
-    eviction_request_fill(n, &r, EVICTION_EVICT_KEYS, buf_slice(&argument), SLICE_NONE);
+    internal_command_fill(n, &r, EVICTION_EVICT_KEYS, buf_slice(&argument), SLICE_NONE);
     four_forge(f, FAULTY, buf_slice(&r.payload));
     four_run(f, 500);
     seq++;
@@ -66,7 +66,7 @@ static void forge_damaged_copies(struct four *f, struct buf *argument)
         for (int kind = 0; kind < EVICTION_REQUESTS; kind++) {
             struct request r = {.seq = seq};
             seq++;
-            eviction_request_fill(four_node(f, FAULTY), &r, kind, slice_of(argument->ptr, i % 2 ? at : argument->len),
+            internal_command_fill(four_node(f, FAULTY), &r, kind, slice_of(argument->ptr, i % 2 ? at : argument->len),
                                   SLICE_NONE);
             four_forge(f, FAULTY, buf_slice(&r.payload));
             buf_fini(&r.payload);

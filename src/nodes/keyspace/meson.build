@@ -11,7 +11,6 @@ service_files += files(
   'engine_service.c',
   'engine_split.c',
   'eviction/evict.c',
-  'eviction/eviction_commands.c',
   'eviction/key_usage.c',
   'eviction/policies.c',
   'eviction/usage_reports.c',

@@ -46,7 +46,7 @@ uint64_t eviction_deadline(const struct node *n)
 static void eviction_done(struct node *n, struct request *r, struct reply a)
 {
     struct eviction_group *state = &group_cache(&n->groups[r->group])->eviction;
-    slice_t reply = a.kind == REPLY_RESULT ? eviction_request_reply(a.bytes) : a.bytes;
+    slice_t reply = a.kind == REPLY_RESULT ? internal_command_reply(a.bytes) : a.bytes;
     bool progressed = reply.ptr[0] == ':' && !slice_eq(reply, SLICE_LIT(":0\r\n"));
     state->evicting = false;
     state->retry_ms = n->now_ms + (progressed ? 0 : RETRY_MS);
@@ -67,7 +67,7 @@ static void request_eviction(struct node *n, struct node_group *g, uint32_t data
     if (names.len > 0) {
         struct request *r = request_new(n, g->id, REQUEST_WRITE, false, eviction_done);
         state->evicting = true;
-        eviction_request_fill(n, r, database != DATABASES ? EVICTION_EVICT_FOR_QUOTA : EVICTION_EVICT_KEYS,
+        internal_command_fill(n, r, database != DATABASES ? EVICTION_EVICT_FOR_QUOTA : EVICTION_EVICT_KEYS,
                               buf_slice(&argument), buf_slice(&names));
         request_submit(n, r);
     } else {

@@ -2,24 +2,14 @@
 #ifndef SYN_NODES_KEYSPACE_EVICTION_EVICTION_INTERNAL_H
 #define SYN_NODES_KEYSPACE_EVICTION_EVICTION_INTERNAL_H
 
-#include "nodes/base_node/requests.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/keyspace/host/internal_command.h"
 #include "nodes/keyspace/host/node_execution.h"
-#include "nodes/replicated/commands/internal/internal_commands.h"
 
 static inline struct eviction_node *eviction_here(const struct node *n)
 {
     return &cache_here(n)->eviction;
 }
-
-/* --- Sending internal commands (eviction_commands.c) */
-
-/* Fills in the payload of a write request. `keys` are the length-prefixed names of the keys that it may delete. */
-void eviction_request_fill(struct node *n, struct request *r, enum eviction_request kind, slice_t argument,
-                           slice_t keys);
-
-/* Returns the command's reply, given the result of such a request. It is an error if the command was not executed. */
-slice_t eviction_request_reply(slice_t result);
 
 /* --- Uses of keys (usage_reports.c) */
 

@@ -127,7 +127,7 @@ static void submit_change(struct node *n, struct request *r, const struct policy
     if (changes != NULL) {
         policy_table_put_limits(&argument, changes->max_memory, &changes->quotas, changes->changed_quotas);
     }
-    eviction_request_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
+    internal_command_fill(n, r, EVICTION_CHANGE_POLICIES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
     request_submit(n, r);
 }
@@ -136,7 +136,7 @@ static void submit_copy(struct node *n, struct request *r)
 {
     struct buf argument = {0};
     policy_table_encode(&eviction_here(n)->policies, &argument);
-    eviction_request_fill(n, r, EVICTION_COPY_POLICIES, buf_slice(&argument), SLICE_NONE);
+    internal_command_fill(n, r, EVICTION_COPY_POLICIES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
     request_submit(n, r);
 }
@@ -168,7 +168,7 @@ static void set_refused(struct node *n, struct gather *g, uint32_t group, slice_
 static void set_answered(struct node *n, struct gather *g, uint32_t group, slice_t result)
 {
     struct group_span groups = node_groups_of(n, SERVICE_CACHE);
-    slice_t reply = eviction_request_reply(result);
+    slice_t reply = internal_command_reply(result);
     struct reader r = reader_of(reply);
     struct resp_value value;
     struct policy_table table = {0};

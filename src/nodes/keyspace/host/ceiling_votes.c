@@ -45,7 +45,7 @@ void ceiling_update(struct node *n)
             le32_put(vote + sizeof(uint32_t), own_setting(n).memory_bytes);
             struct request *r = request_new(n, g->id, REQUEST_WRITE, false, vote_done);
             state_of(g)->is_voting = true;
-            internal_command_fill(n, r, CEILING_VOTE_NAME, slice_of(vote, sizeof vote), SLICE_NONE);
+            internal_command_fill(n, r, EVICTION_VOTE_CEILING, slice_of(vote, sizeof vote), SLICE_NONE);
             request_submit(n, r);
         }
     }

@@ -4,9 +4,10 @@
 #include "nodes/replicated/engine/unit.h"
 #include "nodes/node_state.h"
 
-void internal_command_fill(struct node *n, struct request *r, const char *name, slice_t argument, slice_t keys)
+void internal_command_fill(struct node *n, struct request *r, enum eviction_request kind, slice_t argument,
+                           slice_t keys)
 {
-    const slice_t argv[] = {slice_str(name), argument};
+    const slice_t argv[] = {slice_str(INTERNAL_ROWS[kind].name), argument};
     struct buf step = {0}, encoded = {0};
     step_put_command(&step, 0, 0, argv, 2);
     struct unit unit = {.flags = UNIT_NEW_CLIENT, .steps = buf_slice(&step)};
@@ -23,4 +24,16 @@ void internal_command_fill(struct node *n, struct request *r, const char *name, 
     buf_put_bytes(&r->payload, buf_slice(&encoded));
     buf_fini(&step);
     buf_fini(&encoded);
+}
+
+slice_t internal_command_reply(slice_t result)
+{
+    struct reader in = reader_of(result);
+    struct unit_result unit;
+    reader_u64(&in);
+    struct reader results = reader_of(reader_bytes(&in));
+    if (!unit_result_next(&results, 0, &unit) || unit.body.len == 0 || resp_reply_size(unit.body) != unit.body.len) {
+        return SLICE_LIT("-BUSY the group did not execute the request: retry\r\n");
+    }
+    return unit.body;
 }

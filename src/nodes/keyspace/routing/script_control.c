@@ -5,7 +5,7 @@
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/keyspace/host/engine_state.h"
-#include "nodes/keyspace/eviction/eviction_internal.h"
+#include "nodes/keyspace/host/internal_command.h"
 #include "nodes/service_calls.h"
 
 enum { RETRY_MS = 1000 };
@@ -19,7 +19,7 @@ static void submit(struct node *n, struct request *r, enum rules_change change, 
     if (change == RULES_COPY) {
         script_rules_encode(&engine_node(n)->script_rules, &argument);
     }
-    eviction_request_fill(n, r, EVICTION_SCRIPT_RULES, buf_slice(&argument), SLICE_NONE);
+    internal_command_fill(n, r, EVICTION_SCRIPT_RULES, buf_slice(&argument), SLICE_NONE);
     buf_fini(&argument);
     request_submit(n, r);
 }
@@ -52,7 +52,7 @@ static void repair_done(struct node *n, struct request *r, struct reply a)
 {
     engine_group(n, r->group)->rules_retry_ms = n->now_ms + RETRY_MS;
     if (a.kind == REPLY_RESULT) {
-        take_rules(n, r->group, eviction_request_reply(a.bytes));
+        take_rules(n, r->group, internal_command_reply(a.bytes));
     }
 }
 
@@ -95,7 +95,7 @@ static void on_refusal(struct node *n, struct gather *g, uint32_t group, slice_t
 
 static void on_result(struct node *n, struct gather *g, uint32_t group, slice_t result)
 {
-    slice_t reply = eviction_request_reply(result);
+    slice_t reply = internal_command_reply(result);
     if (!take_rules(n, group, reply)) {
         on_refusal(n, g, group, reply.ptr[0] == '-' ? reply : reply_malformed().bytes);
     } else if (group == 0 && !((struct rules_gather *)g)->lists) {
