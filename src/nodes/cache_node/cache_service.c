@@ -12,7 +12,6 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/machine/directory_cost.h"
 #include "nodes/cache_node/script_budget.h"
-#include "nodes/keyspace/host/key_events.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/keyspace/host/stream_links.h"
 #include "nodes/legacy/replay/cache_txn_ops.h"

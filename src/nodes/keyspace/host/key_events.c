@@ -1,7 +1,5 @@
 /* Turns events of keys into published messages (docs/pubsub.md, "Keyspace notifications"). Every replica does so while
  * it applies an entry. The messages are not part of the replicated state. */
-#include "nodes/keyspace/host/key_events.h"
-
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/keyspace/host/node_execution.h"

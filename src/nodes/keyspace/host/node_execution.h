@@ -56,6 +56,10 @@ struct execution *node_execution_open_entry(struct node_execution *e, struct nod
 /* Adds the execution's figures to those of the node, and frees its buffers. */
 void node_execution_close(struct node_execution *e);
 
+/* The callback `expired` of struct cache_sm_options, which publishes the store's keyspace notifications. `group` is a
+ * struct node_group. Commands use key_event() (replicated/engine/engine.h). */
+void key_events_expired(void *group, slice_t name, bool only_fields, bool key_remains);
+
 static inline struct engine_machine *engine_machine(const struct node_group *g)
 {
     return g->machine[SERVICE_ENGINE];
