@@ -133,6 +133,9 @@ enum {
     /* A message remembers how its previous delivery ended, and QUEUE.LEAVE has the option KEEP. */
     FEATURE_DELIVERY_ENDINGS = 12,
     FEATURE_NUMBERED_WRITES = 12, /* The mark of SINCE may name a writer, whose last write is remembered. */
+    /* A full database refuses what Redis refuses, and workers have an overdraft (docs/internals/tenants.md). */
+    FEATURE_OVERDRAFT = 12,
+    FEATURE_BOUNDED_ENTRIES = 12, /* What one entry makes a replica allocate is bounded by the group's ceiling. */
     CLUSTER_VERSION_NEWEST = 12,
 };
 

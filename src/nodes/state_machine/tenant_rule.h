@@ -3,13 +3,35 @@
 #ifndef SYN_NODES_STATE_MACHINE_TENANT_RULE_H
 #define SYN_NODES_STATE_MACHINE_TENANT_RULE_H
 
+#include "nodes/replicated/cluster_features.h"
 #include "utils/database.h"
 
 enum tenant_resource { RESOURCE_KEYS, RESOURCE_QUEUES, RESOURCE_LOCKS, RESOURCE_DISK, RESOURCE_COUNT };
 
 /* A full database may not grow. Only queues refuse anything to a scarce one. LEVEL_EXHAUSTED means that it has also
  * used up its allowance for draining; tenant_level() never rises to that. The values are stored in the log. */
-enum tenant_level { LEVEL_AMPLE, LEVEL_SCARCE, LEVEL_FULL, LEVEL_EXHAUSTED };
+enum tenant_level {
+    LEVEL_AMPLE,
+    LEVEL_SCARCE,
+    LEVEL_FULL,
+    LEVEL_EXHAUSTED,
+    /* From FEATURE_OVERDRAFT on, the disk has these two instead: half of its overdraft is used, or all of it. */
+    LEVEL_HALF_DRAWN = LEVEL_EXHAUSTED,
+    LEVEL_OVERDRAWN,
+};
+
+/* Returns the level at which a database has used up its overdraft or allowance on the disk. */
+static inline enum tenant_level last_disk_level(uint32_t cluster_version)
+{
+    return cluster_version >= FEATURE_OVERDRAFT ? LEVEL_OVERDRAWN : LEVEL_EXHAUSTED;
+}
+
+/* Returns the overdraft of a database that became full at this size. */
+static inline uint64_t tenant_overdraft(uint64_t full_bytes)
+{
+    enum { DIVISOR = 32, BYTES_MIN = 1024 * 1024 };
+    return full_bytes / DIVISOR > BYTES_MIN ? full_bytes / DIVISOR : BYTES_MIN;
+}
 
 /* The enum tenant_level of each database. `topics` is the highest level of its queues on any node, because the topic
  * directory creates partitions in other groups. */
