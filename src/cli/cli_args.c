@@ -129,7 +129,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"yes", 0, OPT_FLAG, AT(yes), 0, 0, NULL, "do not ask for confirmation"},
     {"consumers", 0, OPT_NUMBER, AT(consumers), 1, 1000, "N", "consumers of one group (default 1)"},
     {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; if the source is empty, this needs --yes"},
-    {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; switch, promote: only run the checks; otherwise: only verify or compare, and change nothing"},
+    {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; switch, promote, cluster upgrade: only run the checks; otherwise: only verify or compare, and change nothing"},
     {"target-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// target (default: the system's)"},
     {"target-tls-name", 0, OPT_TEXT, AT(source_server_name), 0, 0, "NAME", "the name in the target's certificate (default: its host)"},
     {"target-cert", 0, OPT_TEXT, AT(source_cert), 0, 0, "FILE", "client certificate for a rediss:// target"},

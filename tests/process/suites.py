@@ -93,7 +93,8 @@ SECONDARY = """
 """.split()
 
 # The libraries support clusters of these tests' releases, so CI builds those too.
-OLDER_RELEASES_IN_CI = ['test_library_releases.test_the_libraries_work_at_cluster_version_10']
+OLDER_RELEASES_IN_CI = ['test_library_releases.test_the_libraries_work_at_cluster_version_10',
+                        'test_upgrade_check.test_topics_that_fitted_version_10_stop_the_upgrade']
 
 # Only ./test --full runs these. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and a test that CI runs
 # covers its feature. run.py prints both times.

@@ -48,7 +48,7 @@ WIRING = (
     r'(node|node_api|node_lifecycle|shutdown|services|service_(calls|seal)|gateway_admission|access/access_service)\.c',
     r'keyspace/dump_keys\.[ch]',
     r'(lock_manager|queue_node|cache_node)/(\w+_(service|txn_ops|sim_probes)|doors/\w+_api)\.c',
-    r'keyspace/(engine_service|batch_admission|engine_split|disk_sharing)\.[ch]',
+    r'keyspace/(engine_service|batch_admission|engine_split|disk_sharing|upgrade_forecast)\.[ch]',
 )
 
 # The lowest layer comes first. A file that matches several layers belongs to the highest of them.

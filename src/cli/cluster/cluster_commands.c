@@ -8,6 +8,7 @@
 #include "cli/commands.h"
 #include "cli/cli_output.h"
 #include "cli/cluster/survey.h"
+#include "cli/cluster/upgrade_check.h"
 #include "cli/cluster/verdict.h"
 #include "client/system.h"
 #include "communication/resp_fields.h"
@@ -38,6 +39,8 @@ struct change {
     const char *node;       /* The node to add, to remove, or to lead the group. */
     char peer_address[320]; /* The address of the node to add. */
     uint64_t group;
+    struct upgrade_check check; /* The latest findings before an upgrade. */
+    bool announced;             /* The findings have been printed. */
 };
 
 /* --- Goals */
@@ -219,14 +222,38 @@ static bool list_older_members(const struct view *view, uint64_t target, struct 
     return text->len > 0;
 }
 
+/* Decides by the findings whether the version may be raised. */
+static enum step judge_findings(const struct change *change, uint64_t target, struct buf *text)
+{
+    const struct buf *filled = &change->check.filled, *silent = &change->check.silent;
+    if (change->c->opt.force || filled->len + silent->len == 0) {
+        return STEP_SEND;
+    }
+    if (filled->len > 0) {
+        buf_printf(text, "version %" PRIu64 " would make %.*s full: raise the limit or delete data", target,
+                   (int)filled->len, (const char *)filled->ptr);
+    } else {
+        buf_printf(text, "cannot tell whether a database would be full (%.*s): repair that", (int)silent->len,
+                   (const char *)silent->ptr);
+    }
+    buf_append_str(text, ", or add --force");
+    return filled->len > 0 ? STEP_FAILED : STEP_BLOCKED;
+}
+
 /* The goal is the newest version that this program or any member supports. A cluster whose nodes have not been
  * restarted yet would otherwise count as upgraded. */
 static enum step judge_upgrade(struct change *change, struct view *view, struct buf *text)
 {
-    uint64_t target = change->c->offline->newest_cluster_version, lowest = VIEW_UNKNOWN;
+    uint64_t target = change->c->offline->newest_cluster_version, lowest = VIEW_UNKNOWN, highest = 0;
     for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
         target = m->newest_version != VIEW_UNKNOWN && m->newest_version > target ? m->newest_version : target;
         lowest = m->state == NODE_UP && m->cluster_version < lowest ? m->cluster_version : lowest;
+        highest = m->cluster_version != VIEW_UNKNOWN && m->cluster_version > highest ? m->cluster_version : highest;
+    }
+    /* Once a member has the new version, it is too late to stop. */
+    bool is_pending = lowest != VIEW_UNKNOWN && highest < target;
+    if (is_pending) {
+        upgrade_check_run(&change->check, view, highest, target);
     }
     bool raised = lowest != VIEW_UNKNOWN && lowest >= target;
     if (raised) {
@@ -240,7 +267,12 @@ static enum step judge_upgrade(struct change *change, struct view *view, struct 
         buf_append_str(text, "the cluster's version is unknown, because this user may not run INFO");
         return STEP_FAILED;
     }
-    buf_printf(text, "raising the cluster from version %" PRIu64 " to %" PRIu64, lowest, target);
+    enum step step = is_pending && !view->pbft ? judge_findings(change, target, text) : STEP_SEND;
+    if (step != STEP_SEND) {
+        return step;
+    }
+    buf_printf(text, "%s from version %" PRIu64 " to %" PRIu64,
+               change->c->opt.check ? "the cluster can be raised" : "raising the cluster", lowest, target);
     return view->pbft ? STEP_WAIT : STEP_SEND; /* A PBFT cluster raises its version by itself. */
 }
 
@@ -325,18 +357,34 @@ static int print_result(const struct change *change, bool done, const struct buf
     const struct cli *c = change->c;
     struct buf reply = {0};
     if (c->opt.json) {
-        resp_map(&reply, 3);
+        resp_map(&reply, change->judge == judge_upgrade ? 5 : 3);
         resp_bulk_str(&reply, "changed");
         resp_bool(&reply, change->sent);
         resp_bulk_str(&reply, "done");
         resp_bool(&reply, done);
         resp_field_bulk(&reply, "message", buf_slice(text));
+        if (change->judge == judge_upgrade) {
+            upgrade_check_put_fields(&change->check, &reply);
+        }
         output_json(c->out, buf_slice(&reply));
     } else {
         fprintf(c->out, "%.*s\n", (int)text->len, (const char *)text->ptr);
     }
     buf_fini(&reply);
     return CLI_OK;
+}
+
+/* Prints the findings of an upgrade once. They are the result of --check, and otherwise a note. */
+static void announce(struct change *change)
+{
+    const struct cli *c = change->c;
+    const struct buf *lines = &change->check.lines;
+    if (!change->announced && lines->len > 0 && !(c->opt.check ? c->opt.json : c->opt.quiet)) {
+        FILE *to = c->opt.check ? c->out : c->err;
+        fwrite(lines->ptr, 1, lines->len, to);
+        fflush(to);
+        change->announced = true;
+    }
 }
 
 /* Every group has one leader, so nodes beyond the number of groups add no capacity for writes. */
@@ -388,11 +436,18 @@ static int drive(struct change *change, struct survey *s, struct run *run, uint6
             buf_append_str(&run->text, "the cluster has accepted the request");
             step = STEP_ACCEPTED;
         }
-        if (step == STEP_DONE || (!waits && step == STEP_ACCEPTED)) {
+        bool stops = step == STEP_FAILED || (!waits && step == STEP_BLOCKED);
+        if (step == STEP_SEND || step == STEP_FAILED || (stops && c->opt.check)) {
+            announce(change);
+        }
+        if (step == STEP_DONE || (!waits && step == STEP_ACCEPTED) || (c->opt.check && step == STEP_SEND)) {
             warn_of_few_groups(change, &s->view);
             return print_result(change, step == STEP_DONE, &run->text);
         }
-        if (step == STEP_FAILED || (!waits && step == STEP_BLOCKED)) {
+        if (stops) {
+            if (c->opt.check && c->opt.json) {
+                print_result(change, false, &run->text);
+            }
             say(c, "", &run->text);
             return CLI_FAILED;
         }
@@ -439,6 +494,7 @@ static int carry_out(struct change *change, const char *command)
     buf_fini(&run.text);
     buf_fini(&run.shown);
     buf_fini(&run.refusal);
+    upgrade_check_clear(&change->check);
     survey_close(s);
     return code;
 }

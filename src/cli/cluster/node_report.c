@@ -56,7 +56,8 @@ static void *run_query(void *arg)
     struct query *q = arg;
     struct node_report *r = q->report;
     r->answered = fetch_array(q, "CLUSTER.NODES", &r->nodes) && fetch_array(q, "CLUSTER.GROUPS", &r->groups) &&
-                  fetch_info(q, "server") && fetch_info(q, "synaxis") && fetch_info(q, "databases");
+                  fetch_info(q, "server") && fetch_info(q, "synaxis") && fetch_info(q, "databases") &&
+                  fetch_info(q, "upgrade");
     resp_client_fini(&q->client);
     return NULL;
 }

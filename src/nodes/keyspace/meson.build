@@ -7,6 +7,7 @@ service_files += files(
   'blocking/waiter_table.c',
   'blocking/waiters.c',
   'disk_sharing.c',
+  'upgrade_forecast.c',
   'dump_keys.c',
   'engine_service.c',
   'engine_split.c',

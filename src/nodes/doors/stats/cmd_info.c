@@ -14,6 +14,7 @@
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/sentinel/sentinel.h"
 #include "nodes/service_calls.h"
+#include "nodes/tenants/upgrade_forecast.h"
 
 #include <ctype.h>
 #include <limits.h>
@@ -22,7 +23,7 @@ static bool is_section_requested(const struct call *c, const char *section)
 {
     /* As in Redis, the long sections are not shown by default. */
     bool is_default = strcmp(section, "commandstats") != 0 && strcmp(section, "latencystats") != 0 &&
-                      strcmp(section, "databases") != 0;
+                      strcmp(section, "databases") != 0 && strcmp(section, "upgrade") != 0;
     bool wanted = c->argc == 1 && is_default;
     for (uint32_t i = 1; i < c->argc; i++) {
         wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
@@ -299,6 +300,11 @@ static void put_info(struct call *c)
     put_sections(c, after, sizeof after / sizeof after[0], &b);
     if (is_section_requested(c, "databases")) {
         info_databases(c, &b);
+    }
+    /* A forecast that left out some databases would pass for a complete one. */
+    uint32_t all = (1u << DATABASES) - 1;
+    if (is_section_requested(c, "upgrade") && (access_databases(c->n, c->conn, "INFO") & all) == all) {
+        upgrade_forecast_put(c->n, &b);
     }
     if (is_section_requested(c, "keyspace")) {
         info_keyspace(c, &b);

@@ -23,6 +23,7 @@ void queue_sm_add_usage(struct queue_sm *sm, struct queue_usage out[DATABASES])
     queue_sm_measure(sm);
     for (uint32_t db = 0; db < DATABASES && sm->sizes.n > 0; db++) {
         out[db].memory += budgeted_bytes(sm, &sm->sizes.databases[db]);
+        out[db].newest_memory += sm->sizes.databases[db].budgeted + sm->sizes.databases[db].overhead;
         out[db].disk += sm->sizes.databases[db].stored;
         out[db].fixed += sm->sizes.databases[db].fixed;
     }

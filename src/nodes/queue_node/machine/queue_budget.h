@@ -21,7 +21,8 @@ enum { PARTITION_BYTES = 896, POSITION_BYTES = 1152 };
 /* What a database uses. `disk` is the size of the retained messages of topics and streams. */
 struct queue_usage {
     uint64_t memory, disk;
-    uint64_t fixed; /* the share of `memory` that empty partitions and positions would take */
+    uint64_t newest_memory; /* what `memory` would be at the newest cluster version */
+    uint64_t fixed;         /* the share of `memory` that empty partitions and positions would take */
 };
 
 /* Adds what each database uses in this group. The figures may differ between replicas. */

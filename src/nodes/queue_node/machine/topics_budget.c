@@ -43,9 +43,11 @@ void member_row_charge(struct topics *t, const struct member_row *m, int sign)
 
 void topics_add_usage(const struct topics *t, struct queue_usage out[DATABASES])
 {
-    for (uint32_t db = 0; db < DATABASES && t->cluster_version >= FEATURE_TENANTS; db++) {
+    for (uint32_t db = 0; db < DATABASES; db++) {
         uint64_t all = t->databases[db].fixed_bytes, elsewhere = all > out[db].fixed ? all - out[db].fixed : 0;
-        out[db].memory += t->databases[db].row_bytes + t->databases[db].member_bytes + elsewhere;
+        uint64_t bytes = t->databases[db].row_bytes + t->databases[db].member_bytes + elsewhere;
+        out[db].memory += t->cluster_version >= FEATURE_TENANTS ? bytes : 0;
+        out[db].newest_memory += bytes;
     }
 }
 

@@ -1,0 +1,175 @@
+/* Implements upgrade_check.h. Each member computes its own figures, and reports them in INFO upgrade. */
+#include "cli/cluster/upgrade_check.h"
+
+#include "communication/resp_fields.h"
+#include "utils/database.h"
+#include "utils/settings/units.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* What each cluster version refuses or changes. docs/upgrading.md and docs/older-releases.md have the details. */
+static const struct {
+    uint32_t version;
+    const char *text;
+} CHANGES[] = {
+    {3, "A receipt stays valid when its partition moves, and XREADGROUP with an ID counts as a delivery."},
+    {6, "FLUSHDB and SCAN distinguish databases, and a blocking XREAD no longer creates its stream."},
+    {7, "IDEM ids and message IDs belong to their user, and the directory of cached copies counts in CACHE_MEMORY."},
+    {8, "Streams become keys, and count in CACHE_MEMORY. Rename a string that has the name of a stream first."},
+    {8, "Up to an eighth of CACHE_MEMORY is reserved, and MAXMEMORY_POLICY takes effect."},
+    {8, "Transactions run their commands in order, and access rules that name a category cover its new commands."},
+    {9, "The consumer groups of streams count in CACHE_MEMORY."},
+    {9, "A long script blocks its nodes instead of failing, so point liveness probes at PROBE_PORT."},
+    {9, "XREAD and XREADGROUP without COUNT return all entries, instead of at most 1,000."},
+    {10, "QUEUE_MEMORY is enforced: publishes get OOM when it is full."},
+    {10, "MAXAGE counts from when a message is due, and RETENTION spares a delayed message until then."},
+    {10, "A stale FENCE token is refused in scripts, and by all partitions of its topic."},
+    {11, "Topics, consumer groups and consumers count fully in QUEUE_MEMORY, and a full database gets no new topics."},
+    {11, "LOCK_MEMORY is enforced: new holders and waiters get OOM when it is full."},
+    {11, "When memory or disk runs out, the largest database is refused first, on the disk up to 2 GiB earlier."},
+    {11, "An owner can no longer acquire a lock again through another SESSION or CONNECTION."},
+    {11, "A new or moved consumer group receives every stored message, and QUEUE.FORGET keeps unfinished messages."},
+    {11, "MAXAGE and RETENTION also delete messages that wait behind another with the same ORDERED key."},
+    {12, "A full database refuses what a full Redis refuses. Workers of BullMQ, Celery and the like that must drain a "
+         "full database need a user with the new access rule `worker`; without one they wait or exit as on Redis."},
+    {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
+    {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
+    {12, "A job runs alone only after a timeout, and not after a failure in another worker."},
+};
+
+static void add_change(struct upgrade_check *k, uint64_t version, const char *text)
+{
+    buf_printf(&k->lines, "version %" PRIu64 ": %s\n", version, text);
+    resp_map(&k->changes, 2);
+    resp_field_u64(&k->changes, "version", version);
+    resp_field_str(&k->changes, "text", text);
+    k->n_changes++;
+}
+
+static void add_changes(struct upgrade_check *k, uint64_t current, uint64_t target)
+{
+    size_t count = sizeof CHANGES / sizeof *CHANGES;
+    for (size_t i = 0; i < count; i++) {
+        if (CHANGES[i].version > current && CHANGES[i].version <= target) {
+            add_change(k, CHANGES[i].version, CHANGES[i].text);
+        }
+    }
+    if (target > CHANGES[count - 1].version) {
+        add_change(k, target, "This program is too old to list its changes. Use the newer release's command.");
+    }
+}
+
+static uint64_t number_in(slice_t text)
+{
+    uint64_t value;
+    return units_number(text, &value) ? value : 0;
+}
+
+/* Returns a figure from the line `name` of a member's INFO, or 0 if it has none. */
+static uint64_t figure(const struct member *m, const char *name, const char *prefix)
+{
+    return m->report != NULL ? number_in(info_field(node_report_info(m->report, name), prefix)) : 0;
+}
+
+/* Returns true if some group has no quorum without the members that would be full. Only then does a disk refuse. */
+static bool fills_quorum(const struct view *view, const char *name)
+{
+    for (const struct group *g = view->groups; g < view->groups + view->n_groups; g++) {
+        uint32_t with_room = 0;
+        for (const struct replica *r = g->replicas; r < g->replicas + g->n_replicas; r++) {
+            with_room += r->voter && figure(r->node, name, "full=") == 0;
+        }
+        if (g->n_replicas == 0 || with_room < view_quorum(view, g)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Adds a finding with the figures of the fullest member, if the new version would refuse the database anything. */
+static void add_database(struct upgrade_check *k, const struct view *view, uint32_t database, const char *resource)
+{
+    char name[32];
+    snprintf(name, sizeof name, "upgrade%u_%s", database, resource);
+    const struct member *worst = NULL;
+    uint64_t worst_rank = 0, full_now = 0;
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        uint64_t rank = 2 * figure(m, name, "full=") + figure(m, name, "scarce=");
+        full_now |= figure(m, name, "full_now=");
+        if (rank > worst_rank ||
+            (rank == worst_rank && worst != NULL && figure(m, name, "used=") > figure(worst, name, "used="))) {
+            worst = m;
+            worst_rank = rank;
+        }
+    }
+    if (worst == NULL || (strcmp(resource, "disk") == 0 && !fills_quorum(view, name))) {
+        return;
+    }
+    static const struct outcome {
+        const char *state, *text;
+    } SCARCE = {"scarce", "would be nearly full, and refuse delayed messages and further consumer groups"},
+      STAYS = {"already_full", "is full already and would stay so, which does not stop the upgrade"},
+      FILLS = {"full", "would be full"};
+    const struct outcome *outcome = figure(worst, name, "full=") == 0 ? &SCARCE : full_now ? &STAYS : &FILLS;
+    uint64_t used = figure(worst, name, "used="), used_now = figure(worst, name, "used_now=");
+    uint64_t limit = figure(worst, name, "limit=");
+    buf_printf(&k->lines,
+               "database %u (%s) %s: on %s it would use %" PRIu64 " bytes (now %" PRIu64 "), and may use %" PRIu64 "\n",
+               database, resource, outcome->text, worst->id, used, used_now, limit);
+    if (outcome == &FILLS) {
+        buf_printf(&k->filled, "%sdatabase %u (%s)", k->filled.len > 0 ? ", " : "", database, resource);
+    }
+    resp_map(&k->databases, 7);
+    resp_field_u64(&k->databases, "database", database);
+    resp_field_str(&k->databases, "resource", resource);
+    resp_field_str(&k->databases, "state", outcome->state);
+    resp_field_str(&k->databases, "node", worst->id);
+    resp_field_u64(&k->databases, "used", used);
+    resp_field_u64(&k->databases, "used_now", used_now);
+    resp_field_u64(&k->databases, "limit", limit);
+    k->n_databases++;
+}
+
+void upgrade_check_run(struct upgrade_check *k, const struct view *view, uint64_t current, uint64_t target)
+{
+    static const char *const RESOURCES[] = {"keys", "queues", "locks", "disk"};
+    upgrade_check_clear(k);
+    add_changes(k, current, target);
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        for (size_t i = 0; i < sizeof RESOURCES / sizeof *RESOURCES; i++) {
+            add_database(k, view, database, RESOURCES[i]);
+        }
+    }
+    for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
+        /* A node that is not ready may still be loading its data. */
+        const char *why = m->report == NULL ? "does not answer this command: list it in --nodes"
+                          : number_in(node_report_info(m->report, "upgrade_version")) != target
+                              ? "gives no forecast, which needs a user that may run INFO in all databases"
+                          : m->not_ready[0] != '\0' ? "is not ready"
+                                                    : NULL;
+        if (why != NULL) {
+            buf_printf(&k->silent, "%s%s %s", k->silent.len > 0 ? "; " : "", m->id, why);
+        }
+    }
+}
+
+void upgrade_check_put_fields(const struct upgrade_check *k, struct buf *out)
+{
+    resp_bulk_str(out, "changes");
+    resp_array(out, k->n_changes);
+    buf_append_slice(out, buf_slice(&k->changes));
+    resp_bulk_str(out, "databases");
+    resp_array(out, k->n_databases);
+    buf_append_slice(out, buf_slice(&k->databases));
+}
+
+void upgrade_check_clear(struct upgrade_check *k)
+{
+    buf_fini(&k->lines);
+    buf_fini(&k->changes);
+    buf_fini(&k->databases);
+    buf_fini(&k->filled);
+    buf_fini(&k->silent);
+    *k = (struct upgrade_check){0};
+}
