@@ -225,6 +225,15 @@ FULL_ONLY = [
     'test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered',
     'test_client_memory.test_senders_take_turns',
     'test_small_node',
+    'test_request_memory.test_a_long_list',
+    'test_request_memory.test_a_long_stream',
+    'test_request_memory.test_large_strings',
+    'test_request_memory.test_long_messages',
+    'test_request_memory.test_long_names',
+    'test_request_memory.test_long_runs',
+    'test_request_memory.test_many_small_sets',
+    'test_request_memory.test_the_default_of_script_memory',
+    'test_request_memory.test_the_log_that_ended_a_node_of_release_0_9_is_replayed',
     'test_eviction.test_writes_that_outrun_eviction_wait_instead_of_failing',
     'test_import.test_large_keys_are_copied_in_bounded_memory',
     'test_import_follow.test_strings_around_the_limit_of_a_transaction_are_followed',
@@ -427,7 +436,7 @@ START_FIRST = [
 
 # These need more than a minute of CPU time, or wait for each other's ports, so they get a longer time limit.
 LONG = """
-    test_deployments test_queue_operator test_small_node
+    test_deployments test_queue_operator test_small_node test_request_memory
     test_drill test_legacy test_install.test_a_clone_is_installed_and_works_without_its_sources
     test_combined test_kubernetes test_redis_benchmark.test_without_arguments test_streams_random test_upgrade_limits
     test_job_sizes test_job_sizes_failover test_random_commands.test_sizes_in_one_pipeline test_random_commands.test_sizes_on_all_paths

@@ -150,13 +150,13 @@ def peak_bytes(node: Node) -> int:
 
 
 @contextlib.contextmanager
-def small_node() -> Iterator[Node]:
+def small_node(**changes: str) -> Iterator[Node]:
     """Yields a node whose allocations fail at the cap. Afterwards the node must restart under that cap, with its data."""
     needs_one_program('it lacks some of the budgets', since=11)
     if SANITIZER:
         raise Skip('a sanitizer needs more memory than the cap allows')
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    settings = {**CALM, 'REQUEST_TIMEOUT': '60s', **documented_settings()}
+    settings = {**CALM, 'REQUEST_TIMEOUT': '60s', **documented_settings(), **changes}
     with Cluster(1, env=settings, wrapper=['prlimit', f'--data={CAP_BYTES}']) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]

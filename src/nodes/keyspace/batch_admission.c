@@ -3,6 +3,7 @@
 #include "nodes/keyspace/batch_admission.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/reads.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
@@ -14,6 +15,7 @@
 #include "nodes/keyspace/engine_service.h"
 #include "nodes/replicated/engine/received_batch.h"
 #include "nodes/queue_node/group_queue.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/service_calls.h"
 
 static uint8_t batch_flags(slice_t op)
@@ -109,6 +111,27 @@ static bool has_scripts(const struct batch *b)
     return found;
 }
 
+/* Returns true, and answers the request, if the part begins a unit that the replicas have no room for. Its sender may
+ * be a gateway with far more memory. Under PBFT a leader's refusal would not count, and only members send units. */
+static bool refuses_upload(struct node *n, struct node_group *g, const struct leader_request *a,
+                           const struct upload_part *part, enum forward_status *st)
+{
+    struct reader head = reader_of(part->bytes);
+    uint64_t limit = request_size_limit(engine_machine(g));
+    if (cluster_version_of(n, g) < FEATURE_BOUNDED_ENTRIES || consensus_is_bft(n->opt.protocol) ||
+        (part->offset == 0 ? reader_u32(&head) : part->offset) <= limit) {
+        return false;
+    }
+    struct buf error = {0};
+    resp_error(&error, "LIMIT",
+               "the request has more than %u MiB: nothing was done, send less at a time, or raise SCRIPT_MEMORY",
+               (unsigned)(limit >> 20));
+    reads_answer(n, a->seq, a->from, reply_from_resp(buf_slice(&error)));
+    buf_fini(&error);
+    *st = FORWARD_OK;
+    return true;
+}
+
 bool batch_admission_intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                                      enum forward_status *st)
 {
@@ -128,7 +151,7 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     }
     const struct batch b = in.b;
     if (b.flags & BATCH_PART) {
-        return false;
+        return refuses_upload(n, g, a, &in.part, st);
     }
     /* The leader must see a unit to admit it, and the sender's replica may have applied the last part first. */
     bool lacks_upload = b.flags & BATCH_UPLOADED && in.upload == NULL && !was_applied(g, b.req);

@@ -85,6 +85,7 @@ service_files += files(
   'engine/received_batch.c',
   'engine/receiver_counts.c',
   'engine/reply_limits.c',
+  'engine/request_memory.c',
   'engine/runaways.c',
   'engine/script_placement.c',
   'engine/script_stand_ins.c',

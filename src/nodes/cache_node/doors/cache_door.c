@@ -4,6 +4,7 @@
 
 #include "communication/resp_fields.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -428,9 +429,10 @@ static void join_take(struct node *n, struct gather *g, uint32_t part, slice_t r
         buf_append_slice(&j->replies[part], reply);
         join_holds(n, j, (int64_t)reply.len);
         n->doors->turn_bytes += reply.len >= n->doors->large_min ? reply.len : 0;
-        if (j->bytes > LIMIT_REPLY_BYTES) {
+        uint64_t limit = client_memory_reply_limit(n, LIMIT_REPLY_BYTES);
+        if (j->bytes > limit) {
             struct buf error = {0};
-            resp_error(&error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time", LIMIT_REPLY_BYTES >> 20);
+            resp_error(&error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time", (int)(limit >> 20));
             join_fail(n, j, buf_slice(&error));
             buf_fini(&error);
         }

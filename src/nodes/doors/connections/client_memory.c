@@ -5,6 +5,7 @@
 #include "nodes/doors/connections/overload.h"
 
 #include "nodes/doors/doors.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -74,6 +75,12 @@ uint64_t client_memory_per_request(const struct node *n)
     uint64_t bound = n->opt.client_memory_bytes, most = 2 * (uint64_t)LIMIT_UNIT_BYTES;
     bound = bound != 0 && bound < most ? bound : most;
     return bound - bound / HEADROOM_SHARE;
+}
+
+uint64_t client_memory_reply_limit(const struct node *n, uint64_t bytes)
+{
+    uint64_t bound = n->opt.client_memory_bytes > REQUEST_BYTES_MIN ? n->opt.client_memory_bytes : REQUEST_BYTES_MIN;
+    return n->opt.client_memory_bytes != 0 && bound < bytes ? bound : bytes;
 }
 
 bool doors_have_room_for_long_reply(const struct node *n)

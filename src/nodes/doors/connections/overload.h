@@ -83,6 +83,9 @@ uint64_t client_memory_used(const struct node *n);
  * close its connection. */
 uint64_t client_memory_per_request(const struct node *n);
 
+/* Returns the limit for a reply that this node assembles: `bytes`, or less if CLIENT_MEMORY could not hold so much. */
+uint64_t client_memory_reply_limit(const struct node *n, uint64_t bytes);
+
 /* If clients hold more than CLIENT_MEMORY, closes those that hold the most until the rest fits. The connections stay
  * allocated until the driver reports them closed. */
 void client_memory_enforce(struct node *n);

@@ -11,8 +11,9 @@ enum {
     READ_BYTES = 1024 * 1024,
     MESSAGE_HEAD_BYTES = 1 + 2 * sizeof(uint32_t),
     KIND_CONTINUES = 0x80,
-    ENTRY_LAG_SHARE = 16,  /* An entry counts as lag with at most about this fraction of the limit. */
-    ALLOCATION_BYTES = 32, /* an estimate of malloc's overhead and the pointer in the array */
+    ENTRY_LAG_SHARE = 16,   /* An entry counts as lag with at most about this fraction of the limit. */
+    BACKLOG_FACTOR_MIN = 2, /* This leaves room for the largest message of the smallest node. */
+    ALLOCATION_BYTES = 32,  /* an estimate of malloc's overhead and the pointer in the array */
 };
 
 struct recorded_message {
@@ -124,6 +125,16 @@ static void enforce_limit(struct node *n, enum backlog_account account, uint64_t
     }
 }
 
+/* Returns how many times the limit for lag the backlogs may hold in all. A small node keeps about SCRIPT_MEMORY. */
+static uint64_t backlog_factor(const struct node *n)
+{
+    uint64_t factor = n->opt.script_memory_bytes / bound_of(n->opt.bounds, BOUND_BACKLOG_BYTES);
+    if (n->opt.script_memory_bytes == 0 || factor > LIMIT_BACKLOG_FACTOR) {
+        return LIMIT_BACKLOG_FACTOR;
+    }
+    return factor > BACKLOG_FACTOR_MIN ? factor : BACKLOG_FACTOR_MIN;
+}
+
 static void record(struct node *n, struct message_backlog *b, uint64_t index, const struct message *m, bool undoable)
 {
     size_t len = MESSAGE_HEAD_BYTES + m->channel.len + m->payload.len;
@@ -141,7 +152,7 @@ static void record(struct node *n, struct message_backlog *b, uint64_t index, co
     b->entry_bytes += cost_of(r);
     count_message(n, b, r, 1);
     enforce_limit(n, BACKLOG_LAG, 1);
-    enforce_limit(n, BACKLOG_ALL, LIMIT_BACKLOG_FACTOR);
+    enforce_limit(n, BACKLOG_ALL, backlog_factor(n));
 }
 
 void message_backlog_add(struct node *n, const struct node_group *g, const struct message *m, bool undoable)

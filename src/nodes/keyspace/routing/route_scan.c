@@ -1,6 +1,7 @@
 /* Serves SCAN, KEYS, RANDOMKEY and DBSIZE outside transactions and scripts. They ask the leaders of the database's
  * groups one after the other, a page at a time, so that they work on a database of any size. With write-back, they miss
  * a new key until its owner has flushed it. */
+#include "nodes/doors/connections/overload.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/keyspace/routing/route_command.h"
 #include "nodes/replicated/commands/keys/scan.h"
@@ -38,7 +39,7 @@ static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t
         l->page.found = reader_u32(&r);
     }
     bool more = listing_take_page(l, r);
-    if (l->keys.len > LIMIT_UNIT_BYTES) {
+    if (l->keys.len > client_memory_reply_limit(n, LIMIT_UNIT_BYTES)) {
         gather_fail(g, SLICE_LIT("-LIMIT the reply would be too large: use SCAN\r\n"));
     } else if (more && gather_is_wanted(n, g)) {
         request_page(n, (struct walk *)g);

@@ -2,6 +2,7 @@
 #include "nodes/keyspace/routing/stream_fetch.h"
 
 #include "communication/resp.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/gather.h"
 #include "nodes/replicated/reply_helpers.h"
 #include "nodes/replicated/engine/stream_entry_format.h"
@@ -20,6 +21,7 @@ struct stream_fetch {
     struct buf source, keys_read; /* copied from the unit's result */
     struct reader rest;           /* the part of `source` that has not been processed */
     const struct version_limits *limits;
+    uint32_t reply_limit;
     struct buf out;
     bool failed; /* `out` holds an error, or is empty if the command must be repeated */
 
@@ -66,9 +68,9 @@ static void take_range(struct stream_fetch *f, struct reader *page, uint32_t row
         q->count = 0;
     }
     *(q->reverse ? &q->last : &q->first) = m.id;
-    if (f->n > 1 && f->out.len > f->limits->reply_bytes) {
+    if (f->n > 1 && f->out.len > f->reply_limit) {
         buf_clear(&f->out);
-        resp_error(&f->out, "LIMIT", RANGE_TOO_LARGE, f->limits->reply_bytes >> 20);
+        resp_error(&f->out, "LIMIT", RANGE_TOO_LARGE, f->reply_limit >> 20);
         f->failed = true;
     }
 }
@@ -210,6 +212,7 @@ void stream_fetch_begin(struct node *n, const struct incomplete_unit *unit, cons
     struct stream_fetch *f = gather_new(n, &FETCH, NULL);
     f->of = *unit;
     f->limits = doors_limits(n);
+    f->reply_limit = (uint32_t)client_memory_reply_limit(n, f->limits->reply_bytes);
     buf_append_slice(&f->source, result->body);
     buf_append_slice(&f->keys_read, result->keys_read);
     f->rest = reader_of(buf_slice(&f->source));

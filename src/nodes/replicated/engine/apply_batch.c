@@ -2,6 +2,7 @@
 #include "nodes/replicated/engine/apply_batch.h"
 
 #include "nodes/replicated/commands/blocking/attached_pops.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -17,16 +18,17 @@ uint64_t batch_store_part(struct engine_machine *m, const struct applied_op *e, 
 
 /* Returns true if every replica is holding so many replies for the node that it must take them before it gets more.
  * There may be a thousand gateways, so the share of each node shrinks once all together hold much. */
-static bool remembers_too_much(struct dedup *d, uint64_t origin, uint32_t version)
+static bool remembers_too_much(const struct execution *x, struct dedup *d, uint64_t origin)
 {
-    bool is_scarce = version >= FEATURE_GATEWAYS && d->reply_bytes >= 2 * (uint64_t)LIMIT_UNIT_BYTES;
+    uint64_t share = request_reply_limit(x, LIMIT_UNIT_BYTES);
+    bool is_scarce = x->env.version >= FEATURE_GATEWAYS && d->reply_bytes >= 2 * share;
     uint64_t bytes = 0;
-    if (d->reply_bytes >= LIMIT_UNIT_BYTES) {
+    if (d->reply_bytes >= share) {
         list_each (it, &dedup_origin_find(d, origin)->records) {
             bytes += CONTAINER_OF(it, struct record, in_origin)->len;
         }
     }
-    return bytes >= (is_scarce ? LIMIT_VALUE_BYTES : LIMIT_UNIT_BYTES);
+    return bytes >= (is_scarce ? LIMIT_VALUE_BYTES : share);
 }
 
 bool batch_begin(struct execution *x, const struct received_batch *in, struct buf *earlier_reply)
@@ -41,8 +43,8 @@ bool batch_begin(struct execution *x, const struct received_batch *in, struct bu
     m->dedup.spares_quiet_origins = x->env.version >= FEATURE_GATEWAYS;
     dedup_advance(&m->dedup, b->req, b->low, m->now_ms);
     const struct record *remembered = dedup_find(&m->dedup, b->req);
-    x->requester_is_full = remembers_too_much(&m->dedup, b->req.origin, x->env.version) &&
-                           x->env.version >= FEATURE_LONG_COMMANDS && in->upload == NULL;
+    x->requester_is_full = remembers_too_much(x, &m->dedup, b->req.origin) && x->env.version >= FEATURE_LONG_COMMANDS &&
+                           in->upload == NULL;
     if (remembered != NULL) {
         buf_append(earlier_reply, remembered->reply, remembered->len);
     }

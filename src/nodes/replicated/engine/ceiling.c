@@ -125,12 +125,12 @@ bool ceiling_error(struct command_context *c)
         return false;
     }
     if (!c->in_script) {
-        report_ceiling(c->run, "WORK_CEILING", NULL);
+        report_ceiling(c->run, ceiling_setting_name(c->run), NULL);
     }
-    return command_error(c, "LIMIT",
-                         "the %s would process too much data: %s, split the work into parts or raise WORK_CEILING",
+    return command_error(c, "LIMIT", "the %s would process too much data: %s, split the work into parts or raise %s",
                          c->nested ? "transaction or script" : "command",
                          !u->changed || u->reversible ? "this command was not executed"
                          : c->nested                  ? "this command was not executed, but earlier writes remain"
-                                                      : "its earlier writes remain");
+                                                      : "its earlier writes remain",
+                         ceiling_setting_name(c->run));
 }

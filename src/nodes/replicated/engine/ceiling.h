@@ -47,6 +47,12 @@ enum rules_change {
 };
 void ceiling_rules_command(struct command_context *c);
 
+/* Returns the name of the setting that has left the current unit without work. */
+static inline const char *ceiling_setting_name(const struct execution *x)
+{
+    return x->current.lacks_memory ? "SCRIPT_MEMORY" : "WORK_CEILING";
+}
+
 /* Replaces the reply of a command that lacks work with the error for that. Returns false. */
 bool ceiling_error(struct command_context *c);
 

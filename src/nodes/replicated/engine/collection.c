@@ -3,6 +3,7 @@
 
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 #include "utils/number.h"
@@ -60,9 +61,26 @@ static bool can_afford(struct command_context *c, uint64_t work)
     return affordable;
 }
 
+static uint64_t stored_bytes(const struct collection *col)
+{
+    return col->data.indexed != NULL ? col->data.indexed->bytes : col->data.len;
+}
+
+bool collection_may_borrow(struct collection *col, uint64_t bytes)
+{
+    struct command_context *c = col->c;
+    if (bytes > REQUEST_BYTES_MIN && c->stop == STOP_NONE && bytes > cache_sm_usage(store_of(c)).bytes &&
+        bytes > request_memory_limit(c->run)) {
+        c->run->current.lacks_memory = true;
+        c->stop = STOP_WORK;
+    }
+    return c->stop == STOP_NONE;
+}
+
 static bool begin_change(struct collection *col, uint64_t work)
 {
-    if (!charge(col->c, work) || (!col->temporary && command_lacks_entry(col->c))) {
+    if (!charge(col->c, work) ||
+        (col->temporary ? !collection_may_borrow(col, stored_bytes(col)) : command_lacks_entry(col->c))) {
         return false;
     }
     syn_assert(col->temporary || in_entry(col->c->run));
@@ -212,11 +230,6 @@ bool collection_modified(struct collection *col, const char *event)
         }
     }
     return !collection_failed(col);
-}
-
-static uint64_t stored_bytes(const struct collection *col)
-{
-    return col->data.indexed != NULL ? col->data.indexed->bytes : col->data.len;
 }
 
 /* Makes a temporary collection the value of col->key, or discards it if there is no memory for it. */

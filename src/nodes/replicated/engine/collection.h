@@ -43,6 +43,10 @@ bool collection_modified(struct collection *col, const char *event);
 /* Starts an empty collection that belongs to no key, such as the result of a union. Read commands may use one too. It
  * must be passed to collection_store() or collection_discard(). */
 void collection_open_temporary(struct command_context *c, enum key_type type, struct collection *col);
+
+/* Returns true if the command may gather this many bytes for a temporary collection, and otherwise stops it. So that
+ * large collections can be combined, the limit (request_memory.h) is at least the size of the group's keys. */
+bool collection_may_borrow(struct collection *col, uint64_t bytes);
 void collection_discard(struct collection *col);
 
 /* Replaces the key `name`, whatever its type, with a temporary collection, or deletes the key if the collection is

@@ -11,6 +11,7 @@
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/reply_limits.h"
 #include "nodes/replicated/engine/memory_admission.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/replicated/engine/unit_notes.h"
@@ -22,6 +23,7 @@ enum {
     KEPT_STEPS = 8,
     RESULT_HEAD_BYTES = 1 + sizeof(uint32_t), /* the status, and the length of the body */
     SERVICE_OP_WORK = 3000,                   /* about the cost of an operation on a lock or a queue */
+    SERVICE_OP_BYTES = 128,                   /* about the memory that it keeps, besides its arguments */
 };
 
 const struct version_limits *command_limits(const struct command_context *c)
@@ -78,13 +80,13 @@ static bool may_begin(struct command_context *c)
 
 /* A lock or a message may keep the command's arguments in memory, outside CACHE_MEMORY. Charging for them lets the
  * ceiling bound what one script can store. */
-static uint64_t held_arguments_work(const struct command_context *c)
+static bool hold_arguments(struct command_context *c)
 {
     uint64_t bytes = 0;
     for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
         bytes += c->argv[i].len;
     }
-    return bytes * HELD_BYTE_WORK;
+    return command_charge(c, bytes * HELD_BYTE_WORK) && (bytes == 0 || command_hold(c, bytes + SERVICE_OP_BYTES));
 }
 
 /* Checks and charges a call with TRAIT_SCRIPTS_ONLY, whose size the client's node has not seen. */
@@ -94,8 +96,7 @@ static bool admit_scripts_only(struct command_context *c)
     bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE);
     return !(uses_service && command_lacks_entry(c)) &&
            command_charge(c, uses_service ? SERVICE_OP_WORK : limits->simple_handler_work) &&
-           (!limits->runs_to_end ||
-            (command_size_ok(c->cmd, c->argv, c->argc, limits, c->reply) && command_charge(c, held_arguments_work(c))));
+           (!limits->runs_to_end || (command_size_ok(c->cmd, c->argv, c->argc, limits, c->reply) && hold_arguments(c)));
 }
 
 void execute_command(struct command_context *c)
@@ -124,6 +125,7 @@ void execute_command(struct command_context *c)
     if (c->stop != STOP_NONE) {
         /* A script must not catch the error if it has written, or if its limit would be higher in an entry. */
         if (c->in_script && (c->run->current.changed || !in_entry(c->run)) && command_limits(c)->runs_to_end) {
+            c->run->current.lacks_memory |= c->stop == STOP_REPLY && c->run->env.version >= FEATURE_BOUNDED_ENTRIES;
             c->stop = STOP_WORK;
         }
         c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
@@ -283,8 +285,7 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
     if (what == EXHAUSTED_WORK) {
         return refuse(out, "LIMIT", "the transaction would process too much data: nothing was done, do it in parts");
     }
-    resp_error(out, "LIMIT", "the replies would have more than %u MiB: nothing was done, read less at a time",
-               x->env.limits->reply_bytes >> 20);
+    put_reply_limit_error(x, "replies", "nothing was done, ", out);
     return UNIT_REFUSED;
 }
 
@@ -292,7 +293,8 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
  * delete what the failed one was meant to read. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
-    report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : "WORK_CEILING", NULL);
+    report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : ceiling_setting_name(x),
+                   NULL);
     resp_error(
         out, "LIMIT",
         "the transaction was stopped at its command %u, where it reached the ceiling for %s: its earlier writes remain",
@@ -528,7 +530,11 @@ static inline void end_result(const struct execution *x, enum unit_status status
 
 void postpone_unit(struct execution *x, enum unit_status status, struct buf *out)
 {
-    end_result(x, status, out, begin_result(x, out));
+    size_t body = begin_result(x, out);
+    if (status == UNIT_REFUSED) {
+        put_reply_limit_error(x, "reply", "", out);
+    }
+    end_result(x, status, out, body);
 }
 
 /* Returns true if the result of a unit that has run outside the log does not count. */

@@ -6,6 +6,7 @@
 
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 #include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -80,7 +81,8 @@ static bool continues_read(const struct execution *x, const struct batch_budget 
 }
 
 /* Decides whether a unit, whose result would begin at the offset `at`, runs in this batch. Returns UNIT_DONE if it
- * does, and otherwise the reason to postpone it. */
+ * does, UNIT_REFUSED if its read of several keys is too large for the group, and otherwise the reason to postpone it.
+ */
 static enum unit_status admit_unit(const struct execution *x, const struct batch *b, struct batch_budget *budget,
                                    const struct unit *u, size_t at)
 {
@@ -97,6 +99,9 @@ static enum unit_status admit_unit(const struct execution *x, const struct batch
     if (budget->client_waits || (!continues_read(x, budget, u, at) &&
                                  (budget->is_full || bound_reached(bounds, BOUND_CLIENT_REPLY_BYTES, client_bytes)))) {
         return UNIT_DEFERRED;
+    }
+    if (u->flags & UNIT_CONTINUES && bytes > request_reply_limit(x, UINT64_MAX)) {
+        return UNIT_REFUSED;
     }
     bool needs_budget = u->flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED);
     return needs_budget && cache_sm_scripts_must_wait(x->env.keys) ? UNIT_AWAITS_BUDGET : UNIT_DONE;

@@ -69,6 +69,8 @@ struct unit_state {
     uint64_t range_bytes;        /* the estimated size of the ranges for which its reply has placeholders */
     uint64_t cause;              /* what its invalidations name as their cause (write_cause.h) */
     uint64_t version;            /* the version that the key of a UNIT_LINE had */
+    uint64_t held_bytes;         /* its temporary data that outlives a command (request_memory.h) */
+    bool lacks_memory;           /* it is ending because its temporary data has reached the limit */
     size_t replied_bytes;        /* the size of the replies to the transaction's earlier steps */
     uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
     uint32_t calls;    /* the number of commands that the unit's scripts have called */
@@ -197,7 +199,8 @@ static inline void execution_count_change(struct execution *x)
 /* Executes the current unit, appends its result, and returns its status. */
 enum unit_status execute_unit(struct execution *x, const struct batch *b, struct buf *out);
 
-/* Appends the result of a unit that is not executed now, and that its node will resend. */
+/* Appends the result of a unit that is not executed now, and that its node will resend. With UNIT_REFUSED, the
+ * result is instead the error that its reply would be too large. */
 void postpone_unit(struct execution *x, enum unit_status status, struct buf *out);
 
 /* Executes the units of a batch in order, and appends their results. Returns false, having done nothing, if the batch

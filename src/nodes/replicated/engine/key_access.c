@@ -7,6 +7,7 @@
 
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/memory_admission.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/string_value.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -224,6 +225,9 @@ static inline void note_write(struct execution *x, slice_t name)
     /* Only a script can write more names than a unit holds. */
     if (x->other_writes.len > LIMIT_UNIT_BYTES) {
         x->current.work_left -= (int64_t)(sizeof(uint32_t) + name.len) * HELD_BYTE_WORK;
+    }
+    if (x->current.calls > 0) {
+        unit_hold(x, sizeof(uint32_t) + name.len);
     }
 }
 

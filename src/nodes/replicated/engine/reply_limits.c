@@ -1,6 +1,8 @@
 /* Implements reply_limits.h. A unit that has not written is refused at version_limits.reply_bytes, and one that has
- * written continues up to LIMIT_REPLY_CEILING_BYTES. In cluster version 8, the replies of an entry must fit a frame. */
+ * written continues up to LIMIT_REPLY_CEILING_BYTES. A small SCRIPT_MEMORY lowers both (request_memory.h). In cluster
+ * version 8, the replies of an entry must fit a frame. */
 #include "nodes/replicated/engine/reply_limits.h"
+#include "nodes/replicated/engine/request_memory.h"
 
 enum {
     SHORT_REPLY_BYTES = 60, /* A transaction keeps a reply of this size even beyond its limit. */
@@ -30,7 +32,7 @@ static size_t unit_reply_limit(const struct execution *x)
         return x->long_read_waits ? WAITING_READ_BYTES : UNIT_REPLY_BYTES;
     }
     if (limits->runs_to_end) {
-        return x->current.changed ? LIMIT_REPLY_CEILING_BYTES : limits->reply_bytes;
+        return request_reply_limit(x, x->current.changed ? LIMIT_REPLY_CEILING_BYTES : limits->reply_bytes);
     }
     return !in_entry(x) && x->current.unit != NULL && !is_transaction(x) ? LONG_REPLY_BYTES_MAX : UNIT_REPLY_BYTES;
 }
@@ -80,7 +82,7 @@ enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, 
         resp_error(out, "LIMIT", "all of the transaction was done, but its replies are too large: read less at a time");
         return UNIT_REFUSED;
     }
-    if (bytes <= limits->reply_bytes || (limits->runs_to_end && u->changed)) {
+    if (bytes <= request_reply_limit(x, limits->reply_bytes) || (limits->runs_to_end && u->changed)) {
         return status;
     }
     if (!limits->runs_to_end && !in_entry(x) && !u->needs_entries && hints_keep_long_reply(hints_of(x), out, start)) {
@@ -88,6 +90,13 @@ enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, 
         return UNIT_NEEDS_ENTRIES;
     }
     out->len = start;
-    resp_error(out, "LIMIT", "the reply would have more than %u MiB: read less at a time", limits->reply_bytes >> 20);
+    put_reply_limit_error(x, "reply", "", out);
     return status;
+}
+
+void put_reply_limit_error(const struct execution *x, const char *subject, const char *outcome, struct buf *out)
+{
+    uint32_t fixed = x->env.limits->reply_bytes, limit = (uint32_t)request_reply_limit(x, fixed);
+    resp_error(out, "LIMIT", "the %s would have more than %u MiB: %sread less at a time%s", subject, limit >> 20,
+               outcome, limit < fixed ? ", or raise SCRIPT_MEMORY" : "");
 }

@@ -15,4 +15,7 @@ void transaction_limit_replies(struct execution *x, enum command_stop stop, stru
  * unit's final status. */
 enum unit_status unit_limit_reply(struct execution *x, enum unit_status status, struct buf *out, size_t start);
 
+/* Appends the error for a unit that has not written, and whose `subject`, such as "reply", is too large. */
+void put_reply_limit_error(const struct execution *x, const char *subject, const char *outcome, struct buf *out);
+
 #endif

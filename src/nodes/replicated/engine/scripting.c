@@ -433,7 +433,13 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
         if (x->env.version >= FEATURE_BOUNDED_PAUSES) {
             runaways_allow_for_pause(state, x->env.now_ms);
         }
-        const char *setting = why == SCRIPT_OUT_OF_WORK ? "WORK_CEILING" : "SCRIPT_MEMORY";
+        const char *setting = why == SCRIPT_OUT_OF_WORK ? ceiling_setting_name(x) : "SCRIPT_MEMORY";
+        if (x->current.lacks_memory) {
+            command_error(c, "ERR",
+                          "the script was ended: its commands need more memory than a script may have (SCRIPT_MEMORY). "
+                          "What it wrote stays. script: %s",
+                          call->sha);
+        }
         report_ceiling(x, setting, call->sha);
         unit_notes_add_runaway(c, call->sha, setting);
     }

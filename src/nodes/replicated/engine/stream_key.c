@@ -7,6 +7,7 @@
 #include "nodes/replicated/engine/stream_records.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 #include "nodes/queue_node/machine/queue_key_streams.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/writer.h"
 #include "utils/database.h"
 
@@ -154,11 +155,18 @@ void stream_modified(struct command_context *c, struct stream *s)
     }
 }
 
+/* The size of a request already bounds what its own XADD commands store. */
+static bool stores_own_arguments(const struct command_context *c)
+{
+    return !c->in_script && strcmp(c->cmd->name, "XADD") == 0;
+}
+
 /* Entries stay in memory until their log entry has been applied, and only a script or COPY stores more than a unit. */
 bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t cheap_bytes)
 {
     uint64_t total = bytes + RECORD_BYTES + writer_of(c->run)->stream_bytes;
-    if (!command_charge(c, total > cheap_bytes ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2)) {
+    if (!command_charge(c, total > cheap_bytes ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2) ||
+        (!stores_own_arguments(c) && !command_hold(c, bytes + RECORD_BYTES))) {
         return false;
     }
     writer_of(c->run)->stream_bytes = total;

@@ -8,6 +8,7 @@
 #include "nodes/replicated/engine/collection.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/key_types.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/stream_key.h"
 #include "nodes/replicated/engine/string_value.h"
 
@@ -171,7 +172,8 @@ static bool restore_payload(struct restore *r)
     bool ok =
         command_charge(c, string_length(&argument) * PAYLOAD_BYTE_WORK) && string_join(c, &argument, &joined, &payload);
     if (ok) {
-        r->reader = rdb_read_payload(payload, command_limits(c)->string_bytes);
+        uint64_t most = command_limits(c)->string_bytes, memory = request_memory_limit(c->run);
+        r->reader = rdb_read_payload(payload, most < memory ? most : memory);
         ok = restore_value(r);
         rdb_reader_free(r->reader);
     }

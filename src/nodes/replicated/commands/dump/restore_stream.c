@@ -5,6 +5,7 @@
 #include "nodes/replicated/commands/dump/dump.h"
 
 #include "nodes/replicated/commands/streams/stream_state.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/slice_order.h"
 
 /* The work of planning, sorting and applying one entry, group, consumer or pending entry. */
@@ -56,6 +57,9 @@ static slice_t bytes_of(const struct stream_plan *p, struct extent extent)
 
 /* --- Planning */
 
+/* What a planned entry counts as temporary data, besides its body. */
+enum { PLANNED_ENTRY_BYTES = 12 };
+
 static bool plan_entry(struct stream_plan *p, const struct rdb_stream_entry *entry)
 {
     struct extent body = {.start = p->bytes.len};
@@ -67,6 +71,7 @@ static bool plan_entry(struct stream_plan *p, const struct rdb_stream_entry *ent
     p->body_bytes += body.len;
     *array_push(p->entries, p->n_entries, p->cap_entries) = (struct planned_entry){own_id(entry->id), body};
     return command_charge(p->c, entry->n_strings * sizeof(uint32_t) * HELD_BYTE_WORK) &&
+           command_may_borrow(p->c, p->body_bytes + (uint64_t)p->n_entries * PLANNED_ENTRY_BYTES) &&
            restore_element_fits(p->restore, body.len, command_value_limit(p->c) + LIMIT_VALUE_BYTES);
 }
 

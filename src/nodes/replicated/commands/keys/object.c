@@ -2,6 +2,7 @@
 #include "nodes/replicated/commands/command_tables.h"
 
 #include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/string_value.h"
 #include "nodes/replicated/machine/engine_machine.h"
 #include "nodes/replicated/string_ops/cache_lcs.h"
@@ -156,8 +157,9 @@ static void lcs_command(struct command_context *c)
     if (lcs_options_of(c->argv + 3, c->argc - 3, &options, c->reply) && string_open_bytes(c, &a) &&
         string_open_bytes(c, &b) &&
         command_charge(c, pairs <= most || pairs <= LIMIT_VALUE_BYTES ? pairs * pair_work : 0) &&
-        lcs_fits(pairs, command_limits(c), c->reply) && string_join(c, &a, &joined[0], &first) &&
-        string_join(c, &b, &joined[1], &second)) {
+        lcs_fits(pairs, command_limits(c), c->reply) &&
+        command_may_borrow(c, string_length(&a) + string_length(&b) * (1 + sizeof(uint16_t))) &&
+        string_join(c, &a, &joined[0], &first) && string_join(c, &b, &joined[1], &second)) {
         lcs_reply(first, second, &options, command_limits(c), c->reply);
     }
     buf_fini(&joined[0]);

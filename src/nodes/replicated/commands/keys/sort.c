@@ -4,6 +4,7 @@
  * to read every key (replicated/access/rights.c), and key_may_read_undeclared() checks each name. */
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/collection.h"
+#include "nodes/replicated/engine/request_memory.h"
 
 #include "nodes/replicated/engine/string_value.h"
 #include "utils/array.h"
@@ -18,7 +19,8 @@ enum {
     NUMBER_WORK = 100,
     NUMBER_BYTE_WORK = 16,
     GET_PATTERN_WORK = 16,
-    COMPARED_BYTES_PER_WORK = 16
+    COMPARED_BYTES_PER_WORK = 16,
+    ITEM_BYTES = 32, /* what a sorted element counts as temporary data */
 };
 
 /* The argument of BY or GET. It is "#", "prefix*suffix" for a string, or "prefix*suffix->field" for a hash field. */
@@ -159,7 +161,8 @@ static enum lookup look_up(struct sort *s, const struct pattern *p, slice_t elem
 static bool charge_copy(struct sort *s, size_t bytes)
 {
     s->copied_bytes += bytes;
-    return collection_charge(s->source, bytes * (s->copied_bytes > LIMIT_UNIT_BYTES ? HELD_BYTE_WORK : 1));
+    return collection_charge(s->source, bytes * (s->copied_bytes > LIMIT_UNIT_BYTES ? HELD_BYTE_WORK : 1)) &&
+           command_may_borrow(s->c, s->copied_bytes);
 }
 
 /* Parses s->value as strtod does. Trailing text, NaN and numbers beyond the range of a double are errors. */
@@ -226,7 +229,8 @@ static bool sort_items(struct sort *s)
     struct collection *col = s->source;
     struct collection_cursor cursor;
     uint64_t count = collection_count(col), bytes = 0, rounds = count > 1 ? 64 - (uint64_t)__builtin_clzll(count) : 0;
-    if (!collection_charge(s->source, count * rounds * command_limits(s->c)->comparison_work)) {
+    if (!collection_charge(s->source, count * rounds * command_limits(s->c)->comparison_work) ||
+        !command_may_borrow(s->c, count * ITEM_BYTES)) {
         return false;
     }
     buf_reserve(&s->texts, 1);

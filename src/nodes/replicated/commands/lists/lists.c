@@ -2,6 +2,7 @@
  * ends of a list. */
 #include "nodes/replicated/commands/command_tables.h"
 #include "nodes/replicated/engine/collection.h"
+#include "nodes/replicated/engine/request_memory.h"
 
 #include "nodes/replicated/reply_helpers.h"
 #include "utils/array.h"
@@ -168,10 +169,12 @@ static void lrem_command(struct command_context *c)
     uint64_t *positions = NULL, most = count == 0 ? UINT64_MAX : (uint64_t)llabs(count);
     uint32_t n = 0, cap = 0;
     search_begin(&search, &list, c->argv[3], count < 0);
-    for (uint64_t position; n < most && search_next(&search, &position);) {
+    bool fits = true;
+    for (uint64_t position; fits && n < most && search_next(&search, &position);) {
         *array_push(positions, n, cap) = position;
+        fits = command_may_borrow(c, n * sizeof position);
     }
-    if (collection_can_change(&list, n)) {
+    if (fits && collection_can_change(&list, n)) {
         /* Removing the highest position first keeps the others valid. */
         for (uint32_t i = 0; i < n; i++) {
             collection_remove_range(&list, positions[search.reverse ? i : n - 1 - i], 1);

@@ -15,6 +15,9 @@
 /* The charges for each input, and for each of its members that goes into the result. */
 enum { INPUT_WORK = 4000, GATHER_WORK = 100 };
 
+/* What a gathered member counts as temporary data. */
+enum { GATHERED_BYTES = 64 };
+
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum output { REPLY_MEMBERS, REPLY_COUNT, STORE_MEMBERS };
 enum aggregate { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX };
@@ -120,7 +123,8 @@ static void put_member(struct outcome *result, slice_t member, double score)
     struct element element = {.member = member, .score = score_encode(score)};
     if (!result->is_gathered) {
         collection_put(&result->members, &element);
-    } else if (collection_charge(&result->members, GATHER_WORK)) {
+    } else if (collection_charge(&result->members, GATHER_WORK) &&
+               collection_may_borrow(&result->members, (uint64_t)result->n * GATHERED_BYTES)) {
         *array_push(result->gathered, result->n, result->cap) = element;
     }
 }

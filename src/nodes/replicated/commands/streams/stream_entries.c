@@ -3,6 +3,7 @@
 #include "nodes/replicated/commands/streams/stream_state.h"
 
 #include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
 
 enum {
@@ -37,6 +38,9 @@ struct entry_array {
     bool must_complete; /* A placeholder is not an option, so the array fails if it cannot be completed. */
     /* The size of the marks that a pipelined command has read from, and the end of the last one. */
     uint64_t span_bytes, mark_end;
+    /* With `may_count`, the entries beyond the group's limit for replies are not kept. This is their size. */
+    bool may_count;
+    uint64_t counted_bytes;
 };
 
 /* A placeholder in a log entry defers the client's later commands, which would cost a pipeline two round trips for each
@@ -90,8 +94,13 @@ static bool put_entry(struct command_context *c, const struct stream *s, uint64_
     }
     /* A write has checked the size of its reply before it claimed the entries, so only the ceiling stops it. */
     bool must_finish = c->cmd->flags & CMD_WRITE && c->reply->len - c->reply_start <= LIMIT_REPLY_CEILING_BYTES;
-    return command_charge(c, c->reply->len - before + (a->n == 1 && !stream_is_small(s) ? SEEK_WORK : 0)) &&
-           (must_finish || command_reply_fits(c, 0));
+    size_t bytes = c->reply->len - before;
+    if (a->may_count && (a->counted_bytes > 0 || before > request_size_limit(c->run->env.engine))) {
+        a->counted_bytes += bytes;
+        c->reply->len = before;
+    }
+    return command_charge(c, bytes + (a->n == 1 && !stream_is_small(s) ? SEEK_WORK : 0)) &&
+           (must_finish || command_reply_fits(c, a->counted_bytes));
 }
 
 bool stream_may_return_entries(struct command_context *c, const struct stream *s)
@@ -135,7 +144,8 @@ uint32_t stream_capped_count(const struct command_context *c, const struct strea
 bool stream_list_fits(struct command_context *c, const struct stream *s, struct entry_list *list, bool may_shorten)
 {
     const struct partition *p = stream_partition(s);
-    uint64_t limit = c->nested ? c->run->current.reply_limit : command_limits(c)->reply_bytes;
+    uint64_t limit =
+        c->nested ? c->run->current.reply_limit : request_reply_limit(c->run, command_limits(c)->reply_bytes);
     uint64_t bytes = c->reply->len - c->reply_start;
     struct size_bound bound = {.bytes = bytes};
     for (uint32_t i = 0; i < list->n; i++) {
@@ -203,12 +213,17 @@ bool stream_put_list(struct command_context *c, const struct stream *s, const st
     return true;
 }
 
-bool stream_put_range(struct command_context *c, const struct stream *s, const struct stream_range *range)
+/* Older cluster versions allow a longer reply than a small node can hold. With `may_count`, such a reply is therefore
+ * measured first, and built only if it is not refused. The result and the work are the same either way. */
+static bool put_range(struct command_context *c, const struct stream *s, const struct stream_range *range,
+                      bool may_count)
 {
+    int64_t work_left = c->run->current.work_left;
     const struct partition *p = stream_partition(s);
     uint64_t from = queue_sm_find_id(s->sm, s->topic, 0, range->first), to = part_stored_after(s->sm, p, range->last);
     size_t start = c->reply->len, erased = part_erased_from(p, to) - part_erased_from(p, from);
     struct entry_array a = array_begin(c, s, false);
+    a.may_count = may_count;
     uint64_t most = to > from ? to - from : 0;
     uint32_t tried = 0;
     /* The first entry of a queue may be a message below the floor that a consumer still holds. */
@@ -232,6 +247,11 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
     buf_fini(&a.reader.body);
     if (!complete && a.must_complete) {
         return false;
+    }
+    if (a.counted_bytes > 0) {
+        c->run->current.work_left = work_left;
+        c->reply->len = start;
+        return put_range(c, s, range, false);
     }
     size_t passed = erased - (part_erased_from(p, to) - part_erased_from(p, from));
     if (!command_charge(c, (uint64_t)tried * ENTRY_WORK +
@@ -259,6 +279,11 @@ bool stream_put_range(struct command_context *c, const struct stream *s, const s
         resp_null(c->reply);
     }
     return true;
+}
+
+bool stream_put_range(struct command_context *c, const struct stream *s, const struct stream_range *range)
+{
+    return put_range(c, s, range, !(c->cmd->flags & CMD_WRITE));
 }
 
 void stream_put_pending(struct command_context *c, const struct position *group, const struct pending_filter *f,

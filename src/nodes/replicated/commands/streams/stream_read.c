@@ -6,6 +6,7 @@
 
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/replicated/engine/request_memory.h"
 
 static void xlen_command(struct command_context *c)
 {
@@ -112,6 +113,7 @@ static struct pending_filter history_of(const struct command_context *c, const s
 /* What XREADGROUP needs for the streams that it has checked so far. */
 struct read_needs {
     uint64_t reply_bytes, pend_bytes;
+    uint64_t whole_reply_bytes; /* Unlike `reply_bytes`, this goes on beyond the unit's limit. */
 };
 
 /* Checks the reply and the memory for n new entries. When memory is full, this lowers COUNT to what a group may have
@@ -135,7 +137,12 @@ static bool new_entries_fit(struct command_context *c, const struct source *from
         n = n < allowed ? n : allowed;
     }
     needs->reply_bytes += stream_size_from(from->group->part, position_next_unread(from->group), n, u->reply_limit);
-    return command_reply_fits(c, needs->reply_bytes) &&
+    /* That estimate ends at the unit's limit, and may then be just below it. The group's limit is strict. */
+    uint64_t most = request_reply_limit(c->run, UINT64_MAX);
+    if (most != UINT64_MAX) {
+        needs->whole_reply_bytes += stream_size_from(from->group->part, position_next_unread(from->group), n, 2 * most);
+    }
+    return command_reply_fits(c, needs->whole_reply_bytes > most ? needs->whole_reply_bytes : needs->reply_bytes) &&
            stream_group_has_room(c, &from->s, from->group, o->consumer, n * each);
 }
 
