@@ -312,7 +312,8 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
     fit_to_memory(&l, SETTING_CACHE_MEMORY, 2, 1);
     fit_to_memory(&l, SETTING_QUEUE_MEMORY, 4, 1);
     fit_to_memory(&l, SETTING_LOCK_MEMORY, 8, 1);
-    fit_to_memory(&l, SETTING_SCRIPT_MEMORY, 4, 16);
+    /* The messages that a script adds are held twice while they are written, for which the smallest nodes lack room. */
+    fit_to_memory(&l, SETTING_SCRIPT_MEMORY, in->memory_bytes <= 768ull << 20 ? 8 : 4, 16);
     if (in->memory_bytes < 2ull << 30) { /* A gateway stores no data, so its clients get more. */
         fit_to_memory(&l, SETTING_CLIENT_MEMORY, in->is_gateway ? 2 : 8, 16);
     }
@@ -373,7 +374,7 @@ const char *setting_computed_default(const struct setting_info *s)
         [SETTING_CACHE_MEMORY] = "half of the memory that the machine, the cgroup and ulimit allow, at most 8gb",
         [SETTING_QUEUE_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 4gb",
         [SETTING_LOCK_MEMORY] = "an eighth of the memory that the machine, the cgroup and ulimit allow, at most 64gb",
-        [SETTING_SCRIPT_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 2gb",
+        [SETTING_SCRIPT_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow (an eighth of up to 768mb), at most 2gb",
         [SETTING_CLIENT_MEMORY] = "512mb; with less than 2 GiB of memory, an eighth of it (up to half on a gateway)",
         [SETTING_CACHE_LEASE] = "adaptive: normally 400 ms, and up to 2000 ms with client tracking, write-back, a slow "
                                 "link or long election timeouts",

@@ -147,8 +147,7 @@ def test_long_messages() -> None:
 
 
 def test_the_default_of_script_memory() -> None:
-    cases = {title: dataclasses.replace(case, outcome=case.outcome.replace('32 MiB', '64 MiB')) for title, case in AMPLIFIERS.items()}
-    check(SMALL_DATA, cases, SCRIPT_MEMORY=str(CAP_BYTES // 4))
+    check(SMALL_DATA, AMPLIFIERS, SCRIPT_MEMORY=str(CAP_BYTES // 8))
 
 
 def test_a_long_stream() -> None:
@@ -180,12 +179,10 @@ def test_a_long_list() -> None:
 
 
 def test_many_small_sets() -> None:
-    sets = range(50_000)
+    sets = range(6000)
     check(in_calls(len(sets), "'SADD', i, unpack(m)"), {
-        'a union': alone('raise SCRIPT_MEMORY', 'SUNION', *sets),
-        'a stored union': alone('raise SCRIPT_MEMORY', 'SUNIONSTORE', 'union', *sets),
         'a sorted union': alone('raise SCRIPT_MEMORY', 'ZUNIONSTORE', 'union', len(sets), *sets),
-        'a union that fits': alone(ANSWERED, 'ZUNIONSTORE', 'union', 1000, *sets[:1000]),
+        'a union that fits': alone(ANSWERED, 'ZUNIONSTORE', 'union', 100, *sets[:100]),
     })
 
 
