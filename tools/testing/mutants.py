@@ -132,6 +132,8 @@ WHAT = {
     'Q18': 'the messages of a claim that has moved to another Raft group are dropped',
     'BUSY_TERM': 'a BUSY frame commits an entry of another term',
     'DRAIN_MULTI': 'a stopping node closes a connection in the middle of a transaction',
+    'OVERDRAFT_UNBOUNDED': 'the overdraft of a full database never ends',
+    'OVERDRAFT_JOBS': 'workers get new jobs after half of the overdraft is used',
     'UPLOAD_GAP': 'a part of an upload is appended although an earlier one is missing',
     'Q10': 'a new assignment moves everything',
     'N2': 'a copy of a forwarded request or answer is believed',

@@ -97,6 +97,7 @@ static void account_set(struct node *n, struct access_account *a, slice_t line)
     account_clear(a);
     a->on = u.on && ok;
     a->nopass = u.nopass;
+    a->is_worker = u.is_worker;
     buf_swap(&a->passwords, &u.passwords);
     access_rights_compile(&a->rights, &u, access_node(n)->catalogue);
     access_user_fini(&u);

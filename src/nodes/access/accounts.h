@@ -27,7 +27,7 @@ enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 struct access_account {
     struct list link;
     struct buf name, line; /* copied from the user table */
-    bool on, nopass;
+    bool on, nopass, is_worker;
     struct buf passwords; /* #hash tokens, each followed by a space */
     struct access_rights rights;
     bool deleted; /* true while the connections of a deleted user are being closed */

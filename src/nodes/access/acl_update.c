@@ -110,6 +110,9 @@ static void on_computed(struct node *n, struct acl_update *update)
     } else if (x->confines && n->cluster_version < FEATURE_DATABASE_RULES) {
         fail(n, update, "ERR",
              SLICE_LIT("db= and resetdbs require cluster version 10: upgrade all nodes, then send CLUSTER.UPGRADE"));
+    } else if (x->has_worker && n->cluster_version < FEATURE_OVERDRAFT) {
+        fail(n, update, "ERR",
+             SLICE_LIT("the rule worker requires cluster version 12: upgrade all nodes, then send CLUSTER.UPGRADE"));
     } else if (x->puts.n + x->drops.n == 0) {
         finish(n, update, SLICE_NONE);
     } else {

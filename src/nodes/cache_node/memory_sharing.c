@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/cache_node/machine/cache_sm_overdraft.h"
 #include "nodes/keyspace/host/ceiling_votes.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
@@ -183,6 +184,23 @@ static void count_databases(const struct node_group *g, int sign, uint64_t used[
         for (uint32_t i = 0; i < DATABASES; i++) {
             used[i] += (uint64_t)sign * cache_sm_database_bytes(cache_machine(g), i);
         }
+    }
+}
+
+static void count_overdrafts(const struct node *n, const struct node_group *g, uint64_t overdrawn[DATABASES])
+{
+    for (uint32_t i = 0; i < DATABASES && cache_machine(g) != NULL && competes_for_memory(n, g); i++) {
+        overdrawn[i] += cache_sm_overdrawn_bytes(cache_machine(g), i);
+    }
+}
+
+/* Removes the overdrafts of the other groups from a group's view, so that they cause no refusal there. */
+static void deduct_overdrafts(const uint64_t all[DATABASES], const struct node_group *g, struct memory_view *view)
+{
+    for (uint32_t i = 0; i < DATABASES; i++) {
+        uint64_t elsewhere = all[i] != 0 ? all[i] - cache_sm_overdrawn_bytes(cache_machine(g), i) : 0;
+        view->elsewhere[i] -= elsewhere;
+        view->others -= smaller(elsewhere, view->others);
     }
 }
 
@@ -441,9 +459,10 @@ static void update_bounds(struct node *n, uint64_t ignored)
     bool exempts = was_just_restored(n) && memory_sharing_limit(n) != 0;
     uint64_t exempt = exempts ? measure_exempt(n) : 0;
     cache_here(n)->memory_reported = false;
-    uint64_t used[DATABASES] = {0};
+    uint64_t used[DATABASES] = {0}, overdrawn[DATABASES] = {0};
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         count_databases(&n->groups[i], competes_for_memory(n, &n->groups[i]), used);
+        count_overdrafts(n, &n->groups[i], overdrawn);
     }
     publish_usage(n, used, live);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -463,6 +482,9 @@ static void update_bounds(struct node *n, uint64_t ignored)
                                    .others_evictable = all_evictable - evictable};
         memcpy(view.elsewhere, used, sizeof used);
         count_databases(g, -competes_for_memory(n, g), view.elsewhere);
+        if (competes_for_memory(n, g)) {
+            deduct_overdrafts(overdrawn, g, &view);
+        }
         if (exempts) {
             deduct_exempt(g, exempt, &view);
         }

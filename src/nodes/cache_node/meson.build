@@ -33,7 +33,7 @@ cache_files = legacy_replay_files['cache'] + files(
   'machine/cache_sm_large.c',
   'machine/cache_sm_large_edit.c',
   'machine/cache_sm_memory_limit.c',
-  'machine/cache_sm_draining.c',
+  'machine/cache_sm_overdraft.c',
   'machine/cache_sm_tenants.c',
   '../replicated/machine/policy_table.c',
   'machine/cache_sm_scan.c',

@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/apply_batch.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/command_writes.h"
@@ -17,7 +18,6 @@
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/disk_sharing.h"
 #include "nodes/replicated/engine/ceiling.h"
-#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
@@ -335,7 +335,7 @@ static void *create(struct node *n, uint32_t group)
 static void set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
 {
     (void)n;
-    disk_end_allowances(cache_machine(g), levels);
+    allowances_follow_levels(cache_machine(g), levels);
 }
 
 static const struct machine_ops ENGINE_MACHINE = {

@@ -20,6 +20,9 @@ legacy_replay_files = {
     'replay/ops/cache_op_words_numbers.c',
   ),
   'service' : files(
+    'replay/allowances/allowance_rule.c',
+    'replay/allowances/cache_sm_draining.c',
+    'replay/allowances/draining.c',
     'replay/cache_txn_ops.c',
     'replay/entry_keys.c',
     'replay/other_types.c',

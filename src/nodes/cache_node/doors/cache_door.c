@@ -268,7 +268,7 @@ void cache_ask_drop_key(struct cache_ask *a)
 void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cache_join *join, uint32_t part)
 {
     if (c->n->doors->use_engine) {
-        engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]), .argv = argv, .argc = argc, .db = c->conn->db, .join = join, .part = part});
+        engine_submit(c, &(struct engine_call){.cmd = engine_find_command(c->n, argv[0]), .argv = argv, .argc = argc, .db = c->conn->db, .of_worker = access_is_worker(c->conn), .join = join, .part = part});
     } else {
         c->n->legacy->submit(c, argv, argc, join, part);
     }

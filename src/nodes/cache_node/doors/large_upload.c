@@ -10,6 +10,7 @@
 
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/doors/auth/access_check.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -176,6 +177,7 @@ static void begin(struct call *c, uint64_t bytes)
     l->value = (struct cache_large_ref){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->uploads_begun, bytes};
     l->value.number |= (uint64_t)(c->conn->db != 0 ? c->conn->db : database_of(c->argv[1]))
                        << CACHE_LARGE_DATABASE_SHIFT;
+    l->value.number |= access_is_worker(c->conn) ? CACHE_LARGE_OF_WORKER : 0;
     list_push_back(&cache_doors(n)->uploads, &l->link);
     cache_conn(c->conn)->upload = l;
     if (!cache_key_ok(c, c->argv[1])) {

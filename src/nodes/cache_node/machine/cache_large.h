@@ -68,6 +68,8 @@ bool cache_large_was_read(const struct cache_large *l);
 #define CACHE_LARGE_EDITABLE (UINT64_C(1) << 46)
 /* The number of an upload has the database of its key in four bits from this one on. */
 enum { CACHE_LARGE_DATABASE_SHIFT = 42 };
+/* From FEATURE_OVERDRAFT on, this bit of that number says that the client's user has the access rule `worker`. */
+#define CACHE_LARGE_OF_WORKER (UINT64_C(1) << 41)
 
 /* Returns true if a read replies with a placeholder for the value. The next edit would invalidate the placeholder of an
  * editable value, so such a value is copied into the reply, unless it is very long. */

@@ -482,7 +482,7 @@ uint64_t cache_sm_digest(const struct cache_sm *m)
     for (uint32_t i = 0; i < DATABASES; i++) {
         h += m->flushed_index[i] * (2 * i + 1);
     }
-    h += sm_allowances_digest(m);
+    h += sm_overdrafts_digest(m);
     h = hash_u64(h ^ m->graves.sum ^ hash_u64(m->graves.forgotten));
     for (uint32_t i = 0; i < m->n_holders; i++) {
         h = hash_u64(h ^ m->holders[i] ^ (uint64_t)m->holder_lease_ms[i] << 32);

@@ -7,7 +7,7 @@
 
 #include "nodes/cache_node/machine/cache_large.h"
 #include "nodes/cache_node/machine/cache_sm_collections.h"
-#include "nodes/cache_node/machine/cache_sm_draining.h"
+#include "nodes/cache_node/machine/cache_sm_overdraft.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/string_block.h"
@@ -45,7 +45,7 @@ struct cell {
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
                          REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
                          REC_SCRIPT_ACCOUNT, REC_FLOORS, REC_CELL_TYPED, REC_COLLECTIONS, REC_COLLECTION, REC_ELEMENTS, REC_CELL_DETACHED,
-                         REC_FLUSHED, REC_ALLOWANCE };
+                         REC_FLUSHED, REC_OVERDRAFT };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
@@ -290,7 +290,7 @@ struct cache_sm {
     uint64_t downtime_ms;      /* key time minus log time; the group stores it, not this snapshot */
     uint64_t bound;            /* of memory, in bytes; 0: none */
     struct node_memory node;   /* recorded with the bound */
-    uint64_t drain_limits[ALLOWANCE_COUNT][DATABASES]; /* the size at which each allowance ends; 0 before it begins */
+    uint64_t overdrafts[OVERDRAFT_ROWS][DATABASES]; /* see cache_sm_overdraft.h */
     uint64_t order;            /* hash key of the table, the same on all replicas */
     uint64_t votes[CACHE_VOTERS_MAX]; /* the bound as each member wants it */
     struct cache_tables tables;
@@ -366,6 +366,12 @@ void sm_unhold(struct cache_sm *m, uint32_t node);
 
 /* cache_sm_tenants.c. Returns true if the database is small enough to store `bytes` that exceed the bound. */
 bool sm_reserve_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes);
+/* Returns true if the group's bound or the reserve has room for `bytes` more in the database. */
+bool sm_bound_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes);
+/* Returns by how much the node would exceed its limit with `bytes` more in this group. */
+uint64_t sm_shortage(const struct cache_sm *m, uint64_t bytes);
+uint64_t sm_node_limit(const struct cache_sm *m);
+uint64_t sm_quota_of(const struct cache_sm *m, uint32_t database); /* 0 means none */
 
 /* cache_sm_memory_limit.c */
 void sm_votes_init(struct cache_sm *m);

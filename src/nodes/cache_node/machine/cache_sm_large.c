@@ -226,6 +226,16 @@ static bool part_fits(struct cache_sm *m, uint32_t database, size_t bytes)
             cache_sm_usage(m).bytes < m->bound + LIMIT_LARGE_BYTES);
 }
 
+static bool draws_overdraft(struct cache_sm *m, uint64_t number)
+{
+    bool may_draw = m->cluster_version >= FEATURE_OVERDRAFT && number & CACHE_LARGE_OF_WORKER &&
+                    cache_sm_overdraft_level(m, upload_database(number)) < LEVEL_OVERDRAWN;
+    if (may_draw) {
+        cache_sm_begin_overdraft(m, upload_database(number));
+    }
+    return may_draw;
+}
+
 void sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r, struct buf *error)
 {
     struct part_request a;
@@ -240,7 +250,8 @@ void sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r, struct bu
         return;
     }
     uint32_t database = upload_database(a.number);
-    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !part_fits(m, database, a.bytes.len)) {
+    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) ||
+        !(part_fits(m, database, a.bytes.len) || draws_overdraft(m, a.number))) {
         sm_say_full(error);
         cache_sm_refuse(m, database, a.bytes.len, error);
         return;

@@ -54,7 +54,7 @@ static void write_head(struct cache_sm *m, bool whole)
     sm_changes_save(m);
     sm_floors_save(m);
     sm_flushes_save(m);
-    sm_allowances_save(m);
+    sm_overdrafts_save(m);
     if (whole) {
         legacy_write_whole_tables(m);
         return;
@@ -297,7 +297,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_CHANGES: return sm_changes_restore(m, &r);
     case REC_FLOORS: return sm_floors_restore(m, &r);
     case REC_FLUSHED: return sm_flush_restore(m, &r);
-    case REC_ALLOWANCE: return sm_allowance_restore(m, &r);
+    case REC_OVERDRAFT: return sm_overdraft_restore(m, &r);
     case REC_GRAVE: return graves_restore_one(&m->graves, &r, m->index) && reader_done(&r);
     case REC_FILL: return sm_fill_restore(m, &r, true) && reader_done(&r);
     case REC_STALE: return sm_stale_restore(m, &r) && reader_done(&r);

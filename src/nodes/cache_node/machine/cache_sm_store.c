@@ -102,6 +102,9 @@ static bool has_room(struct cache_sm *m, uint32_t database, uint64_t old_cost, u
                 (cache_sm_quota_admits(m, database, new_cost - old_cost) &&
                  (sm_has_room(m, old_cost, new_cost) || sm_reserve_admits(m, database, new_cost - old_cost)));
     m->beyond = 0;
+    if (fits && new_cost > old_cost) {
+        m->overdrafts[OVERDRAFT_ROW][database] = 0;
+    }
     return fits;
 }
 
@@ -125,7 +128,7 @@ enum store_result cache_sm_write(struct cache_sm *m, slice_t key, const struct c
             if (!has_room(m, database, old_cost, new_cost, flags)) {
                 return STORE_NO_MEMORY;
             }
-            m->drain_limits[0][database] = 0; /* The next use of this first allowance ends the others. */
+            m->overdrafts[0][database] = 0; /* In version 11, the next use of this allowance ends the others. */
         }
     }
     bool created = !is_present(m, c, m->now_ms) || c->type != item->type;

@@ -8,12 +8,7 @@
 #include "nodes/replicated/machine/policy_table.h"
 #include "nodes/state_machine/tenant_rule.h"
 
-enum {
-    /* Draining takes at most half of the reserve, which leaves the rest to smaller databases. */
-    DRAIN_DIVISOR = 32,
-    SCRIPT_RESERVE_DIVISOR = 4,
-    QUOTA_OVERDRAFT_BYTES = MEMORY_OVERDRAFT_BYTES / 4,
-};
+enum { QUOTA_OVERDRAFT_BYTES = MEMORY_OVERDRAFT_BYTES / 4 };
 
 void node_memory_put(struct buf *out, const struct node_memory *node)
 {
@@ -64,14 +59,14 @@ static uint64_t excess(uint64_t bytes, uint64_t limit)
 
 /* --- Quotas */
 
-static uint64_t quota_of(const struct cache_sm *m, uint32_t database)
+uint64_t sm_quota_of(const struct cache_sm *m, uint32_t database)
 {
     return m->opt.policies != NULL ? m->opt.policies(m->opt.other_arg)->quotas.bytes[RESOURCE_KEYS][database] : 0;
 }
 
 uint64_t cache_sm_quota_excess(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
-    uint64_t quota = quota_of(m, database);
+    uint64_t quota = sm_quota_of(m, database);
     return quota != 0 ? excess(node_bytes(m, database) + bytes, quota) : 0;
 }
 
@@ -92,33 +87,39 @@ bool cache_sm_quota_admits(const struct cache_sm *m, uint32_t database, uint64_t
 
 /* --- The reserve */
 
-static uint64_t node_limit(const struct cache_sm *m)
+uint64_t sm_node_limit(const struct cache_sm *m)
 {
     return m->node.limit != 0 ? m->node.limit : m->bound;
 }
 
-/* Returns by how much the node would exceed its limit with `bytes` more in this group. */
-static uint64_t shortage(const struct cache_sm *m, uint64_t bytes)
+uint64_t sm_shortage(const struct cache_sm *m, uint64_t bytes)
 {
     return excess(cache_sm_usage(m).bytes + bytes + m->node.deficit, m->bound);
 }
 
-/* The rule judges the sizes after the write, so that a small database cannot take the reserve with one large value. */
+/* The rule judges the sizes after the write, so that a small database cannot take the reserve with one large value.
+ * The overdrafts of the other databases do not count. */
 bool sm_reserve_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
     if (m->cluster_version < FEATURE_TENANTS || cache_sm_bound_is_provisional(m)) {
         return false;
     }
-    uint64_t used[DATABASES];
+    uint64_t used[DATABASES], overdrawn = 0;
     for (uint32_t i = 0; i < DATABASES; i++) {
-        used[i] = node_bytes(m, i) + (i == database ? bytes : 0);
+        uint64_t drawn = i != database ? cache_sm_overdrawn_bytes(m, i) : 0;
+        used[i] = node_bytes(m, i) - drawn + (i == database ? bytes : 0);
+        overdrawn += drawn;
     }
-    struct tenant_budget budget = tenant_memory_budget(node_limit(m), used);
-    budget.total = budget.limit + shortage(m, bytes);
+    uint64_t shortage = sm_shortage(m, bytes);
+    if (overdrawn > 0 && overdrawn >= shortage) {
+        return true;
+    }
+    struct tenant_budget budget = tenant_memory_budget(sm_node_limit(m), used);
+    budget.total = budget.limit + shortage - overdrawn;
     return used[database] < tenant_limit(budget, used[database], 0);
 }
 
-static bool bound_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+bool sm_bound_admits(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
     return excess(cache_sm_usage(m).bytes + bytes, m->bound) == 0 || sm_reserve_admits(m, database, bytes);
 }
@@ -127,7 +128,7 @@ static bool bound_admits(const struct cache_sm *m, uint32_t database, uint64_t b
 
 bool cache_sm_fits(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
-    return cache_sm_quota_admits(m, database, bytes) && bound_admits(m, database, bytes);
+    return cache_sm_quota_admits(m, database, bytes) && sm_bound_admits(m, database, bytes);
 }
 
 bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64_t bytes)
@@ -140,24 +141,6 @@ bool cache_sm_room_is_coming(const struct cache_sm *m, uint32_t database, uint64
                (may_have_expired && sm_expiry_frees(m, cache_sm_quota_excess(m, database, bytes)));
     }
     return cache_sm_bound_is_provisional(m) || cache_sm_expiry_makes_room(m, bytes);
-}
-
-bool cache_sm_is_near_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes)
-{
-    return cache_sm_quota_excess(m, database, bytes) <= quota_of(m, database) / DRAIN_DIVISOR &&
-           (shortage(m, bytes) <= node_limit(m) / DRAIN_DIVISOR || bound_admits(m, database, bytes));
-}
-
-bool cache_sm_group_has_script_reserve(const struct cache_sm *m)
-{
-    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
-}
-
-bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database)
-{
-    return cache_sm_group_has_script_reserve(m) &&
-           cache_sm_quota_excess(m, database, 0) <=
-               quota_of(m, database) / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
 }
 
 void cache_sm_refuse(const struct cache_sm *m, uint32_t database, uint64_t bytes, struct buf *error)

@@ -28,15 +28,6 @@ bool cache_sm_quota_admits(const struct cache_sm *m, uint32_t database, uint64_t
 /* Works like cache_sm_has_room(), but frees nothing, so it may be called outside an entry. */
 bool cache_sm_fits(const struct cache_sm *m, uint32_t database, uint64_t bytes);
 
-/* Returns true if `bytes` more exceed neither the limit nor the database's quota by more than a 32nd. */
-bool cache_sm_is_near_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes);
-
-/* Returns true if the reserve for scripts above the bound is not used up. */
-bool cache_sm_group_has_script_reserve(const struct cache_sm *m);
-
-/* Returns true if the reserve for scripts, above the bound and above the database's quota, is not used up. */
-bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database);
-
 /* Reports that the database was refused `bytes`, and names it in the RESP error with which `error` ends. */
 void cache_sm_refuse(const struct cache_sm *m, uint32_t database, uint64_t bytes, struct buf *error);
 

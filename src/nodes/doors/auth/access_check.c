@@ -85,6 +85,11 @@ bool access_is_confined(const struct conn *c)
     return c->authenticated && c->account->rights.is_confined;
 }
 
+bool access_is_worker(const struct conn *c)
+{
+    return c->authenticated && c->account->is_worker;
+}
+
 bool access_reads_all(const struct conn *c)
 {
     return c->authenticated && access_rights_read_all(&c->account->rights);

@@ -48,6 +48,8 @@ bool access_is_unrestricted(const struct conn *c);
 
 /* Returns true if the connection's user has a rule that excludes a database. */
 bool access_is_confined(const struct conn *c);
+/* Returns true if the connection's user has the rule `worker`. */
+bool access_is_worker(const struct conn *c);
 
 /* Checks whether the client may run c->cmd with these arguments in the connection's current state, and at the cluster's
  * version. Returns true, with an error in c->reply, if it may not. It is called before every command, over RESP and

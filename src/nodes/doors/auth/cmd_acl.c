@@ -54,10 +54,13 @@ static void put_user(struct buf *out, const struct access_user *u)
 {
     resp_map(out, 3 + count_fields(&u->selectors[0]));
     resp_bulk_str(out, "flags");
-    resp_set(out, 1 + u->nopass);
+    resp_set(out, 1u + u->nopass + u->is_worker);
     resp_bulk_str(out, u->on ? "on" : "off");
     if (u->nopass) {
         resp_bulk_str(out, "nopass");
+    }
+    if (u->is_worker) {
+        resp_bulk_str(out, "worker");
     }
     resp_bulk_str(out, "passwords");
     put_tokens(out, buf_slice(&u->passwords), 1);

@@ -462,7 +462,8 @@ void blocked_clients_handle(struct call *c)
                                  .timeout_ms = pop.timeout_ms};
     b->is_open = c->more_input && n->cluster_version >= FEATURE_PIPELINED_POPS && !consensus_is_bft(n->opt.protocol) &&
                  !cache_conn(c->conn)->tracking;
-    step_put_command(&b->command, c->conn->db, 0, c->argv, c->argc);
+    const struct engine_call e = engine_call_of(c);
+    engine_call_put_step(&e, 0, &b->command);
     if (n->opt.cache_back) {
         blocking_pop_put_keys(&pop, &b->declared_keys);
     }

@@ -96,6 +96,7 @@ struct waiter *waiter_table_add(struct node *n, node_id_t from, const struct wai
                          .count = pop->count,
                          .flags = request->flags,
                          .moves = pop->destination != NULL,
+                         .of_worker = pop->of_worker,
                          .command = slice_of(command, request->command.len),
                          .bytes = bytes + 3 * request->command.len + pop->n_keys * sizeof(struct waited_key)};
     list_init(&w->arrived);

@@ -45,7 +45,7 @@ struct waiter {
     enum key_type type;
     uint64_t count;
     uint8_t flags; /* enum pop_flags */
-    bool moves;
+    bool moves, of_worker;
     bool foreign;  /* it was announced by a peer under PBFT, which serves it itself */
     bool serving;  /* a unit with its pop is in flight */
     bool probes;   /* that unit has POP_TAKE_NOTHING */

@@ -1,6 +1,7 @@
 /* Keeps the waiters of blocking pops at a group's leader, and proposes a pop for each element, oldest waiter first
  * (docs/internals/blocking.md, "Waiting pops"). Under PBFT every node does this for its own clients, and the waiters of
  * other nodes, called foreign, only hold places in its queues. */
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/keyspace/blocking/waiter_table.h"
 
 #include "nodes/base_node/reads.h"
@@ -9,6 +10,7 @@
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 #include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/service_calls.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"
@@ -80,6 +82,14 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
         buf_fini(&error);
     }
     return contents;
+}
+
+/* Returns true if the waiter's pop would find nothing in the key, because workers get no new jobs there. */
+static bool is_withheld(const struct node *n, const struct waiter *w, const struct waited_key *key)
+{
+    const struct node_group *g = &n->groups[key->group];
+    return w->of_worker &&
+           database_withholds_jobs(cache_machine(g), recorded_levels(g), database_of(waited_key_name(key)));
 }
 
 /* Returns the type of the first of the waiter's keys that exists, or KEY_ABSENT. */
@@ -279,7 +289,7 @@ static void claim_elements(struct node *n, struct waiter *w, const struct waited
     for (uint32_t i = 0; w->source == NULL; i++) {
         struct waited_key *key = w->places[i].key;
         struct contents contents = key == known ? of_known : contents_of(n, key);
-        if (contents.type == w->type && contents.count > key->claimed) {
+        if (contents.type == w->type && contents.count > key->claimed && !is_withheld(n, w, key)) {
             w->source = key;
             w->claimed = contents.count - key->claimed < w->count ? contents.count - key->claimed : w->count;
             key->claimed += w->claimed;
@@ -310,7 +320,9 @@ static void serve_key(struct node *n, struct waited_key *key)
             (w->foreign && n->now_ms < *ignored_until_ms(n, w))) {
             continue;
         }
-        if (w->foreign) {
+        if (is_withheld(n, w, key)) {
+            waiters_recheck(n);
+        } else if (w->foreign) {
             reserved += !defers ? 0 : w->count < contents.count ? w->count : contents.count;
             overdue = overdue == NULL && !defers ? w : overdue;
         } else {
@@ -532,7 +544,8 @@ void waiters_end(struct node *n, struct request_id id, bool client_gone)
         return;
     }
     for (uint32_t i = 0; i < w->n_places && !client_gone; i++) {
-        if (missed_write(w, w->places[i].key) || contents_of(n, w->places[i].key).type == w->type) {
+        const struct waited_key *key = w->places[i].key;
+        if (missed_write(w, key) || (contents_of(n, key).type == w->type && !is_withheld(n, w, key))) {
             return;
         }
     }

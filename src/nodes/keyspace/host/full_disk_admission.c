@@ -5,11 +5,12 @@
 #include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/host/node_execution.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/disk_admission.h"
-#include "nodes/replicated/engine/draining.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/replicated/engine/space_need.h"
 #include "utils/hash.h"
@@ -44,6 +45,23 @@ struct dry_run {
     /* The hashes of recently deleted keys. */
     uint64_t deleted[DRY_RUN_DELETED_KEYS];
 };
+
+/* Returns true if the command adds a short note to an existing key, as job queues do to take or mark a job. */
+static bool command_is_bookkeeping(const struct command_context *c)
+{
+    static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", "RPOPLPUSH", "LMOVE", NULL};
+    return command_is_among(c->cmd, BOOKKEEPING) && command_value_bytes(c) <= SHORT_VALUE_BYTES &&
+           stored_item(c->run, c->argv[1]).exists;
+}
+
+/* Returns true if the unit is ZADD and HSET. That is how Celery records a job that it has popped, and would lose. */
+static bool unit_records_popped_job(const struct unit *unit)
+{
+    struct reader steps = reader_of(unit->steps);
+    struct step index, job;
+    return step_next(&steps, &index) && index.kind == STEP_COMMAND && slice_ieq(index.few[0], "ZADD") &&
+           step_next(&steps, &job) && job.kind == STEP_COMMAND && slice_ieq(job.few[0], "HSET") && reader_done(&steps);
+}
 
 /* --- Scripts */
 
@@ -318,8 +336,8 @@ bool disk_refuses_early(struct call *c)
     struct node *n = c->n;
     uint32_t db = c->argc > 1 && c->cmd->names[0].first == 1 ? database_of(c->argv[1]) : DATABASES;
     if (!(n->disk_sharing.refused >> db & 1) || c->transaction != NULL ||
-        !command_grows_disk(NULL, c->cmd, c->argv, c->argc) ||
-        drain_class_of_command(c->cmd, c->argv, c->argc) != DRAIN_NONE) {
+        !command_grows_disk(NULL, c->cmd, c->argv, c->argc) || access_is_worker(c->conn) ||
+        (n->cluster_version < FEATURE_OVERDRAFT && allowances_may_admit(c->cmd, c->argv, c->argc, false))) {
         return false;
     }
     bool is_key = c->cmd->names[0].kind == NAME_KEY; /* The partitions of a topic may be in any group. */

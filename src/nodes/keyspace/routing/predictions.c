@@ -6,9 +6,10 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/node_execution.h"
-#include "nodes/replicated/engine/draining.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/keyspace/routing/route_command.h"
@@ -34,8 +35,10 @@ static bool is_full(const struct node_group *g, uint32_t database, uint64_t byte
 static bool may_drain(const struct call *c)
 {
     uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->conn->db);
-    return c->n->cluster_version >= FEATURE_TENANTS && (c->n->tenants.of[RESOURCE_QUEUES][database].used > 0 ||
-                                                        drain_class_of_step(c->cmd, c->argv, c->argc) != DRAIN_NONE);
+    uint32_t version = c->n->cluster_version;
+    return version >= FEATURE_TENANTS &&
+           (c->n->tenants.of[RESOURCE_QUEUES][database].used > 0 || access_is_worker(c->conn) ||
+            (version < FEATURE_OVERDRAFT && allowances_may_admit(c->cmd, c->argv, c->argc, true)));
 }
 
 bool predict_out_of_memory(struct call *c, bool *is_behind)

@@ -128,7 +128,7 @@ static void add_to_transaction(struct call *c, const struct engine_call *e, cons
     declare_keys(c->n, e, keys, &t->keys);
     buf_append_slice(&t->script_info, e->script_info);
     buf_append_slice(&t->omitted_scripts, e->omitted_scripts);
-    step_put_command(&t->steps, e->db, 0, e->argv, e->argc);
+    engine_call_put_step(e, 0, &t->steps);
     t->unit_flags |= unit_flags_of(c->n, e->cmd) | client_flags(c->conn);
     t->writes |= !reads_only(c->n, e->cmd);
     c->later = true;
@@ -257,7 +257,7 @@ static slice_t encode_step(struct node *n, const struct engine_call *e, uint32_t
 {
     struct buf *step = &engine_node(n)->steps;
     door_buf_used(step);
-    step_put_command(step, e->db, large_arg, e->argv, e->argc);
+    engine_call_put_step(e, large_arg, step);
     return buf_slice(step);
 }
 

@@ -4,6 +4,7 @@
 #ifndef SYN_NODES_KEYSPACE_ROUTING_ROUTE_COMMAND_H
 #define SYN_NODES_KEYSPACE_ROUTING_ROUTE_COMMAND_H
 
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/door.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/replicated/commands/handlers.h"
@@ -22,6 +23,7 @@ struct engine_call {
     const slice_t *extra_key;
     slice_t script_info;     /* appended to unit.script_info */
     slice_t omitted_scripts; /* see struct unit_route */
+    bool of_worker;          /* the client's user has the access rule `worker` */
     bool skip_line;          /* the command goes to the leader although its row has TRAIT_CACHED */
     bool always_writes;      /* its arguments have no condition, although its row has TRAIT_CONDITIONAL */
     bool any_group;          /* in a transaction, the command runs in the group of the other commands */
@@ -36,7 +38,13 @@ struct engine_call {
 /* Returns the client's command as it is. */
 static inline struct engine_call engine_call_of(const struct call *c)
 {
-    return (struct engine_call){.cmd = c->cmd, .argv = c->argv, .argc = c->argc, .db = c->conn->db};
+    return (struct engine_call){
+        .cmd = c->cmd, .argv = c->argv, .argc = c->argc, .db = c->conn->db, .of_worker = access_is_worker(c->conn)};
+}
+
+static inline void engine_call_put_step(const struct engine_call *e, uint32_t large_arg, struct buf *out)
+{
+    step_put_command(out, e->db + (e->of_worker ? STEP_OF_WORKER : 0), large_arg, e->argv, e->argc);
 }
 
 /* Runs `e` on behalf of the client's call, with the usual duties of a handler (command_fn). */

@@ -37,7 +37,7 @@ static void put_rules(const struct call *c, struct buf *out)
     slice_t line = buf_slice(&c->conn->account->line);
     buf_append_str(&rules, "on");
     for (slice_t token; (token = access_next_token(&line)).len > 0;) {
-        if (token.ptr[0] != '#') {
+        if (token.ptr[0] != '#' && !slice_eq(token, SLICE_LIT("worker"))) {
             buf_put_u8(&rules, ' ');
             buf_append_slice(&rules, token);
         }
@@ -156,6 +156,7 @@ static void submit_script(struct call *c, uint32_t group, slice_t sha, const sli
                                            .argv = argv,
                                            .argc = c->argc,
                                            .db = c->conn->db,
+                                           .of_worker = access_is_worker(c->conn),
                                            .script_info = buf_slice(&info),
                                            .omitted_scripts = buf_slice(&omitted)});
     free(argv);

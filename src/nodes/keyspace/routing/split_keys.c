@@ -320,7 +320,7 @@ static void begin(struct call *c, const struct engine_call *e, const struct comm
     s->db = e->db;
     s->restores = command_key_class(e->cmd, e->argv) == KEYS_STREAMS;
     s->has_destination = keys->n > 1 || s->restores;
-    step_put_command(&s->step, e->db, 0, e->argv, e->argc);
+    engine_call_put_step(e, 0, &s->step);
     buf_append_slice(&s->source, keys->first);
     cache_conn(c->conn)->split_end = c->slot + 1;
     if (s->restores) {

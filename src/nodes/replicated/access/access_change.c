@@ -117,6 +117,7 @@ static void put_user(struct access_change *x, slice_t name, const struct access_
     struct buf line = {0};
     access_user_describe(u, &line);
     x->confines |= access_user_is_confined(u);
+    x->has_worker |= u->is_worker;
     const struct access_row *row = access_table_find(&x->table, name);
     if (row == NULL || !slice_eq(buf_slice(&row->line), buf_slice(&line))) {
         access_table_put(&x->puts, name, buf_slice(&line));
@@ -397,7 +398,7 @@ void access_change_reset(struct access_change *x)
     access_table_fini(&x->drops);
     buf_clear(&x->error);
     x->dropped = 0;
-    x->confines = false;
+    x->confines = x->has_worker = false;
 }
 
 void access_change_fini(struct access_change *x)

@@ -35,6 +35,7 @@ struct access_change {
     /* The number of users that ACL DELUSER deletes. */
     uint32_t dropped;
     bool confines;    /* A user is confined to databases, which needs FEATURE_DATABASE_RULES. */
+    bool has_worker;  /* A user has the rule `worker`, which needs FEATURE_OVERDRAFT. */
     struct buf error; /* the text that follows "-ERR "; empty on success */
 };
 

@@ -387,6 +387,8 @@ const char *access_user_apply(struct access_user *u, slice_t token, const struct
     } else if (slice_ieq(token, "nopass") || slice_ieq(token, "resetpass")) {
         u->nopass = token.ptr[0] == 'n' || token.ptr[0] == 'N';
         buf_clear(&u->passwords);
+    } else if (slice_ieq(token, "worker") || slice_ieq(token, "noworker")) {
+        u->is_worker = slice_ieq(token, "worker");
     } else if (slice_ieq(token, "reset")) {
         reset(u);
     } else if (slice_ieq(token, "clearselectors")) {
@@ -470,6 +472,7 @@ void access_user_describe(const struct access_user *u, struct buf *out)
 {
     buf_append_str(out, u->on ? "on " : "off ");
     buf_append_str(out, u->nopass ? "nopass " : "");
+    buf_append_str(out, u->is_worker ? "worker " : "");
     buf_append_slice(out, buf_slice(&u->passwords));
     describe_selector(&u->selectors[0], out);
     for (uint32_t i = 1; i < u->n; i++) {

@@ -1,5 +1,5 @@
 /* Parses the rules of ACL SETUSER, and prints a user as ACL LIST does. The rules and their order are those of Redis 7,
- * with the database rules of Valkey 9.1.
+ * with the database rules of Valkey 9.1, and the rule `worker`.
  *
  * A user's "line" is the text after "user NAME" in an ACL file: rules separated by spaces, with additional selectors in
  * parentheses. Users are also stored in this form (access_table.h), so a release can read them without knowing all
@@ -26,6 +26,7 @@ struct access_selector {
 /* A parsed user. It owns its buffers and selectors. */
 struct access_user {
     bool on, nopass;
+    bool is_worker;         /* The user may write to the overdraft of a full database. */
     bool saw_database_rule; /* true even if a later rule has undone it */
     struct buf passwords;   /* a list of #hash tokens (password.h) */
     /* The number of selectors, and the array's capacity. The first selector holds the rules outside parentheses. */

@@ -2,6 +2,7 @@
 #include "nodes/replicated/engine/collection.h"
 
 #include "nodes/replicated/cluster_features.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
@@ -167,6 +168,22 @@ bool collection_open_write(struct command_context *c, slice_t name, enum key_typ
         bytes += c->argv[i].len + ELEMENT_OVERHEAD_BYTES;
     }
     return c->has_changed || (collection_can_change(col, c->argc) && (bytes == 0 || command_has_room(c, name, bytes)));
+}
+
+bool collection_open_pop(struct command_context *c, slice_t name, enum key_type type, struct collection *col)
+{
+    const struct execution *x = c->run;
+    if (!x->current.is_worker || !database_withholds_jobs(x->env.keys, x->env.levels, database_of(name))) {
+        return collection_open_write(c, name, type, col);
+    }
+    if (!collection_open_read(c, name, type, col)) {
+        return false;
+    }
+    if (c->in_script && !x->current.changed && collection_count(col) > 0) {
+        return refuse_withheld_job(c, database_of(name));
+    }
+    collection_from_value(c, type, SLICE_NONE, col);
+    return true;
 }
 
 void collection_from_key(struct command_context *c, const struct key *key, struct collection *col)

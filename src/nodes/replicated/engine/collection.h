@@ -30,6 +30,10 @@ extern const struct key_type_info COLLECTION_TYPES[COLLECTION_KINDS];
 bool collection_open_read(struct command_context *c, slice_t name, enum key_type type, struct collection *col);
 bool collection_open_write(struct command_context *c, slice_t name, enum key_type type, struct collection *col);
 
+/* Works like collection_open_write() for the key from which a command pops. To a worker that gets no new jobs it looks
+ * empty, and a script that has not written gets an error instead. */
+bool collection_open_pop(struct command_context *c, slice_t name, enum key_type type, struct collection *col);
+
 /* Opens a key that is already open with KEY_ANY and holds a collection, for commands that accept several types. */
 void collection_from_key(struct command_context *c, const struct key *key, struct collection *col);
 

@@ -3,6 +3,7 @@
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/replicated/commands/internal/internal_commands.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/engine_caches.h"
 #include "nodes/replicated/engine/execution.h"
 
@@ -35,6 +36,14 @@ const struct command *execution_find_command(const struct execution *x, slice_t 
 {
     const struct command *cmd = engine_caches_find_command(x->env.caches, name);
     return cmd != NULL && cmd->cluster_version > x->env.version ? NULL : cmd;
+}
+
+bool execution_accept_worker(struct execution *x)
+{
+    x->current.is_worker = x->env.version >= FEATURE_OVERDRAFT;
+    /* A Raft group may be behind the client's node. Under PBFT, replicas of an earlier release would refuse the step.
+     */
+    return x->current.is_worker || x->env.cluster.bft_members == 0 || !in_entry(x);
 }
 
 bool command_lacks_entry(struct command_context *c)
@@ -217,7 +226,7 @@ static const struct command *step_command(struct execution *x, const struct step
                  (in_entry(x) || cmd->flags & (CMD_READ | CMD_WRITE)) &&
                  (s->large_arg == 0 || cmd->flags & CMD_LONG_ARG) &&
                  (!(cmd->traits & TRAIT_RUNS_SCRIPT) || x->current.unit->flags & UNIT_SCRIPTS);
-    return valid ? cmd : NULL;
+    return valid && (!s->of_worker || execution_accept_worker(x)) ? cmd : NULL;
 }
 
 /* Returns the limit at which the command was stopped before its first change, if any. */
@@ -244,7 +253,7 @@ static enum command_stop run_command(struct execution *x, const struct command *
     if (c.nested) {
         report_names(&c);
     }
-    if (!disk_is_short(x) || c.nested || disk_admits_command(&c)) {
+    if (!disk_is_short(x) || c.nested || admission_rule_of(x->env.version)->disk_admits_command(&c)) {
         execute_command(&c);
     }
     if (s->large_arg != 0 && !x->current.large_stored && in_entry(x)) {
@@ -418,10 +427,11 @@ static enum unit_status check_transaction(struct execution *x, const struct batc
                       "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction "
                       "was done");
     }
-    if (disk_is_short(x) && !disk_admits_transaction(x, out)) {
+    const struct admission_rule *rule = admission_rule_of(x->env.version);
+    if (disk_is_short(x) && !rule->disk_admits_transaction(x, out)) {
         return UNIT_REFUSED;
     }
-    return memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
+    return rule->memory_admits_transaction(x, growth) ? UNIT_DONE : refuse_exhausted(x, EXHAUSTED_MEMORY, out);
 }
 
 /* --- Units */

@@ -45,8 +45,9 @@ struct unit_state {
     /* True while the undo log can take back all of the unit's effects, which then are changes to small strings. */
     bool reversible;
     bool memory_granted;     /* its script may exceed the memory limit, even if it has changed nothing yet */
-    bool must_not_store;     /* its script was admitted to full memory only to renew or delete */
-    bool disk_granted;       /* it drains, and may write to a database that lacks disk space (disk_admission.h) */
+    bool is_worker;          /* its user has the access rule `worker` */
+    bool must_not_store;     /* in version 11, its script was admitted to full memory only to renew or delete */
+    bool disk_granted;       /* its script may write to a database that lacks disk space */
     uint8_t disk_refused;    /* 1 plus the database for which its script was refused disk space, or 0 */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) */
     bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
@@ -73,6 +74,7 @@ struct unit_state {
     bool lacks_memory;           /* it is ending because its temporary data has reached the limit */
     size_t replied_bytes;        /* the size of the replies to the transaction's earlier steps */
     uint32_t services; /* a bit for the ID of each service whose state the unit has used (execution_use_service) */
+    uint32_t cleaning; /* in version 11, a bit for the database whose allowance for clean-ups its script uses */
     uint32_t calls;    /* the number of commands that the unit's scripts have called */
     struct script_caller caller;
 };
@@ -177,6 +179,9 @@ static inline bool execution_serves(const struct execution *x, uint8_t service)
 
 /* Returns the row of a command that has an `exec` function in the execution's cluster version, or NULL. */
 const struct command *execution_find_command(const struct execution *x, slice_t name);
+
+/* Notes that a worker has sent the current unit. Returns false if the unit is malformed for that reason. */
+bool execution_accept_worker(struct execution *x);
 
 /* Executes a command whose context is complete except for `reply_start` and the clocks (execute.c). */
 void execute_command(struct command_context *c);

@@ -1,5 +1,5 @@
-/* Decides whether a script or transaction may write when memory is short (docs/internals/engine.md, "A full memory").
- * As in Redis, it is refused before its first write, or not at all. Commands use command_has_room() in engine.h. */
+/* Finds out whether a write fits into memory, and refuses it (docs/internals/engine.md, "A full memory"). What may go
+ * beyond the limit is decided by admission_rule.h. Commands use command_has_room() in engine.h. */
 #ifndef SYN_NODES_REPLICATED_ENGINE_MEMORY_ADMISSION_H
 #define SYN_NODES_REPLICATED_ENGINE_MEMORY_ADMISSION_H
 
@@ -14,21 +14,21 @@ static inline uint32_t memory_charged_database(const struct command *cmd, const 
     return selected == 0 && at > 0 && at < argc && at < STEP_FEW_ARGUMENTS ? database_of(argv[at]) : selected;
 }
 
-/* What a transaction may add to memory. A set of databases has one bit for each. */
-struct transaction_growth {
-    uint64_t bytes;     /* the arguments of its growing commands */
-    uint32_t databases; /* the set in which those commands write */
-    uint32_t others;    /* the set in which it runs scripts, or may add streams, consumer groups or pending entries */
-};
+/* A script needs room for its arguments and for this much, which covers the overhead of a few keys. */
+enum { SCRIPT_ROOM_BYTES = 256 };
 
-/* Returns true if a transaction may begin. */
-bool memory_admits_transaction(struct execution *x, struct transaction_growth growth);
+/* Returns true if a full Redis would refuse the command. */
+bool command_needs_memory(const struct command_context *c);
 
-/* Returns true if a script that has a "#!lua" line and may write can begin. Otherwise the reply has an error. */
-bool memory_admits_script(struct command_context *c, slice_t script, bool allows_oom);
+/* Returns true if a unit that has not written may store these bytes. If room is about to be made, it returns false and
+ * sets `expects_memory`. */
+bool memory_has_room(struct execution *x, uint32_t database, uint64_t bytes);
 
-/* Returns true if the script with this text may call this write command. Otherwise the reply has an error. */
-bool memory_admits_call(struct command_context *c, slice_t script);
+/* Counts a refusal, unless the unit will run again. */
+void memory_note_refusal(struct execution *x, uint32_t database, uint64_t bytes);
+
+/* Counts a refusal, replies OOM, and returns false. */
+bool memory_refuse(struct command_context *c, uint32_t database, uint64_t bytes);
 
 /* Returns the store_flags with which a unit of cluster version 8 may exceed the memory limit. */
 unsigned memory_slack(const struct execution *x);

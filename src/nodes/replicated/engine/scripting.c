@@ -7,10 +7,10 @@
 #include "nodes/replicated/access/rights.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/database_names.h"
+#include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/engine_caches.h"
-#include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/receiver_counts.h"
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/script_stand_ins.h"
@@ -164,7 +164,6 @@ struct invocation {
     struct command_context *eval;
     struct scripts *lua;
     slice_t text;
-    uint32_t cleaning; /* See disk_admits_call(). */
     uint32_t n_keys;
     bool read_only;
     enum exhausted last_limit;        /* the limit at which its last command was refused, if any */
@@ -322,10 +321,11 @@ static void execute_call(struct invocation *v, struct command_context *c)
     if (c->db != 0) {
         c->argv = database_prefix_names(c->cmd, c->argv, c->argc, c->db, &v->names, &v->argv);
     }
+    const struct admission_rule *rule = admission_rule_of(c->run->env.version);
     bool is_admitted = c->run->current.changed && !c->run->current.must_not_store;
     if ((c->run->env.cluster.layout->n_classes == 0 || script_may_call_here(c)) && may_use_names(v, c) &&
-        (!disk_is_short(c->run) || disk_admits_call(c, v->text, &v->cleaning)) &&
-        (is_admitted || !(c->cmd->flags & CMD_WRITE) || memory_admits_call(c, v->text))) {
+        (!disk_is_short(c->run) || rule->disk_admits_call(c, v->text)) &&
+        (is_admitted || !(c->cmd->flags & CMD_WRITE) || rule->memory_admits_call(c, v->text))) {
         (c->run->is_dry_run ? execute_dry : execute_command)(c);
         if (c->run->env.cluster.layout->n_classes > 0) {
             script_note_call(c);
@@ -464,7 +464,9 @@ bool eval_run_script(struct command_context *c, struct stored_script *s)
                            .lua = c->run->env.lua,
                            .n_keys = n_keys,
                            .read_only = c->cmd->flags & CMD_READ || flags & SHEBANG_NO_WRITES};
-    if (flags != 0 && !v.read_only && !memory_admits_script(c, s->text, flags & SHEBANG_ALLOW_OOM)) {
+    c->run->current.cleaning = 0;
+    if (flags != 0 && !v.read_only &&
+        !admission_rule_of(c->run->env.version)->memory_admits_script(c, s->text, flags & SHEBANG_ALLOW_OOM)) {
         return false;
     }
     slice_t *stripped_keys = c->db != 0 ? xmalloc((n_keys + 1) * sizeof *stripped_keys) : NULL;

@@ -3,15 +3,11 @@
 
 #include <string.h>
 
-enum {
-    SHORT_BYTES = 256,
-};
+#include "nodes/replicated/engine/stream_key.h"
 
 static const char *const RELEASES[] = {"LOCK.RELEASE", "QUEUE.ACK", "QUEUE.NACK", "QUEUE.DELETE", NULL};
 static const char *const RENEWALS[] = {"LOCK.RENEW", "QUEUE.EXTEND", "HEXPIRE", "HPEXPIRE",
                                        "HEXPIREAT",  "HPEXPIREAT",   "HGETEX",  NULL};
-/* Job queues begin with these to take or mark a job, pause a queue or log an event. Semaphores renew with ZADD. */
-static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", "RPOPLPUSH", "LMOVE", NULL};
 
 bool command_is_among(const struct command *cmd, const char *const *names)
 {
@@ -21,13 +17,7 @@ bool command_is_among(const struct command *cmd, const char *const *names)
     return *names != NULL;
 }
 
-bool command_moves_element(const struct command *cmd)
-{
-    static const char *const MOVES[] = {"LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", NULL};
-    return command_is_among(cmd, MOVES);
-}
-
-static struct cache_item item_of(const struct execution *x, slice_t key)
+struct cache_item stored_item(const struct execution *x, slice_t key)
 {
     struct cache_item item;
     struct store_position position;
@@ -35,19 +25,19 @@ static struct cache_item item_of(const struct execution *x, slice_t key)
     return item;
 }
 
-/* Returns true if the command stores the short value that its key has already, which is how many libraries renew a
- * lock. Without an execution, the key is assumed to have it. */
+/* Returns true if the command stores the short value that its key has already, which only renews its
+ * expiry. Without an execution, the key is assumed to have it. */
 static bool repeats_value(const struct execution *x, const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     static const char *const with_ttl[] = {"SETEX", "PSETEX", NULL};
     uint32_t at = command_is_among(cmd, with_ttl) ? 3 : strcmp(cmd->name, "SET") == 0 && argc > 4 ? 2 : 0;
-    if (at == 0 || argv[at].len > SHORT_BYTES) {
+    if (at == 0 || argv[at].len > SHORT_VALUE_BYTES) {
         return false;
     }
     if (x == NULL) {
         return true;
     }
-    struct cache_item item = item_of(x, argv[1]);
+    struct cache_item item = stored_item(x, argv[1]);
     return item.exists && item.type == 0 && !item.large && slice_eq(item.value, argv[at]);
 }
 
@@ -73,16 +63,20 @@ uint64_t command_value_bytes(const struct command_context *c)
     return bytes;
 }
 
-bool command_is_bookkeeping(const struct command_context *c)
+bool command_may_grow_keys(const struct command *cmd)
 {
-    return command_is_among(c->cmd, BOOKKEEPING) && command_value_bytes(c) <= SHORT_BYTES &&
-           item_of(c->run, c->argv[1]).exists;
+    static const char *const DELIVERIES[] = {"XREADGROUP", "XCLAIM", "XAUTOCLAIM", NULL};
+    return cmd->traits & TRAIT_GROWS || command_is_among(cmd, DELIVERIES);
 }
 
-bool unit_records_popped_job(const struct unit *unit)
+uint32_t unit_acknowledged_databases(const struct execution *x)
 {
-    struct reader steps = reader_of(unit->steps);
-    struct step index, job;
-    return step_next(&steps, &index) && index.kind == STEP_COMMAND && slice_ieq(index.few[0], "ZADD") &&
-           step_next(&steps, &job) && job.kind == STEP_COMMAND && slice_ieq(job.few[0], "HSET") && reader_done(&steps);
+    uint32_t databases = unit_drained_databases(x);
+    struct reader steps = reader_of(x->current.unit->steps);
+    for (struct step s; step_next(&steps, &s);) {
+        if (s.kind == STEP_COMMAND && (slice_ieq(s.few[0], "XACK") || slice_ieq(s.few[0], "XACKDEL"))) {
+            databases |= 1u << database_of(s.few[1]);
+        }
+    }
+    return databases;
 }

@@ -177,7 +177,8 @@ static inline bool read_command(struct reader *r, struct step *s)
             s->few[i] = argument;
         }
     }
-    s->db = head[0];
+    s->db = head[0] % STEP_OF_WORKER;
+    s->of_worker = head[0] >= STEP_OF_WORKER;
     s->large_arg = head[1];
     s->argc = argc;
     s->bytes = slice_of(head + HEAD_BYTES, (size_t)(rest.ptr - head) - HEAD_BYTES);

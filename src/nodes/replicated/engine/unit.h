@@ -69,9 +69,13 @@ enum step_kind {
 
 enum { STEP_FEW_ARGUMENTS = 8 };
 
+/* From FEATURE_OVERDRAFT on, this is added to the database of a command whose user has the access rule `worker`. */
+enum { STEP_OF_WORKER = 128 };
+
 struct step {
     enum step_kind kind;
     uint8_t db, large_arg; /* of a command; see struct command_context */
+    bool of_worker;
     uint32_t argc;
     uint8_t service; /* of a service operation */
     bool query;

@@ -102,8 +102,10 @@ bool blocking_pop_decode(struct engine_caches *caches, slice_t step, struct step
     c->argc = s.argc;
     c->db = s.db;
     c->reply_start = c->reply->len;
-    return c->cmd != NULL && c->cmd->traits & TRAIT_BLOCKING_POP && command_arity_ok(c->cmd, s.argc) &&
-           blocking_pop_parse(c, pop);
+    bool valid = c->cmd != NULL && c->cmd->traits & TRAIT_BLOCKING_POP && command_arity_ok(c->cmd, s.argc) &&
+                 blocking_pop_parse(c, pop);
+    pop->of_worker = s.of_worker;
+    return valid;
 }
 
 void blocking_pop_put_keys(const struct blocking_pop *pop, struct buf *out)

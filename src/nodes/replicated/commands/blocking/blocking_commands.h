@@ -15,6 +15,7 @@ struct blocking_pop {
     uint64_t count;
     const slice_t *destination; /* NULL unless the element is moved to another list */
     bool to_last;
+    bool of_worker;      /* set only by blocking_pop_decode() */
     uint64_t timeout_ms; /* 0 means no timeout */
 };
 

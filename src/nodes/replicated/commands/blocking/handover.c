@@ -3,6 +3,8 @@
 #include "nodes/replicated/commands/blocking/handover.h"
 
 #include "nodes/replicated/cluster_features.h"
+#include "nodes/replicated/engine/admission_rule.h"
+#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/state_machine/request_origin.h"
 #include "nodes/cache_node/machine/write_cause.h"
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
@@ -114,6 +116,9 @@ static void pop_and_remember(struct command_context *c)
         (h->flags & HANDOVER_ASIDE && !name_aside_key(c, source.key.name, &p->aside))) {
         return;
     }
+    if (disk_is_short(c->run) && !admission_rule_of(c->run->env.version)->disk_admits_command(c)) {
+        return;
+    }
     h->key = source.key.name;
     h->expire_ms = source.key.expire_ms != 0 ? source.key.expire_ms + downtime_ms(c) : 0;
     h->other_key = p->pop.destination != NULL ? *p->pop.destination : buf_slice(&p->aside);
@@ -200,7 +205,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
                             .takes_nothing = flags & POP_TAKE_NOTHING};
     struct pop_result result = {POP_AGAIN, entry_of(x)->index, .wall_ms = x->env.wall_ms};
     bool valid = blocking_pop_decode(x->env.caches, slice_of(r->p, reader_left(r)), &args, &p.c, &p.pop) && r->ok &&
-                 may_act_for(x, id);
+                 may_act_for(x, id) && (!p.pop.of_worker || execution_accept_worker(x));
     /* A later leader may already have served the waiter that an earlier one chose. */
     bool current = valid && (term == 0 || term == entry_of(x)->term);
     struct handover *existing = current ? handover_table_find(table, id) : NULL;

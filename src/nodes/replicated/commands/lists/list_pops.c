@@ -102,7 +102,7 @@ static void pop(struct command_context *c, enum list_end end)
     bool has_count = c->argc == 3;
     if ((c->argc > 3 && !command_arity_error(c)) ||
         (has_count && !command_at_least(c, c->argv[2], 0, MUST_BE_POSITIVE_TEXT, &count)) ||
-        !collection_open_write(c, c->argv[1], KEY_LIST, &list)) {
+        !collection_open_pop(c, c->argv[1], KEY_LIST, &list)) {
         return;
     }
     if (collection_count(&list) == 0) {
@@ -151,7 +151,7 @@ bool multi_pop_parse(struct command_context *c, uint32_t at, const char *first, 
 bool pop_open_source(struct command_context *c, const slice_t *keys, uint32_t n_keys, enum key_type type,
                      struct collection *source)
 {
-    for (uint32_t i = 0; i < n_keys && collection_open_write(c, keys[i], type, source); i++) {
+    for (uint32_t i = 0; i < n_keys && collection_open_pop(c, keys[i], type, source); i++) {
         if (collection_count(source) > 0) {
             return true;
         }
@@ -195,7 +195,7 @@ bool list_move(struct command_context *c, struct collection *source, enum list_e
 static void move(struct command_context *c, enum list_end from, enum list_end to)
 {
     struct collection source;
-    if (!collection_open_write(c, c->argv[1], KEY_LIST, &source)) {
+    if (!collection_open_pop(c, c->argv[1], KEY_LIST, &source)) {
         return;
     }
     if (collection_count(&source) == 0) {

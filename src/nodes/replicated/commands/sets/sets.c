@@ -117,7 +117,7 @@ static void spop_command(struct command_context *c)
     uint64_t count = 1;
     if ((c->argc > 3 && !command_syntax_error(c)) ||
         (c->argc == 3 && !command_at_least(c, c->argv[2], 0, MUST_BE_POSITIVE_TEXT, &count)) ||
-        !collection_open_write(c, c->argv[1], KEY_SET, &set)) {
+        !collection_open_pop(c, c->argv[1], KEY_SET, &set)) {
         return;
     }
     count = count < collection_count(&set) ? count : collection_count(&set);

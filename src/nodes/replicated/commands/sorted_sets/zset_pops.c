@@ -36,7 +36,7 @@ static void pop_from_one_key(struct command_context *c, bool max)
     if (c->argc > 3) {
         command_syntax_error(c);
     } else if ((c->argc == 2 || command_at_least(c, c->argv[2], 0, MUST_BE_POSITIVE_TEXT, &count)) &&
-               collection_open_write(c, c->argv[1], KEY_ZSET, &zset)) {
+               collection_open_pop(c, c->argv[1], KEY_ZSET, &zset)) {
         zset_pop(&zset, max, count, c->argc == 3 && c->proto == 3 ? ZSET_POP_PAIRS : ZSET_POP_FLAT);
     }
 }

@@ -1,13 +1,18 @@
 /* Implements cache_sm_draining.h. */
+#include "nodes/legacy/replay/allowances/cache_sm_draining.h"
+
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include <sys/param.h>
 
 enum { WORK_DIVISOR = 32, WORK_BYTES_MIN = 4096, UPKEEP_BYTES = 256 * 1024, POPPED_BYTES = 32 * 1024 * 1024 };
+enum { SCRIPT_RESERVE_DIVISOR = 4 };
+
+_Static_assert(2 * DRAIN_ESSENTIAL == ALLOWANCE_ROWS, "each class has a row for keys and one for the disk");
 
 static uint64_t *limit_of(struct cache_sm *m, enum tenant_resource resource, uint32_t database, enum drain_class class)
 {
-    return &m->drain_limits[(resource == RESOURCE_DISK ? DRAIN_ESSENTIAL : 0u) + class - DRAIN_WORK][database];
+    return &m->overdrafts[(resource == RESOURCE_DISK ? DRAIN_ESSENTIAL : 0u) + class - DRAIN_WORK][database];
 }
 
 /* Celery's record of a task is less than half larger than the task. The last allowance therefore suffices for the whole
@@ -17,6 +22,25 @@ static uint64_t size_of(enum drain_class class, uint64_t used)
     return class == DRAIN_WORK     ? MAX(used / WORK_DIVISOR, WORK_BYTES_MIN)
            : class == DRAIN_UPKEEP ? UPKEEP_BYTES
                                    : used / 2 + POPPED_BYTES;
+}
+
+/* Returns true if `bytes` more exceed neither the limit nor the database's quota by more than a 32nd. */
+static bool is_near_limit(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+{
+    return cache_sm_quota_excess(m, database, bytes) <= sm_quota_of(m, database) / WORK_DIVISOR &&
+           (sm_shortage(m, bytes) <= sm_node_limit(m) / WORK_DIVISOR || sm_bound_admits(m, database, bytes));
+}
+
+bool cache_sm_group_has_script_reserve(const struct cache_sm *m)
+{
+    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
+}
+
+bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database)
+{
+    return cache_sm_group_has_script_reserve(m) &&
+           cache_sm_quota_excess(m, database, 0) <=
+               sm_quota_of(m, database) / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
 }
 
 bool cache_sm_use_allowance(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
@@ -29,8 +53,7 @@ bool cache_sm_use_allowance(struct cache_sm *m, enum tenant_resource resource, u
         if (used <= *limit) {
             cache_sm_end_allowances(m, resource, database, each);
         }
-        if (each == DRAIN_WORK ? used + bytes <= *limit || cache_sm_is_near_limit(m, database, bytes)
-                               : used <= *limit) {
+        if (each == DRAIN_WORK ? used + bytes <= *limit || is_near_limit(m, database, bytes) : used <= *limit) {
             cache_sm_end_allowances(m, resource, database, each);
             return true;
         }
@@ -52,36 +75,4 @@ void cache_sm_end_allowances(struct cache_sm *m, enum tenant_resource resource, 
     while (class < DRAIN_ESSENTIAL) {
         *limit_of(m, resource, database, ++class) = 0;
     }
-}
-
-uint64_t sm_allowances_digest(const struct cache_sm *m)
-{
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < ALLOWANCE_COUNT * DATABASES; i++) {
-        sum += m->drain_limits[i / DATABASES][i % DATABASES] * (2 * i + 1);
-    }
-    return sum;
-}
-
-void sm_allowances_save(struct cache_sm *m)
-{
-    struct buf *out = &m->snap_writer.out;
-    for (uint8_t i = 0; i < ALLOWANCE_COUNT * DATABASES; i++) {
-        if (m->drain_limits[i / DATABASES][i % DATABASES] != 0) {
-            size_t at = record_begin(out, REC_ALLOWANCE);
-            buf_put_u8(out, i);
-            buf_put_u64(out, m->drain_limits[i / DATABASES][i % DATABASES]);
-            record_end(out, at);
-        }
-    }
-}
-
-bool sm_allowance_restore(struct cache_sm *m, struct reader *r)
-{
-    uint8_t i = reader_u8(r);
-    if (i >= ALLOWANCE_COUNT * DATABASES) {
-        return false;
-    }
-    m->drain_limits[i / DATABASES][i % DATABASES] = reader_u64(r);
-    return reader_done(r);
 }

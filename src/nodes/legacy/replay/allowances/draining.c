@@ -1,9 +1,8 @@
 /* Implements draining.h. */
-#include "nodes/replicated/engine/draining.h"
+#include "nodes/legacy/replay/allowances/draining.h"
 
 #include "lua/script_calls.h"
 #include "nodes/replicated/engine/space_need.h"
-#include "nodes/replicated/engine/stream_key.h"
 #include "utils/glob.h"
 
 enum context { ALONE, IN_TRANSACTION, IN_SCRIPT };
@@ -39,6 +38,29 @@ static const struct library_write {
     {"ZREMRANGEBYRANK", "*queues:*", IN_SCRIPT, DRAIN_UPKEEP, 0, NULL},
 };
 
+bool command_moves_element(const struct command *cmd)
+{
+    static const char *const MOVES[] = {"LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", NULL};
+    return command_is_among(cmd, MOVES);
+}
+
+/* Returns true if the command adds a short note to an existing key, as job queues do to take or mark a job. */
+static bool command_is_bookkeeping(const struct command_context *c)
+{
+    static const char *const BOOKKEEPING[] = {"LSET", "HSET", "XADD", "ZADD", "RENAME", "RPOPLPUSH", "LMOVE", NULL};
+    return command_is_among(c->cmd, BOOKKEEPING) && command_value_bytes(c) <= SHORT_VALUE_BYTES &&
+           stored_item(c->run, c->argv[1]).exists;
+}
+
+/* Returns true if the unit is ZADD and HSET. That is how Celery records a job that it has popped, and would lose. */
+static bool unit_records_popped_job(const struct unit *unit)
+{
+    struct reader steps = reader_of(unit->steps);
+    struct step index, job;
+    return step_next(&steps, &index) && index.kind == STEP_COMMAND && slice_ieq(index.few[0], "ZADD") &&
+           step_next(&steps, &job) && job.kind == STEP_COMMAND && slice_ieq(job.few[0], "HSET") && reader_done(&steps);
+}
+
 static bool contains(slice_t text, const char *word)
 {
     return text.len > 0 && memmem(text.ptr, text.len, word, strlen(word)) != NULL;
@@ -71,10 +93,7 @@ enum drain_class drain_class_of_step(const struct command *cmd, const slice_t *a
 
 static struct cache_item first_key(const struct command_context *c)
 {
-    struct cache_item item = {0};
-    struct store_position position;
-    cache_sm_read(c->run->env.keys, c->argv[1], c->run->env.now_ms, &item, &position);
-    return item;
+    return stored_item(c->run, c->argv[1]);
 }
 
 /* Returns true if a script's first write deletes or marks a job, or pauses a queue. A worker instead deletes its lock,
@@ -112,12 +131,6 @@ static void survey_call(void *arg, slice_t name, bool may_repeat)
     } else {
         survey->stores = true;
     }
-}
-
-bool command_may_grow_keys(const struct command *cmd)
-{
-    static const char *const DELIVERIES[] = {"XREADGROUP", "XCLAIM", "XAUTOCLAIM", NULL};
-    return cmd->traits & TRAIT_GROWS || command_is_among(cmd, DELIVERIES);
 }
 
 /* Returns true if a script first deletes a key with a TTL, and could store data only in calls that cannot be listed. */
@@ -192,18 +205,6 @@ enum drain_class drain_class_of_transaction(const struct execution *x)
         }
     }
     return stores ? lowest : DRAIN_NONE;
-}
-
-uint32_t drain_acknowledged_databases(const struct execution *x)
-{
-    uint32_t databases = unit_drained_databases(x);
-    struct reader steps = reader_of(x->current.unit->steps);
-    for (struct step s; step_next(&steps, &s);) {
-        if (s.kind == STEP_COMMAND && (slice_ieq(s.few[0], "XACK") || slice_ieq(s.few[0], "XACKDEL"))) {
-            databases |= 1u << database_of(s.few[1]);
-        }
-    }
-    return databases;
 }
 
 bool drain_admits(struct execution *x, enum tenant_resource resource, uint32_t database, enum drain_class class,

@@ -1,7 +1,7 @@
-/* Bounds what a full database may add while it is drained. An allowance counts from the database's size at its first
- * use, which may be far above any limit. This is replicated state, so only an entry may change it. */
-#ifndef SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_DRAINING_H
-#define SYN_NODES_CACHE_NODE_MACHINE_CACHE_SM_DRAINING_H
+/* Bounds what a full database may add before FEATURE_OVERDRAFT. An allowance counts from the database's size at its
+ * first use, which may be far above any limit. This is replicated state, so only an entry may change it. */
+#ifndef SYN_NODES_LEGACY_REPLAY_ALLOWANCES_CACHE_SM_DRAINING_H
+#define SYN_NODES_LEGACY_REPLAY_ALLOWANCES_CACHE_SM_DRAINING_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/state_machine/tenant_rule.h"
@@ -14,9 +14,6 @@ enum drain_class {
     DRAIN_ESSENTIAL, /* Refusing it would lose a job or end a worker. */
 };
 
-/* A database has the allowances for keys, and then those for the disk. */
-enum { ALLOWANCE_COUNT = 2 * DRAIN_ESSENTIAL };
-
 /* Returns true if the allowance of this class, or of a lower one, has room. The resource is keys or disk. */
 bool cache_sm_use_allowance(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
                             enum drain_class class, uint64_t bytes);
@@ -28,11 +25,10 @@ void cache_sm_deduct_messages(struct cache_sm *m, uint32_t database, uint64_t by
 void cache_sm_end_allowances(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
                              enum drain_class class);
 
-/* Returns the allowances' share of the digest, which is 0 if none has begun. */
-uint64_t sm_allowances_digest(const struct cache_sm *m);
+/* Returns true if the reserve for scripts above the bound is not used up. */
+bool cache_sm_group_has_script_reserve(const struct cache_sm *m);
 
-/* These write the allowances to a snapshot, and load one record. The latter returns false if it is malformed. */
-void sm_allowances_save(struct cache_sm *m);
-bool sm_allowance_restore(struct cache_sm *m, struct reader *r);
+/* Returns true if the reserve for scripts, above the bound and above the database's quota, is not used up. */
+bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database);
 
 #endif
