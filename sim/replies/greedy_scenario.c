@@ -6,13 +6,16 @@
 #include "faults/operators.h"
 #include "replies/greedy_forms.h"
 
+#include "nodes/state_machine/tenant_rule.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* Each tenant has a database and a connection. MODEST holds a few items, so that it depends on the reserve. */
-enum tenant { GREEDY, MODEST, TINY, TENANTS };
+/* Each tenant has a database and a connection. MODEST holds a few items, so that it depends on the reserve.
+ * WORKER is a second connection to the greedy database, whose user has the access rule `worker`. */
+enum tenant { GREEDY, MODEST, TINY, WORKER, TENANTS };
 
 enum {
     ITEMS_MAX = 4096,
@@ -22,6 +25,8 @@ enum {
     REFUSALS = 12,
     JOBS = 3,
     BATCH_MAX = 8,
+    LISTED_JOBS = 128,
+    RESULT_BYTES = 16 * 1024,
     RECEIPT_BYTES = 80,
     STEP_US = 40 * MS,
     RETRY_US = 200 * MS,
@@ -100,6 +105,10 @@ EPISODE_FORMAT(3) static slice_t ask(struct greedy *g, enum tenant t, const char
     for (uint64_t since_us = e->sim->now_us; episode_active(e); await(g, since_us, "an answer")) {
         if (!g->is_connected[t]) {
             episode_connect(e, t, episode_choose_node(e));
+            /* The node may not have learnt of the user yet. */
+            while (t == WORKER && reply_begins(episode_call(e, t, "AUTH worker any"), "-WRONGPASS ") &&
+                   await(g, since_us, "the worker's user")) {
+            }
             expect_reply(e, episode_call(e, t, "SELECT %u", g->databases[t]), "+OK");
         }
         episode_send(e, t, "%s", text);
@@ -158,7 +167,7 @@ static bool has_succeeded(const struct greedy *g, slice_t reply)
 static slice_t served(struct greedy *g, enum tenant t, slice_t reply)
 {
     expect(g->episode, has_succeeded(g, reply), "%s database %u was refused",
-           t == GREEDY ? "GD-drain: the greedy" : "GD-small: the small", g->databases[t]);
+           t == GREEDY || t == WORKER ? "GD-drain: the greedy" : "GD-small: the small", g->databases[t]);
     return reply;
 }
 
@@ -305,6 +314,82 @@ static void check_bounds(struct greedy *g)
            "GD-early: refused after %u items, which take less than %" PRIu64 " bytes", g->accepted, floor);
 }
 
+/* --- Workers */
+
+static bool has_workers(const struct greedy *g)
+{
+    enum greedy_resource resource = g->plan.form->resource;
+    return (resource == GREEDY_KEYS || resource == GREEDY_DISK) && g->episode->sim->o.canary != CANARY_SHARED_BUDGETS;
+}
+
+static void list_jobs(struct greedy *g)
+{
+    struct buf jobs = {0};
+    for (uint32_t i = 0; i < LISTED_JOBS; i++) {
+        buf_append_str(&jobs, " j");
+    }
+    DEMAND(g, GREEDY, "ACL SETUSER worker on nopass worker ~* &* +@all");
+    DEMAND(g, GREEDY, "MULTI\nDEL {app}list\nRPUSH {app}list%.*s\nEXEC", (int)jobs.len, (const char *)jobs.ptr);
+    buf_fini(&jobs);
+}
+
+/* The worker asks for a job in one of the ways that libraries use. Returns false if it is withheld. */
+static bool take_job(struct greedy *g)
+{
+    static const char *const POPS[] = {"LPOP {app}list", "BLPOP {app}list 0.2", "LMOVE {app}list {app}active LEFT LEFT",
+                                       "EVAL return(redis.call('RPOP',KEYS[1])) 1 {app}list"};
+    slice_t reply = ask(g, WORKER, "%s", POPS[episode_draw(g->episode, sizeof POPS / sizeof *POPS)]);
+    if (is_error(reply)) {
+        check_refusal(g, reply);
+    }
+    return !is_error(reply) && contains(reply, "\r\nj\r\n");
+}
+
+static slice_t store_result(struct greedy *g, uint32_t number)
+{
+    slice_t reply = ask(g, WORKER, "SET {app}result%u %0*u", number, RESULT_BYTES, number);
+    if (number % 8 == 0) {
+        work(g, g->rounds % 2 == 0 ? MODEST : TINY);
+    }
+    episode_sleep(g->episode, STEP_US);
+    return reply;
+}
+
+/* The worker runs jobs until it gets no more, and then writes until it is refused. Returns the number of its results.
+ * Only keys are counted exactly, because the disk's levels lag behind its use. */
+static uint32_t use_overdraft(struct greedy *g)
+{
+    struct episode *e = g->episode;
+    bool is_exact = g->plan.form->resource == GREEDY_KEYS;
+    uint32_t results = 0, fitting = (uint32_t)(tenant_overdraft(g->plan.budget_bytes) / RESULT_BYTES);
+    uint32_t most = is_exact ? fitting + ITEMS_IN_FLIGHT : 2 * fitting;
+    while (results <= most && take_job(g)) {
+        slice_t reply = store_result(g, results++);
+        expect(e, !is_exact || !is_error(reply), "GD-worker: the result of job %u was refused", results);
+    }
+    uint32_t jobs = results;
+    expect(e, !is_exact || (jobs + ITEMS_IN_FLIGHT >= fitting / 2 && jobs <= fitting / 2 + ITEMS_IN_FLIGHT),
+           "GD-worker: it got %u jobs, although the overdraft has room for %u results", jobs, fitting);
+    while (results <= most && episode_active(e) && !is_error(store_result(g, results++))) {
+    }
+    expect(e, results <= most && (!is_exact || results + ITEMS_IN_FLIGHT >= fitting),
+           "GD-overdraft: the worker stored %u results, although the overdraft has room for %u", results, fitting);
+    TRACE(e->sim, "the worker got %u jobs, and stored %u results", jobs, results);
+    served(g, MODEST, add_item(g, MODEST, MODEST_ITEMS + 1));
+    work(g, TINY);
+    return results;
+}
+
+static void run_worker(struct greedy *g)
+{
+    for (uint32_t i = 0, results = use_overdraft(g); i < results; i++) {
+        DEMAND(g, GREEDY, "DEL {app}result%u", i);
+    }
+    for (uint64_t since_us = g->episode->sim->now_us;
+         !take_job(g) && await(g, since_us, "a job after the overdraft");) {
+    }
+}
+
 /* --- The phases */
 
 static void fill(struct greedy *g)
@@ -357,6 +442,9 @@ static void exhaust_budget(struct greedy *g)
     for (uint32_t i = 0; i < JOBS; i++) {
         DEMAND(g, GREEDY, "QUEUE.PUBLISH {app}jobs x ID backlog%u", i);
     }
+    if (has_workers(g)) {
+        list_jobs(g);
+    }
     uint32_t lock = g->rounds;
     uint64_t lock_id = take_lock(g, GREEDY);
     fill(g);
@@ -366,6 +454,9 @@ static void exhaust_budget(struct greedy *g)
     }
     for (uint32_t i = 0; i < JOBS; i++) {
         process_job(g, GREEDY);
+    }
+    if (has_workers(g)) {
+        run_worker(g);
     }
     drain(g);
 }
@@ -399,9 +490,10 @@ void scenario_greedy(struct episode *e)
     e->is_abandoned = false;
     e->judges_full = g.plan.form->resource == GREEDY_DISK;
     /* Database 0 belongs to the lock workload. */
-    for (uint32_t t = 0, drawn = episode_draw(e, 15); t < TENANTS; t++) {
+    for (uint32_t t = 0, drawn = episode_draw(e, 15); t < WORKER; t++) {
         g.databases[t] = 1 + (drawn + 4 * t) % 15;
         prepare(&g, t);
     }
+    g.databases[WORKER] = g.databases[GREEDY];
     (g.plan.form->resource == GREEDY_IDS ? flood_ids : exhaust_budget)(&g);
 }

@@ -3,7 +3,7 @@ import pathlib
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
-    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does test_key_quotas test_draining
+    test_pubsub_counts.test_numsub_in_scripts_replies_as_redis_does test_key_quotas test_draining test_overdraft
     test_slowlog test_transaction_commands test_queue_reassignment test_queue_compaction test_acl_databases test_queue_databases
     test_limits_failover test_queue_limit_command
     test_absent_commands test_access_rules test_acl test_bad_http test_bad_resp test_blocking_pops test_cache_lease test_cache_ops

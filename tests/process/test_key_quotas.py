@@ -102,11 +102,11 @@ def test_every_type_counts_in_the_database_of_its_key() -> None:
 
 
 def count_commits(client: Any) -> int:
-    """Stores 1,000 bytes for each message of a topic, exactly once, and returns how often that succeeds."""
+    """Stores 100,000 bytes for each message of a topic, exactly once, and returns how often that succeeds."""
     def commit() -> bool:
         message, = retry(client.cmd, 'QUEUE.CONSUME', 'in', 'GROUP', 'g', 'CONSUMER', 'w', 'BLOCK', 20000, 'SHARED')
         client.cmd('MULTI')
-        client.cmd('HSET', 'results', os.urandom(4).hex(), 'x' * 1000)
+        client.cmd('HSET', 'results', os.urandom(4).hex(), 'x' * 100000)
         client.cmd('QUEUE.ACK', 'in', 'GROUP', 'g', as_map(message)['receipt'])
         return succeeds(client, 'EXEC')
 
@@ -121,18 +121,18 @@ def test_workers_drain_a_full_database_within_a_bound() -> None:
         client.cmd('QUEUE.PUBLISHBATCH', 'in', 20, *['x'] * 20)
         fill(client)
         fill(client, 'x' * 500)
-        assert 7 <= count_commits(client) <= 10
+        assert count_commits(client) == 11
 
 
 def test_workers_drain_a_database_far_above_its_quota() -> None:
     with running(GROUPS='1') as cluster:
         client = connect(cluster.nodes[0], 3)
         client.cmd('QUEUE.PUBLISHBATCH', 'in', 40, *['x'] * 40)
-        for key, least in (('first', 7), ('second', 15)):
+        for key in ('first', 'second'):
             client.cmd('CONFIG', 'SET', 'maxmemory-db3', 0)
             client.cmd('SET', key, VALUE * 30)
             client.cmd('CONFIG', 'SET', 'maxmemory-db3', 1000)
-            assert least <= count_commits(client) <= least + 4
+            assert count_commits(client) == 11
         make_snapshots(speaker(cluster.nodes[0]), cluster.all, ['a'])
         for node in cluster.all:
             node.kill()
