@@ -7,6 +7,7 @@ from typing import Any
 from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from queue_help import ack, consume
 from resp import RespError
+from support.database_usage import add_worker
 from support.disks import MIB, give_small_disks, leave_free, send_all
 from support.programs import Process, javascript
 
@@ -155,9 +156,14 @@ def test_delayed_messages_count_against_a_quota() -> None:
         wait_for_refusal(greedy, 'SET', 'key', 'value')
 
 
+def start_worker(cluster: Cluster, command: list[str]) -> Process:
+    add_worker(cluster.nodes[0])
+    return Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)})
+
+
 def test_bullmq_drains_a_database_that_is_over_its_quota() -> None:
     command = javascript('bullmq_full_disk.mjs')
-    with tenants() as (cluster, client, _), Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)}) as program:
+    with tenants() as (cluster, client, _), start_worker(cluster, command) as program:
         wait_for('the jobs', lambda: 'prepared' in program.text() or program.child.poll() is not None, 60)
         client.cmd('SELECT', 0)
         client.cmd('SET', 'ballast', 'x' * 100000)
@@ -169,7 +175,7 @@ def test_bullmq_drains_a_database_that_is_over_its_quota() -> None:
 
 
 def test_bullmq_cleans_up_after_its_workers_are_refused() -> None:
-    command = javascript('bullmq_disk_allowance.mjs')
-    with tenants() as (cluster, _, _), Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)}) as program:
+    command = javascript('bullmq_disk_overdraft.mjs')
+    with tenants() as (cluster, _, _), start_worker(cluster, command) as program:
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
         assert program.child.poll() == 0, program.text()

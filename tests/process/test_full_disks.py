@@ -4,7 +4,8 @@ import os
 
 from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 from support.disks import MIB, ballast_of, fill, give_small_disks, leave_free, send_all, status, wait_for_redundancy, wait_until_it_leads_nothing
-from support.programs import Process, javascript, leader_of_database_0
+from support.programs import javascript, leader_of_database_0
+from test_disk_sharing import start_worker
 
 
 @contextlib.contextmanager
@@ -84,7 +85,7 @@ def test_a_script_that_leaves_no_room_for_a_snapshot_does_not_jam_the_cluster():
 
 def test_bullmq_counts_and_cleans_when_all_disks_are_full():
     command = javascript('bullmq_full_disk.mjs')
-    with cluster_on_small_disks() as cluster, Process(command, {'REDIS_PORT': str(cluster.followers()[0].resp)}) as program:
+    with cluster_on_small_disks() as cluster, start_worker(cluster, command) as program:
         wait_for('the jobs', lambda: 'prepared' in program.text() or program.child.poll() is not None, 60)
         fill(cluster.all)
         program.child.stdin.close()
@@ -94,7 +95,7 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
 
 def test_bullmq_frees_the_disks_that_its_jobs_have_filled():
     command = javascript('bullmq_fills_disk.mjs')
-    with cluster_on_small_disks() as cluster, Process(command, {'REDIS_PORT': str(cluster.nodes[0].resp)}) as program:
+    with cluster_on_small_disks() as cluster, start_worker(cluster, command) as program:
         wait_for('the program to end', lambda: program.child.poll() is not None, 120)
         assert program.child.poll() == 0
         cluster.wait_ready()

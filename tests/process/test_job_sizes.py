@@ -48,7 +48,7 @@ def test_stream_read_and_deleted():
 
 
 def test_script_in_full_memory():
-    check_finishes(job_sizes.script_in_full_memory(500))
+    check_finishes(job_sizes.script_in_full_memory(20))
 
 
 def test_bullmq_large_job():

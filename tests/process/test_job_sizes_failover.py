@@ -50,7 +50,7 @@ def test_stream_read_and_deleted():
 
 
 def test_script_in_full_memory():
-    check_failures(job_sizes.script_in_full_memory, 500)
+    check_failures(job_sizes.script_in_full_memory, 2)  # The results of ten times as many jobs must fit into the overdraft.
 
 
 def test_bullmq_large_job():

@@ -4,7 +4,10 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue } from 'bullmq';
 
-const queue = new Queue('jobs', { connection: { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) } });
+const address = { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) };
+const queue = new Queue('jobs', { connection: address });
+// Cleaning up begins with a write that a full Redis refuses, so it needs the user with the rule `worker`.
+const tool = new Queue('jobs', { connection: { ...address, username: 'jobs', password: 'secret' } });
 
 async function tryToAdd() {
   try {
@@ -23,7 +26,7 @@ for (let refusals = 0; refusals < 30;) {
 }
 assert.equal(await queue.getWaitingCount(), added);
 while (added > 0) {
-  added -= (await queue.clean(0, 100, 'wait')).length;
+  added -= (await tool.clean(0, 100, 'wait')).length;
 }
 console.log('cleaned');
 while (!await tryToAdd());

@@ -1,36 +1,40 @@
-// Adds jobs, prints "prepared", and waits for the end of its input, by which time the database must be full.
-// A worker that starts only then must run the jobs without an error, while a producer is refused.
-import assert from 'node:assert/strict';
+// Runs jobs in a database that fills up. README.md describes the output. With the argument "results", the jobs only
+// return their results. Otherwise they also log, report progress and ask for a rate limit.
 import { once } from 'node:events';
 import { Queue, Worker } from 'bullmq';
+import { fail, range, until } from './common.mjs';
 
-const JOBS = 100;
-const connection = { url: process.env.REDIS_URL };
-const queue = new Queue('jobs', { connection });
-await queue.addBulk(Array.from({ length: JOBS + 1 }, () => ({ name: 'job', data: 'x'.repeat(200) })));
-await queue.add('later', {}, { delay: 3_600_000 });
-console.log('prepared');
-await once(process.stdin.resume(), 'end');
+const options = { connection: { url: process.env.REDIS_URL }, prefix: 'shop' };
+const queue = new Queue('jobs', options);
+const first = process.env.ROUND === 'first';
 
-for (const options of [{}, { delay: 1000 }, { priority: 1 }, { jobId: 'custom' }]) {
-  await assert.rejects(queue.add('job', {}, options), /OOM|FULL/);
+async function run(job) {
+  const number = job.data;
+  if (number === 0 && first) {
+    console.log('holding');
+    await once(process.stdin.resume(), 'end');
+  }
+  if (process.argv[2] !== 'results') {
+    if (number % 3 === 1) await job.log('halfway');
+    if (number % 3 === 2) await job.updateProgress(50);
+    if (number % 12 === 9 && job.attemptsStarted === 1) {
+      await queue.rateLimit(1);
+      throw Worker.RateLimitError();
+    }
+  }
+  return 'x'.repeat(Number(process.env.RESULT_BYTES));
 }
-assert.equal((await queue.clean(0, 0, 'failed')).length, 0);
-assert.equal((await queue.clean(0, 1, 'wait')).length, 1);
 
-const worker = new Worker('jobs', async (job, token) => {
-  await job.updateProgress(50);
-  await job.updateData({ step: 2, input: job.data });
-  await job.log('halfway');
-  assert.equal(await job.extendLock(token, 600_000), 1);
-}, { connection, concurrency: 10 });
-await new Promise((resolve, reject) => {
-  let completed = 0;
-  worker.on('error', reject).on('failed', (_, error) => reject(error));
-  worker.on('completed', () => ++completed === JOBS && resolve());
-});
-await assert.rejects(queue.add('job', {}), /OOM|FULL/);
-await queue.pause();
-assert.equal((await queue.clean(0, 0, 'completed')).length, JOBS);
-await queue.obliterate();
-process.exit(0);
+if (first) {
+  await queue.addBulk(range(Number(process.env.JOBS)).map((data) => ({ name: 'job', data })));
+} else {
+  // The last worker's locks expire at once, so that this one finds its jobs stalled.
+  for (const job of await queue.getActive()) await (await queue.getBackend().client).del(`shop:jobs:${job.id}:lock`);
+}
+const limiter = { max: 1000, duration: 1 };
+const worker = new Worker('jobs', run, { ...options, limiter, lockDuration: 600_000, skipStalledCheck: first, stalledInterval: 50 });
+worker.on('error', fail);
+await until(async () => await queue.getJobCountByTypes('wait', 'active', 'delayed') === 0);
+for (const job of await queue.getCompleted()) console.log(`finished ${job.data}`);
+for (const job of await queue.getFailed()) console.log(`failed ${job.data}`);
+process.stdout.write('idle\n', () => process.exit(0));

@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Queue, Worker } from 'bullmq';
 
-const connection = { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) };
-const queue = new Queue('jobs', { connection });
+const address = { host: '127.0.0.1', port: Number(process.env.REDIS_PORT) };
+const connection = { ...address, username: 'jobs', password: 'secret' }; // This user has the rule `worker`.
+const queue = new Queue('jobs', { connection: address });
 const worker = new Worker('jobs', null, { connection, lockDuration: 600_000 });
 const add = (count, opts) => queue.addBulk(Array.from({ length: count }, () => ({ name: 'job', data: 'x'.repeat(500), opts })));
 
