@@ -64,8 +64,6 @@ bool disk_job_event(const struct store_job *j, struct event *out)
         j->kind == JOB_BACKLOG_READ) {
         out->data = buf_slice(&j->data);
     }
-    if (j->kind == JOB_LOG_READ) {
-        out->value = j->max;
-    }
+    out->value = j->kind == JOB_LOG_READ ? j->max : j->stored_bytes;
     return out->type != 0;
 }

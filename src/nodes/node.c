@@ -420,7 +420,10 @@ static void node_dispatch(struct node *n, struct event *ev)
         node_space(n, ev->value);
         break;
     case EV_STORE_REACH: node_store_reach(n, (enum store_reach)ev->value, ev->text); break;
-    case EV_SNAP_WRITTEN: n->faults->snapshot_written(n, g, ev); break;
+    case EV_SNAP_WRITTEN:
+        g->space.stored_bytes_next = ev->value;
+        n->faults->snapshot_written(n, g, ev);
+        break;
     case EV_SNAP_RAW: snapshot_raw(n, g, ev); break;
     case EV_LOG_READ:
     case EV_SNAP_READ: n->faults->catch_up_read(n, g, ev); break;

@@ -44,7 +44,7 @@ enum event_type {
     EV_LOG_DONE,         /* seq: every EF_LOG up to seq is durable; value = microseconds of the flush, offset = size of the log's files, index = bytes free on the disk, blocks = as in struct store_state */
     EV_LOG_SPACE,        /* value = 1: room only for what gives room back, 2: none in the log, 0: there is room again; offset, index as above;
                           * last = store_state.log_ends */
-    EV_SNAP_WRITTEN,     /* group, index, seq, last, ok: of each EF_SNAP_WRITE; with last all of it is durable */
+    EV_SNAP_WRITTEN,     /* group, index, seq, last, ok: of each EF_SNAP_WRITE; with last all of it is durable; value: store_job.stored_bytes */
     EV_SNAP_RAW,         /* group, index, offset, data, last, ok: answer to EF_SNAP_READ_RAW; peer echoed */
     EV_LOG_READ,         /* group, index, data = run of entries, value = how many, ok: answer to EF_LOG_READ; peer echoed */
     EV_BACKLOG_WRITTEN,  /* group, index = file, offset, ok: answer to EF_BACKLOG_WRITE (written, not synced) */

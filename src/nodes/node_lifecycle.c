@@ -46,7 +46,7 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     g->snapshot_index = sg->snapshot_index;
     g->recover_run = sg;
     g->hosted = true;
-    space_recovered(g, sg->log_bytes);
+    space_recovered(g, sg->log_bytes, sg->snapshot_bytes);
     group_host_machines(n, g);
 }
 

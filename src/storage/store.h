@@ -64,6 +64,7 @@ struct store_group {            /* what recovery found of one group */
     uint64_t commit;
     uint64_t snapshot_index;    /* newest whole snapshot, 0: none */
     uint64_t snapshot_term;
+    uint64_t snapshot_bytes;    /* as store_table.snapshot_bytes returns it */
     uint64_t first_index;       /* entries [first_index, first_index + n_entries). Those between the snapshot and first_index are committed, and left
                                  * to be read by store_log_replay */
     uint32_t n_entries;
@@ -151,6 +152,8 @@ struct store_table {
     /* Upkeep side: snapshots, one newest per group. Pieces are written in order; last makes it durable, and only then is it the newest. Bad or missing
      * bytes answer CORRUPT. */
     enum store_status (*snapshot_write)(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset, slice_t piece, bool last);
+    /* Returns the space that the group's newest snapshot takes after compression, without its backlog files. */
+    uint64_t (*snapshot_bytes)(struct store *s, uint32_t group);
     /* Names the backlog files that the snapshot of this index needs, as pairs (u64 number, u64 bytes > 0) with ascending numbers, before its first write. They
      * are durable when it is, travel with it (read_raw, write_raw), and stay as long as it is the newest; snapshot_load does not deliver them.
      * CORRUPT: there are too many; that snapshot will be refused. One of them is missing or shorter than named when the snapshot is complete: its

@@ -69,4 +69,5 @@ static enum store_status run(struct store *s, struct store_job *j)
 void store_job_run(struct store *s, struct store_job *j)
 {
     j->status = run(s, j);
+    j->stored_bytes = j->kind == JOB_SNAPSHOT_WRITE ? s->table->snapshot_bytes(s, j->group) : 0;
 }

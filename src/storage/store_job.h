@@ -42,6 +42,7 @@ struct store_job {
      * replaces them with its result. */
     struct buf data;
     enum store_status status;
+    uint64_t stored_bytes; /* JOB_SNAPSHOT_WRITE sets it to the stored size of the group's newest snapshot. */
     /* The remaining fields belong to the submitter; store_job_run does not use them. */
     uint64_t seq;
     node_id_t peer;

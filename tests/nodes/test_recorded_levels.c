@@ -280,6 +280,109 @@ static void test_a_pipeline_that_waited_for_its_topic_is_stopped_too(void **stat
     four_stop(f);
 }
 
+static void test_only_the_disk_can_be_overdrawn(void **state)
+{
+    (void)state;
+    for (size_t at = 0; at < sizeof(struct tenant_levels); at++) {
+        struct tenant_levels levels = {0}, out;
+        uint8_t *level = (uint8_t *)&levels + at;
+        slice_t bytes = slice_of(&levels, sizeof levels);
+        *level = LEVEL_OVERDRAWN;
+        assert_false(levels_decode(bytes, FEATURE_OVERDRAFT - 1, &out));
+        assert_int_equal(levels_decode(bytes, FEATURE_OVERDRAFT, &out), memchr(levels.disk, *level, DATABASES) != NULL);
+        *level = LEVEL_OVERDRAWN + 1;
+        assert_false(levels_decode(bytes, FEATURE_OVERDRAFT, &out));
+    }
+}
+
+/* Locks count against a disk quota, but no level of the disk refuses them. They can thus use up an overdraft. */
+static void check_disk_levels(struct four *f, enum tenant_level after_half, enum tenant_level after_all)
+{
+    enum { META_BYTES = 1000, OVERDRAFT_BYTES = 1024 * 1024, MARGIN_BYTES = 64 * 1024 };
+    const struct tenant_usage *usage = &four_node(f, HONEST)->tenants.of[RESOURCE_DISK][0];
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1"), NULL);
+    four_run(f, 500);
+    const struct {
+        uint64_t drawn;
+        enum tenant_level level;
+    } steps[] = {{OVERDRAFT_BYTES / 2 - MARGIN_BYTES, LEVEL_FULL},
+                 {OVERDRAFT_BYTES / 2 + MARGIN_BYTES, after_half},
+                 {OVERDRAFT_BYTES - MARGIN_BYTES, after_half},
+                 {OVERDRAFT_BYTES + MARGIN_BYTES, after_all}};
+    uint64_t full_bytes = usage->used;
+    for (unsigned step = 0, locks = 0; step < sizeof steps / sizeof *steps; step++) {
+        while (usage->used < full_bytes + steps[step].drawn) {
+            for (int i = 0; i < 32; i++) {
+                char command[META_BYTES + 100];
+                snprintf(command, sizeof command, "LOCK.ACQUIRE p%u EXCLUSIVE OWNER ann TTL 600000 META %0*d", locks++,
+                         META_BYTES, 0);
+                four_send(f, HONEST, 0, command);
+            }
+            four_run(f, 20);
+            assert_reply(four_take(f, HONEST, 0), NULL);
+        }
+        four_run(f, 300);
+        for (int n = 0; n < FOUR; n++) {
+            assert_int_equal(recorded_levels(group_at(f, n))->disk[0], steps[step].level);
+        }
+    }
+    assert_write(f, HONEST, RESOURCE_DISK, "-FULL");
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 0"), NULL);
+    four_run(f, 500);
+    assert_write(f, HONEST, RESOURCE_DISK, NULL);
+    four_stop(f);
+}
+
+static void configure_unchecked(int n, struct node_options *options)
+{
+    configure(n, options);
+    options->sim_checks = false;
+}
+
+static void configure_without_overdraft(int n, struct node_options *options)
+{
+    configure_unchecked(n, options);
+    options->version_max = FEATURE_OVERDRAFT - 1;
+}
+
+static void test_the_disk_records_each_half_of_the_overdraft(void **state)
+{
+    (void)state;
+    check_disk_levels(with_data(four_start_raft_with(configure_unchecked)), LEVEL_HALF_DRAWN, LEVEL_OVERDRAWN);
+    check_disk_levels(with_data(four_start_with(configure_unchecked)), LEVEL_HALF_DRAWN, LEVEL_OVERDRAWN);
+    check_disk_levels(with_data(four_start_raft_with(configure_without_overdraft)), LEVEL_FULL, LEVEL_EXHAUSTED);
+}
+
+/* One command of delayed messages takes its database past the setting and the whole reserve. */
+static void test_an_overshoot_stops_no_neighbour(void **state)
+{
+    (void)state;
+    enum { BUDGET_BYTES = 128 * 1024, MESSAGES = 1000, GREEDY = 1 };
+    struct four *f = with_data(four_start_raft_with(configure_unchecked));
+    const struct tenant_usage *usage = four_node(f, HONEST)->tenants.of[RESOURCE_QUEUES];
+    for (int n = 0; n < FOUR; n++) {
+        four_node(f, n)->opt.queue_memory_bytes = BUDGET_BYTES;
+    }
+    assert_reply(four_ask(f, HONEST, GREEDY, "SELECT 1"), NULL);
+    struct buf command = {0};
+    buf_printf(&command, "QUEUE.PUBLISHBATCH hooks %d", MESSAGES);
+    for (int i = 0; i < MESSAGES; i++) {
+        buf_append_str(&command, " x");
+    }
+    buf_printf(&command, " DELAY 3600000%c", '\0');
+    assert_reply(four_ask(f, HONEST, GREEDY, "QUEUE.CREATE hooks PARTITIONS 1"), NULL);
+    for (int i = 0; i < 4; i++) {
+        four_send(f, HONEST, GREEDY, (const char *)command.ptr);
+    }
+    four_run(f, 1500);
+    four_take(f, HONEST, GREEDY);
+    assert_true(usage[1].used > BUDGET_BYTES + BUDGET_BYTES / 16 && usage[0].used > BUDGET_BYTES / 256);
+    assert_reply(four_ask(f, HONEST, GREEDY, "QUEUE.PUBLISH hooks x"), "-OOM");
+    assert_write(f, HONEST, RESOURCE_QUEUES, NULL);
+    buf_fini(&command);
+    four_stop(f);
+}
+
 static void configure_released(int n, struct node_options *options)
 {
     configure(n, options);
@@ -320,6 +423,9 @@ int main(void)
         cmocka_unit_test(test_a_snapshot_keeps_the_levels),
         cmocka_unit_test(test_a_fast_client_overshoots_by_one_round_trip),
         cmocka_unit_test(test_a_pipeline_that_waited_for_its_topic_is_stopped_too),
+        cmocka_unit_test(test_only_the_disk_can_be_overdrawn),
+        cmocka_unit_test(test_the_disk_records_each_half_of_the_overdraft),
+        cmocka_unit_test(test_an_overshoot_stops_no_neighbour),
         cmocka_unit_test(test_an_upgrade_replaces_the_common_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

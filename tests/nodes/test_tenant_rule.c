@@ -85,6 +85,74 @@ static void test_refusals_follow_size_and_bound_the_total(void **state)
     }
 }
 
+/* Lets a database grow in small steps until it is full, and returns its size. */
+static uint64_t grow_until_full(struct tenant_table *t, enum tenant_resource resource, uint64_t *used, uint32_t db)
+{
+    for (;; used[db] += 100) {
+        tenants_update(t, resource, tenant_memory_budget(LIMIT, used), used);
+        if (t->of[resource][db].level == LEVEL_FULL) {
+            return used[db];
+        }
+    }
+}
+
+/* Returns how large a neighbour gets after the largest database has exceeded its limit by `overshoot`. */
+static uint64_t room_of_neighbour(enum tenant_resource resource, uint64_t overshoot)
+{
+    struct tenant_table table = {.disk_overshoot_max = RESERVE / 2};
+    uint64_t used[DATABASES] = {0, LIMIT / 8};
+    grow_until_full(&table, resource, used, 2);
+    used[2] += overshoot;
+    uint64_t room = grow_until_full(&table, resource, used, 1) - LIMIT / 8;
+    assert_int_equal(table.of[resource][2].level, LEVEL_FULL);
+    return room;
+}
+
+static void test_an_overshoot_takes_no_room_from_a_neighbour(void **state)
+{
+    (void)state;
+    for (enum tenant_resource resource = RESOURCE_QUEUES; resource <= RESOURCE_DISK; resource++) {
+        uint64_t undisturbed = room_of_neighbour(resource, 0);
+        assert_in_range(undisturbed, RESERVE / 2, RESERVE);
+        assert_in_range(room_of_neighbour(resource, RESERVE / 2), undisturbed, RESERVE);
+    }
+    assert_in_range(room_of_neighbour(RESOURCE_QUEUES, LIMIT), RESERVE / 2, RESERVE);
+    assert_in_range(room_of_neighbour(RESOURCE_LOCKS, LIMIT), RESERVE / 2, RESERVE);
+    assert_int_equal(room_of_neighbour(RESOURCE_DISK, 2 * RESERVE), 0); /* The disk really lacks the room. */
+}
+
+static void test_a_restart_finds_the_overshoot_again(void **state)
+{
+    (void)state;
+    struct tenant_table table = {0};
+    uint64_t used[DATABASES] = {LIMIT / 8, 2 * LIMIT};
+    tenants_update(&table, RESOURCE_QUEUES, tenant_memory_budget(LIMIT, used), used);
+    assert_int_equal(table.of[RESOURCE_QUEUES][0].level, LEVEL_AMPLE);
+    assert_int_equal(table.of[RESOURCE_QUEUES][1].level, LEVEL_FULL);
+}
+
+/* Databases grow and shrink at random. Each growth may pass the limit, but a full database adds nothing. */
+static void test_the_total_exceeds_its_bound_only_by_the_overshoots(void **state)
+{
+    (void)state;
+    enum { IN_FLIGHT = RESERVE, ACTIVE = 4 };
+    struct prng prng;
+    prng_init(&prng, 1);
+    struct tenant_table table = {0};
+    uint64_t used[DATABASES] = {0};
+    for (uint32_t step = 0; step < 20000; step++) {
+        struct tenant_budget b = tenant_memory_budget(LIMIT, used);
+        tenants_update(&table, RESOURCE_QUEUES, b, used);
+        assert_true(b.total < LIMIT + LIMIT / 8 + ACTIVE * IN_FLIGHT);
+        uint32_t db = (uint32_t)prng_below(&prng, ACTIVE);
+        if (prng_below(&prng, 50) == 0) {
+            used[db] = prng_below(&prng, used[db] + 1);
+        } else if (table.of[RESOURCE_QUEUES][db].level != LEVEL_FULL) {
+            used[db] += prng_below(&prng, IN_FLIGHT);
+        }
+    }
+}
+
 static void test_a_refusal_is_named_and_counted(void **state)
 {
     (void)state;
@@ -105,6 +173,9 @@ int main(void)
         cmocka_unit_test(test_only_a_quota_refuses_a_tiny_database),
         cmocka_unit_test(test_huge_limits_do_not_overflow),
         cmocka_unit_test(test_refusals_follow_size_and_bound_the_total),
+        cmocka_unit_test(test_an_overshoot_takes_no_room_from_a_neighbour),
+        cmocka_unit_test(test_a_restart_finds_the_overshoot_again),
+        cmocka_unit_test(test_the_total_exceeds_its_bound_only_by_the_overshoots),
         cmocka_unit_test(test_a_refusal_is_named_and_counted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -120,6 +120,8 @@ FULL_ONLY = [
     'test_full_job_queues.test_laravel',
     'test_draining.test_only_scripts_that_store_nothing_run_without_an_overdraft',
     'test_draining.test_the_log_reports_a_recovery',
+    'test_disk_compression.test_keys_may_exceed_the_disk_until_they_stop_compressing',
+    'test_disk_compression.test_what_fitted_at_version_10_fits_after_the_upgrade',
     'test_disk_sharing.test_an_unconsumed_topic_stops_only_its_database',
     'test_disk_sharing.test_growing_keys_stop_only_their_database',
     'test_disk_sharing.test_bullmq_drains_a_database_that_is_over_its_quota',

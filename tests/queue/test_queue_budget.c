@@ -53,7 +53,7 @@ static bool admits(enum settle_kind kind, struct receipt receipt, uint32_t times
         queue_txn_add(&all, buf_slice(&w.op));
     }
     bool is_valid = queue_sm_validate(w.sm, buf_slice(&all), &why);
-    assert_true(is_valid || memcmp(why.ptr, "-OOM", 4) == 0);
+    assert_true(is_valid || memcmp(why.ptr, "-OOM", 4) == 0 || memcmp(why.ptr, "-FULL", 5) == 0);
     buf_fini(&all);
     buf_fini(&why);
     return is_valid;
@@ -77,6 +77,24 @@ static void test_draining_is_bounded(void **state)
     world_ack(&w, "slow", w.got[0].receipt);
     assert_true(admits(SETTLE_ACK, receipt, 1, 0));
     assert_false(admits(SETTLE_ACK, receipt, 1, 5));
+}
+
+static void test_only_the_last_level_of_the_disk_stops_draining(void **state)
+{
+    (void)state;
+    world_open(&w, 1, &(struct topic_config){.partitions = 1}, 1);
+    world_pub(&w, 0, "job");
+    assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
+    struct receipt receipt = w.got[0].receipt;
+    for (uint32_t version = FEATURE_OVERDRAFT - 1; version <= FEATURE_OVERDRAFT; version++) {
+        queue_sm_set_version(w.sm, version);
+        uint8_t last = version < FEATURE_OVERDRAFT ? LEVEL_EXHAUSTED : LEVEL_OVERDRAWN;
+        for (uint8_t level = LEVEL_FULL; level <= last; level++) {
+            queue_sm_set_levels(w.sm, &(struct tenant_levels){.disk = {level}}, &w.out);
+            assert_int_equal(admits(SETTLE_ACK, receipt, 1, 0), level < last);
+            assert_false(admits(SETTLE_NACK, receipt, 1, 0));
+        }
+    }
 }
 
 static void test_failed_messages_stop_deliveries_only_in_an_exhausted_database(void **state)
@@ -176,6 +194,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_draining_is_bounded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_only_the_last_level_of_the_disk_stops_draining, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_failed_messages_stop_deliveries_only_in_an_exhausted_database, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_an_exhausted_database_gets_a_bounded_number_of_consumers, set_up,

@@ -219,6 +219,11 @@ static enum store_status toy_write(struct store *s, uint32_t group, uint64_t ind
     return STORE_OK;
 }
 
+static uint64_t toy_snapshot_bytes(struct store *s, uint32_t group)
+{
+    return of(s)->t->snapshots[group].bytes.len;
+}
+
 static enum store_status toy_attach(struct store *s, uint32_t group, uint64_t index, slice_t pairs)
 {
     (void)s, (void)group, (void)index;
@@ -293,6 +298,7 @@ const struct store_table toy_table = {
     .log_read = toy_log_read,
     .log_replay = toy_log_replay,
     .snapshot_write = toy_write,
+    .snapshot_bytes = toy_snapshot_bytes,
     .snapshot_attach = toy_attach,
     .snapshot_hold = toy_keep, /* It holds nothing, so a transfer starts over after each snapshot. */
     .snapshot_read_raw = toy_read_raw,

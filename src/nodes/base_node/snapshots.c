@@ -536,7 +536,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
     note_saved(n, g, g->changes);
-    g->space = (struct group_space){.state_bytes = g->space.state_bytes, .file_bytes = g->space.file_bytes};
+    g->space = (struct group_space){.state_bytes = g->space.state_bytes, .stored_bytes_next = g->space.stored_bytes_next, .file_bytes = g->space.file_bytes};
     space_restored(n, g, in->bytes);
     snapshot_free(g);
     g->snap.making = false;

@@ -16,7 +16,9 @@ enum {
     RESERVE_DIVISOR = 16,
     /* The shortest log has a current, a next and a recycled segment, and the low mark keeps room for two more. */
     FIXED_SEGMENTS = 5,
-    /* Draining may add this fraction of the reserve or of a quota. */
+    /* This fraction of the reserve is for what full databases hold beyond their limits, and the rest for the others. */
+    OVERSHOOT_DIVISOR = 2,
+    /* Draining may add at most this fraction of the reserve, and before FEATURE_OVERDRAFT of a quota. */
     ALLOWANCE_DIVISOR = 8,
     QUOTA_ALLOWANCE_BYTES_MIN = 1024 * 1024,
     /* Large writes need this long to fill the room above the reserve, and the reserve, at their current pace. */
@@ -29,27 +31,53 @@ enum {
 
 static const uint64_t RESERVE_BYTES_MAX = UINT64_C(2) << 30;
 
-/* Returns the budget as it would be after a snapshot of every group, so that the length of the log refuses nobody. Its
- * limit and reserve add up to the low mark. It has no limit if the disk's size is unknown, or too small to share. */
-static struct tenant_budget disk_budget(const struct node *n)
+/* The disk as it would be after a snapshot of every group, so that the length of the log refuses nobody. */
+struct forecast {
+    /* Its total assumes that nothing compresses which has been added since the newest snapshots. Its limit and reserve
+     * add up to the low mark. It has no limit if the disk's size is unknown, or too small to share. */
+    struct tenant_budget budget;
+    uint64_t written;  /* the share of that total which the present files account for */
+    uint64_t growth;   /* what has been added to all groups since their newest snapshots */
+    uint64_t hidden;   /* what the total lacks if the log has overwritten data with data that does not compress */
+    bool has_failures; /* The last snapshot of a group could not be written. */
+};
+
+/* Also updates snapshot_disk.reserve. */
+static struct forecast forecast_disk(struct node *n)
 {
-    uint64_t size = n->disk.usable + n->disk.files;
-    if (n->cluster_version < FEATURE_TENANTS || n->disk.usable == 0 || size < (FIXED_SEGMENTS + 1) * n->disk.segment) {
-        return (struct tenant_budget){0};
-    }
-    struct tenant_budget b = {.reserve = MIN(size / RESERVE_DIVISOR, RESERVE_BYTES_MAX), .total = n->disk.files};
-    uint64_t largest = 0;
+    uint64_t size = n->disk.usable + n->disk.files, largest_file = 0, saved = 0;
+    struct forecast f = {.budget.reserve = MIN(size / RESERVE_DIVISOR, RESERVE_BYTES_MAX), .written = n->disk.files};
+    n->disk.reserve = 0;
     for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         if (g->hosted && !g->state_released) {
-            const struct group_space *s = &g->space;
-            uint64_t next = s->state_estimate != 0 ? s->state_bytes + s->grown_bytes : space_estimate_state(g);
-            largest = MAX(largest, next);
-            b.total += next + queue_log_young_bytes(queue_machine(g)->log);
+            uint64_t growth = space_growth_bytes(g);
+            n->disk.reserve = MAX(n->disk.reserve, g->space.stored_bytes + growth);
+            largest_file = MAX(largest_file, g->space.stored_bytes);
+            f.written += g->space.stored_bytes + queue_log_young_bytes(queue_machine(g)->log);
+            f.growth += growth;
+            saved += minus_or_zero(g->space.state_bytes, g->space.stored_bytes);
+            f.has_failures |= g->save_failed;
         }
     }
-    b.total += largest;
-    b.limit = size - FIXED_SEGMENTS * n->disk.segment - b.reserve;
-    return b;
+    if (n->disk.usable == 0 || size < (FIXED_SEGMENTS + 1) * n->disk.segment) {
+        return (struct forecast){0};
+    }
+    f.budget.total = f.written + f.growth + n->disk.reserve;
+    f.budget.limit = size - FIXED_SEGMENTS * n->disk.segment - f.budget.reserve;
+    f.written += largest_file;
+    f.hidden = 2 * MIN(saved, minus_or_zero(space_pinned_log_bytes(n), f.growth));
+    return f;
+}
+
+/* Only a snapshot shows how well new data compresses, so snapshots are due once the growth would take half of the room.
+ * If the growth outruns them, and the files still leave room, writes wait for them instead of being refused. */
+static void measure_growth(struct node *n, const struct forecast *f)
+{
+    const struct tenant_budget *b = &f->budget;
+    bool is_due = b->limit != 0 && f->growth > MAX(minus_or_zero(b->limit + b->reserve, b->total), b->reserve / 2) / 2;
+    n->disk_sharing.snapshot_growth_bytes = is_due ? f->growth / n->opt.groups : 0;
+    n->disk.is_undecided = n->cluster_version >= FEATURE_TENANTS && !f->has_failures &&
+                           b->total + f->hidden >= b->limit && f->written + b->reserve < b->limit;
 }
 
 struct chunk_counts {
@@ -102,14 +130,20 @@ static enum tenant_level choose_level(struct node *n, uint32_t db, uint32_t refu
         return s->lacks_chunks >> db & 1 ? LEVEL_SCARCE : LEVEL_AMPLE;
     }
     uint64_t of_disk = reserve != 0 ? reserve / ALLOWANCE_DIVISOR : UINT64_MAX;
+    uint64_t drawn = minus_or_zero(u->used, s->full_at_bytes[db]);
+    if (n->cluster_version >= FEATURE_OVERDRAFT) {
+        uint64_t overdraft = MIN(of_disk, tenant_overdraft(s->full_at_bytes[db]));
+        return drawn > overdraft ? LEVEL_OVERDRAWN : drawn > overdraft / 2 ? LEVEL_HALF_DRAWN : LEVEL_FULL;
+    }
     uint64_t of_quota = u->quota != 0 ? MAX(u->quota / ALLOWANCE_DIVISOR, QUOTA_ALLOWANCE_BYTES_MIN) : UINT64_MAX;
-    return minus_or_zero(u->used, s->full_at_bytes[db]) > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
+    return drawn > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
 }
 
 /* Keeps the log, and the writes that are admitted before a refusal takes effect, from crossing the reserve. */
-static void protect_reserve(struct node *n, struct tenant_budget b)
+static void protect_reserve(struct node *n, const struct forecast *f)
 {
-    uint64_t room = minus_or_zero(b.limit + b.reserve, b.total);
+    struct tenant_budget b = f->budget;
+    uint64_t room = minus_or_zero(b.limit + b.reserve, b.total + f->hidden);
     n->disk.slack = MAX(room, b.reserve / 4);
     uint64_t pace = minus_or_zero(room, b.reserve) / FILL_ROOM_MS + n->disk.slack / FILL_RESERVE_MS;
     /* If snapshots fall behind, writes slow down before the log needs a segment for which there is no room. */
@@ -123,7 +157,11 @@ static void protect_reserve(struct node *n, struct tenant_budget b)
 
 void disk_sharing_measure(struct node *n)
 {
-    struct tenant_budget b = disk_budget(n);
+    struct forecast f = forecast_disk(n);
+    measure_growth(n, &f);
+    f = n->cluster_version >= FEATURE_TENANTS ? f : (struct forecast){0};
+    struct tenant_budget b = f.budget;
+    b.total = n->disk.is_undecided ? f.written : b.total;
     uint64_t used[DATABASES] = {0};
     struct queue_usage queues[DATABASES] = {0};
     uint32_t refusing_groups[DATABASES] = {0};
@@ -149,17 +187,21 @@ void disk_sharing_measure(struct node *n)
     /* A small database must not become the largest while the files of a deleted backlog still take the room. */
     b.largest = MAX(b.largest, MAX(deleted / 2, b.reserve));
     /* Compression can make a database larger than the total. Raising both sides of the rule does not change it. */
-    b.total += b.largest;
+    uint64_t hidden = n->disk.is_undecided ? 0 : f.hidden;
+    b.total += b.largest + hidden;
     b.limit += b.limit != 0 ? b.largest : 0;
+    n->tenants.disk_overshoot_max = b.reserve / OVERSHOOT_DIVISOR;
+    /* The hidden bytes are added to the reserve too, so they count against a database in proportion to its size. */
+    b.reserve = b.reserve - n->tenants.disk_overshoot_max + hidden;
     tenants_update(&n->tenants, RESOURCE_DISK, b, used);
     bool is_agreed = true;
     n->disk_sharing.refused = 0;
     for (uint32_t db = 0; db < DATABASES; db++) {
-        enum tenant_level level = choose_level(n, db, refusing_groups[db], b.reserve);
+        enum tenant_level level = choose_level(n, db, refusing_groups[db], f.budget.reserve);
         n->tenants.of[RESOURCE_DISK][db].level = level;
         n->disk_sharing.refused |= (uint32_t)(refusing_groups[db] > 0) << db;
         is_agreed &= level < LEVEL_FULL || refusing_groups[db] > 0;
     }
     n->disk_sharing.agreed_ms = is_agreed ? n->now_ms : n->disk_sharing.agreed_ms;
-    protect_reserve(n, b);
+    protect_reserve(n, &f);
 }

@@ -124,6 +124,11 @@ static void take_proposed_keys(struct buf *proposed, const struct applied_op *e,
     buf_fini(proposed);
 }
 
+static uint64_t key_bytes(const struct node_group *g)
+{
+    return service_by_id(SERVICE_CACHE)->machine->snapshot_bytes(g->machine[SERVICE_CACHE]);
+}
+
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct received_batch in;
@@ -142,6 +147,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         group_send_result(n, g, b.req, slice_of(stored, sizeof stored));
         return;
     }
+    uint64_t counted = key_bytes(g) + e->op.len;
     struct node_execution run;
     struct execution *x = node_execution_open_entry(&run, n, g, e);
     struct buf reply = {0}, declared = {0};
@@ -152,6 +158,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
         buf_clear(&reply); /* The same request comes again when the session is registered, and must be applied then. */
     }
     batch_end(x, &in, is_new ? buf_slice(&reply) : SLICE_NONE, unregistered);
+    uint64_t stored = key_bytes(g); /* A short command such as COPY can store much more than its entry's size. */
+    n->tenants.unmeasured_bytes += stored > counted ? stored - counted : 0;
     if (x->attached != NULL) {
         waiters_pops_executed(n, attached_pops_executed(x->attached));
         attached_pops_free(x->attached);

@@ -82,10 +82,8 @@ static void write_if_needed(struct node *n, const struct node_group *g)
  * fit, because it is what frees the emptied file. */
 static uint64_t spare_bytes(const struct node *n, const struct node_group *g)
 {
-    uint64_t reserve = LOG_RESERVE_BYTES;
+    uint64_t reserve = LOG_RESERVE_BYTES + n->disk.reserve;
     for (const struct node_group *other = n->groups; other < n->groups + n->opt.groups; other++) {
-        uint64_t needed = LOG_RESERVE_BYTES + other->space.state_bytes + other->space.grown_bytes;
-        reserve = needed > reserve ? needed : reserve;
         bool precedes = other < g || !queue_log_is_emptying(queue_machine(g)->log);
         if (precedes && queue_machine(other) != NULL && queue_log_is_emptying(queue_machine(other)->log)) {
             return 0;

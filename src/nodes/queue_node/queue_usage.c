@@ -84,7 +84,7 @@ bool creation_must_wait(struct node *n, struct node_group *g, slice_t op)
             n->now_ms < q->creating[db].last_ms + n->opt.request_timeout_ms ? q->creating[db].bytes : 0;
         proposed += q->creating[db].bytes;
     }
-    struct tenant_budget budget = measure(n, used);
+    struct tenant_budget budget = tenants_budget_for(&n->tenants, RESOURCE_QUEUES, measure(n, used), c.database);
     uint64_t limit = tenant_limit(budget, used[c.database], n->tenants.of[RESOURCE_QUEUES][c.database].quota);
     uint64_t divisor = consensus_is_bft(n->opt.protocol) ? PBFT_ROOM_DIVISOR : RAFT_ROOM_DIVISOR;
     bool has_room = used[c.database] < limit &&

@@ -97,6 +97,11 @@ static enum store_status write_snapshot(struct store *s, uint32_t group, uint64_
     return snapshot_write(upkeep_of(s), group, index, term, offset, piece, last);
 }
 
+static uint64_t newest_snapshot_bytes(struct store *s, uint32_t group)
+{
+    return upkeep_of(s)->snapshots[group].bytes;
+}
+
 static enum store_status attach(struct store *s, uint32_t group, uint64_t index, slice_t pairs)
 {
     return snapshot_attach(upkeep_of(s), group, index, pairs);
@@ -164,6 +169,7 @@ const struct store_table embedded_table = {
     .log_read = read_log,
     .log_replay = replay,
     .snapshot_write = write_snapshot,
+    .snapshot_bytes = newest_snapshot_bytes,
     .snapshot_attach = attach,
     .snapshot_hold = hold,
     .snapshot_read_raw = read_raw,

@@ -436,7 +436,7 @@ static void hand_over(struct opening *o, struct store_recovery *out)
         syn_assert(r->count <= UINT32_MAX);
         out->groups[g] = (struct store_group){
             .exists = r->exists, .term = r->term, .vote = r->vote, .commit = r->commit,
-            .snapshot_index = n->index, .snapshot_term = n->term,
+            .snapshot_index = n->index, .snapshot_term = n->term, .snapshot_bytes = n->bytes,
             .first_index = r->base + 1, .n_entries = (uint32_t)r->count, .run = r->run, .notes = r->notes,
             .log_bytes = log_bytes_behind(o->s, g, n->index)};
         r->run = r->notes = (struct buf){0};

@@ -6,13 +6,15 @@
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
+#include <stddef.h>
 #include <stdlib.h>
 
-bool levels_decode(slice_t bytes, struct tenant_levels *out)
+bool levels_decode(slice_t bytes, uint32_t cluster_version, struct tenant_levels *out)
 {
     bool ok = bytes.len == sizeof *out;
     for (size_t i = 0; ok && i < bytes.len; i++) {
-        ok = bytes.ptr[i] <= LEVEL_EXHAUSTED;
+        bool is_disk = i / DATABASES == offsetof(struct tenant_levels, disk) / DATABASES;
+        ok = bytes.ptr[i] <= (is_disk ? last_disk_level(cluster_version) : LEVEL_EXHAUSTED);
     }
     if (ok) {
         memcpy(out, bytes.ptr, sizeof *out);
@@ -24,7 +26,7 @@ struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint
 {
     struct tenant_levels out = {0};
     for (size_t at = 0; at < sizeof out && count >= needed; at++) {
-        uint32_t reached[LEVEL_EXHAUSTED + 1] = {0};
+        uint32_t reached[LEVEL_OVERDRAWN + 1] = {0};
         for (uint32_t i = 0; i < count; i++) {
             for (uint8_t level = ((const uint8_t *)&reports[i])[at]; level > LEVEL_AMPLE; level--) {
                 if (++reached[level] == needed) {
@@ -46,7 +48,8 @@ void levels_apply(struct node *n, struct node_group *g, const struct applied_op 
 {
     struct level_machine *m = g->machine[SERVICE_LEVELS];
     uint32_t slot = e->requester != 0 ? origin_slot(e->origin) : 0;
-    if (g->cluster_version < FEATURE_TENANTS || slot >= m->n_votes || !levels_decode(e->op, &m->votes[slot])) {
+    if (g->cluster_version < FEATURE_TENANTS || slot >= m->n_votes ||
+        !levels_decode(e->op, g->cluster_version, &m->votes[slot])) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
@@ -137,7 +140,7 @@ static bool restore_end(void *machine)
     struct reader r = reader_of(buf_slice(&m->snapshot));
     bool ok = true;
     for (uint32_t i = 0; ok && i < CONSENSUS_MEMBERS_MAX && reader_left(&r) > 0; i++) {
-        ok = levels_decode(reader_take(&r, sizeof m->votes[i]), &m->votes[i]);
+        ok = levels_decode(reader_take(&r, sizeof m->votes[i]), FEATURE_OVERDRAFT, &m->votes[i]);
     }
     drop_snapshot(m);
     count_votes(m);

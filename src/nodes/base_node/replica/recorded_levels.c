@@ -10,6 +10,8 @@
 #include "nodes/services.h"
 #include "utils/settings/quotas.h"
 
+#include <sys/param.h>
+
 enum { REPEAT_MS = 400, VALID_MS = 3000, STARTUP_MS = 1000, STEP_DIVISOR = 256, STEP_BYTES_MIN = 1024 };
 enum { DRAIN_DIVISOR = 32, DRAIN_BYTES_MIN = 64 * 1024, LOG_INTERVAL_MS = 5000 };
 
@@ -60,8 +62,9 @@ static enum tenant_level queue_level(struct node *n, uint32_t db)
         is_full = !g->hosted || g->leader == 0 || recorded_levels(g)->queues[db] >= LEVEL_FULL;
     }
     *start = !is_full ? 0 : *start != 0 ? *start : u->used;
-    bool is_exhausted = is_full && u->used >= *start + *start / DRAIN_DIVISOR && u->used >= *start + DRAIN_BYTES_MIN;
-    return is_exhausted ? LEVEL_EXHAUSTED : u->level;
+    uint64_t allowance = n->cluster_version >= FEATURE_OVERDRAFT ? tenant_overdraft(*start)
+                                                                 : MAX(*start / DRAIN_DIVISOR, DRAIN_BYTES_MIN);
+    return is_full && u->used >= *start + allowance ? LEVEL_EXHAUSTED : u->level;
 }
 
 static void measure(struct node *n, const struct quotas *quotas)
@@ -105,7 +108,7 @@ static void send_report(struct node *n)
 void levels_receive(struct node *n, const struct node_peer *from, struct reader *r)
 {
     struct level_report *report = &node_levels(n)->received[from - n->peers];
-    if (!levels_decode(reader_take(r, sizeof report->levels), &report->levels)) {
+    if (!levels_decode(reader_take(r, sizeof report->levels), n->cluster_version, &report->levels)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }

@@ -36,8 +36,9 @@ static inline bool levels_are_ample(const struct tenant_levels *levels)
 /* Returns, for each database and resource, the highest level that `needed` of the reports reach. */
 struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint32_t count, uint32_t needed);
 
-/* Reads the encoding of a struct tenant_levels. Returns false, and leaves `out` unchanged, if it is malformed. */
-bool levels_decode(slice_t bytes, struct tenant_levels *out);
+/* Reads the encoding of a struct tenant_levels. Returns false, and leaves `out` unchanged, if it is malformed or has a
+ * level that its resource lacks at this cluster version. */
+bool levels_decode(slice_t bytes, uint32_t cluster_version, struct tenant_levels *out);
 
 /* Implements service.apply. */
 void levels_apply(struct node *n, struct node_group *g, const struct applied_op *e);

@@ -87,6 +87,9 @@ bool full_disk_delays(struct node *n, slice_t payload)
 {
     enum { SHORT_BYTES = 1024, BURST_MS = 50, WAIT_MS_MAX = 3000 };
     struct disk_sharing *s = &n->disk_sharing;
+    if (n->disk.is_undecided && payload.ptr[0] == SERVICE_ENGINE) {
+        return true;
+    }
     if (payload.len <= SHORT_BYTES || payload.ptr[0] == SERVICE_LOCKS || s->pace_bytes_per_ms == 0) {
         return false;
     }

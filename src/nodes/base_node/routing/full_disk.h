@@ -23,7 +23,8 @@ uint64_t full_disk_lock_growth(struct node *n);
 enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum space_need need, uint64_t bytes);
 
 /* Counts a write against the pace at which the disk may fill. Returns true if it must wait instead, so that it cannot
- * cross the databases' reserve before a refusal takes effect. Short writes and locks never wait. */
+ * cross the databases' reserve before a refusal takes effect. Short writes and locks are exempt, but the
+ * engine's writes also wait while snapshot_disk.is_undecided, because a short command can store much. */
 bool full_disk_delays(struct node *n, slice_t payload);
 
 /* Appends the start of a FULL error. It names the group's replicas that are known to be full, or else its leader. */

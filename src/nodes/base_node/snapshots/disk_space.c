@@ -78,8 +78,9 @@ void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes)
     n->disk.log_max = n->cluster_version == CLUSTER_VERSION_FIRST ? n->disk.log_min : 0;
 }
 
-void space_recovered(struct node_group *g, uint64_t log_bytes)
+void space_recovered(struct node_group *g, uint64_t log_bytes, uint64_t stored_bytes)
 {
+    g->space.stored_bytes_next = stored_bytes;
     g->space.log_from = log_bytes > 0 ? LOG_START_OFFSET - log_bytes : 0;
 }
 
@@ -107,6 +108,7 @@ static void set_state(struct node *n, struct node_group *g, uint64_t bytes)
 {
     n->disk.state += bytes - g->space.state_bytes;
     g->space.state_bytes = bytes;
+    g->space.stored_bytes = g->space.stored_bytes_next;
 }
 
 static void set_files(struct node *n, struct node_group *g, uint64_t bytes)
@@ -117,6 +119,7 @@ static void set_files(struct node *n, struct node_group *g, uint64_t bytes)
 
 void space_ended(struct node *n, struct node_group *g)
 {
+    g->space.stored_bytes_next = g->space.state_estimate = 0;
     set_state(n, g, 0);
     set_grown(n, g, 0);
     set_files(n, g, 0);
@@ -177,13 +180,15 @@ uint64_t space_pinned_log_bytes(const struct node *n)
     return most;
 }
 
+uint64_t space_growth_bytes(const struct node_group *g)
+{
+    uint64_t estimate = space_estimate_state(g);
+    return estimate > g->space.state_estimate ? estimate - g->space.state_estimate : 0;
+}
+
 uint64_t space_headroom_bytes(const struct node *n)
 {
-    uint64_t reserve = 0;
-    for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
-        uint64_t next = g->space.state_bytes + g->space.grown_bytes;
-        reserve = next > reserve ? next : reserve;
-    }
+    uint64_t reserve = n->disk.reserve;
     if (n->space_low || n->disk.free_bytes < reserve + LOW_MARGIN_BYTES) {
         return 0;
     }
@@ -209,8 +214,10 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
                                  .work = g->space.replay_work};
     bool refills_ration = n->ration.log_bytes >= 2 * RATION_SNAPSHOT_BYTES && use.log >= RATION_SNAPSHOT_BYTES;
     bool makes_room = crowds_databases(n, use.dead) && use.dead >= use.state / DEAD_DIVISOR;
-    return n->now_ms >= g->space.retry_ms &&
-           (refills_ration || makes_room || snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
+    uint64_t growth = n->disk_sharing.snapshot_growth_bytes;
+    bool measures_growth = use.log != 0 && (n->disk.is_undecided || (growth != 0 && space_growth_bytes(g) >= growth));
+    return n->now_ms >= g->space.retry_ms && (refills_ration || makes_room || measures_growth ||
+                                              snapshot_is_due(&n->disk, &use) || processors_want_snapshot(n, g));
 }
 
 static bool is_writing_own_snapshot(const struct node_group *g)

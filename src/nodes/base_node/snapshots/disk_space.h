@@ -14,7 +14,9 @@ struct node_group;
 struct group_space {
     uint64_t log_from; /* The log position of the group's first entry that no snapshot covers; 0 if there is none. */
     uint64_t log_from_next;       /* The value that log_from gets when the snapshot in progress completes. */
-    uint64_t state_bytes;         /* The size of the newest snapshot. */
+    uint64_t state_bytes;         /* The size of the newest snapshot before compression. */
+    uint64_t stored_bytes;        /* The size of that snapshot's file. */
+    uint64_t stored_bytes_next;   /* The size of the store's newest file, which the group may not have adopted yet. */
     uint64_t state_estimate;      /* The estimated size of the state when the newest snapshot was started. */
     uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
     uint64_t grown_bytes;         /* How much larger a new snapshot would be, as last computed. */
@@ -44,6 +46,7 @@ struct disk_sharing {
     uint64_t full_at_bytes[DATABASES];   /* The use of a full database when its refusal took effect. */
     uint32_t refusing_groups[DATABASES]; /* The most groups that have refused it since it became full. */
     uint64_t agreed_ms;                  /* When the groups last refused every database that is full here. */
+    uint64_t snapshot_growth_bytes;      /* A group that has grown by this much needs a snapshot; 0 if none does. */
     uint64_t pace_bytes_per_ms;          /* How fast large writes are admitted; 0 if there is no limit. */
     uint64_t admitted_bytes, paced_ms;   /* What had been admitted ahead of that pace at that time. */
 };
@@ -55,8 +58,8 @@ void space_init(struct node *n);
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes);
 
 /* Records at startup that the group still needs the last `log_bytes` bytes of the log, because no snapshot covers its
- * entries there. */
-void space_recovered(struct node_group *g, uint64_t log_bytes);
+ * entries there, and that the file of its snapshot has `stored_bytes`. */
+void space_recovered(struct node_group *g, uint64_t log_bytes, uint64_t stored_bytes);
 
 /* Advances the log position for one write of `bytes` bytes of records. */
 void space_logged(struct node *n, uint64_t bytes);
@@ -88,6 +91,9 @@ void space_transfer_failed(const struct node *n, struct node_group *g);
 
 /* Returns an estimate of the size of the group's state in memory. */
 uint64_t space_estimate_state(const struct node_group *g);
+
+/* Returns by how much the group's state has grown since its newest snapshot, before compression. */
+uint64_t space_growth_bytes(const struct node_group *g);
 
 /* Returns the length of the log from the first entry that no snapshot covers. */
 uint64_t space_pinned_log_bytes(const struct node *n);

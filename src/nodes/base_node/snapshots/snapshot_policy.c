@@ -44,7 +44,8 @@ uint64_t snapshot_log_bound(const struct snapshot_disk *d)
  * One that needs much more would never catch up. */
 bool snapshot_log_may_grow(const struct snapshot_disk *d)
 {
-    return !d->low && d->log < d->free_bytes / 2 && (d->slack == 0 || d->log < d->segment + d->slack / 3) &&
+    return !d->low && !d->is_undecided && d->log < d->free_bytes / 2 &&
+           (d->slack == 0 || d->log < d->segment + d->slack / 3) &&
            d->log < HELD_LOG_MINIMUMS * d->log_min + HELD_DATA_COPIES * (next_state(d) + d->files);
 }
 

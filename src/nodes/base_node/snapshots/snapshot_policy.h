@@ -17,8 +17,10 @@ struct snapshot_disk {
     uint64_t free_bytes; /* The free disk space; UINT64_MAX if unknown. */
     uint64_t usable;     /* See store_state.usable_bytes. */
     uint64_t segment;    /* The size of a whole log segment. */
+    uint64_t reserve;    /* The largest file that a new snapshot would need, if its group's growth does not compress. */
     uint64_t slack;      /* What logs and obsolete data may take before the disk is low; 0 if that is not tracked. */
     bool low;            /* Space is so low that only writes that free space are accepted. */
+    bool is_undecided;   /* Only new snapshots can show whether the disk is full for a database, and writes wait. */
     uint32_t writer;     /* The group that last began a snapshot because it was due. */
 };
 

@@ -205,7 +205,7 @@ static bool validate_publish(const struct queue_sm *sm, struct reader r, struct 
             return false;
         }
         enum tenant_level disk_level = sm->levels.disk[t->database];
-        if (disk_level == LEVEL_EXHAUSTED ||
+        if (disk_level == last_disk_level(sm->cluster_version) ||
             (disk_level != LEVEL_AMPLE && !budget_exempts_message(sm, p, &it) && !drains(sm, d, t, false))) {
             budget_put_disk_refusal(why, t->database, disk_level);
             return false;
