@@ -143,6 +143,7 @@ struct upkeep_side {
     struct segment_file ready;    /* the next segment, until the log side takes it */
     uint64_t made;                /* the number of the last one that was made */
     bool have_spare;              /* a recycled segment waits as SPARE_NAME */
+    uint64_t spare_bytes;         /* Its size, which is less than segment_bytes for the first segments. */
     struct segment_sum gone;
     bool low;                     /* room_is_low answered so */
     uint64_t room, reserve;       /* as it saw them last */

@@ -8,7 +8,7 @@
 /* Measures the free space, the reserve, and what the log and the snapshots could use. */
 static void measure(struct upkeep_side *s)
 {
-    uint64_t largest = 0, written = 0, held = s->have_spare ? s->options.segment_bytes : 0, newest = 0;
+    uint64_t largest = 0, written = 0, held = s->have_spare ? s->spare_bytes : 0, newest = 0;
     for (const struct snapshot *n = s->snapshots; n < s->snapshots + s->options.groups; n++) {
         largest = n->bytes > largest ? n->bytes : largest;
         written += n->writer.fd >= 0 && !n->writer.raw ? n->writer.file_bytes : 0;

@@ -294,6 +294,7 @@ static enum store_status retire(struct upkeep_side *s, uint64_t number, uint64_t
         err = f->sync_dir(f->ctx);
     }
     err = err == 0 && recycle ? cut_spare(s, bytes) : err;
+    s->spare_bytes = !recycle ? s->spare_bytes : bytes < s->options.segment_bytes ? bytes : s->options.segment_bytes;
     s->have_spare = s->have_spare || (recycle && err == 0);
     return err == 0 ? STORE_OK : io_error(&s->error, false, "retire", name, err);
 }
