@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
@@ -214,7 +215,7 @@ static _Noreturn void supervise(const struct helper *h)
         for (struct signalfd_siginfo info; read(signals, &info, sizeof info) > 0;) {
             if (info.ssi_code == SI_QUEUE && (pid_t)info.ssi_pid == h->guard) {
                 resume_with_caller(h); /* Its SIGCONT must not undo a suspension that was requested later. */
-                forward(h, (int)info.ssi_signo, info.ssi_int != 0);
+                forward(h, abs(info.ssi_int), info.ssi_int < 0);
             } else if (info.ssi_code == SI_USER && s->command != 0 && (pid_t)info.ssi_pid == s->command &&
                        fds[0].fd >= 0) {
                 kill(h->caller, (int)info.ssi_signo); /* A script that signals $PPID means the caller. */
@@ -330,7 +331,9 @@ static int relay_signals(const struct helper *h, pid_t supervisor)
         }
         bool for_group = take_own_copy(number);
         if (!for_group || getpgid(h->shared->command) != getpgrp() || (number == SIGCONT && owes_resume)) {
-            sigqueue(supervisor, number, (union sigval){.sival_int = for_group});
+            /* The signal itself would be lost if the supervisor had a copy pending from before it left the group.
+             * A negative number stands for a signal to the group. */
+            sigqueue(supervisor, SIGRTMIN, (union sigval){.sival_int = for_group ? -number : number});
             owes_resume = signal_suspends(number) || (owes_resume && number != SIGCONT);
         } else if (number == SIGCONT) {
             kill(supervisor, SIGCONT); /* This wakes it, so that it resumes the other descendants at once. */
