@@ -136,6 +136,15 @@ def test_scripts_that_have_begun_share_the_overdraft() -> None:
         assert not db.store()
 
 
+def test_one_request_overshoots_by_at_most_script_memory() -> None:
+    with database(SCRIPT_MEMORY='32mb') as db:
+        db.lower()
+        assert 'SCRIPT_MEMORY' in expect_error('LIMIT', db.worker.cmd, 'SETRANGE', 'large', 40 * MIB, 'x')
+        script = "redis.call('DEL', 'lock') for i = 1, 100 do redis.call('SETRANGE', 'part' .. i, 1000000, 'x') end"
+        assert 'SCRIPT_MEMORY' in expect_error('ERR', db.producer.cmd, 'EVAL', script, 0)
+        assert 30 <= len(db.producer.cmd('KEYS', 'part*')) <= 35
+
+
 def test_the_overdraft_outlasts_a_restart() -> None:
     with database(GROUPS='1') as db:
         db.lower()

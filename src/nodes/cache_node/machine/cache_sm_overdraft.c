@@ -22,6 +22,12 @@ uint64_t cache_sm_overdrawn_bytes(const struct cache_sm *m, uint32_t database)
     return MIN(grown, MAX(cache_sm_quota_excess(m, database, 0), sm_shortage(m, 0)));
 }
 
+uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+{
+    uint64_t size = tenant_overdraft(m->overdrafts[OVERDRAFT_ROW][database]);
+    return MAX(cache_sm_overdrawn_bytes(m, database) + bytes, size) - size;
+}
+
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database)
 {
     uint64_t drawn = cache_sm_overdrawn_bytes(m, database);

@@ -1,11 +1,13 @@
 /* Implements memory_admission.h. */
 #include "nodes/replicated/engine/memory_admission.h"
 
+#include "nodes/cache_node/machine/cache_sm_overdraft.h"
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/cache_node/machine/memory_policy.h"
 #include "nodes/replicated/cluster_features.h"
 #include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/disk_admission.h"
+#include "nodes/replicated/engine/request_memory.h"
 
 #include <string.h>
 
@@ -74,8 +76,11 @@ unsigned memory_slack(const struct execution *x)
 
 bool memory_may_exceed(struct command_context *c, uint32_t database, uint64_t bytes)
 {
-    bool allowed = admission_rule_of(c->run->env.version)->memory_may_exceed(c, database, bytes);
-    return allowed ? command_charge(c, bytes * HELD_BYTE_WORK) : memory_refuse(c, database, bytes);
+    if (!admission_rule_of(c->run->env.version)->memory_may_exceed(c, database, bytes)) {
+        return memory_refuse(c, database, bytes);
+    }
+    return command_charge(c, bytes * HELD_BYTE_WORK) &&
+           command_may_borrow(c, cache_sm_overshoot(c->run->env.keys, database, bytes));
 }
 
 bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes)
