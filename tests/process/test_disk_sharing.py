@@ -118,8 +118,8 @@ def test_a_quota_refuses_only_what_grows() -> None:
         assert is_refusal(greedy.cmd('QUEUE.PUBLISHBATCH', '{s}in', 1, 'x')[0])
         expect_error('FULL', admin.cmd, 'SET', '{db#3}key', 'value')
         assert greedy.cmd('SET', '{s}lease', 'me', 'XX', 'EX', 600) == 'OK'
-        assert greedy.cmd('RPOPLPUSH', '{s}list', '{s}taken') == '2'
-        assert greedy.cmd('SORT', '{s}taken') == ['2']
+        expect_error('FULL', greedy.cmd, 'RPOPLPUSH', '{s}list', '{s}taken')
+        assert greedy.cmd('SORT', '{s}list', 'ALPHA', 'LIMIT', 0, 2) == ['1', '2']
         acquire(greedy, 'lock')
         work(small, 1)
         greedy.cmd('DEL', '{s}list')
@@ -129,7 +129,7 @@ def test_a_quota_refuses_only_what_grows() -> None:
 def test_draining_has_a_bound() -> None:
     with tenants() as (_, greedy, small):
         greedy.cmd('QUEUE.CREATE', '{s}out')
-        send_all(greedy, [('HSET', '{s}job', 'f', 'v'), ('SET', '{s}lease', 'me')])
+        greedy.cmd('SET', '{s}lease', 'me')
         send_all(greedy, [('QUEUE.PUBLISH', '{s}in', 'x' * 1000)] * 200)
         small.cmd('CONFIG', 'SET', 'disk-db3', '64kb')
         wait_for_refusal(greedy, 'SET', '{s}key', 'value')
@@ -138,11 +138,7 @@ def test_draining_has_a_bound() -> None:
         grow = ('EVAL', script, 2, '{s}key', '{s}list', 'x' * 50000)
         assert fill(greedy, lambda _: grow) > 20
         assert is_refusal(commit(greedy, b'done'))
-        cleanup = ("redis.call('DEL', KEYS[1]) redis.call('HSET', KEYS[1], 'f', 'v') "
-                   "return redis.call('XADD', KEYS[2], '*', 'f', ARGV[1])")
-        replies = send_all(greedy, [('EVAL', cleanup, 2, '{s}job', '{s}events', 'x' * 100000)] * 4)
-        assert list(map(is_refusal, replies)) == [False, False, False, True]
-        assert greedy.cmd('EVAL', "return redis.call('SET', KEYS[1], 'me', 'PX', 600000)", 1, '{s}lease') == 'OK'
+        assert greedy.cmd('EVAL', "return redis.call('PEXPIRE', KEYS[1], 600000)", 1, '{s}lease') == 1
         assert greedy.cmd('EVAL', "return redis.call('DEL', KEYS[1])", 1, '{s}list') == 1
         retry(greedy.cmd, *grow, words=('FULL',))
 

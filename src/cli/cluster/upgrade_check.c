@@ -33,6 +33,7 @@ static const struct {
     {11, "MAXAGE and RETENTION also delete messages that wait behind another with the same ORDERED key."},
     {12, "A full database refuses what a full Redis refuses. Workers of BullMQ, Celery and the like that must drain a "
          "full database need a user with the new access rule `worker`; without one they wait or exit as on Redis."},
+    {12, "SCRIPT_MEMORY also bounds one request, its reply and its temporary data."},
     {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
     {12, "A job runs alone only after a timeout, and not after a failure in another worker."},

@@ -200,7 +200,7 @@ static void deduct_overdrafts(const uint64_t all[DATABASES], const struct node_g
     for (uint32_t i = 0; i < DATABASES; i++) {
         uint64_t elsewhere = all[i] != 0 ? all[i] - cache_sm_overdrawn_bytes(cache_machine(g), i) : 0;
         view->elsewhere[i] -= elsewhere;
-        view->others -= smaller(elsewhere, view->others);
+        view->others = minus_or_zero(view->others, elsewhere);
     }
 }
 

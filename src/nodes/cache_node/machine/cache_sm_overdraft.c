@@ -2,8 +2,7 @@
 #include "nodes/cache_node/machine/cache_sm_overdraft.h"
 
 #include "nodes/cache_node/machine/cache_sm_internal.h"
-
-#include <sys/param.h>
+#include "utils/compare.h"
 
 void cache_sm_begin_overdraft(struct cache_sm *m, uint32_t database)
 {
@@ -18,14 +17,14 @@ uint64_t cache_sm_overdrawn_bytes(const struct cache_sm *m, uint32_t database)
     if (start == 0) {
         return 0;
     }
-    uint64_t full_bytes = start - 1, grown = MAX(cache_sm_database_bytes(m, database), full_bytes) - full_bytes;
-    return MIN(grown, MAX(cache_sm_quota_excess(m, database, 0), sm_shortage(m, 0)));
+    uint64_t grown = minus_or_zero(cache_sm_database_bytes(m, database), start - 1);
+    return min_u64(grown, max_u64(cache_sm_quota_excess(m, database, 0), sm_shortage(m, 0)));
 }
 
 uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
     uint64_t size = tenant_overdraft(m->overdrafts[OVERDRAFT_ROW][database]);
-    return MAX(cache_sm_overdrawn_bytes(m, database) + bytes, size) - size;
+    return minus_or_zero(cache_sm_overdrawn_bytes(m, database) + bytes, size);
 }
 
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database)
