@@ -138,7 +138,8 @@
       "Give every node the same value, because a Raft group uses that of its leader.")                                 \
     X(SCRIPT_MEMORY, BYTES, "2gb", 16777216, LIMIT_SCRIPT_MEMORY_MIB * 1048576LL, "",                                  \
       "A script is stopped once it needs more memory than this, or half as much for its reply. Its earlier writes "    \
-      "remain. Give every node the same value, because a Raft group uses that of its leader.")                         \
+      "remain. It also bounds the size, reply and temporary data of any other request. Give every node the same "      \
+      "value, because a Raft group uses that of its leader.")                                                          \
     X(MAXCLIENTS, NUMBER, "10000", 1, 1000000, "",\
       "The most client connections that this node accepts, over RESP and HTTP together. Each needs a file "            \
       "descriptor. If `ulimit -Hn` allows too few, the node lowers this setting and logs a warning.")                  \

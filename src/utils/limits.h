@@ -134,7 +134,6 @@ enum {
     LIMIT_STREAM_ALLOWANCE_BYTES = 256 * 1024,     /* likewise for the pending entries of one consumer group, and for its consumers */
 
     /* Keys, scripts and pub/sub. */
-    LIMIT_MEMORY_RESERVE_BYTES = 256 * 1024 * 1024, /* what scripts may store beyond a full group's memory, plus a quarter of it */
     LIMIT_UNIT_WORK = 64 * 1000 * 1000,            /* of one command or transaction: about 0.1 s */
     LIMIT_UNDO_BYTES = 16 * 1024 * 1024,           /* overwritten data that a transaction can roll back */
     LIMIT_BLOCKED_POP_BYTES = 64 * 1024 * 1024,    /* blocking pops that wait at one leader */

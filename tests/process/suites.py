@@ -242,7 +242,7 @@ FULL_ONLY = [
     'test_job_sizes.test_rq_dependents',
     'test_job_sizes_failover',
     'test_many_keys.test_a_million_keys',
-    'test_full_memory.test_the_reserve_bounds_the_sum_of_scripts',
+    'test_full_memory.test_the_overdraft_bounds_the_sum_of_scripts',
     'test_large_elements.test_a_pop_whose_reply_is_too_long_removes_nothing',
     'test_large_elements.test_commands_on_a_million_elements',
     'test_large_elements.test_long_elements_survive_snapshots_and_restarts',

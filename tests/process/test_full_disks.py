@@ -84,10 +84,14 @@ def test_a_script_that_leaves_no_room_for_a_snapshot_does_not_jam_the_cluster():
 
 
 def test_bullmq_counts_and_cleans_when_all_disks_are_full():
-    command = javascript('bullmq_full_disk.mjs')
-    with cluster_on_small_disks() as cluster, start_worker(cluster, command) as program:
+    command = javascript('bullmq_full_disk.mjs', 'withheld')
+    with cluster_on_small_disks() as cluster, start_worker(cluster, command) as program, \
+            cluster.nodes[0].client(timeout=60) as worker:
         wait_for('the jobs', lambda: 'prepared' in program.text() or program.child.poll() is not None, 60)
+        worker.cmd('AUTH', 'jobs', 'secret')
+        worker.cmd('RPUSH', 'probe', 'job')
         fill(cluster.all)
+        wait_for('the end of new jobs', lambda: retry(worker.cmd, 'LPOP', 'probe', 0, words=('FULL',)) is None)
         program.child.stdin.close()
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
         assert program.child.poll() == 0 and {'count', 'renew and finish', 'run', 'clean'} <= set(program.text().splitlines())

@@ -30,7 +30,9 @@ def outcomes(client):
     client.cmd('SET', 'counter', 100)
     client.cmd('RPUSH', 'jobs', *range(100))
     client.cmd('XADD', 'events', '*', 'a', 1)
-    client.cmd('EVAL', ALLOW_OOM + GROW, 1, 'ballast', 30 * MIB)
+    client.cmd('SETRANGE', 'ballast', 6 * MIB, 'x')
+    client.cmd('CONFIG', 'SET', 'maxmemory', '4mb')
+    wait_for('the new limit', lambda: str(pipeline(client, [('RPUSH', 'probe', 1)])[0]).startswith('OOM'))
     firsts = ("'GET', 'counter'", "'INCR', 'counter'", "'LPOP', 'jobs'", "'DEL', 'absent'", "'EXPIRE', 'jobs', 999",
               "'RPUSH', 'jobs', 'new'", "'XADD', 'events', '*', 'a', 1", "'PUBLISH', 'channel', 1")
     bodies = ['return 1', STORE, "redis.pcall('SET', 'new', 1) " + STORE]
@@ -50,8 +52,8 @@ def test_scripts_are_refused_as_in_redis():
             expected = outcomes(reference)
             for text, outcome in outcomes(client).items():
                 assert outcome == expected[text], (text, outcome, expected[text])
-            # Redis refuses this, but it is how a worker takes a job.
-            assert client.cmd('EVAL', "redis.call('RPOPLPUSH', 'jobs', 'active') " + STORE, 0) > 0
+            for each in reference, client:
+                expect_error('OOM', each.cmd, 'EVAL', "redis.call('RPOPLPUSH', 'jobs', 'active') " + STORE, 0)
             for commands in ([('DEL', 'jobs'), ('SET', 'new', 1)], [('EVAL', STORE, 0), ('DEL', 'jobs')]):
                 assert transaction(client, commands).startswith('OOM')
             assert transaction(client, [('DEL', 'jobs'), ('DEL', 'ballast')]) == [1, 1]
@@ -59,7 +61,7 @@ def test_scripts_are_refused_as_in_redis():
 
 def test_producers_stop_at_the_limit_and_consumers_finish():
     produce = "redis.call('INCR', 'counter') return redis.call('RPUSH', 'jobs', ARGV[1])"
-    consume = "return redis.call('RPUSH', 'results', redis.call('LPOP', 'jobs'):rep(4))"
+    consume = "return redis.call('RPUSH', 'results', redis.call('LPOP', 'jobs') .. ('r'):rep(10000))"
     with Cluster(1, SMALL) as cluster, cluster.nodes[0].client(timeout=60) as client:
         prepare(cluster)
         wait_for_bound(client)
@@ -80,12 +82,11 @@ def test_a_transaction_that_has_written_runs_to_its_end():
         assert transaction(client, [('INCR', 'counter'), grow, ('SADD', 'set', 1)]) == [101, 30 * MIB + 1, 1]
 
 
-def test_the_reserve_bounds_the_sum_of_scripts():
+def test_the_overdraft_bounds_the_sum_of_scripts():
     with Cluster(1, SMALL) as cluster, cluster.nodes[0].client(timeout=60) as client:
         prepare(cluster)
         wait_for_bound(client)
-        for key in range(5):
-            client.cmd('EVAL', ALLOW_OOM + GROW, 1, key, 60 * MIB)
+        client.cmd('EVAL', ALLOW_OOM + GROW, 1, 0, 10 * MIB)
         for text in ALLOW_OOM + STORE, "redis.call('DEL', 'counter') " + STORE:
             expect_error('OOM', client.cmd, 'EVAL', text, 0)
         assert transaction(client, [('DEL', 'counter'), ('EVAL', STORE, 0)]).startswith('OOM')

@@ -121,7 +121,7 @@ def test_workers_drain_a_full_database_within_a_bound() -> None:
         client.cmd('QUEUE.PUBLISHBATCH', 'in', 20, *['x'] * 20)
         fill(client)
         fill(client, 'x' * 500)
-        assert count_commits(client) == 11
+        assert count_commits(client) == 10
 
 
 def test_workers_drain_a_database_far_above_its_quota() -> None:
@@ -132,7 +132,7 @@ def test_workers_drain_a_database_far_above_its_quota() -> None:
             client.cmd('CONFIG', 'SET', 'maxmemory-db3', 0)
             client.cmd('SET', key, VALUE * 30)
             client.cmd('CONFIG', 'SET', 'maxmemory-db3', 1000)
-            assert count_commits(client) == 11
+            assert count_commits(client) == 10
         make_snapshots(speaker(cluster.nodes[0]), cluster.all, ['a'])
         for node in cluster.all:
             node.kill()

@@ -7,7 +7,7 @@ from typing import Any
 from compat_data import make_snapshots, speaker
 from harness import BINARY, CALM, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
-from support.disks import MIB, send_all
+from support.disks import MIB, send_all, status
 from support.memory import connect
 
 RESULT = 'x' * (MIB // 16)
@@ -94,6 +94,7 @@ def test_a_blocked_worker_gets_its_job_when_the_limit_is_raised() -> None:
     with database(3) as db:
         db.lower()
         db.run_jobs()
+        wait_for('the status', lambda: 'is full (keys), and its workers get no new jobs' in status(db.cluster.nodes[0]))
         waiter = db.connect_worker()
         waiter.send(encode('BLPOP', 'jobs', 0))
         wait_for('the blocked worker', lambda: 'blocked_clients:1' in db.worker.cmd('INFO', 'clients'))
@@ -143,6 +144,17 @@ def test_one_request_overshoots_by_at_most_script_memory() -> None:
         script = "redis.call('DEL', 'lock') for i = 1, 100 do redis.call('SETRANGE', 'part' .. i, 1000000, 'x') end"
         assert 'SCRIPT_MEMORY' in expect_error('ERR', db.producer.cmd, 'EVAL', script, 0)
         assert 30 <= len(db.producer.cmd('KEYS', 'part*')) <= 35
+
+
+def test_a_database_that_has_shrunk_cannot_grow_back() -> None:
+    for quota in ('maxmemory-db3', 'disk-db3'):
+        with database() as db:
+            db.producer.cmd('SETRANGE', 'large', 20 * MIB, 'x')
+            db.lower(quota)
+            assert db.store()
+            db.producer.cmd('DEL', 'large')
+            wait_for('the end of the overdraft', lambda db=db: not db.store())
+            assert db.results < 200, quota
 
 
 def test_the_overdraft_outlasts_a_restart() -> None:

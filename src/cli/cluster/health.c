@@ -146,11 +146,12 @@ static bool add_full_database(const struct view *view, uint32_t database, const 
 {
     char name[32];
     snprintf(name, sizeof name, "database%u_%s", database, resource);
-    bool is_full = false;
+    bool is_full = false, pauses_workers = false;
     slice_t topic = SLICE_NONE;
     for (const struct member *m = view->nodes; m < view->nodes + view->n_members; m++) {
         slice_t line = m->state == NODE_UP && m->report != NULL ? node_report_info(m->report, name) : SLICE_NONE;
         is_full |= slice_eq(info_field(line, "full="), SLICE_LIT("1"));
+        pauses_workers |= info_field(line, "workers_paused=").len > 0;
         topic = topic.len > 0 ? topic : info_field(line, "largest_topic=");
     }
     if (is_full) {
@@ -159,6 +160,7 @@ static bool add_full_database(const struct view *view, uint32_t database, const 
             buf_put_u8(summary, isgraph(topic.ptr[i]) ? topic.ptr[i] : '?');
         }
         buf_append_str(summary, topic.len > TOPIC_BYTES_SHOWN ? "...)" : ")");
+        buf_append_str(summary, pauses_workers ? ", and its workers get no new jobs" : "");
     }
     return is_full;
 }

@@ -194,12 +194,12 @@ static void count_overdrafts(const struct node *n, const struct node_group *g, u
     }
 }
 
-/* Removes the overdrafts of the other groups from a group's view, so that they cause no refusal there. */
+/* Removes the overdrafts of the other groups from the node's total in a group's view, so that they cause no refusal
+ * there. They still count against the quota of their own database. */
 static void deduct_overdrafts(const uint64_t all[DATABASES], const struct node_group *g, struct memory_view *view)
 {
     for (uint32_t i = 0; i < DATABASES; i++) {
         uint64_t elsewhere = all[i] != 0 ? all[i] - cache_sm_overdrawn_bytes(cache_machine(g), i) : 0;
-        view->elsewhere[i] -= elsewhere;
         view->others = minus_or_zero(view->others, elsewhere);
     }
 }
@@ -227,6 +227,16 @@ static bool is_refused(const struct node *n, uint32_t database)
     return false;
 }
 
+static bool pauses_workers(const struct node *n, uint32_t database)
+{
+    bool pauses = false;
+    for (uint32_t i = 0; i < n->opt.groups && !pauses; i++) {
+        const struct cache_sm *store = cache_machine(&n->groups[i]);
+        pauses = store != NULL && cache_sm_overdraft_level(store, database) >= LEVEL_HALF_DRAWN;
+    }
+    return pauses;
+}
+
 static void publish_usage(struct node *n, const uint64_t used[DATABASES], uint64_t total)
 {
     struct tenant_budget budget = tenant_memory_budget(memory_sharing_limit(n), used);
@@ -239,6 +249,7 @@ static void publish_usage(struct node *n, const uint64_t used[DATABASES], uint64
     for (uint32_t i = 0; i < DATABASES; i++) {
         n->tenants.of[RESOURCE_KEYS][i].used += apart[i];
         n->tenants.of[RESOURCE_KEYS][i].is_refused = is_refused(n, i);
+        n->tenants.of[RESOURCE_KEYS][i].pauses_workers = pauses_workers(n, i);
     }
 }
 

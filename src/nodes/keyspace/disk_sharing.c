@@ -132,8 +132,12 @@ static enum tenant_level choose_level(struct node *n, uint32_t db, uint32_t refu
     uint64_t of_disk = reserve != 0 ? reserve / ALLOWANCE_DIVISOR : UINT64_MAX;
     uint64_t drawn = minus_or_zero(u->used, s->full_at_bytes[db]);
     if (n->cluster_version >= FEATURE_OVERDRAFT) {
+        s->full_at_bytes[db] = MIN(s->full_at_bytes[db], u->used);
         uint64_t overdraft = MIN(of_disk, tenant_overdraft(s->full_at_bytes[db]));
-        return drawn > overdraft ? LEVEL_OVERDRAWN : drawn > overdraft / 2 ? LEVEL_HALF_DRAWN : LEVEL_FULL;
+        /* On a disk that has itself run out, workers could not store the results of new jobs. */
+        return drawn > overdraft                       ? LEVEL_OVERDRAWN
+               : drawn > overdraft / 2 || n->space_low ? LEVEL_HALF_DRAWN
+                                                       : LEVEL_FULL;
     }
     uint64_t of_quota = u->quota != 0 ? MAX(u->quota / ALLOWANCE_DIVISOR, QUOTA_ALLOWANCE_BYTES_MIN) : UINT64_MAX;
     return drawn > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;
@@ -186,12 +190,14 @@ void disk_sharing_measure(struct node *n)
     }
     /* A small database must not become the largest while the files of a deleted backlog still take the room. */
     b.largest = MAX(b.largest, MAX(deleted / 2, b.reserve));
-    /* Compression can make a database larger than the total. Raising both sides of the rule does not change it. */
+    /* The rule is total < limit + reserve * (1 - use / largest). Compression can make a database's use larger than the
+     * total, which the rule does not expect, so the largest use is added to both the total and the limit. */
     uint64_t hidden = n->disk.is_undecided ? 0 : f.hidden;
     b.total += b.largest + hidden;
     b.limit += b.limit != 0 ? b.largest : 0;
     n->tenants.disk_overshoot_max = b.reserve / OVERSHOOT_DIVISOR;
-    /* The hidden bytes are added to the reserve too, so they count against a database in proportion to its size. */
+    /* forecast.hidden is added to the total and to the reserve, so it counts fully only against the largest database.
+     */
     b.reserve = b.reserve - n->tenants.disk_overshoot_max + hidden;
     tenants_update(&n->tenants, RESOURCE_DISK, b, used);
     bool is_agreed = true;

@@ -57,6 +57,7 @@ struct tenant_usage {
     uint64_t forgotten_ids;  /* deduplication IDs that were evicted before their time */
     enum tenant_level level; /* by this node's own figures */
     bool is_refused;         /* The database is refused now, possibly because of another node. */
+    bool pauses_workers;     /* Half of its overdraft is used, so workers get no new jobs. */
 };
 
 /* Returns the budget for a memory setting: a sixteenth of it is the reserve, and a 256th is exempt. */

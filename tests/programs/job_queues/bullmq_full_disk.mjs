@@ -1,5 +1,6 @@
 // Adds and runs jobs, prints "prepared", and waits for the end of its input, by which time all disks must be full.
 // It then checks that BullMQ can still count, renew, run jobs and clean up, and prints a line for each part.
+// With the argument `withheld`, it expects the worker to get no new job.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Queue, Worker } from 'bullmq';
@@ -37,13 +38,17 @@ assert.equal(await active.extendLock('token', 700_000), 1);
 await active.moveToCompleted('done', 'token', false);
 console.log('renew and finish');
 
-for (let i = 0; i < 100; i++) {
+const jobs = process.argv[2] === 'withheld' ? 0 : 100;
+for (let i = 0; i < jobs; i++) {
   await (await worker.getNextJob('token')).moveToCompleted('done', 'token', false);
+}
+if (jobs === 0) {
+  await assert.rejects(worker.getNextJob('token'), /FULL/);
 }
 console.log('run');
 
 assert.equal(await tool.remove(delayed.id), 1);
-assert.equal((await tool.clean(0, 0, 'completed')).length, 121);
+assert.equal((await tool.clean(0, 0, 'completed')).length, 21 + jobs);
 assert.equal((await tool.clean(0, 0, 'failed')).length, 0);
 assert.equal((await tool.clean(0, 1000, 'wait')).length, 1000);
 await tool.drain();

@@ -23,6 +23,7 @@ void usage_report_take(struct node *n, struct usage_row rows[USAGE_ROWS])
         const struct tenant_usage *u = &n->tenants.of[resource][database];
         rows[i] = (struct usage_row){.is_shown = is_in_use(n, database),
                                      .is_full = u->is_refused,
+                                     .pauses_workers = u->is_refused && u->pauses_workers,
                                      .database = database,
                                      .resource = tenant_resource_name(resource),
                                      .used = u->used,
@@ -44,7 +45,7 @@ void usage_report_encode(struct node *n, struct buf *out)
     for (const struct usage_row *row = rows; row < rows + USAGE_ROWS; row++) {
         buf_put_u8(out, row->is_shown);
         if (row->is_shown) {
-            buf_put_u8(out, row->is_full);
+            buf_put_u8(out, (uint8_t)(row->is_full + row->pauses_workers));
             buf_put_u64(out, row->used);
             buf_put_u64(out, row->limit);
             buf_put_u64(out, row->quota);
@@ -62,7 +63,9 @@ bool usage_report_merge(struct usage_row rows[USAGE_ROWS], slice_t encoded)
             continue;
         }
         struct usage_row in = {.is_shown = true, .database = row->database, .resource = row->resource};
-        in.is_full = reader_u8(&r) != 0;
+        uint8_t fullness = reader_u8(&r);
+        in.is_full = fullness > 0;
+        in.pauses_workers = fullness > 1;
         in.used = reader_u64(&r);
         in.limit = reader_u64(&r);
         in.quota = reader_u64(&r);

@@ -10,7 +10,7 @@ enum { USAGE_ROWS = DATABASES * RESOURCE_COUNT };
 
 /* One database's use of one resource. A limit or quota of 0 means none. */
 struct usage_row {
-    bool is_shown, is_full;
+    bool is_shown, is_full, pauses_workers;
     uint32_t database;
     const char *resource;
     uint64_t used, limit, quota, refusals, forgotten_ids;

@@ -62,6 +62,7 @@ static enum tenant_level queue_level(struct node *n, uint32_t db)
         is_full = !g->hosted || g->leader == 0 || recorded_levels(g)->queues[db] >= LEVEL_FULL;
     }
     *start = !is_full ? 0 : *start != 0 ? *start : u->used;
+    *start = n->cluster_version >= FEATURE_OVERDRAFT ? MIN(*start, u->used) : *start;
     uint64_t allowance = n->cluster_version >= FEATURE_OVERDRAFT ? tenant_overdraft(*start)
                                                                  : MAX(*start / DRAIN_DIVISOR, DRAIN_BYTES_MIN);
     return is_full && u->used >= *start + allowance ? LEVEL_EXHAUSTED : u->level;
@@ -217,6 +218,8 @@ void levels_update(struct node *n)
         *queues = is_enforced ? recorded.queues[db] >= LEVEL_FULL : *queues;
         n->tenants.of[RESOURCE_LOCKS][db].is_refused = recorded.locks[db] >= LEVEL_FULL;
         n->tenants.of[RESOURCE_DISK][db].is_refused = recorded.disk[db] != LEVEL_AMPLE;
+        n->tenants.of[RESOURCE_DISK][db].pauses_workers =
+            n->cluster_version >= FEATURE_OVERDRAFT && recorded.disk[db] >= LEVEL_HALF_DRAWN;
         log_changes(n, db);
     }
 }

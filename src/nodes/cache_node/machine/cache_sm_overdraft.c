@@ -6,9 +6,8 @@
 
 void cache_sm_begin_overdraft(struct cache_sm *m, uint32_t database)
 {
-    if (m->overdrafts[OVERDRAFT_ROW][database] == 0) {
-        m->overdrafts[OVERDRAFT_ROW][database] = 1 + cache_sm_database_bytes(m, database);
-    }
+    uint64_t *start = &m->overdrafts[OVERDRAFT_ROW][database], now = 1 + cache_sm_database_bytes(m, database);
+    *start = *start != 0 ? min_u64(*start, now) : now;
 }
 
 uint64_t cache_sm_overdrawn_bytes(const struct cache_sm *m, uint32_t database)

@@ -10,7 +10,8 @@
  * began, or 0. The rows before it belong to the allowances of cluster version 11. */
 enum { ALLOWANCE_ROWS = 6, OVERDRAFT_ROW = ALLOWANCE_ROWS, OVERDRAFT_ROWS };
 
-/* Begins the overdraft, unless it has begun. An entry calls this before it writes beyond a limit. */
+/* An entry calls this before it writes beyond a limit. It begins the overdraft, or moves its beginning down to the
+ * present size, so that a database that has shrunk cannot grow back while it is still full. */
 void cache_sm_begin_overdraft(struct cache_sm *m, uint32_t database);
 
 /* Returns how much of the overdraft is used. Room that has since been freed or granted repays it. */

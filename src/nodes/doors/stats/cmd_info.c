@@ -263,6 +263,7 @@ static void info_databases(const struct call *c, struct buf *b)
             buf_printf(b, "database%u_%s:used=%llu,limit=%llu,quota=%llu,full=%d,refused=%llu", r->database,
                        r->resource, (unsigned long long)r->used, (unsigned long long)r->limit,
                        (unsigned long long)r->quota, r->is_full, (unsigned long long)r->refusals);
+            buf_append_str(b, r->pauses_workers ? ",workers_paused=1" : "");
             put_largest_topic(c, r, b);
             buf_append_str(b, "\r\n");
         }

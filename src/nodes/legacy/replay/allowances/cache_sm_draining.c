@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 enum { WORK_DIVISOR = 32, WORK_BYTES_MIN = 4096, UPKEEP_BYTES = 256 * 1024, POPPED_BYTES = 32 * 1024 * 1024 };
-enum { SCRIPT_RESERVE_DIVISOR = 4 };
+enum { SCRIPT_RESERVE_DIVISOR = 4, SCRIPT_RESERVE_BYTES = 256 * 1024 * 1024 };
 
 _Static_assert(2 * DRAIN_ESSENTIAL == ALLOWANCE_ROWS, "each class has a row for keys and one for the disk");
 
@@ -33,14 +33,14 @@ static bool is_near_limit(const struct cache_sm *m, uint32_t database, uint64_t 
 
 bool cache_sm_group_has_script_reserve(const struct cache_sm *m)
 {
-    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
+    return cache_sm_usage(m).bytes <= m->bound + m->bound / SCRIPT_RESERVE_DIVISOR + SCRIPT_RESERVE_BYTES;
 }
 
 bool cache_sm_has_script_reserve(const struct cache_sm *m, uint32_t database)
 {
     return cache_sm_group_has_script_reserve(m) &&
            cache_sm_quota_excess(m, database, 0) <=
-               sm_quota_of(m, database) / SCRIPT_RESERVE_DIVISOR + LIMIT_MEMORY_RESERVE_BYTES;
+               sm_quota_of(m, database) / SCRIPT_RESERVE_DIVISOR + SCRIPT_RESERVE_BYTES;
 }
 
 bool cache_sm_use_allowance(struct cache_sm *m, enum tenant_resource resource, uint32_t database,
