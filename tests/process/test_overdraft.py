@@ -119,6 +119,16 @@ def test_only_workers_may_begin_to_store() -> None:
             wait_for('the new rules', lambda: is_refused(db.worker, 'RPUSH', 'log', 1))
 
 
+def test_a_refused_producer_leaves_no_room_for_taking_a_job() -> None:
+    """Otherwise a library would move its whole backlog to its list of active jobs, and be unable to start any."""
+    with database() as db:
+        db.producer.cmd('CONFIG', 'SET', 'maxmemory-db3', '1mb')
+        for size in range(4000, 8000, 500):
+            assert any(is_refused(db.producer, 'SET', f'{size}:{i}', 'x' * size) for i in range(300))
+            assert is_refused(db.producer, 'BLMOVE', 'jobs', 'active', 'LEFT', 'RIGHT', 1), size
+            db.producer.cmd('DEL', *(f'4000:{size // 100 + i}' for i in range(5)))
+
+
 def test_a_worker_stores_a_string_that_arrives_in_parts() -> None:
     with database() as db:
         db.producer.cmd('SETRANGE', 'ballast', 60 * MIB, 'x')

@@ -116,17 +116,16 @@ def test_topics_that_fitted_version_10_stop_the_upgrade() -> None:
             wait_for('the use that was forecast', lambda: int(usage_of(client)[3, 'queues']['used']) == found['used'])
 
 
-def test_a_database_that_is_full_already_does_not_stop_the_upgrade() -> None:
+def test_a_database_that_is_full_already_stops_the_upgrade() -> None:
     with begun_by('5c298e9', CACHE_MEMORY='2mb') as cluster:
         restart(cluster)
         node = cluster.nodes[0]
         with node.client() as client:
             fill(client)
-        check(cluster, 0, (0, 'keys', 'already_full'))
+        check(cluster, 1, (0, 'keys', 'already_full'))
         done = run([node], 'cluster', 'upgrade', '--check')
         assert 'access rule `worker`' in done.stdout and 'version 11:' not in done.stdout and cluster_version(node) == 11, done
-        assert done.stdout.endswith('the cluster can be raised from version 11 to 12\n') and done.stderr == '', done
-        done = run([node], 'cluster', 'upgrade', '--wait')
+        done = run([node], 'cluster', 'upgrade', '--wait', '--force')
         assert done.stdout == 'the cluster runs at version 12\n', done
         assert done.stderr.count('access rule `worker`') == done.stderr.count('database 0 (keys) is full already') == 1, done
         assert check(cluster, 0) == {'changed': False, 'done': True, 'message': 'the cluster runs at version 12', 'changes': [],

@@ -31,8 +31,9 @@ static const struct {
     {11, "An owner can no longer acquire a lock again through another SESSION or CONNECTION."},
     {11, "A new or moved consumer group receives every stored message, and QUEUE.FORGET keeps unfinished messages."},
     {11, "MAXAGE and RETENTION also delete messages that wait behind another with the same ORDERED key."},
-    {12, "A full database refuses what a full Redis refuses. Workers of BullMQ, Celery and the like that must drain a "
-         "full database need a user with the new access rule `worker`; without one they wait or exit as on Redis."},
+    {12,
+     "A full database refuses what a full Redis refuses. Workers of BullMQ, Celery and the like that must drain a "
+     "full database need a user with the new access rule `worker`; without one they fail jobs or stop, as on Redis."},
     {12, "SCRIPT_MEMORY also bounds one request, its reply and its temporary data."},
     {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
@@ -110,15 +111,14 @@ static void add_database(struct upgrade_check *k, const struct view *view, uint3
     static const struct outcome {
         const char *state, *text;
     } SCARCE = {"scarce", "would be nearly full, and refuse delayed messages and further consumer groups"},
-      STAYS = {"already_full", "is full already and would stay so, which does not stop the upgrade"},
-      FILLS = {"full", "would be full"};
+      STAYS = {"already_full", "is full already and would stay so"}, FILLS = {"full", "would be full"};
     const struct outcome *outcome = figure(worst, name, "full=") == 0 ? &SCARCE : full_now ? &STAYS : &FILLS;
     uint64_t used = figure(worst, name, "used="), used_now = figure(worst, name, "used_now=");
     uint64_t limit = figure(worst, name, "limit=");
     buf_printf(&k->lines,
                "database %u (%s) %s: on %s it would use %" PRIu64 " bytes (now %" PRIu64 "), and may use %" PRIu64 "\n",
                database, resource, outcome->text, worst->id, used, used_now, limit);
-    if (outcome == &FILLS) {
+    if (outcome != &SCARCE) {
         buf_printf(&k->filled, "%sdatabase %u (%s)", k->filled.len > 0 ? ", " : "", database, resource);
     }
     resp_map(&k->databases, 7);

@@ -3,6 +3,7 @@
 #include "lua/script_calls.h"
 #include "nodes/cache_node/machine/cache_sm_expiry.h"
 #include "nodes/cache_node/machine/cache_sm_overdraft.h"
+#include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/memory_admission.h"
@@ -53,13 +54,23 @@ static bool has_overdraft(const struct execution *x, uint32_t database)
     return cache_sm_overdraft_level(x->env.keys, database) < LEVEL_OVERDRAWN || MUTANT("OVERDRAFT_UNBOUNDED");
 }
 
+/* Redis accepts the write that crosses its limit, and then refuses all. A database that stayed just below its limit
+ * would instead go on accepting the short command that takes a job, while it refuses the job's longer ones. */
+static bool is_last_write(const struct execution *x, uint32_t database, uint64_t bytes)
+{
+    enum { LAST_WRITE_DIVISOR = 128 };
+    return bytes <= cache_sm_database_bytes(x->env.keys, database) / LAST_WRITE_DIVISOR &&
+           cache_sm_fits(x->env.keys, database, 1);
+}
+
 /* Returns true if a unit that has not written may store these bytes, in free memory or in the overdraft. */
 static bool may_begin_storing(struct execution *x, uint32_t database, uint64_t bytes)
 {
     if (memory_has_room(x, database, bytes)) {
         return true;
     }
-    bool may_draw = !x->current.expects_memory && has_overdraft(x, database) && entitled_databases(x) >> database & 1;
+    bool may_draw = !x->current.expects_memory && has_overdraft(x, database) &&
+                    (is_last_write(x, database, bytes) || entitled_databases(x) >> database & 1);
     x->current.memory_granted |= may_draw;
     return may_draw;
 }
