@@ -29,7 +29,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"cluster transfer", cmd_cluster_transfer, "GROUP ID", 2, 2, false, "wait quiet", "Transfers the leadership of a group to a node.",
      "synaxis cluster transfer 0 n2 --wait"},
     {"cluster upgrade", cmd_cluster_upgrade, "", 0, 0, false, "wait check force quiet",
-     "Raises the cluster version, which cannot be undone, and lists what that changes. It stops if a node runs an older release, or a database would become full.",
+     "Raises the cluster version, which cannot be undone, and lists what that changes. It stops if a node runs an older release, or a database would be full.",
      "synaxis cluster upgrade --check   # changes nothing, and exits with 1 if the upgrade would stop\nsynaxis cluster upgrade --wait"},
     {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace signal-group quiet",
      "Holds and renews a lock while a command runs, and terminates the command if the lock is lost.",

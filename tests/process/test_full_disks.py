@@ -91,7 +91,8 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
         worker.cmd('AUTH', 'jobs', 'secret')
         worker.cmd('RPUSH', 'probe', 'job')
         fill(cluster.all)
-        wait_for('the end of new jobs', lambda: retry(worker.cmd, 'LPOP', 'probe', 0, words=('FULL',)) is None)
+        expect_error('FULL', worker.cmd, 'LPOP', 'probe')
+        assert worker.cmd('BLPOP', 'probe', 0.05) is None and worker.cmd('LLEN', 'probe') == 1
         program.child.stdin.close()
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)
         assert program.child.poll() == 0 and {'count', 'renew and finish', 'run', 'clean'} <= set(program.text().splitlines())

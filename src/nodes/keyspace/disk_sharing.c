@@ -134,10 +134,7 @@ static enum tenant_level choose_level(struct node *n, uint32_t db, uint32_t refu
     if (n->cluster_version >= FEATURE_OVERDRAFT) {
         s->full_at_bytes[db] = MIN(s->full_at_bytes[db], u->used);
         uint64_t overdraft = MIN(of_disk, tenant_overdraft(s->full_at_bytes[db]));
-        /* On a disk that has itself run out, workers could not store the results of new jobs. */
-        return drawn > overdraft                       ? LEVEL_OVERDRAWN
-               : drawn > overdraft / 2 || n->space_low ? LEVEL_HALF_DRAWN
-                                                       : LEVEL_FULL;
+        return drawn > overdraft ? LEVEL_OVERDRAWN : drawn > overdraft / 2 ? LEVEL_HALF_DRAWN : LEVEL_FULL;
     }
     uint64_t of_quota = u->quota != 0 ? MAX(u->quota / ALLOWANCE_DIVISOR, QUOTA_ALLOWANCE_BYTES_MIN) : UINT64_MAX;
     return drawn > MIN(of_disk, of_quota) ? LEVEL_EXHAUSTED : LEVEL_FULL;

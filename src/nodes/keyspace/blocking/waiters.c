@@ -2,6 +2,7 @@
  * (docs/internals/blocking.md, "Waiting pops"). Under PBFT every node does this for its own clients, and the waiters of
  * other nodes, called foreign, only hold places in its queues. */
 #include "nodes/base_node/replica/recorded_levels.h"
+#include "nodes/base_node/routing/full_disk.h"
 #include "nodes/keyspace/blocking/waiter_table.h"
 
 #include "nodes/base_node/reads.h"
@@ -84,12 +85,12 @@ static struct contents contents_of(struct node *n, const struct waited_key *key)
     return contents;
 }
 
-/* Returns true if the waiter's pop would find nothing in the key, because workers get no new jobs there. */
-static bool is_withheld(const struct node *n, const struct waiter *w, const struct waited_key *key)
+/* Returns true if the waiter is a worker, and must get no new job from the key. */
+static bool is_withheld(struct node *n, const struct waiter *w, const struct waited_key *key)
 {
     const struct node_group *g = &n->groups[key->group];
-    return w->of_worker &&
-           database_withholds_jobs(cache_machine(g), recorded_levels(g), database_of(waited_key_name(key)));
+    return w->of_worker && (full_disk_rations(n, g) || database_withholds_jobs(cache_machine(g), recorded_levels(g),
+                                                                               database_of(waited_key_name(key))));
 }
 
 /* Returns the type of the first of the waiter's keys that exists, or KEY_ABSENT. */

@@ -63,6 +63,11 @@ static bool unit_records_popped_job(const struct unit *unit)
            step_next(&steps, &job) && job.kind == STEP_COMMAND && slice_ieq(job.few[0], "HSET") && reader_done(&steps);
 }
 
+bool command_takes_job(const struct command *cmd)
+{
+    return strstr(cmd->name, "POP") != NULL || strstr(cmd->name, "LMOVE") != NULL;
+}
+
 /* --- Scripts */
 
 static uint64_t limit_for(enum space_need need, uint64_t bytes)
@@ -95,7 +100,8 @@ bool hints_skip_call(const struct local_hints *h, struct command_context *c)
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
     bool adds = need == SPACE_CONSUMES;
     if (!dry->has_written) {
-        dry->need = command_is_bookkeeping(c) ? SPACE_LITTLE : need;
+        bool is_withheld = c->run->current.is_worker && command_takes_job(c->cmd);
+        dry->need = is_withheld ? SPACE_CONSUMES : command_is_bookkeeping(c) ? SPACE_LITTLE : need;
         dry->has_written = true;
     }
     dry->growth_bytes -= (int64_t)deleted_bytes(c);
@@ -201,6 +207,7 @@ static enum space_need script_step_need(struct execution *x, const struct comman
     struct step_arguments args;
     struct buf reply = {0};
     step_arguments_init(&args, s);
+    x->current.is_worker = s->of_worker;
     struct command_context c = step_context(x, cmd, s, &args, &reply);
     enum space_need need = script_need(&c);
     step_arguments_fini(&args);
@@ -243,7 +250,8 @@ static bool is_bulk_deletion(struct execution *x, const struct command *cmd, con
 static enum space_need command_need(struct node *n, struct execution *x, const struct step *s)
 {
     const struct command *cmd = engine_find_command(n, s->few[0]);
-    if (cmd == NULL || !command_arity_ok(cmd, s->argc) || s->large_arg != 0) {
+    if (cmd == NULL || !command_arity_ok(cmd, s->argc) || s->large_arg != 0 ||
+        (s->of_worker && command_takes_job(cmd))) {
         return SPACE_CONSUMES;
     }
     if (x != NULL && cmd->traits & TRAIT_RUNS_SCRIPT) {

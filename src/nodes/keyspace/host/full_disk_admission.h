@@ -5,6 +5,10 @@
 
 #include "nodes/keyspace/host/node_execution.h"
 
+/* Returns true if the command pops or moves an element. A full disk refuses that to a worker, which could not store
+ * what the job writes. */
+bool command_takes_job(const struct command *cmd);
+
 /* Returns false if batch_admit_to_full_disk() would refuse the unit whatever the group's state. */
 bool unit_may_fit_full_disk(struct node *n, const struct unit *unit);
 

@@ -233,7 +233,8 @@ static void enqueue(struct node *n, const struct engine_call *e, const struct co
                                                                                   : ORDER_KEYS,
                                .reads_only = reads_only(n, e->cmd),
                                .skips_log = is_script || is_conditional(e),
-                               .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS),
+                               .frees = e->cmd->traits & (TRAIT_FREES | TRAIT_FOR_CONSUMERS) &&
+                                        !(e->of_worker && command_takes_job(e->cmd)),
                                .may_hand_back = e->may_hand_back,
                                .may_block = e->may_block,
                                .omitted_scripts = e->omitted_scripts,
