@@ -92,6 +92,7 @@ def test_bullmq_counts_and_cleans_when_all_disks_are_full():
         worker.cmd('RPUSH', 'probe', 'job')
         fill(cluster.all)
         expect_error('FULL', worker.cmd, 'LPOP', 'probe')
+        expect_error('FULL', worker.cmd, 'EVAL', "redis.call('PEXPIRE', 'probe', 600000) return redis.call('LPOP', 'probe')", 0)
         assert worker.cmd('BLPOP', 'probe', 0.05) is None and worker.cmd('LLEN', 'probe') == 1
         program.child.stdin.close()
         wait_for('the program to end', lambda: program.child.poll() is not None, 60)

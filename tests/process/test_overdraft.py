@@ -149,6 +149,8 @@ def test_scripts_that_have_begun_share_the_overdraft() -> None:
 
 def test_one_request_overshoots_by_at_most_script_memory() -> None:
     with database(SCRIPT_MEMORY='32mb') as db:
+        db.producer.cmd('CONFIG', 'SET', 'maxmemory-db3', '40mb')
+        assert db.worker.cmd('SETRANGE', 'large', 40 * MIB, 'x') and db.worker.cmd('DEL', 'large')
         db.lower()
         assert 'SCRIPT_MEMORY' in expect_error('LIMIT', db.worker.cmd, 'SETRANGE', 'large', 40 * MIB, 'x')
         script = "redis.call('DEL', 'lock') for i = 1, 100 do redis.call('SETRANGE', 'part' .. i, 1000000, 'x') end"

@@ -475,6 +475,7 @@ static void update_bounds(struct node *n, uint64_t ignored)
         count_databases(&n->groups[i], competes_for_memory(n, &n->groups[i]), used);
         count_overdrafts(n, &n->groups[i], overdrawn);
     }
+    memcpy(n->tenants.overshoot[RESOURCE_KEYS], overdrawn, sizeof overdrawn);
     publish_usage(n, used, live);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];

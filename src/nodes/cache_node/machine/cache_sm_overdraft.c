@@ -23,7 +23,8 @@ uint64_t cache_sm_overdrawn_bytes(const struct cache_sm *m, uint32_t database)
 uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_t bytes)
 {
     uint64_t size = tenant_overdraft(m->overdrafts[OVERDRAFT_ROW][database]);
-    return minus_or_zero(cache_sm_overdrawn_bytes(m, database) + bytes, size);
+    uint64_t beyond_limit = max_u64(cache_sm_quota_excess(m, database, bytes), sm_shortage(m, bytes));
+    return minus_or_zero(min_u64(cache_sm_overdrawn_bytes(m, database) + bytes, beyond_limit), size);
 }
 
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database)

@@ -100,9 +100,11 @@ bool hints_skip_call(const struct local_hints *h, struct command_context *c)
     enum space_need need = command_space_need(c->run, c->cmd, c->argv, c->argc);
     bool adds = need == SPACE_CONSUMES;
     if (!dry->has_written) {
-        bool is_withheld = c->run->current.is_worker && command_takes_job(c->cmd);
-        dry->need = is_withheld ? SPACE_CONSUMES : command_is_bookkeeping(c) ? SPACE_LITTLE : need;
+        dry->need = command_is_bookkeeping(c) ? SPACE_LITTLE : need;
         dry->has_written = true;
+    }
+    if (c->run->current.is_worker && command_takes_job(c->cmd)) {
+        dry->need = SPACE_CONSUMES;
     }
     dry->growth_bytes -= (int64_t)deleted_bytes(c);
     if (adds) {
