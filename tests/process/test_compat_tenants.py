@@ -26,7 +26,9 @@ def take(say: Say, topic: str, *options: str) -> list[dict[str, object]]:
 
 def check_is_full(say: Say, keys: int, messages: int) -> None:
     with selected(say, keys):
-        assert refusal(say, 'SET', 'more', VALUE * 2) == 'OOM', keys
+        # From cluster version 12, one write may cross the limit.
+        assert (refusal(say, 'SET', 'crossing', VALUE * 2) or refusal(say, 'SET', 'more', VALUE * 2)) == 'OOM', keys
+        say('DEL', 'crossing')
     with selected(say, messages):
         assert refusal(say, 'QUEUE.PUBLISH', 'poison', 'more') == 'OOM', messages
     assert not refusal(say, 'SET', 'neighbour', 'value') and say('DEL', 'neighbour') == 1

@@ -1,11 +1,13 @@
 """Workers of all four client APIs wait while their database is full, and blame no job for it."""
+import contextlib
+
 from c_client import addresses
 from harness import needs_one_program, wait_for
 from resp import RespError
 from scenarios.drivers import APIS
 from scenarios.stage import happens, on_every_api, play, steady_node
 
-# A commit stores the payload, which is larger than what a full database allows its workers.
+# A commit stores the payload.
 LARGE = 'x' * 200_000
 OVERSIZED = 'x' * 800_000
 
@@ -28,15 +30,21 @@ class Quota:
         self._raw.cmd('DEL', 'probe')
         return False
 
+    def _use_overdraft(self):
+        grow = "#!lua flags=allow-oom\nreturn redis.call('SETRANGE', 'ballast', redis.call('STRLEN', 'ballast') + 1200000, 'x')"
+        with contextlib.suppress(RespError):  # An earlier attempt may have used it already.
+            self._raw.cmd('EVAL', grow, 0)
+
     def shrink_below(self, size):
-        """Empties the database, and gives it a quota of half that size."""
+        """Gives the database a quota of half that size, and uses up its overdraft."""
         self._raw.cmd('CONFIG', 'SET', f'maxmemory-db{self._database}', size // 2)
         wait_for('the quota to apply', self._refuses)
-        self._raw.cmd('DEL', 'ballast')
+        self._use_overdraft()
 
     def impose(self):
         self._raw.cmd('CONFIG', 'SET', f'maxmemory-db{self._database}', '900kb')
         wait_for('the database to be full', self._refuses)
+        self._use_overdraft()
 
     def lift(self):
         self._raw.cmd('CONFIG', 'SET', f'maxmemory-db{self._database}', 0)
@@ -92,6 +100,7 @@ def fail_with_an_oversized_commit(stage):
     for payload, status in (OVERSIZED, 'OOM EXECABORT'), ('small', 'OK'):
         handler = worker.handler(payload, 1)
         handler.commit(f'{stage.name}:done').status(status)
+        stage.raw.cmd('DEL', 'ballast')
         handler.end()
     stage.wait_for_messages(dead=1)
     worker.stop()

@@ -152,7 +152,7 @@ def test_one_request_overshoots_by_at_most_script_memory() -> None:
         db.producer.cmd('CONFIG', 'SET', 'maxmemory-db3', '40mb')
         assert db.worker.cmd('SETRANGE', 'large', 40 * MIB, 'x') and db.worker.cmd('DEL', 'large')
         db.lower()
-        assert 'SCRIPT_MEMORY' in expect_error('LIMIT', db.worker.cmd, 'SETRANGE', 'large', 40 * MIB, 'x')
+        expect_error('OOM', db.worker.cmd, 'SETRANGE', 'large', 2 * MIB, 'x')
         script = "redis.call('DEL', 'lock') for i = 1, 100 do redis.call('SETRANGE', 'part' .. i, 1000000, 'x') end"
         assert 'SCRIPT_MEMORY' in expect_error('ERR', db.producer.cmd, 'EVAL', script, 0)
         assert 30 <= len(db.producer.cmd('KEYS', 'part*')) <= 35

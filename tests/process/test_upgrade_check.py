@@ -1,4 +1,4 @@
-"""`synaxis cluster upgrade` lists what a version changes, and stops if a database would become full."""
+"""`synaxis cluster upgrade` lists what a version changes, and stops if a database would be full."""
 import contextlib
 import json
 import os

@@ -343,7 +343,9 @@ static void *create(struct node *n, uint32_t group)
 static void set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)
 {
     (void)n;
-    allowances_follow_levels(cache_machine(g), levels);
+    if (g->cluster_version >= FEATURE_TENANTS && g->cluster_version < FEATURE_OVERDRAFT) {
+        allowances_follow_levels(cache_machine(g), levels);
+    }
 }
 
 static const struct machine_ops ENGINE_MACHINE = {

@@ -27,6 +27,13 @@ uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_
     return minus_or_zero(min_u64(cache_sm_overdrawn_bytes(m, database) + bytes, beyond_limit), size);
 }
 
+bool cache_sm_could_hold(const struct cache_sm *m, uint32_t database, uint64_t bytes)
+{
+    uint64_t rest = minus_or_zero(bytes, tenant_overdraft(cache_sm_database_bytes(m, database)));
+    uint64_t quota = sm_quota_of(m, database), limit = sm_node_limit(m);
+    return (quota == 0 || rest <= quota) && (limit == 0 || rest <= limit);
+}
+
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database)
 {
     uint64_t drawn = cache_sm_overdrawn_bytes(m, database);

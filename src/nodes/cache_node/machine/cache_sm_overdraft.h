@@ -20,6 +20,9 @@ uint64_t cache_sm_overdrawn_bytes(const struct cache_sm *m, uint32_t database);
 /* Returns by how much the database would be beyond the end of its overdraft with `bytes` more, or 0. */
 uint64_t cache_sm_overshoot(const struct cache_sm *m, uint32_t database, uint64_t bytes);
 
+/* Returns false if `bytes` exceed the database's whole limit and its overdraft together. */
+bool cache_sm_could_hold(const struct cache_sm *m, uint32_t database, uint64_t bytes);
+
 /* Returns LEVEL_HALF_DRAWN or LEVEL_OVERDRAWN if the database is full and has used that much, else LEVEL_AMPLE. */
 enum tenant_level cache_sm_overdraft_level(const struct cache_sm *m, uint32_t database);
 

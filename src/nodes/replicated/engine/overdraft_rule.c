@@ -70,6 +70,7 @@ static bool may_begin_storing(struct execution *x, uint32_t database, uint64_t b
         return true;
     }
     bool may_draw = !x->current.expects_memory && has_overdraft(x, database) &&
+                    cache_sm_could_hold(x->env.keys, database, bytes) &&
                     (is_last_write(x, database, bytes) || entitled_databases(x) >> database & 1);
     x->current.memory_granted |= may_draw;
     return may_draw;
