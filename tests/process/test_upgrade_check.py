@@ -110,6 +110,9 @@ def test_topics_that_fitted_version_10_stop_the_upgrade() -> None:
 
         force(cluster)
         with cluster.nodes[2].client() as client:
+            for database in range(16):  # An idle group counts as before until its next entry.
+                client.cmd('SELECT', database)
+                retry(client.cmd, 'SET', 'wake', 1)
             client.cmd('SELECT', 3)
             wait_for('the refusal', lambda: is_full(client, 3, 'queues'))
             expect_error('OOM', retry, client.cmd, 'QUEUE.CREATE', 'another')
