@@ -9,7 +9,8 @@
 extern const struct legacy_row cmd_stream_rows[], cmd_stream_group_rows[], cmd_stream_claim_rows[],
     cmd_stream_info_rows[];
 
-/* These parse arguments as their counterparts in replicated/commands/streams/stream_arguments.h do. `error` may be NULL.
+/* These parse arguments as their counterparts in replicated/commands/streams/stream_arguments.h do. `error` may be
+ * NULL.
  */
 bool arg_stream_id(struct call *c, slice_t s, struct stream_id *id);
 bool arg_stream_int(struct call *c, slice_t s, const char *error, int64_t *out);
