@@ -128,7 +128,8 @@ class Recorder:
             client.cmd('SELECT', caller.database)
             if caller.rules:
                 user = f'user{next(self.serial)}'
-                client.cmd('ACL', 'SETUSER', user, 'on', '>secret', *caller.rules.split(), f'(+evalsha +queue.publish ~{RESULTS})')
+                rules = [rule for rule in caller.rules.split() if not rule.startswith('db=') or cluster_version(self.node) >= 10]
+                client.cmd('ACL', 'SETUSER', user, 'on', '>secret', *rules, f'(+evalsha +queue.publish ~{RESULTS})')
                 client.cmd('AUTH', user, 'secret')
         return self.clients[caller]
 
