@@ -318,8 +318,12 @@ static void check_bounds(struct greedy *g)
 
 static bool has_workers(const struct greedy *g)
 {
+    const struct sim *s = g->episode->sim;
     enum greedy_resource resource = g->plan.form->resource;
-    return (resource == GREEDY_KEYS || resource == GREEDY_DISK) && g->episode->sim->o.canary != CANARY_SHARED_BUDGETS;
+    /* A cluster with users refuses gateways that have no secret. */
+    bool may_have_users = s->n_gateways == 0 || s->nodes[s->n_nodes].opt.gateway.secret[0] != '\0';
+    return (resource == GREEDY_KEYS || resource == GREEDY_DISK) && may_have_users &&
+           s->o.canary != CANARY_SHARED_BUDGETS;
 }
 
 static void list_jobs(struct greedy *g)
@@ -328,7 +332,11 @@ static void list_jobs(struct greedy *g)
     for (uint32_t i = 0; i < LISTED_JOBS; i++) {
         buf_append_str(&jobs, " j");
     }
-    DEMAND(g, GREEDY, "ACL SETUSER worker on nopass worker ~* &* +@all");
+    slice_t reply;
+    while (contains(reply = ask(g, GREEDY, "ACL SETUSER worker on nopass worker ~* &* +@all"), "through a gateway")) {
+        g->is_connected[GREEDY] = false;
+    }
+    served(g, GREEDY, reply);
     DEMAND(g, GREEDY, "MULTI\nDEL {app}list\nRPUSH {app}list%.*s\nEXEC", (int)jobs.len, (const char *)jobs.ptr);
     buf_fini(&jobs);
 }
