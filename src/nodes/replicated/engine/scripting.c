@@ -76,11 +76,21 @@ static bool put_missing_scripts(struct execution *x, size_t count_max, struct bu
     return out->len > start;
 }
 
+/* Nodes leave this rule out of a unit, and replicas of earlier releases would refuse a unit that has it. */
+static bool has_worker_rule(slice_t rules)
+{
+    slice_t token;
+    while ((token = access_next_token(&rules)).len > 0 && !slice_ieq(token, "worker") &&
+           !slice_ieq(token, "noworker")) {
+    }
+    return token.len > 0;
+}
+
 static bool compile_rules(struct execution *x, slice_t rules)
 {
     struct access_user user;
     access_user_init(&user);
-    bool valid = access_user_parse(&user, rules, NULL) == NULL &&
+    bool valid = access_user_parse(&user, rules, NULL) == NULL && !has_worker_rule(rules) &&
                  (x->env.version >= FEATURE_DATABASE_RULES || !user.saw_database_rule);
     x->current.caller.rights = xmalloc(sizeof *x->current.caller.rights);
     access_rights_compile(x->current.caller.rights, &user, x->env.catalogue);
