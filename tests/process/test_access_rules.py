@@ -9,6 +9,7 @@ from harness import (BINARY, CALM, PBFT, RETRY_WORDS, Cluster, expect_error, nee
                      retry, wait_for, wait_raised)
 from proxy import ProxiedCluster
 from resp import Client, RespError, text
+from support.gateways import GatewayCluster
 
 PASSWORD = '#' + hashlib.sha256(b'pw').hexdigest()  # This hash is quick to check.
 EVERYTHING = ('on', PASSWORD, '~*', '&*', '+@all')
@@ -220,3 +221,27 @@ def test_a_pattern_does_not_reach_other_databases_by_their_stored_names():
             for command in ('GET', 'LOCK.INFO', 'XLEN'):
                 expect_error('NOPERM', run, node, command, '{db#3}salary', user=user)
         assert run(node, 'GET', '{db#3}salary', user='spelled') == run(node, 'GET', '{db#3}salary', user='all') == '42'
+
+
+def test_a_connection_belongs_to_one_creation_of_its_user():
+    """The gateway is stopped, so that it sees only the result of both changes."""
+    needs_one_program('it knows users only by name', since=12)
+    needs_raft('there are no gateways')
+    secret = {'GATEWAY_SECRET': 'the secret of the gateways'}
+    with GatewayCluster(1, {**CALM, **PATIENT, **secret}) as cluster:
+        wait_raised(cluster)
+        member, gateway = cluster.nodes[0], cluster.gateway(**PATIENT, **secret)
+        eve, bob = gateway.client(timeout=60), gateway.client(timeout=60)
+        for name, client in ('eve', eve), ('bob', bob):
+            run(member, 'ACL', 'SETUSER', name, *EVERYTHING)
+            wait_for(f'{name} to log in', lambda name=name, client=client: client.cmd('AUTH', name, 'pw'))
+        gateway.freeze()
+        run(member, 'ACL', 'DELUSER', 'eve')
+        run(member, 'ACL', 'SETUSER', 'eve', *EVERYTHING)
+        run(member, 'ACL', 'SETUSER', 'bob', 'reset', *EVERYTHING, '-keys')
+        gateway.signal(signal.SIGCONT)
+        assert eve.closed_by_server(60)
+        assert retry(bob.cmd, 'ACL', 'WHOAMI') == 'bob'
+        assert run(gateway, 'ACL', 'WHOAMI', user='eve') == 'eve'
+        assert f'user eve on {PASSWORD} ~* &* +@all' in run(member, 'ACL', 'LIST')
+        expect_error('ERR', run, member, 'ACL', 'SETUSER', 'eve', 'created=1')

@@ -63,7 +63,7 @@ struct access_account *access_account(const struct node *n, slice_t name)
 {
     list_each (it, &access_node(n)->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
-        if (slice_eq(buf_slice(&a->name), name)) {
+        if (!a->deleted && slice_eq(buf_slice(&a->name), name)) {
             return a;
         }
     }
@@ -81,6 +81,7 @@ static void account_free(struct access_account *a)
     list_remove(&a->link);
     account_clear(a);
     buf_fini(&a->name);
+    buf_fini(&a->mark);
     buf_fini(&a->line);
     free(a);
 }
@@ -119,19 +120,25 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
     return a;
 }
 
-/* Creates or updates an account for each user of `t`, and marks the other accounts as deleted. */
+/* Creates or updates an account for each user of `t`, and marks the other accounts as deleted. So is that of a user
+ * who was deleted and created again, of which a gateway or a slow node may see only the result. */
 static void load_table(struct node *n, const struct access_table *t)
 {
     struct access_node *state = access_node(n);
     list_each (it, &state->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
-        a->deleted = a != state->default_account && access_table_find(t, buf_slice(&a->name)) == NULL;
+        const struct access_row *row = access_table_find(t, buf_slice(&a->name));
+        a->deleted =
+            a != state->default_account && (row == NULL || !slice_eq(access_row_mark(row), buf_slice(&a->mark)));
     }
     if (access_table_find(t, SLICE_LIT("default")) == NULL) {
         account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
     }
     for (uint32_t i = 0; i < t->n; i++) {
-        account_put(n, buf_slice(&t->rows[i].name), buf_slice(&t->rows[i].line));
+        const struct access_row *row = &t->rows[i];
+        struct access_account *a = account_put(n, buf_slice(&row->name), access_row_rules(row));
+        buf_clear(&a->mark);
+        buf_append_slice(&a->mark, access_row_mark(row));
     }
     state->version = t->version;
 }

@@ -26,7 +26,7 @@ enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 /* One user on this node. Authenticated connections point to it. */
 struct access_account {
     struct list link;
-    struct buf name, line; /* copied from the user table */
+    struct buf name, mark, line; /* copied from the user table; `line` has only the rules */
     bool on, nopass, is_worker;
     struct buf passwords; /* #hash tokens, each followed by a space */
     struct access_rights rights;

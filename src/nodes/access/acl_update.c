@@ -150,6 +150,7 @@ static void discard(void *what)
 
 static void compute_change(struct node *n, struct acl_update *update)
 {
+    update->change.marks_creations = n->cluster_version >= FEATURE_USER_CREATIONS;
     if (access_change_is_fast(&update->change)) {
         access_change_compute(&update->change);
         on_computed(n, update);

@@ -136,6 +136,7 @@ enum {
     /* A full database refuses what Redis refuses, and workers have an overdraft (docs/internals/tenants.md). */
     FEATURE_OVERDRAFT = 12,
     FEATURE_BOUNDED_ENTRIES = 12, /* What one entry makes a replica allocate is bounded by the group's ceiling. */
+    FEATURE_USER_CREATIONS = 12,  /* A new user's line says which creation of that name it is (access_table.h). */
     CLUSTER_VERSION_NEWEST = 12,
 };
 

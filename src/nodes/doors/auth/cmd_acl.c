@@ -91,7 +91,7 @@ static void put_file(const struct access_table *t, struct buf *out)
         buf_append_str(out, "user ");
         buf_append_slice(out, buf_slice(&t->rows[i].name));
         buf_put_u8(out, ' ');
-        buf_append_slice(out, buf_slice(&t->rows[i].line));
+        buf_append_slice(out, access_row_rules(&t->rows[i]));
         buf_put_u8(out, '\n');
     }
 }
@@ -103,7 +103,7 @@ static void put_list(const struct node *n, const struct access_table *t, bool na
         slice_t name = buf_slice(&t->rows[i].name);
         struct access_user u;
         struct buf line = {0};
-        parse_effective_user(n, name, buf_slice(&t->rows[i].line), &u);
+        parse_effective_user(n, name, access_row_rules(&t->rows[i]), &u);
         buf_append_str(&line, "user ");
         buf_append_slice(&line, name);
         buf_put_u8(&line, ' ');
@@ -137,7 +137,7 @@ static void put_users_reply(struct node *n, struct acl_update *e, struct buf *ou
         resp_null(out);
     } else {
         struct access_user u;
-        parse_effective_user(n, name, buf_slice(&row->line), &u);
+        parse_effective_user(n, name, access_row_rules(row), &u);
         put_user(out, &u);
         access_user_fini(&u);
     }

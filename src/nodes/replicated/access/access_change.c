@@ -105,7 +105,7 @@ static void load_current_user(struct access_user *u, const struct access_table *
     const struct access_row *row = access_table_find(t, name);
     access_user_init(u);
     if (row != NULL) {
-        access_user_parse(u, buf_slice(&row->line), NULL);
+        access_user_parse(u, access_row_rules(row), NULL);
     } else if (slice_eq(name, SLICE_LIT("default"))) {
         access_user_parse(u, slice_str(access_default_line), NULL);
     }
@@ -114,11 +114,16 @@ static void load_current_user(struct access_user *u, const struct access_table *
 /* Adds the user to x->puts, unless the table already has exactly these rules. */
 static void put_user(struct access_change *x, slice_t name, const struct access_user *u)
 {
+    const struct access_row *row = access_table_find(&x->table, name);
     struct buf line = {0};
+    if (row != NULL) {
+        buf_append_slice(&line, access_row_mark(row));
+    } else if (x->marks_creations && !slice_eq(name, SLICE_LIT("default"))) {
+        access_table_put_mark(&x->table, &line);
+    }
     access_user_describe(u, &line);
     x->confines |= access_user_is_confined(u);
     x->has_worker |= u->is_worker;
-    const struct access_row *row = access_table_find(&x->table, name);
     if (row == NULL || !slice_eq(buf_slice(&row->line), buf_slice(&line))) {
         access_table_put(&x->puts, name, buf_slice(&line));
     }

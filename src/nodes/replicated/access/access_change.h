@@ -22,8 +22,9 @@ struct access_change {
      * has ever been changed. Otherwise it always produces a change, even if it lists no user, because nodes wait until
      * the table's version is above 0 (access_is_loaded). */
     bool initial;
-    bool dry_run;        /* only validates the rules, and computes no slow hash */
-    uint8_t entropy[32]; /* random bytes from which salts are derived */
+    bool dry_run;         /* only validates the rules, and computes no slow hash */
+    bool marks_creations; /* The cluster has FEATURE_USER_CREATIONS. */
+    uint8_t entropy[32];  /* random bytes from which salts are derived */
     /* The number of salts that have been derived. */
     uint32_t salts;
     const struct access_catalogue *catalogue; /* borrowed from the node, which outlives all worker threads */

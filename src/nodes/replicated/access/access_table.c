@@ -109,3 +109,24 @@ bool access_table_decode(struct access_table *t, struct reader *r)
     }
     return r->ok;
 }
+
+static const char MARK_PREFIX[] = "created=";
+
+void access_table_put_mark(const struct access_table *t, struct buf *out)
+{
+    buf_printf(out, "%s%llu ", MARK_PREFIX, (unsigned long long)t->version);
+}
+
+slice_t access_row_mark(const struct access_row *row)
+{
+    const struct buf *line = &row->line;
+    bool is_marked = line->len >= sizeof MARK_PREFIX && memcmp(line->ptr, MARK_PREFIX, sizeof MARK_PREFIX - 1) == 0;
+    const uint8_t *space = is_marked ? memchr(line->ptr, ' ', line->len) : NULL;
+    return slice_of(line->ptr, space != NULL ? (size_t)(space + 1 - line->ptr) : 0);
+}
+
+slice_t access_row_rules(const struct access_row *row)
+{
+    size_t mark_bytes = access_row_mark(row).len;
+    return slice_of(row->line.ptr + mark_bytes, row->line.len - mark_bytes);
+}

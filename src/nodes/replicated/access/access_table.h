@@ -10,6 +10,12 @@ struct access_row {
     struct buf name, line;
 };
 
+/* From FEATURE_USER_CREATIONS on, the line of a new user begins with a mark such as "created=17 ". It stays until the
+ * user is deleted, and no later user of that name gets the same mark. These return the mark, which may be empty, and
+ * the rules after it. */
+slice_t access_row_mark(const struct access_row *row);
+slice_t access_row_rules(const struct access_row *row);
+
 /* A table that owns its rows. A zeroed struct is an empty table. */
 struct access_table {
     uint64_t version; /* the index of the entry that last changed it; 0 if none has */
@@ -24,6 +30,8 @@ void access_table_fini(struct access_table *t);
 const struct access_row *access_table_find(const struct access_table *t, slice_t name);
 /* Creates the user or replaces its line, copying both arguments. An empty line deletes the user. */
 void access_table_put(struct access_table *t, slice_t name, slice_t line);
+/* Appends the mark for a user that the next change of the table creates. */
+void access_table_put_mark(const struct access_table *t, struct buf *out);
 /* The encoding of a table as a reply format (base_node/routing/reply.h): u64 version, u32 count, and that many pairs of
  * name and line. */
 #define ACCESS_TABLE_FORMAT "q[ss]"
