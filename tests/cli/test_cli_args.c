@@ -189,7 +189,8 @@ static void an_ambiguous_short_retention_becomes_the_default(void **state)
     (void)state;
     static const struct { char *text; uint64_t ms; bool warns; } cases[] = {
         {"1M", 0, true}, {"1439M", 0, true}, {"2592000", 0, true}, {"30.0", 0, true}, {"1440M", 86400000, true},
-        {"86400000", 86400000, true}, {"1m", 60000, false}, {"2592000ms", 2592000, false}, {"4w", 2419200000, false}};
+        {"86400000", 86400000, true}, {"1m", 60000, true}, {"2592000ms", 2592000, true}, {"4w", 2419200000, false},
+        {"59m", 3540000, true}, {"60m", 3600000, false}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct cli c;
         assert_true(parse(&c, "backup", 5, (char *[]){"--follow", "dir", "--retain", cases[i].text, "--quiet"}));

@@ -159,6 +159,15 @@ def test_a_quota_holds_with_write_back() -> None:
         wait_for('a refusal', lambda: not succeeds(client, 'APPEND', 'k', 'x' * 1000))
 
 
+def test_a_quota_below_a_kilobyte_gets_a_warning() -> None:
+    needs_one_program('it does not warn', since=12)
+    with running() as cluster:
+        node = cluster.nodes[0]
+        connect(node, 0).cmd('CONFIG', 'SET', 'maxmemory-db1', 0, 'maxmemory-db2', 1000, 'disk-db3', 999)
+        wait_for('the warning', lambda: 'disk-db3: the quota is 999 bytes' in node.log())
+        assert node.log().count('the quota is') == 1
+
+
 def test_only_administrators_set_quotas() -> None:
     with running() as cluster:
         admin, tenant = connect(cluster.nodes[0], 0), connect(cluster.nodes[0], 3)

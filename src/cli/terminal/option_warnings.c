@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { DAY_MS = 24 * 60 * 60 * 1000 };
+enum { MINUTE_MS = 60 * 1000, HOUR_MS = 60 * MINUTE_MS, DAY_MS = 24 * HOUR_MS };
 
 static bool without_watch(const struct cli *c)
 {
@@ -161,6 +161,15 @@ static bool warn_about_capital_m(const struct cli *c, const struct cli_option *o
     return found;
 }
 
+static void warn_about_short_retention(const struct cli *c, const char *text)
+{
+    fprintf(
+        c->err,
+        "synaxis: --retain %s is %.15g minutes, so the archive keeps less than an hour of history. There is no unit "
+        "for months: six of them are 180d.\n",
+        text, (double)c->opt.retain_ms / MINUTE_MS);
+}
+
 static void review_duration(struct cli *c, const struct cli_option *o, const char *text)
 {
     uint64_t *ms = (uint64_t *)(void *)((char *)&c->opt + o->offset);
@@ -170,7 +179,12 @@ static void review_duration(struct cli *c, const struct cli_option *o, const cha
         fprintf(c->err, "synaxis: --%s %s is %s milliseconds; seconds are %ss\n", o->name, text, text, text);
     } else if (lacks_unit && deleted != NULL) {
         fprintf(c->err, "synaxis: --%s %s is %s seconds; days are %sd\n", o->name, text, text, text);
-    } else if (!warn_about_capital_m(c, o, text) || deleted == NULL || *ms == 0) {
+    } else if (!warn_about_capital_m(c, o, text)) {
+        if (ms == &c->opt.retain_ms && *ms != 0 && *ms < HOUR_MS) {
+            warn_about_short_retention(c, text);
+        }
+        return;
+    } else if (deleted == NULL || *ms == 0) {
         return;
     }
     if (ms == &c->opt.retain_ms && *ms < DAY_MS && c->opt.follow) {

@@ -469,6 +469,20 @@ static void set_work_ceiling(struct call *c)
 }
 
 /* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
+/* A quota without its unit makes the database full at once. */
+static void warn_about_tiny_quotas(struct node *n, const struct policy_changes *changes)
+{
+    enum { TINY_BYTES = 1000 };
+    for (uint32_t quota = 0; quota < QUOTA_COUNT; quota++) {
+        unsigned long long bytes = changes->quotas.bytes[quota / DATABASES][quota % DATABASES];
+        if (changes->changed_quotas >> quota & 1 && bytes != 0 && bytes < TINY_BYTES) {
+            node_log(n, LOG_WARN, ABOUT(SETTINGS),
+                     "CONFIG SET %s: the quota is %llu bytes, so the database is full; gigabytes are %llugb",
+                     quota_name(quota).text, bytes, bytes);
+        }
+    }
+}
+
 static void config_set(struct call *c)
 {
     struct policy_choices unchanged;
@@ -500,6 +514,7 @@ static void config_set(struct call *c)
     *c->n->doors->latency = changes.latency;
     slowlog_configure(c->n, changes.slowlog);
     if (replicated) {
+        warn_about_tiny_quotas(c->n, &changes.cluster);
         eviction_set_policies(c, &changes.cluster);
     } else {
         resp_simple(c->reply, "OK");
