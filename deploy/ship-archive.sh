@@ -10,25 +10,52 @@ fail() {
     exit 1
 }
 
-# Prints "NAME SIZE" for each finished file, oldest first. Names are log-SEGMENT.segment and base-SEGMENT-TIME.backup.
-list() {
-    rclone lsf --files-only --format ps --separator ' ' "$1" |
-        awk '/^(log-[0-9]+\.segment|base-[0-9]+-[0-9]+\.backup)(\.replaced)? -?[0-9]+$/' | LC_ALL=C sort
+# Keeps the lines "NAME SIZE" of finished files, oldest first. Names are log-SEGMENT.segment and base-SEGMENT-TIME.backup.
+finished() {
+    awk '/^(log-[0-9]+\.segment|base-[0-9]+-[0-9]+\.backup)(\.replaced)? -?[0-9]+$/' | LC_ALL=C sort
+}
+
+# Lists the copy's finished files. The arguments are further options of rclone.
+list_remote() {
+    rclone lsf --files-only --format ps --separator ' ' "$@" "$remote" | finished
+}
+
+# Prints the names of the files that the listing $1 lacks, or that are shorter there than in the local directory.
+missing_from() {
+    awk 'FILENAME == ARGV[1] { size[$1] = $2; next } $2 > size[$1] + 0 { print $1 }' "$1" "$work/local"
+}
+
+# Lists the copy without reading its directory, from the record $1 and a look-up of each file that is not in it.
+# It fails if the copy lacks the record's newest base, because the storage has then been emptied or replaced.
+list_from_record() {
+    local base
+    base=$(awk '/^base-/ { name = $1 } END { print name }' "$1") &&
+        { echo "$base" && missing_from "$1"; } | list_remote --files-from - --no-traverse >"$work/found" &&
+        grep -q "^$base " "$work/found" && cat "$1" "$work/found"
 }
 
 copy() {
     exec 9<"$1"
     flock --nonblock 9 || fail "another copy of $1 is running"
-    list "$1" >"$work/local"
+    find "$1/" -maxdepth 1 -type f -printf '%f %s\n' | finished >"$work/local"
     grep -q '^base-' "$work/local" || fail "$1 has no base: check the archiver"
-    rclone mkdir "$remote"
-    list "$remote" >"$work/remote"
+    # The record lists what the last successful run has shipped. It counts only on the day of its first line, so that
+    # one run a day lists the whole copy, and replaces any file that was lost there.
+    cache=${XDG_CACHE_HOME:-~/.cache}/synaxis today=$(date -u +%F)
+    record=$cache/shipped-$({ realpath "$1" && echo "$remote" "${RCLONE_CONFIG:-}"; } | sha256sum | cut -c 1-32)
+    if ! grep -qsx "$today" "$record" || ! list_from_record "$record" >"$work/remote"; then
+        rclone mkdir "$remote"
+        list_remote >"$work/remote"
+    fi
     # Only a shorter file is replaced, which an interrupted upload can leave. It is kept, in case it was the intact one.
-    awk 'FILENAME == ARGV[1] { size[$1] = $2; next } $2 > size[$1] + 0 { print $1 }' "$work/remote" "$work/local" >"$work/new"
+    missing_from "$work/remote" >"$work/new"
     # The segments go first, because a base cannot be restored without them.
     for kind in log base; do
-        sed -n "/^$kind-/p" "$work/new" | rclone copy --files-from - --suffix .replaced "$1" "$remote"
+        sed -n "/^$kind-/p" "$work/new" >"$work/batch"
+        [ ! -s "$work/batch" ] || rclone copy --files-from "$work/batch" --no-traverse --suffix .replaced "$1" "$remote"
     done
+    { mkdir -p "$cache" && { echo "$today" && cat "$work/local"; } >"$record.new" && mv "$record.new" "$record"; } ||
+        echo "ship-archive: the copy is complete, but each run lists all of it until $cache can be written" >&2
 }
 
 # Prints the names of the copy's files whose segment number is at least $1 and below $2.
@@ -38,7 +65,7 @@ files_between() {
 
 prune() {
     [[ $1 =~ ^(0|[1-9][0-9]{0,4})$ ]] || fail "'$1' is not a number of days"
-    list "$remote" >"$work/remote"
+    list_remote >"$work/remote"
     sed -n 's/^base-\([0-9]*\)-\([0-9]*\)\.backup .*/\1 \2/p' "$work/remote" >"$work/bases"
     [ -s "$work/bases" ] || fail "$remote has no base"
     # The days end at the newest base, so that a copy which receives nothing does not age.

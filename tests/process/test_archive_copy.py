@@ -4,6 +4,7 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 from pathlib import Path
 
 from harness import BINARY, ROOT, wait_for
@@ -77,3 +78,38 @@ def test_the_copy_is_encrypted_outlasts_local_losses_and_is_pruned_only_to_a_res
         os.rename(operator.folder / 'fetched', archiver.path)
         assert archiver.files('base-*.backup') == [str(base)] and not os.path.exists(oldest)
         check_restores(archiver, first='write', last='write')
+
+
+def test_only_one_run_a_day_lists_the_copy() -> None:
+    need('rclone')
+    set_up = re.findall(r'```sh\n(.*?)```', Path(ROOT, 'docs/archive-copy.md').read_text('utf-8'), re.S)[0]
+    copy = 'ship-archive.sh copy archive offsite:'
+    with tempfile.TemporaryDirectory() as folder:
+        operator = Operator(folder)
+        operator.run('''mkdir archive; for name in base-10-1.backup log-{10..29}.segment; do echo $name >archive/$name; done
+                        printf '#!/bin/sh\\ncat today' >bin/date; chmod +x bin/date; echo 2030-01-01 >today''')
+        operator.run(set_up)
+        shipped = operator.stored()
+        operator.run(set_up)  # A repeated set-up must keep the password.
+        assert len(shipped) == 21 and operator.stored() == shipped
+
+        # rclone reports a name that it cannot decrypt whenever it reads the directory.
+        operator.run('touch storage/synaxis/marker')
+
+        def lists() -> int:
+            return operator.run(f'RCLONE_LOG_LEVEL=DEBUG {copy}').count('Skipping undecryptable')
+
+        assert lists() == 0
+        operator.run('echo new >archive/log-30.segment')
+        assert lists() == 0 and operator.run('rclone cat offsite:log-30.segment') == 'new\n'
+
+        operator.run('rclone deletefile offsite:log-15.segment; echo 2030-01-02 >today')
+        assert [lists(), lists()] == [1, 0] and len(operator.stored()) == 23
+
+        operator.run('echo newer >archive/log-31.segment; mv storage/synaxis storage/away; touch storage/synaxis')
+        operator.run(f'! RCLONE_RETRIES=1 {copy}')
+        operator.run(f'rm storage/synaxis; mv storage/away storage/synaxis; {copy}')
+        assert operator.run('rclone cat offsite:log-31.segment') == 'newer\n'
+
+        assert operator.run(f'rm -r storage/synaxis; {copy}') == '' and len(operator.stored()) == 23
+        assert 'the copy is complete' in operator.run(f'XDG_CACHE_HOME=/dev/null {copy}')

@@ -112,6 +112,7 @@ def test_deleting_a_nodes_keys_spares_others_and_reports_a_failure():
             client.cmd('ACL', 'SETUSER', 'default', '+@all', f'-{refused}')
             sh.run(recipe, succeeds=False)
         client.cmd('ACL', 'SETUSER', 'default', '+@all')
+        sh.run(f'redis-cli() {{ echo "synaxis:{{n1}}:0"; false; }}; {recipe}', succeeds=False)  # The scan ends early.
         sh.run(recipe)
         assert client.cmd('DBSIZE') == 1000 and not client.cmd('KEYS', 'synaxis:{n1}*')
 

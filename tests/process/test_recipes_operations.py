@@ -42,6 +42,27 @@ def test_a_failed_backup_keeps_the_previous_copy():
                 assert sh.lines(f'backups/{name}') == ['whole']
 
 
+def test_the_nine_nodes_keep_their_backups_and_secrets_after_a_failure() -> None:
+    with shell() as sh:
+        sh.script('bin/docker', '[ "$4" != "$down" ] || { echo partial; exit 1; }; shift 4; exec "$@"')
+        recipe = 'export down=$down\n' + manual('docker/README.md', 'synaxis backup -')
+        for run in [sh.start(recipe) for _ in range(2)]:
+            finish(run)
+        sh.run('for cluster in lock queue cache; do synaxis inspect $cluster.backup || exit; done')
+        good = {path: path.read_bytes() for path in sh.home.glob('*.backup')}
+        sh.send('SET', 'later', 'write')
+        for node in 'lock-1', 'queue-1', 'cache-1':
+            assert f'{node} failed' in sh.run(f'down={node}; {recipe}', succeeds=False)
+        sh.run(f'export SYNAXIS_USER=nobody SYNAXIS_PASSWORD=wrong; {recipe}', succeeds=False)
+        assert {path: path.read_bytes() for path in sh.home.glob('*.backup')} == good and not list(sh.home.glob('*.new.*'))
+
+        recipe = 'sudo() { :; }; docker() { :; }\n' + manual('docker/README.md', 'mkdir secrets')
+        sh.run(recipe)
+        password = sh.lines('secrets/requirepass')
+        sh.run(recipe, succeeds=False)
+        assert password and sh.lines('secrets/requirepass') == password
+
+
 def test_a_second_rescue_does_not_use_the_data_of_the_first():
     with shell() as sh:
         sh.run('mkdir lib lib.lost; touch lib/new lib.lost/old')
@@ -58,11 +79,19 @@ def test_procedures_stop_at_a_failed_step():
     stubs = 'step() { case $1 in status|healthcheck) return;; esac; echo "$*" >>steps; [ $(wc -l <steps) != $failing ]; }\n'
     stubs += ''.join(f'{name}() {{ step "$@"; }}\n' for name in 'synaxis mv ssh scp systemctl apt-get docker helm kubectl'.split())
     with shell() as sh:
-        for procedure in (*procedures, manual('docker/README.md', 'restore --check'), help_example('cluster remove')):
+        for procedure in (*procedures, manual('docker/README.md', 'restore --check'), manual('docker/README.md', 'volume rm'),
+                          help_example('cluster remove')):
             sh.run(f'{stubs}failing=0; >steps\n{procedure}')
             for failing in range(1, len(sh.lines('steps')) + 1):
                 sh.run(f'{stubs}failing={failing}; >steps\n{procedure}', succeeds=False)
                 assert len(sh.lines('steps')) == failing, procedure
+
+
+def test_setting_up_rescued_machines_reports_a_failure_within_a_pipeline() -> None:
+    with shell() as sh:
+        recipe = 'synaxis() { :; }; ssh() { :; }\n' + manual('docs/backup.md', '--rotate --out ~/ca')
+        sh.run('tar() { :; }; ' + recipe)
+        sh.run('tar() { [[ $* != *n2.key* ]]; }; ' + recipe, succeeds=False)
 
 
 def test_an_unfinished_removal_does_not_stop_the_node():
