@@ -36,6 +36,7 @@ int main(int argc, char **argv)
                                           .contact_standby = standby_contact,
                                           .rescue = rescue_directory,
                                           .node_can_start = standby_node_can_start,
+                                          .read_settings = server_settings,
                                           .dump_keys = dump_backup_keys,
                                           .newest_cluster_version = CLUSTER_VERSION_NEWEST});
 }

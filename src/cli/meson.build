@@ -48,6 +48,7 @@ cli_files = files(
   'cluster/survival.c',
   'cluster/switch_checks.c',
   'cluster/switch_command.c',
+  'cluster/switch_credentials.c',
   'cluster/upgrade_check.c',
   'connection/http_get.c',
   'connection/cli_config.c',

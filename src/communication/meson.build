@@ -18,7 +18,7 @@ if not llhttp_dep.found()
     compile_args : ['-DLLHTTP_STRICT_MODE=1', '-isystem' + llhttp_include])
 endif
 communication_files = files('archive_codec.c', 'backup_codec.c', 'frame_mac.c', 'http.c', 'http_auth.c', 'http_path.c', 'http_write.c', 'json.c', 'json_merge.c', 'json_list.c', 'peer_auth.c', 'peer_codec.c', 'peer_keys.c', 'cert_name_match.c', 'resp.c', 'resp_json.c', 'resp_short.c', 'resp_read.c',
-        'resp_write.c', 'busy_frame.c', 'compressed_record.c')
+        'resp_write.c', 'secret_compare.c', 'busy_frame.c', 'compressed_record.c')
 communication_lib = static_library('communication',
   communication_files,
   include_directories : src_inc, dependencies : [mpack_dep, sodium_dep, jansson_dep, llhttp_dep, zstd_dep])

@@ -305,6 +305,11 @@ void tls_cert_names(const X509 *x, struct buf *out)
     put_name(out, (const uint8_t *)common, len > 0 ? (size_t)len : 0);
 }
 
+const SSL *tls_ssl(const struct tls *t)
+{
+    return t->ssl;
+}
+
 void tls_peer_names(const struct tls *t, struct buf *out)
 {
     X509 *x = SSL_get1_peer_certificate(t->ssl);

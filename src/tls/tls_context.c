@@ -378,19 +378,50 @@ bool tls_context_try_handshake(struct tls_context *x, struct buf *why)
     return accepted;
 }
 
-bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
+/* Verifies a server's certificate. Returns its root, which the caller frees, or NULL with the reason in `why`. */
+static X509 *verified_root(const SSL_CTX *trust, X509 *cert, STACK_OF(X509) * chain, struct buf *why)
 {
-    STACK_OF(X509) *chain = NULL;
+    X509 *root = NULL;
     X509_STORE_CTX *check = X509_STORE_CTX_new();
-    SSL_CTX_get0_chain_certs(x->ctx, &chain);
-    syn_assert(check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(x->ctx),
-                                                    SSL_CTX_get0_certificate(x->ctx), chain) == 1);
+    syn_assert(check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(trust), cert, chain) == 1);
     X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER);
-    bool valid = X509_verify_cert(check) == 1;
-    if (!valid) {
+    if (X509_verify_cert(check) == 1) {
+        chain = X509_STORE_CTX_get0_chain(check);
+        root = sk_X509_value(chain, sk_X509_num(chain) - 1);
+        X509_up_ref(root);
+    } else {
         tls_explain_verification(check, why);
     }
     X509_STORE_CTX_free(check);
     ERR_clear_error();
+    return root;
+}
+
+static X509 *own_root(const struct tls_context *x, const SSL_CTX *trust, struct buf *why)
+{
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(x->ctx, &chain);
+    return verified_root(trust, SSL_CTX_get0_certificate(x->ctx), chain, why);
+}
+
+bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
+{
+    X509 *root = own_root(x, x->ctx, why);
+    bool valid = root != NULL;
+    X509_free(root);
     return valid;
+}
+
+enum tls_kinship tls_context_compare(const struct tls_context *x, const struct tls *t, struct buf *why)
+{
+    const SSL *ssl = tls_ssl(t);
+    X509 *ours = own_root(x, SSL_get_SSL_CTX(ssl), why);
+    if (ours == NULL) {
+        return TLS_UNTRUSTED;
+    }
+    X509 *theirs = verified_root(x->ctx, SSL_get0_peer_certificate(ssl), SSL_get_peer_cert_chain(ssl), why);
+    enum tls_kinship result = theirs == NULL ? TLS_DISTRUSTS : X509_cmp(ours, theirs) == 0 ? TLS_SAME_CA : TLS_OTHER_CA;
+    X509_free(ours);
+    X509_free(theirs);
+    return result;
 }

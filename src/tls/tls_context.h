@@ -66,6 +66,15 @@ void tls_context_own_names(const struct tls_context *x, struct buf *out);
 /* Returns true if a peer with the same CAs would accept the context's own certificate. Otherwise it appends the reason
  * to `why`. */
 bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why);
+/* How a context's certificate and CAs relate to those of another server. */
+enum tls_kinship {
+    TLS_SAME_CA,
+    TLS_OTHER_CA,  /* Another authority has signed the certificate, but both are trusted. */
+    TLS_UNTRUSTED, /* The CAs with which that server was dialled refuse the context's certificate. */
+    TLS_DISTRUSTS, /* The context's CAs refuse that server's certificate. */
+};
+/* Compares the context with the server that the open connection `t` has dialled, and appends a refusal to `why`. */
+enum tls_kinship tls_context_compare(const struct tls_context *x, const struct tls *t, struct buf *why);
 /* Runs a handshake with the context in memory, to find certificates that load but that no client could use. Returns
  * false and appends the reason to `why` if it fails. */
 bool tls_context_try_handshake(struct tls_context *x, struct buf *why);

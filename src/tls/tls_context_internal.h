@@ -62,4 +62,7 @@ void tls_name_text(const X509_NAME *name, char out[static TLS_SUBJECT_BYTES]);
 /* Converts a certificate's date to Unix time. Returns 0 if it is malformed. */
 int64_t tls_unix_time(const ASN1_TIME *t);
 
+/* Returns OpenSSL's state of a connection, which belongs to `t`. */
+const SSL *tls_ssl(const struct tls *t);
+
 #endif

@@ -9,6 +9,8 @@
 
 #include <stdbool.h>
 
+struct config;
+
 /* Each function returns an exit code. On failure it appends a one-line message to `error`, unless it has written a
  * `reply`. */
 struct cli_offline {
@@ -25,6 +27,8 @@ struct cli_offline {
     int (*rescue)(const struct restore_options *options, bool execute, struct buf *report, struct buf *error);
     /* Returns true if these settings would let a promoted standby's node start. */
     bool (*node_can_start)(int n, char *const *settings, struct buf *error);
+    /* Loads the settings as the server does, and returns false if they are invalid. The caller calls config_fini. */
+    bool (*read_settings)(int n, char *const *settings, struct config *out, struct buf *error);
     /* Passes the keys of a backup or an archive to `sink`. options->check must be set. */
     int (*dump_keys)(const struct restore_options *options, const struct key_sink *sink, struct buf *report,
                      struct buf *error);

@@ -61,10 +61,13 @@ static int check_now(struct promoting *p, struct resp_client *client)
     if (client != NULL) {
         checks_of_seal(&k);
         checks_of_archiver(&k, client);
+        checks_of_credentials(&k, client);
     } else {
         buf_append_str(checks_add(&k, FINDING_NOT_CHECKED), p->cli->opt.old_cluster_stopped
                                                                 ? "that the old cluster stays stopped"
                                                                 : "the old cluster and its archiver: add --nodes");
+        buf_append_str(checks_add(&k, FINDING_NOT_CHECKED),
+                       "that REQUIREPASS, GATEWAY_SECRET and the CA are the old cluster's");
     }
     checks_of_standby(&k, buf_slice(&p->reply), 0, 0);
     return checks_report(&k);
@@ -79,6 +82,7 @@ static int check_before_commit(struct promoting *p, struct resp_client *client, 
     if (resp_map_int(buf_slice(&p->reply), "every_node") != 0 && !k.failed) {
         checks_of_archiver(&k, client); /* These machines learn of the commit from the archive. */
     }
+    checks_of_credentials(&k, client);
     /* Another machine may have committed the switch meanwhile, and no longer answers once it is promoted. */
     if (k.failed && cli_ask(p->cli, client, &w, 0, &reply) == CLI_OK &&
         slice_ieq(resp_field_text(reply, "state"), "COMMITTED")) {

@@ -26,6 +26,9 @@ void checks_of_seal(struct switch_checks *k);
  * to replay that switch's seal. */
 void checks_of_standby(struct switch_checks *k, slice_t status, uint64_t switch_id, uint64_t wait_ms);
 
+/* Compares this standby's password, gateway secret and certificates with those of the old cluster. */
+void checks_of_credentials(struct switch_checks *k, struct resp_client *client);
+
 /* Prints and frees the findings. Returns CLI_FAILED if one is a failure, and otherwise CLI_OK. */
 int checks_report(struct switch_checks *k);
 

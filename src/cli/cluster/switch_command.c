@@ -92,7 +92,7 @@ static int check(struct switch_run *run)
     }
     checks_of_archiver(&k, &run->client);
     buf_append_str(checks_add(&k, FINDING_NOT_CHECKED),
-                   "the standby's machines, memory and shards: synaxis promote --check does that there");
+                   "the standby's machines, memory, shards, secrets and CA: synaxis promote --check does that there");
     run->until_ms += now_ms() - began_ms;
     return checks_report(&k);
 }

@@ -1,6 +1,9 @@
 /* Implements cmd_switch.h. */
 #include "nodes/doors/server/cmd_switch.h"
 
+#include "communication/resp_fields.h"
+#include "communication/secret_compare.h"
+#include "nodes/base_node/gateways/gateway_table.h"
 #include "nodes/base_node/recovery/switch_refusal.h"
 #include "nodes/doors/connections/blocked_command.h"
 
@@ -66,6 +69,27 @@ static void status(struct call *c)
     call_submit(c, r);
 }
 
+/* Answers `synaxis promote`, which learns only whether its secrets equal this node's. */
+static void compare_secrets(struct call *c)
+{
+    const struct node_options *o = &c->n->opt;
+    struct secret_comparison s;
+    uint8_t caller[COMPARE_POINTS][COMPARE_POINT_BYTES];
+    node_entropy(c->n, s.key, sizeof s.key);
+    if (!secret_compare_blind(&s, c->argv[2], caller)) {
+        call_error(c, "ERR", "COMPARE needs the blinded secrets that synaxis promote sends");
+        return;
+    }
+    secret_compare_begin(
+        &s, (const char *[]){o->requirepass, o->requirepass_old, o->gateway.secret, o->gateway.secret_old});
+    resp_map(c->reply, 5);
+    resp_field_bulk(c->reply, "caller", slice_of(caller, sizeof caller));
+    resp_field_bulk(c->reply, "node", slice_of(s.own, sizeof s.own));
+    resp_field_u64(c->reply, "uses_gateways", o->gateway.secret[0] != '\0' || gateways_linked(c->n) > 0);
+    resp_field_u64(c->reply, "needs_tls", o->clients_need_tls);
+    resp_field_u64(c->reply, "needs_certificate", o->clients_need_certificate);
+}
+
 static void handle_switch(struct call *c)
 {
     uint32_t version = c->n->cluster_version;
@@ -87,10 +111,12 @@ static void handle_switch(struct call *c)
         request_state(c, (struct switch_state){.phase = SWITCH_ABANDONING});
     } else if (c->argc == 2 && slice_ieq(c->argv[1], "STATUS")) {
         status(c);
+    } else if (c->argc == 3 && slice_ieq(c->argv[1], "COMPARE")) {
+        compare_secrets(c);
     } else if ((c->argc == 4 || c->argc == 5) && slice_ieq(c->argv[1], "COMMIT")) {
         commit(c);
     } else {
-        call_error(c, "ERR", "syntax error: use BEGIN, ABANDON, STATUS or COMMIT id standby [cluster]");
+        call_error(c, "ERR", "syntax error: use BEGIN, ABANDON, STATUS, COMPARE points or COMMIT id standby [cluster]");
     }
 }
 
@@ -98,7 +124,7 @@ static const struct command ROWS[] = {
     {"CLUSTER.SWITCH", -2, CMD_WRITE | CMD_ADMIN | CMD_AUDITED, handle_switch, "cluster",
      "Seals the cluster for a switch to a standby, so that it refuses clients, or abandons, shows or commits that "
      "switch.",
-     "BEGIN | ABANDON | STATUS | COMMIT id standby [cluster]", "0.8.0", FEATURE_SWITCH, NO_NAMES,
+     "BEGIN | ABANDON | STATUS | COMPARE points | COMMIT id standby [cluster]", "0.8.0", FEATURE_SWITCH, NO_NAMES,
      .traits = TRAIT_CHECKS_VERSION},
 };
 const struct command_table cmd_switch_rows = COMMAND_TABLE(ROWS);
