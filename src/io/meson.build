@@ -75,6 +75,7 @@ io_files = files(
   'shell_peers.c',
   'standby.c',
   'startup/gateway_start.c',
+  'startup/identities.c',
   'startup/server_options.c',
   'startup/start_probe.c',
   'startup/static_build.c',

@@ -20,6 +20,8 @@
 #include "io/redis_store/redis_stall_monitor.h"
 #include "io/startup/server_state.h"
 #include "nodes/base_node/membership/service_layout.h"
+#include "nodes/base_node/membership/cluster_meta.h"
+#include "nodes/base_node/membership/member_query.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -373,6 +375,7 @@ static int member_run_loop(struct server *sv, struct address_check **addresses)
         server_begin_serving(sv);
         redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
         *addresses = address_check_start(sv->shell, sv->listen_host);
+        identities_keep_asking(sv);
         code = shell_run(sv->shell);
         store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
         shell_finish_writes(sv->shell);
@@ -407,7 +410,7 @@ int server_run(struct server *sv)
     sv->options.clients_max = sv->clients_max;
     sv->shell->node = node_new(&sv->options, &sv->recovered, shell_now_ms(sv->shell), shell_wall_ms());
     struct address_check *addresses = NULL;
-    int code = sv->config.is_gateway ? gateway_run_loop(sv) : member_run_loop(sv, &addresses);
+    int code = sv->config.is_gateway ? gateway_run_loop(sv) : sv->options.self == MEMBER_QUERY_SELF ? identities_run_loop(sv) : member_run_loop(sv, &addresses);
     buf_swap(&sv->learned, &sv->shell->learned);
     buf_fini(&sv->shell->learned);
     shell_fini(sv->shell);
@@ -434,11 +437,7 @@ static void exit_on_stop_signals(void)
 static int server_once(struct server *sv)
 {
     exit_on_stop_signals(); /* The loop of an earlier start in this process has removed the handlers. */
-    server_node_options(&sv->config, &sv->options);
-    if (config_text(&sv->config, SETTING_PEER_KEYS)[0] != '\0') {
-        sv->options.keys = &sv->keys.peers;
-        sv->options.crypto = &sv->keys.crypto;
-    }
+    server_set_options(sv);
     store_backend_set_phase(&sv->at, BACKEND_STARTING);
     int code = server_open_store(sv);
     if (code != 0) {
@@ -460,17 +459,61 @@ static int take_learned(struct server *sv)
     if (sv->learned.len == 0) {
         return take_created(sv); /* the directory has it */
     }
-    if (!config_adopt_fixed(&sv->config, buf_slice(&sv->learned), &error)) {
+    bool is_members = sv->learned.ptr[0] == SERVICE_ADMIN; /* The alternative, settings, is text. */
+    if (is_members && identities_learn(sv) != 0) {
+        return EXIT_USAGE;
+    }
+    if (!is_members && !config_adopt_fixed(&sv->config, buf_slice(&sv->learned), &error)) {
         int code = say(&error, EXIT_USAGE);
         buf_fini(&error);
         return code;
     }
-    int err = store_reinit(&sv->at.location, server_cluster_key(&sv->config), (uint32_t)config_number(&sv->config, SETTING_GROUPS));
+    const struct config_member *self = config_self(&sv->config);
+    int err = is_members ? embedded_rename(&sv->at.files, self->id, slice_str(self->name))
+                         : store_reinit(&sv->at.location, server_cluster_key(&sv->config), (uint32_t)config_number(&sv->config, SETTING_GROUPS));
     if (err != 0) {
         fprintf(stderr, "synaxis: cannot write IDENTITY: %s\n", strerror(-err));
         return EXIT_IO;
     }
     return 0;
+}
+
+/* Gives the members the identities that the store knows: the list may have been read in another way, or have changed, since the store was made.
+ * A store that knows no members leaves that to the cluster. */
+static int take_names(struct server *sv)
+{
+    struct config *c = &sv->config, *before = xmalloc(sizeof *before);
+    struct buf first = {0}, error = {0}, known = {0};
+    struct store_options o = store_options_of(sv);
+    enum reading written = c->reading;
+    enum store_status st = embedded_check_identity(&sv->at.files, &o, &first), other = st;
+    while (other == STORE_MISMATCH && c->unlisted.len == 0 && config_next_interpretation(c) && c->reading != written) {
+        o = store_options_of(sv);
+        other = embedded_check_identity(&sv->at.files, &o, &error);
+    }
+    bool is_new = store_peek(&sv->at.location, &known) == 0, fits = other == STORE_OK && c->unlisted.len == 0;
+    *before = *c;
+    if (config_lists_only_addresses(c) && cluster_meta_members(buf_slice(&known), &sv->options) &&
+        identities_adopt(c, sv->options.members, sv->options.n_members, !fits)) {
+        o = store_options_of(sv);
+        if (embedded_check_identity(&sv->at.files, &o, &error) == STORE_OK) {
+            other = STORE_OK;
+        } else {
+            *c = *before;
+        }
+    }
+    if (st != STORE_OK && other == STORE_OK) {
+        buf_printf(&c->warnings, "this data directory is that of node %s: CLUSTER_NODES is read as %s@%s:%u, and so on\n", config_self(c)->name,
+                   config_self(c)->name, config_self(c)->host, config_self(c)->port);
+    }
+    sv->asks_first = c->action == CONFIG_RUN && config_lists_only_addresses(c) && c->n_members > 1 && known.len == 0 &&
+                     (other == STORE_MISMATCH || (other == STORE_OK && (is_new || !fits)));
+    int code = sv->asks_first ? 0 : c->unlisted.len > 0 ? say(&c->unlisted, EXIT_USAGE) : other == STORE_OK ? 0 : say(&first, store_exit(st));
+    buf_fini(&first);
+    buf_fini(&error);
+    buf_fini(&known);
+    free(before);
+    return code;
 }
 
 static int server_start(struct server *sv)
@@ -494,6 +537,8 @@ static int server_start(struct server *sv)
     notify_open(&sv->notify);
     notify_extend_timeout_start(&sv->notify, NOTIFY_WORK_MS);
     code = take_created(sv);
+    code = code ? code : take_names(sv); /* server_check has seen neither Redis nor a directory that did not exist. */
+    code = code ? code : sv->asks_first ? identities_ask_first(sv) : identities_learn(sv);
     do {
         code = code ? code : server_once(sv);
     } while (code == NODE_EXIT_RESTART && (code = take_learned(sv)) == 0);
@@ -501,28 +546,6 @@ static int server_start(struct server *sv)
     notify_close(&sv->notify);
     store_backend_close(&sv->at);
     buf_fini(&sv->learned);
-    return code;
-}
-
-/* The members' names as the data directory knows them: a list without ids may have been read in another way when it was made. */
-static int take_names(struct server *sv)
-{
-    struct buf first = {0}, error = {0};
-    struct store_options o = store_options_of(sv);
-    enum reading written = sv->config.reading;
-    enum store_status st = embedded_check_identity(&sv->at.files, &o, &first), other = st;
-    while (other == STORE_MISMATCH && config_next_interpretation(&sv->config) && sv->config.reading != written) {
-        buf_clear(&error);
-        o = store_options_of(sv);
-        other = embedded_check_identity(&sv->at.files, &o, &error);
-    }
-    if (st != STORE_OK && other == STORE_OK) {
-        buf_printf(&sv->config.warnings, "this data directory is that of node %s: CLUSTER_NODES is read as %s@%s:%u, and so on\n", config_self(&sv->config)->name,
-                   config_self(&sv->config)->name, config_self(&sv->config)->host, config_self(&sv->config)->port);
-    }
-    int code = other == STORE_OK ? 0 : say(&first, store_exit(st));
-    buf_fini(&first);
-    buf_fini(&error);
     return code;
 }
 
@@ -602,6 +625,9 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
     }
     code = code || !store_backend_is_directory(&sv->config) ? code : check_directory(sv);
     code = code == 0 && (!node_keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
+    if (code == 0 && sv->config.action == CONFIG_CHECK && sv->config.unlisted.len > 0) {
+        return say(&sv->config.unlisted, EXIT_USAGE);
+    }
     if (code == 0 && sv->config.action == CONFIG_CHECK) {
         code = start_probe(&sv->config, sv->listen_host, sv->has_users, faults);
         say(faults, code);
@@ -639,6 +665,7 @@ int server_main(int argc, char **argv, bool is_gateway)
     char machine[256];
     struct config_input in = inputs(argc, argv, machine);
     in.is_gateway = is_gateway;
+    in.may_ask_cluster = true;
     int code = 0, sodium = sodium_init(); /* without it the library takes its slowest functions */
     syn_assert(sodium >= 0);
     bool loaded = config_load(&sv->config, &in, &text);

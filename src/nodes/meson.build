@@ -46,6 +46,7 @@ service_files += files(
   'base_node/membership/creation_settings.c',
   'base_node/membership/engine_version.c',
   'base_node/membership/keyspace_layout.c',
+  'base_node/membership/member_query.c',
   'base_node/membership/node_types.c',
   'base_node/membership/placement.c',
   'base_node/membership/placement_record.c',

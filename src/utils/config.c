@@ -330,6 +330,10 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
         config_end_fault(error);
     }
     config_cross_check(c, error);
+    if (c->unlisted.len > 0 && (error->len > 0 || c->action == CONFIG_PRINT)) {
+        buf_append_slice(error, buf_slice(&c->unlisted));
+        config_end_fault(error);
+    }
     error->len -= error->len > 0; /* the end of the last line */
     return error->len == 0;
 }
@@ -343,6 +347,7 @@ void config_fini(struct config *c)
     }
     buf_fini(&c->warnings);
     buf_fini(&c->ignored);
+    buf_fini(&c->unlisted);
 }
 
 uint64_t config_number(const struct config *c, enum setting s)

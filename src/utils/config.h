@@ -84,6 +84,7 @@ struct config {
     uint32_t n_members;
     uint32_t self;             /* place of this node in members */
     enum reading reading;
+    struct buf unlisted;       /* The error for a NODE_ID that is not in the list, until the cluster supplies it. */
     bool is_gateway;           /* The members are then only seeds, and `gateway` stands for this node. */
     struct config_member gateway;
     struct buf warnings;       /* lines; nothing that stops the start */
@@ -102,6 +103,7 @@ struct config_input {
     const char *host_name;     /* of this machine; may be NULL */
     uint64_t memory_bytes;     /* that this process may use; 0: not known */
     bool is_gateway;           /* The settings are for `synaxis gateway`. */
+    bool may_ask_cluster;      /* The caller resolves config.unlisted. The last entry stands for this node until then. */
 };
 
 /* Initialises and fills c. False: `error` gets a line for each fault of all sources, without a newline at the end. It names the setting, its value and what
@@ -137,6 +139,10 @@ uint32_t config_number_of(const struct config *c, slice_t name);
 slice_t config_host_name(slice_t host);
 /* Gives the members the names and numbers that CLUSTER_NODES may mean otherwise, in a circle of two or three. False: it can be read in one way only. */
 bool config_next_interpretation(struct config *c);
+/* Returns true if CLUSTER_NODES is set and has no ids. */
+bool config_lists_only_addresses(const struct config *c);
+/* Replaces the members with those that the cluster has identified, of which this node is the one at `self`. */
+void config_set_members(struct config *c, const struct config_member *members, uint32_t count, uint32_t self);
 
 /* One member as CLUSTER_NODES names it, id@host:port, or host:port. False: `error` says what it should look like. */
 bool config_parse_member(slice_t text, struct config_member *out, struct buf *error);

@@ -108,6 +108,8 @@ FULL_ONLY = [
     'test_renewed_credentials.test_libraries_keep_their_files_until_a_renewal_is_complete',
     'test_queue_states.test_scans_of_100000_messages_and_of_long_reasons',
     'test_unwell_node',
+    'test_identities.test_a_rebuilt_pbft_replica_may_list_them_in_another_order',
+    'test_identities.test_ids_are_renumbered_for_a_cluster_of_hosts',
     'test_call_failover.test_the_leader_is_frozen',
     'test_greedy_database.test_the_others_work_while_one_database_exhausts_every_resource',
     'test_archive_marks.test_healthy_groups_are_archived_while_another_has_no_leader',

@@ -66,7 +66,7 @@ static bool load(const char *settings, const struct fake_file *files)
         const struct fake_file *in;
         void *out;
     } arg = {.in = files};
-    struct config_input in = {argc, argv, env, arg.out, read_fake, has_fake, host_name, 0, false};
+    struct config_input in = {argc, argv, env, arg.out, read_fake, has_fake, host_name, 0, false, false};
     config_fini(&c);
     buf_clear(&error);
     bool ok = config_load(&c, &in, &error);

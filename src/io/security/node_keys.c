@@ -195,6 +195,7 @@ bool node_keys_load(struct config *c, struct node_keys *k, struct buf *error)
     if (config_text(c, SETTING_PEER_KEYS)[0] == '\0') {
         return true;
     }
+    k->peers.n = 0;
     if (!read_private(c, k, public_key, error)) {
         return false;
     }

@@ -20,7 +20,7 @@ static void keep_own_settings(const struct config *c, const struct node_options 
 #undef KEEP
 }
 
-static int run_node(struct server *sv)
+int server_run_without_store(struct server *sv)
 {
     sv->options.seed = server_random();
     sv->recovered = (struct store_recovery){.node_uuid = sv->options.node_uuid, .incarnation = sv->options.incarnation};
@@ -46,7 +46,7 @@ static int serve(struct server *sv)
     if (!is_valid) {
         fputs("synaxis: the cluster's description cannot be read: run the members' release\n", stderr);
     }
-    int code = is_valid ? run_node(sv) : EXIT_FAILURE;
+    int code = is_valid ? server_run_without_store(sv) : EXIT_FAILURE;
     free(own);
     buf_fini(&description);
     return code;
@@ -59,7 +59,7 @@ int gateway_start(struct server *sv)
     do { /* The node stops without a description if its number is taken. */
         server_node_options(&sv->config, &sv->options);
         gateway_set_identity(&sv->options, server_random());
-        code = run_node(sv);
+        code = server_run_without_store(sv);
     } while (code == NODE_EXIT_RESTART && sv->learned.len == 0);
     code = code == NODE_EXIT_RESTART ? serve(sv) : code;
     notify_close(&sv->notify);

@@ -1,6 +1,7 @@
 /* Converts the settings into struct node_options, for `synaxis server` and for the commands that open a data directory
  * offline. */
 #include "io/server.h"
+#include "io/startup/server_state.h"
 
 #include "io/memory/machine_memory.h"
 #include "io/memory/script_memory.h"
@@ -186,4 +187,13 @@ void server_node_options(const struct config *c, struct node_options *o)
     memcpy(o->gateway.name, c->gateway.name, sizeof o->gateway.name);
     o->gateway.grace_period_ms = config_number(c, SETTING_GATEWAY_GRACE_PERIOD);
     o->gateway.links_max = gateway_links_max(c);
+}
+
+void server_set_options(struct server *sv)
+{
+    server_node_options(&sv->config, &sv->options);
+    if (config_text(&sv->config, SETTING_PEER_KEYS)[0] != '\0') {
+        sv->options.keys = &sv->keys.peers;
+        sv->options.crypto = &sv->keys.crypto;
+    }
 }

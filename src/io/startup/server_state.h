@@ -31,6 +31,9 @@ struct server {
     struct shell *shell;
     struct notify notify; /* the connection to systemd */
     struct buf learned;   /* what the node has learned about its cluster before NODE_EXIT_RESTART; may be empty */
+    bool asks_first;      /* The node asks its cluster for the members' identities before it opens its store. */
+    uv_timer_t ask_timer;
+    uint64_t ask_until_ms;
 };
 
 /* The functions that return an int return 0 or an exit code. */
@@ -40,6 +43,12 @@ void server_logger(struct server *sv);
 
 /* Creates the node from sv->options and sv->recovered, runs it until it stops, and frees it. */
 int server_run(struct server *sv);
+
+/* Does the same without a store, for a node that keeps nothing. */
+int server_run_without_store(struct server *sv);
+
+/* Fills sv->options from the settings and the keys. */
+void server_set_options(struct server *sv);
 
 /* Opens the listening sockets. */
 int server_listen(struct server *sv);
@@ -52,5 +61,23 @@ int gateway_start(struct server *sv);
 
 /* Is the part of server_run() that runs a gateway's event loop. */
 int gateway_run_loop(struct server *sv);
+
+/* Gives the entries of CLUSTER_NODES the names and numbers of the members in `list` that they stand for, and finds this
+ * node among them. An entry that the list lacks keeps its own. If those are taken, it is dropped if `may_drop` is true,
+ * but never under PBFT. Returns false, and changes nothing, if an entry conflicts otherwise or if none stands for this
+ * node. */
+bool identities_adopt(struct config *c, const struct node_member *list, uint32_t count, bool may_drop);
+
+/* Asks the addresses in CLUSTER_NODES for the members, and adopts the answer if there is one. */
+int identities_ask_first(struct server *sv);
+
+/* Is the part of server_run() that runs the event loop of identities_ask_first(). */
+int identities_run_loop(struct server *sv);
+
+/* Repeats the question in the node's event loop, for as long as the node is empty and has no link. */
+void identities_keep_asking(struct server *sv);
+
+/* Adopts the answer in sv->learned, if any, and reads the keys again under the members' numbers. */
+int identities_learn(struct server *sv);
 
 #endif

@@ -16,6 +16,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/membership/member_query.h"
 #include "nodes/base_node/gateways/relay.h"
 #include "nodes/base_node/peers/link_flow.h"
 #include "nodes/node_state.h"
@@ -344,6 +345,10 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         if (!is_copy(n, l, m)) {
             gateway_link_receive(n, l, m);
         }
+        return;
+    }
+    if (id_is_seed(l->peer) || (l->peer == 0 && m->kind == PEER_HELLO && m->u.hello.to == MEMBER_QUERY_QUESTION)) {
+        member_query_receive(n, l, m);
         return;
     }
     if (m->kind == PEER_HELLO) {

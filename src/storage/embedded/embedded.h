@@ -13,5 +13,7 @@ struct store_location embedded_location(const struct files *files);
  * store_open requires. If it does not, returns a failure status and appends the reason to `error`. */
 enum store_status embedded_check_identity(const struct files *f, const struct store_options *options,
                                           struct buf *error);
+/* Gives a directory in which nothing was ever promised to another node, like store_reinit. Returns 0 or -errno. */
+int embedded_rename(const struct files *f, node_id_t self, slice_t name);
 
 #endif

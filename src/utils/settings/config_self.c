@@ -6,7 +6,8 @@
  * at the end of its name, is then a hash of the whole name, so that lock-1 and queue-1 differ.
  *
  * An existing data directory keeps the interpretation with which it was created, even if the list now suggests another.
- * config_next_interpretation lets the caller try each one until it matches the directory. */
+ * config_next_interpretation lets the caller try each one until it matches the directory. Once the members have
+ * changed, none of them may be right, and the caller supplies the cluster's own with config_set_members. */
 #include "utils/config_internal.h"
 
 #include "utils/crc32c.h"
@@ -164,6 +165,30 @@ bool config_next_interpretation(struct config *c)
     return true;
 }
 
+bool config_lists_only_addresses(const struct config *c)
+{
+    const char *list = config_text(c, SETTING_CLUSTER_NODES);
+    return list[0] != '\0' && strchr(list, '@') == NULL;
+}
+
+void config_set_members(struct config *c, const struct config_member *members, uint32_t count, uint32_t self)
+{
+    memcpy(c->members, members, count * sizeof *members);
+    c->n_members = count;
+    c->self = self;
+    buf_clear(&c->unlisted);
+    if (!config_is_set(c, SETTING_PEER_PORT)) {
+        c->values[SETTING_PEER_PORT].number = members[self].port;
+    }
+    /* Nodes that join later are numbered like the first member whose name the two schemes number differently. */
+    for (uint32_t i = count; i-- > 0;) {
+        slice_t name = slice_str(members[i].name);
+        if (config_node_number(name) != config_host_number(name)) {
+            c->reading = members[i].id == config_node_number(name) ? READ_IDS : READ_IDS_AS_HOSTS;
+        }
+    }
+}
+
 /* Sets c->self to the member that NODE_ID names, and returns false if there is none. A member's name takes precedence
  * over a host name. */
 static bool find_self_by_node_id(struct config *c, slice_t name)
@@ -223,15 +248,24 @@ bool config_find_self(struct loading *l)
                            find_self_by_host_name(c, l->in->host_name)) {
         return true;
     }
+    /* A list of addresses cannot show the name of a node that was added later. */
+    bool defers = l->in->may_ask_cluster && config_lists_only_addresses(c) && c->n_members > 1 &&
+                  config_name_ok(name) && count_on_host(c, name, &position) == 0;
+    struct buf *error = defers ? &c->unlisted : l->error;
     if (name.len == 0) {
-        buf_append_str(l->error, "NODE_ID is not set: it must name this node in CLUSTER_NODES; use one of");
+        buf_append_str(error, "NODE_ID is not set: it must name this node in CLUSTER_NODES; use one of");
     } else {
-        buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; use one of", (int)name.len, (const char *)name.ptr);
+        buf_printf(error, "NODE_ID=%.*s is not in CLUSTER_NODES; use one of", (int)name.len, (const char *)name.ptr);
         position = count_on_host(c, name, &position) == 1 ? position : 0;
     }
-    append_names(c, l->error);
-    config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), l->error);
-    return false;
+    append_names(c, error);
+    config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), error);
+    if (defers) {
+        c->self = c->n_members - 1;
+        snprintf(c->members[c->self].name, sizeof c->members[0].name, "%.*s", (int)name.len, (const char *)name.ptr);
+        c->members[c->self].id = config_host_number(name);
+    }
+    return defers;
 }
 
 bool config_set_up_gateway(struct loading *l)

@@ -13,6 +13,7 @@
 
 #include "communication/peer_auth.h"
 #include "communication/cert_name_match.h"
+#include "utils/config.h"
 
 #include <stdio.h>
 
@@ -112,7 +113,7 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
     h->cluster_key = n->opt.cluster_key;
     h->cluster_id = n->cluster_id;
     h->node = n->opt.self;
-    h->to = gateway_is_discovering(n) || id_is_seed(l->peer) ? 0 : l->peer;
+    h->to = gateway_is_discovering(n) || (n->opt.is_gateway && id_is_seed(l->peer)) ? 0 : l->peer;
     h->uuid = n->opt.node_uuid;
     h->incarnation = n->opt.incarnation;
     h->fresh = n->fresh;
@@ -212,12 +213,27 @@ static void macs_begin(const struct node *n, struct link *l, const struct peer_h
     frame_mac_init(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
 }
 
+struct node_peer *hello_sender(struct node *n, const struct link *l, const struct peer_hello *h)
+{
+    for (uint32_t i = 0; i < n->n_peers && id_is_seed(l->peer); i++) {
+        if (n->peers[i].member.id != 0 && slice_eq(slice_str(n->peers[i].member.name), h->name)) {
+            return &n->peers[i];
+        }
+    }
+    return id_is_seed(l->peer) ? NULL : node_peer_of(n, h->node);
+}
+
 /* Authenticates the peer by its signature. An older key of the peer is accepted only until its newest key has opened a
  * link, because the older key may have been stolen. The cluster metadata preserves that fact across restarts. */
 static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
 {
-    const struct peer_public_keys *public_keys = peer_keys_of(n->opt.keys, h->node);
-    struct node_peer *p = node_peer_of(n, h->node);
+    struct node_peer *p = hello_sender(n, l, h);
+    /* A node that asks for the members may not know the name of the one that answers, but it has that node's key. */
+    if (p == NULL && (l->accepted || consensus_is_bft(n->opt.protocol))) {
+        return "its NODE_ID is not a member of this cluster: add it with CLUSTER.ADD";
+    }
+    const struct peer_public_keys *public_keys =
+        peer_keys_of(n->opt.keys, p != NULL ? p->member.id : config_node_number(h->name));
     uint8_t exchange[PEER_EXCHANGE_BYTES], shared[PEER_EXCHANGE_BYTES];
     if (peer_hello_signed(h).len == 0) {
         return NO_KEYS;
@@ -230,10 +246,10 @@ static const char *authenticate_by_key(struct node *n, struct link *l, const str
     if (signing_key == NULL) {
         return "its key does not match its public key in PEER_KEYS: copy its public key to every node";
     }
-    if (signing_key != public_keys->keys[0] && memcmp(p->key, public_keys->keys[0], PEER_KEY_BYTES) == 0) {
+    if (p != NULL && signing_key != public_keys->keys[0] && memcmp(p->key, public_keys->keys[0], PEER_KEY_BYTES) == 0) {
         return "it uses an old key although it has already used a newer one: give it its newest key";
     }
-    if (memcmp(p->key, signing_key, PEER_KEY_BYTES) != 0) {
+    if (p != NULL && !id_is_seed(l->peer) && memcmp(p->key, signing_key, PEER_KEY_BYTES) != 0) {
         memcpy(p->key, signing_key, PEER_KEY_BYTES);
         cluster_meta_mark_dirty(n);
     }

@@ -7,6 +7,7 @@
 
 struct node;
 struct link;
+struct node_peer;
 
 /* Returns this node's nonce for a new link. The peer's authenticator must cover it. */
 uint64_t hello_nonce(struct node *n, const struct link *l);
@@ -33,6 +34,10 @@ bool hello_needs_auth(const struct node *n, const struct link *l);
 
 /* Returns true if the sender of this HELLO has keys or a secret. */
 bool hello_offers_mac(const struct peer_hello *h);
+
+/* Returns the peer that the HELLO claims to come from, or NULL if there is none. On a query's link (member_query.h) it
+ * is found by name, because the two ends may number the members differently. */
+struct node_peer *hello_sender(struct node *n, const struct link *l, const struct peer_hello *h);
 
 /* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link if the
  * peer supports them. On failure, returns a message and stores the refusal counter to increment in *reason. */
