@@ -48,7 +48,7 @@ const struct access_row *access_table_find(const struct access_table *t, slice_t
 
 static void remove_row(struct access_table *t, uint32_t at)
 {
-    t->bytes -= t->rows[at].name.len + t->rows[at].line.len;
+    t->bytes -= t->rows[at].name.len + access_row_rules(&t->rows[at]).len;
     row_fini(&t->rows[at]);
     memmove(&t->rows[at], &t->rows[at + 1], (t->n - at - 1) * sizeof *t->rows);
     t->n--;
@@ -78,9 +78,10 @@ void access_table_put(struct access_table *t, slice_t name, slice_t line)
         insert_row(t, at, name);
     }
     struct buf *to = &t->rows[at].line;
-    t->bytes += line.len - to->len;
+    t->bytes -= access_row_rules(&t->rows[at]).len;
     buf_clear(to);
     buf_append_slice(to, line);
+    t->bytes += access_row_rules(&t->rows[at]).len;
 }
 
 void access_table_encode(const struct access_table *t, struct buf *out)
@@ -111,6 +112,7 @@ bool access_table_decode(struct access_table *t, struct reader *r)
 }
 
 static const char MARK_PREFIX[] = "created=";
+enum { MARK_BYTES_MAX = 32 };
 
 void access_table_put_mark(const struct access_table *t, struct buf *out)
 {
@@ -121,7 +123,8 @@ slice_t access_row_mark(const struct access_row *row)
 {
     const struct buf *line = &row->line;
     bool is_marked = line->len >= sizeof MARK_PREFIX && memcmp(line->ptr, MARK_PREFIX, sizeof MARK_PREFIX - 1) == 0;
-    const uint8_t *space = is_marked ? memchr(line->ptr, ' ', line->len) : NULL;
+    const uint8_t *space =
+        is_marked ? memchr(line->ptr, ' ', line->len < MARK_BYTES_MAX ? line->len : MARK_BYTES_MAX) : NULL;
     return slice_of(line->ptr, space != NULL ? (size_t)(space + 1 - line->ptr) : 0);
 }
 

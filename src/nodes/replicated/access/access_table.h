@@ -21,7 +21,7 @@ struct access_table {
     uint64_t version; /* the index of the entry that last changed it; 0 if none has */
     uint32_t n, cap;
     struct access_row *rows;
-    size_t bytes; /* the total size of all names and lines */
+    size_t bytes; /* the total size of all names and rules, without the marks */
 };
 
 /* Frees all rows, and leaves the table empty with version 0. */
