@@ -200,6 +200,16 @@ static void an_ambiguous_short_retention_becomes_the_default(void **state)
     }
 }
 
+static void a_floor_below_a_kilobyte_gets_a_warning(void **state)
+{
+    (void)state;
+    struct cli c;
+    assert_true(parse(&c, "backup", 5, (char *[]){"--follow", "dir", "--min-free", "999", "--quiet"}));
+    assert_non_null(strstr(said, "--min-free is only 999 bytes"));
+    assert_true(parse(&c, "backup", 4, (char *[]){"--follow", "dir", "--min-free", "1000"}));
+    assert_string_equal(said, "");
+}
+
 static void nearest_words(void **state)
 {
     (void)state;
@@ -303,6 +313,7 @@ int main(void)
         cmocka_unit_test(durations),
         cmocka_unit_test(no_option_drops_a_value_silently),
         cmocka_unit_test(every_duration_explains_a_capital_m),
+        cmocka_unit_test(a_floor_below_a_kilobyte_gets_a_warning),
         cmocka_unit_test(an_ambiguous_short_retention_becomes_the_default),
         cmocka_unit_test(nearest_words),
         cmocka_unit_test(addresses),

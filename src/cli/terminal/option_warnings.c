@@ -199,12 +199,22 @@ static void review_duration(struct cli *c, const struct cli_option *o, const cha
     }
 }
 
+/* A size without its unit turns a floor of free space off, or keeps nothing. */
+static void review_size(const struct cli *c, const struct cli_option *o)
+{
+    uint64_t bytes = *(const uint64_t *)(const void *)((const char *)&c->opt + o->offset);
+    if (bytes != 0 && bytes < 1000) {
+        fprintf(c->err, "synaxis: --%s is only %" PRIu64 " bytes; gigabytes are %" PRIu64 "gb\n", o->name, bytes,
+                bytes);
+    }
+}
+
 void cli_review_options(struct cli *c)
 {
     for (uint32_t i = 0; i < CLI_OPTION_COUNT && !c->opt.help; i++) {
         const struct cli_option *o = &CLI_OPTIONS[i];
         const char *text = c->given[i].text;
-        if (text == NULL || (c->opt.quiet && what_is_deleted(c, o) == NULL)) {
+        if (text == NULL || (c->opt.quiet && o->kind != OPT_BYTES && what_is_deleted(c, o) == NULL)) {
             continue;
         }
         if (c->given[i].dropped_value) {
@@ -216,6 +226,8 @@ void cli_review_options(struct cli *c)
             fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, reason);
         } else if (o->kind == OPT_DURATION) {
             review_duration(c, o, text);
+        } else if (o->kind == OPT_BYTES) {
+            review_size(c, o);
         } else if (strcmp(o->name, "until") == 0) {
             warn_about_capital_m(c, o, text);
         }

@@ -468,7 +468,6 @@ static void set_work_ceiling(struct call *c)
     }
 }
 
-/* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
 /* A quota without its unit makes the database full at once. */
 static void warn_about_tiny_quotas(struct node *n, const struct policy_changes *changes)
 {
@@ -483,6 +482,7 @@ static void warn_about_tiny_quotas(struct node *n, const struct policy_changes *
     }
 }
 
+/* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
 static void config_set(struct call *c)
 {
     struct policy_choices unchanged;
