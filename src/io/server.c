@@ -388,6 +388,7 @@ int server_run(struct server *sv)
 {
     sv->shell = xcalloc(1, sizeof *sv->shell);
     shell_init(sv->shell, &sv->logger);
+    sv->shell->next_id += server_random() % SHELL_FIRST_ID_RANGE;
     sv->shell->max_clients = sv->clients_max;
     sv->shell->client_memory = sv->options.client_memory_bytes;
     sv->shell->notify = &sv->notify;

@@ -156,6 +156,11 @@ struct shell {
 
 /* Opens nothing; the node is set by the caller before the first event. */
 void shell_init(struct shell *s, struct logger *logger);
+
+/* A server numbers its connections from a random start below this, so that the ID of another process's client names
+ * none of its own. The IDs remain exact in JavaScript, and within the 14 digits that Lua and PHP print. */
+#define SHELL_FIRST_ID_RANGE (UINT64_C(1) << 46)
+
 /* From here on SIGTERM and SIGINT stop the node in order, once the loop runs. Call it when nothing blocks any more. */
 void shell_catch_stop_signals(struct shell *s);
 void shell_fini(struct shell *s);
