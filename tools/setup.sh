@@ -12,6 +12,7 @@
 #     more-drivers  Go, and further libraries written for Redis
 #     job-queues  RQ, Sidekiq, Symfony and Laravel, with Ruby and PHP (BullMQ and Celery come with drivers)
 #     frameworks  FastAPI, uvicorn, gunicorn, uWSGI, gevent and pytest, in which the Python library is tested
+#     recent-python  a Python with a recent redis-py, which has a client-side cache
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
@@ -38,7 +39,7 @@
 # The script needs root or sudo only when something must be installed.
 # Prometheus and Docker's engine are unpacked into .run/tools, because installing Debian's packages would start a daemon. What the console is tested with
 # comes there from npm, and Chromium and libraries written for Redis from Debian; without them the tests that need them are skipped.
-# Helm and Kubernetes come there from conda-forge, if micromamba is installed; otherwise their tests are skipped too.
+# Helm, Kubernetes and recent-python come there from conda-forge, if micromamba is installed; otherwise their tests are skipped too.
 # So do Valkey and Redis for the benchmarks, which otherwise use Debian's Redis.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -367,7 +368,7 @@ packages_of() {
     drivers) echo "python3-celery nodejs npm ca-certificates" ;;
     more-drivers) echo "$go_packages" ;;
     frameworks) echo python3-fastapi python3-uvicorn python3-gunicorn python3-gevent python3-pytest uwsgi-core uwsgi-plugin-python3 ;;
-    job-queues | prometheus | helm) ;;
+    job-queues | prometheus | helm | recent-python) ;;
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
     browser) echo nodejs npm ca-certificates ;;
@@ -384,6 +385,17 @@ packages_of() {
     esac
 }
 
+# This Python is not linked into .run/tools, because most tests use Debian's.
+fetch_recent_python() {
+    wanted="python=3.12 redis-py>=5.1" record="$root/.run/tools/recent-python.env/wanted"
+    [ "$(cat "$record" 2>/dev/null)" != "$wanted" ] || return 0
+    if has micromamba && create_conda_environment recent-python "$wanted"; then
+        echo "$wanted" >"$record"
+    else
+        say "tests will be skipped without $wanted, which micromamba fetches from conda-forge"
+    fi
+}
+
 # Provides what a step needs besides its required Debian packages.
 finish_step() {
     case "$1" in
@@ -396,6 +408,7 @@ finish_step() {
     browser) fetch_console_tools; install_browser ;;
     engine) unpack_engine ;;
     bench) fetch_benchmark_peers ;;
+    recent-python) fetch_recent_python ;;
     helm) fetch_from_conda_forge helm "kubernetes-helm>=4" helm ;;
     kubernetes) fetch_from_conda_forge kubernetes "kubernetes-server kubernetes-client etcd" "kube-apiserver kube-controller-manager kubectl etcd" ;;
     esac
@@ -407,7 +420,7 @@ dry=no list=no
 [ $# -gt 0 ] || usage
 steps="" packages="" from_dpkg=""
 for step in "$@"; do
-    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks prometheus browser helm rclone site wheel package lintian ccache"
+    [ "$step" != test ] || step="unit lint process drivers more-drivers job-queues frameworks recent-python prometheus browser helm rclone site wheel package lintian ccache"
     steps="$steps $step"
 done
 for step in $steps; do

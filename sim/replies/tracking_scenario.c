@@ -1,9 +1,14 @@
 /* Checks CLIENT TRACKING at a gateway (scenarios.h). Four clients cache what they read, each in another mode.
  *
  * Every key is written once, so "absent" is its old value, and an invalidation that names it can only mean that write.
+ * An "ordering" command is a write, WATCH, script, transaction or lock request.
  *
  * GW-missed: no client keeps an old value for STALE_US after both its reply and the write's acknowledgement.
- * GW-overtaken: no old value arrives after an invalidation that names its key.
+ * GW-ordered: at the reply to an ordering command, the client has no copy of a key whose write was acknowledged before
+ *   that command was sent.
+ * GW-pooled: once a write through the gateway is acknowledged, the copies that its clients had before are invalidated
+ *   before the reply to any command that they send later.
+ * GW-overtaken: no old value arrives after an invalidation that names its key, unless those two rules hurried it.
  * GW-precise: without a fault or an election, no client is told to drop everything. */
 #include "replies/scenarios.h"
 
@@ -15,21 +20,36 @@ enum { PLAIN, OPTIN, BCAST, NOLOOP, READERS, WRITER = READERS };
 enum { KEYS = 100, NO_KEY = KEYS, PIPELINE_MAX = 32, STALE_US = 4 * SECOND, FAULT_US = 7 * SECOND };
 enum fault { NO_FAULT, KILL, FREEZE, SHORT_FREEZE, CUT_ONE_LINK, CUT_ALL_LINKS, FAULTS };
 
+struct awaited_reply {
+    uint32_t key; /* An array continues with the following keys. */
+    bool is_ordering;
+    uint64_t sent_us;
+};
+
 struct tracking_client {
-    uint32_t awaited[PIPELINE_MAX]; /* The key of each reply to come. An array continues with the following keys. */
+    struct awaited_reply awaited[PIPELINE_MAX];
     uint32_t sent, received;
+    uint32_t ordering_end;    /* The value of `sent` after the newest ordering command. */
     uint64_t cached_us[KEYS]; /* When it received the old value that it still has, or 0. */
     bool was_named[KEYS];
+    bool
+        is_undeclared[KEYS]; /* Under BCAST, the order does not cover a key that a script has read without naming it. */
 };
 
 struct tracking_run {
     struct episode *episode;
     struct tracking_client clients[EPISODE_CONNECTIONS];
-    uint64_t written_us[KEYS];
+    uint64_t sent_us[KEYS], written_us[KEYS]; /* When each write was sent and acknowledged. */
+    uint32_t writer[KEYS];                    /* One more than the connection that has sent the key's write, or 0. */
     bool had_fault;
 };
 
 /* --- The checker */
+
+static bool is_written_at_gateway(const struct tracking_run *t, uint32_t key)
+{
+    return t->writer[key] != 0 && t->writer[key] - 1 != CONTROL;
+}
 
 static void on_invalidation(struct tracking_run *t, struct tracking_client *c, slice_t keys)
 {
@@ -44,7 +64,7 @@ static void on_invalidation(struct tracking_run *t, struct tracking_client *c, s
         unsigned long key = strtoul(name + strlen(e->name) + 1, NULL, 10);
         if (expect(e, reply_begins(slice_str(name), e->name) && key < KEYS, "GW-precise: nobody tracks %s", name)) {
             c->cached_us[key] = 0;
-            c->was_named[key] = true;
+            c->was_named[key] |= c->received >= c->ordering_end && !is_written_at_gateway(t, (uint32_t)key);
         }
     }
 }
@@ -62,6 +82,20 @@ static void on_value(struct tracking_run *t, uint32_t connection, uint32_t key, 
     }
 }
 
+/* Checks the copies that a client has when a reply arrives. */
+static void check_order(struct tracking_run *t, uint32_t connection, const struct awaited_reply *reply)
+{
+    for (uint32_t key = 0; key < KEYS; key++) {
+        uint64_t cached_us = t->clients[connection].cached_us[key], written_us = t->written_us[key];
+        bool is_covered = cached_us != 0 && !t->clients[connection].is_undeclared[key];
+        if (is_covered && written_us != 0 && written_us <= reply->sent_us) {
+            expect(t->episode, !reply->is_ordering, "GW-ordered: connection %u still has key %u", connection, key);
+            expect(t->episode, !is_written_at_gateway(t, key) || cached_us > t->sent_us[key],
+                   "GW-pooled: connection %u still has key %u", connection, key);
+        }
+    }
+}
+
 static void receive(struct tracking_run *t, uint32_t connection)
 {
     struct tracking_client *c = &t->clients[connection];
@@ -70,7 +104,9 @@ static void receive(struct tracking_run *t, uint32_t connection)
         on_invalidation(t, c, reply_element(reply, 1));
         return;
     }
-    uint32_t key = c->awaited[c->received++ % PIPELINE_MAX];
+    const struct awaited_reply *awaited = &c->awaited[c->received++ % PIPELINE_MAX];
+    uint32_t key = awaited->key;
+    check_order(t, connection, awaited);
     expect(t->episode, !reply_begins(reply, "-"), "GW-unnoticed: a command has failed");
     on_value(t, connection, key, reply);
     for (uint32_t i = 0; i < reply_count(reply); i++) {
@@ -99,31 +135,44 @@ static void sleep_and_check(struct tracking_run *t, uint32_t us)
 
 /* --- The clients */
 
-/* Expects `count` replies, of which the last concerns the key. Returns false if the pipeline has no room for them. */
-static bool await_replies(struct tracking_client *c, uint32_t count, uint32_t key)
+/* Returns false if the client's pipeline has no room for so many commands. */
+static bool has_room(const struct tracking_client *c, uint32_t count)
 {
-    bool fits = c->sent - c->received + count <= PIPELINE_MAX;
-    for (uint32_t i = 1; fits && i <= count; i++) {
-        c->awaited[c->sent++ % PIPELINE_MAX] = i == count ? key : NO_KEY;
-    }
-    return fits;
+    return c->sent - c->received + count <= PIPELINE_MAX;
+}
+
+static void await_reply(struct tracking_run *t, uint32_t connection, uint32_t key, bool is_ordering)
+{
+    struct tracking_client *c = &t->clients[connection];
+    c->awaited[c->sent++ % PIPELINE_MAX] = (struct awaited_reply){key, is_ordering, t->episode->sim->now_us};
+    c->ordering_end = is_ordering ? c->sent : c->ordering_end;
 }
 
 static void read_key(struct tracking_run *t, uint32_t connection, uint32_t key)
 {
-    enum { GET, MGET, SCRIPT, AFTER_WRITE, TRANSACTION };
+    enum { GET, MGET, SCRIPT, UNDECLARED, AFTER_WRITE, TRANSACTION };
     struct episode *e = t->episode;
     const char *name = e->name;
     uint32_t form = connection == OPTIN ? TRANSACTION : episode_draw(e, TRANSACTION);
-    if (!await_replies(&t->clients[connection], form == TRANSACTION ? 4 : form == AFTER_WRITE ? 2 : 1, key)) {
+    uint32_t commands = form == TRANSACTION ? 4 : form == AFTER_WRITE ? 2 : 1;
+    if (!has_room(&t->clients[connection], commands)) {
         return;
+    }
+    for (uint32_t i = 1; i < commands; i++) {
+        await_reply(t, connection, NO_KEY, form == AFTER_WRITE);
+    }
+    await_reply(t, connection, key, form == SCRIPT || form == UNDECLARED || form == TRANSACTION);
+    if (form == UNDECLARED && connection == BCAST && key < KEYS) {
+        t->clients[connection].is_undeclared[key] = true;
     }
     if (form == GET) {
         episode_send(e, connection, "GET %s:%u", name, key);
     } else if (form == MGET) {
         episode_send(e, connection, "MGET %s:%u %s:%u %s:%u", name, key, name, key + 1, name, key + 2);
     } else if (form == SCRIPT) {
-        episode_send(e, connection, "EVAL return(redis.call('GET',KEYS[1])) 1 %s:%u", name, key);
+        episode_send(e, connection, "EVAL_RO return(redis.call('GET',KEYS[1])) 1 %s:%u", name, key);
+    } else if (form == UNDECLARED) {
+        episode_send(e, connection, "EVAL return(redis.call('GET',ARGV[1])) 1 {%s:%u} %s:%u", name, key, name, key);
     } else if (form == AFTER_WRITE) {
         episode_send(e, connection, "INCR {%s:%u}\nGET %s:%u", name, key, name, key);
     } else {
@@ -136,8 +185,30 @@ static void write_key(struct tracking_run *t, uint32_t key)
     static const uint32_t WRITERS[] = {CONTROL, CONTROL, WRITER, PLAIN};
     struct episode *e = t->episode;
     uint32_t connection = WRITERS[episode_draw(e, sizeof WRITERS / sizeof *WRITERS)];
-    if (await_replies(&t->clients[connection], 1, key)) {
+    if (has_room(&t->clients[connection], 1)) {
+        await_reply(t, connection, key, true);
+        t->writer[key] = connection + 1;
+        t->sent_us[key] = e->sim->now_us;
         episode_send(e, connection, "SET %s:%u new", e->name, key);
+    }
+}
+
+/* Sends a command that reads no key, after which the client may rely on its copies. */
+static void send_probe(struct tracking_run *t, uint32_t connection)
+{
+    struct episode *e = t->episode;
+    uint32_t form = episode_draw(e, 3);
+    if (!has_room(&t->clients[connection], 2)) {
+        return;
+    }
+    await_reply(t, connection, NO_KEY, form != 0);
+    if (form == 0) {
+        episode_send(e, connection, "PING");
+    } else if (form == 1) {
+        episode_send(e, connection, "LOCK.ACQUIRE %s:lock%u SHARED", e->name, connection);
+    } else {
+        await_reply(t, connection, NO_KEY, false);
+        episode_send(e, connection, "WATCH watched%s\nUNWATCH", e->name);
     }
 }
 
@@ -187,6 +258,7 @@ void scenario_gateway_tracking(struct episode *e)
         }
         write_key(&t, key);
         sleep_and_check(&t, episode_draw(e, MS << episode_draw(e, 8)));
+        send_probe(&t, episode_draw(e, READERS));
     }
     for (uint32_t us = 0; us < (t.had_fault ? FAULT_US : 0) + STALE_US + SECOND; us += 100 * MS) {
         sleep_and_check(&t, 100 * MS);

@@ -5,11 +5,11 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 
-from harness import BINARY, SLOW, Node, Skip, expect_error, needs_one_program, needs_raft, released, wait_for
-from manual_examples import PYTHON
+from harness import BINARY, SLOW, Node, expect_error, needs_one_program, needs_raft, released, wait_for
 from resp import Client, encode
 from support.blocking import info
 from support.gateways import GatewayCluster, behind_gateways
+from support.recent_python import recent_python
 from test_drivers import node_modules, run
 
 Command = Sequence[str | int]
@@ -198,11 +198,76 @@ def test_node_redis_has_its_cache() -> None:
 
 
 def test_redis_py_has_its_cache() -> None:
-    if run(PYTHON, '-c', 'import redis.cache').returncode:
-        raise Skip('the client-side cache needs python3-redis 5.1 or later')
+    python = recent_python('redis.cache')
     with tracked_cluster() as (member, gateway, _):
-        done = run(PYTHON, os.path.join(os.path.dirname(__file__), 'client_cache_program.py'), gateway.resp, member.resp)
+        done = run(python, os.path.join(os.path.dirname(__file__), 'client_cache_program.py'), gateway.resp, member.resp)
         assert done.returncode == 0, done.stderr
+
+
+def test_node_redis_counts_with_its_cache() -> None:
+    folder = node_modules()
+    with tracked_cluster() as (_, gateway, _):
+        done = run('node', 'cached_counter.mjs', gateway.resp, cwd=folder)
+        assert done.returncode == 0, done.stderr
+
+
+def test_redis_py_counts_with_its_cache() -> None:
+    python = recent_python('redis.cache')
+    with tracked_cluster() as (_, gateway, _):
+        done = run(python, os.path.join(os.path.dirname(__file__), 'cached_counter_program.py'), gateway.resp)
+        assert done.returncode == 0, done.stderr
+
+
+def has_heard_of(client: Client, key: str) -> bool:
+    """Returns true if an invalidation of the key has preceded the client's last reply, and forgets the pushes."""
+    pushes = list(client.pushes)
+    client.pushes.clear()
+    return any(push == NULL or key in push[1] for push in pushes)
+
+
+def test_earlier_changes_precede_the_reply_to_an_ordering_command() -> None:
+    requests: list[list[Command]] = [[('SET', 'other', 1)], [('WATCH', 'watched')], [('EVAL_RO', 'return 1', 0)], [('BLPOP', 'list', 0)],
+                                     [('LOCK.ACQUIRE', 'lock', 'SHARED')], [('MULTI',), ('INCR', 'other'), ('PING',), ('EXEC',)]]
+    with tracked_cluster(sharded=True) as (_, gateway, writer):
+        writer.cmd('RPUSH', 'list', *range(10))
+        for options, commands in itertools.product([(), ('BCAST', 'PREFIX', 'k')], requests):
+            with tracking(gateway, *options) as client:
+                for value in range(5):
+                    client.cmd('GET', 'k')
+                    client.pushes.clear()
+                    writer.cmd('SET', 'k', value)
+                    for command in commands:
+                        client.cmd(*command)
+                    assert has_heard_of(client, 'k'), (options, commands)
+
+
+def test_a_write_invalidates_the_copies_of_its_gateways_clients_first() -> None:
+    writes: list[list[Command]] = [[('RPUSH', 'k', 1, 2, 3)], [('BLPOP', 'k', 0)], [('MULTI',), ('RPUSH', 'k', 4), ('EXEC',)],
+                                   [('EVAL', "return redis.call('RPUSH', KEYS[1], 5)", 1, 'k')], [('DEL', 'k')]]
+    with tracked_cluster() as (_, gateway, _), gateway.client(timeout=PATIENCE_S) as writer:
+        for options, database in itertools.product([(), ('BCAST',)], [0, 3]):
+            with tracking(gateway, *options) as reader:
+                for client in reader, writer:
+                    client.cmd('SELECT', database)
+                for commands in writes:
+                    reader.cmd('LLEN', 'k')
+                    reader.pushes.clear()
+                    for command in commands:
+                        writer.cmd(*command)
+                    reader.cmd('PING')
+                    assert has_heard_of(reader, 'k'), (options, database, commands)
+
+
+def test_the_id_of_another_process_names_no_client() -> None:
+    with tracked_cluster() as (member, gateway, at_member), tracking(gateway) as client:
+        strangers = [gateway.client() for _ in range(20)]
+        foreign = at_member.cmd('CLIENT', 'ID')
+        assert all(0 < stranger.cmd('CLIENT', 'ID') < 2 ** 53 for stranger in strangers)
+        expect_error('ERR', client.cmd, 'CLIENT', 'TRACKING', 'ON', 'REDIRECT', foreign)
+        assert client.cmd('CLIENT', 'UNBLOCK', foreign) == 0
+        assert client.cmd('CLIENT', 'KILL', 'ID', foreign, 'SKIPME', 'no') == 0
+        for stranger in strangers:
+            stranger.close()
 
 
 def test_nothing_stays_cached_under_a_leader_without_a_change_log() -> None:

@@ -33,7 +33,7 @@ PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis
                    'tests/client/scenario_driver': 'scenario_driver', 'tests/client/forks': 'client/forks',
                    'tests/legacy/synaxis-legacy-traced': 'synaxis-legacy-traced', 'tests/legacy/synaxis-no-handlers': 'synaxis-no-handlers'}
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
-                    'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest',
+                    'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest', 'recent-python': 'recent_python',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",
                     'rclone': r"need\('rclone'"}
 

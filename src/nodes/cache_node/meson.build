@@ -89,6 +89,7 @@ service_files += files(
   'doors/large_upload.c',
   'doors/track.c',
   'doors/track_bcast.c',
+  'doors/track_before_reply.c',
   'doors/track_delay.c',
   'doors/track_order.c',
   'doors/track_own_writes.c',

@@ -298,6 +298,9 @@ static void begin(struct call *c)
     c->conn->last_command = c->cmd;
     c->conn->has_written |= c->cmd->flags & CMD_WRITE || c->cmd->traits & (TRAIT_RUNS_SCRIPT | TRAIT_OWN_HANDLER);
     c->conn->last_subcommand = conn_slot(c->conn, c->slot)->subcommand;
+    if (c->conn->holds_replies) {
+        conn_slot(c->conn, c->slot)->held = pipeline_orders_client(c->cmd);
+    }
 }
 
 bool command_execute(struct call *c)

@@ -93,6 +93,8 @@ struct door_slot {
     uint8_t db;         /* the connection's database when the slot was reserved */
     uint8_t subcommand; /* the part of `stats` that counts the command (command_stats_subcommand) */
     bool audited;       /* its reply completes an audit line (audit_watch) */
+    /* If true, the reply is not written until conn_release_reply() is called (conn.holds_replies). */
+    bool held;
     /* True once the slot has been filled. */
     bool done;
     /* If true, nothing is sent for this slot: its reply is part of another reply, was discarded (exec.c), or was
@@ -175,6 +177,9 @@ struct conn {
     /* An exception to `alone`: CMD_BATCHABLE commands may still join the batch that is submitted at the end of this
      * turn. */
     bool batching;
+    /* If true, the replies that order the client after other clients are held for service_api.reply_held: those to
+     * writes, scripts, transactions, WATCH and lock commands. Blocking pops arrange their own wait. */
+    bool holds_replies;
     bool authenticated;
     struct access_account *account; /* the client's user; NULL while it is not authenticated */
     bool implicit_login;            /* logged in as user default without sending AUTH */
@@ -329,6 +334,9 @@ void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3);
 
 /* Completes the oldest slot, whose reply the caller has appended directly to c->out, starting at offset `from`. */
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from);
+
+/* Writes the held reply in the oldest slot, and the filled slots after it up to the next held one. */
+void conn_release_reply(struct node *n, struct conn *c);
 
 /* Makes a slot send nothing, whether or not it has been filled. An older slot must still be unfilled, which guarantees
  * that this slot's reply has not been written yet. */

@@ -113,6 +113,8 @@ struct service_api {
     bool (*has_pending_work)(const struct node *n);
     /* The receiver for long arguments. Only one service may have one. */
     const struct long_arg_ops *long_args;
+    /* Called when a connection's oldest slot has a held reply. The service must call conn_release_reply() later. */
+    void (*reply_held)(struct node *n, struct conn *c);
     /* Called just before the buffered output of the connections is handed to the I/O layer. */
     void (*flush)(struct node *n);
     /* Shows the service the next commands of a pipeline. It may prefetch their keys, and set `placed` and `place`. */

@@ -23,6 +23,7 @@ static void close_doors(struct node *n)
         large_download_closed(n, c);
         buf_fini(&cache_conn(c)->prefixes);
     }
+    buf_fini(&cache_doors(n)->written_keys);
     large_upload_free(cache_doors(n));
     if (cache_doors(n)->legacy != NULL) {
         n->legacy->free_commands(cache_doors(n));
@@ -37,6 +38,7 @@ static void conn_opened(struct conn *c)
     list_init(&k->no_room);
     list_init(&k->tracked);
     list_init(&k->of_bcast);
+    list_init(&k->of_catching_up);
 }
 
 static void conn_closed(struct node *n, struct conn *c)
@@ -46,6 +48,7 @@ static void conn_closed(struct node *n, struct conn *c)
     receipts_conn_closed(n, c);
     large_download_closed(n, c);
     list_remove(&cache_conn(c)->no_room);
+    list_remove(&cache_conn(c)->of_catching_up);
     buf_fini(&cache_conn(c)->prefixes);
 }
 
@@ -82,6 +85,7 @@ static void turn(struct node *n)
 static void flush(struct node *n)
 {
     back_pressure_turn(n);
+    track_invalidate_written(n);
     track_send_delayed(n);
     track_repeat_overtaking(n);
 }
@@ -89,7 +93,8 @@ static void flush(struct node *n)
 static bool has_pending_work(const struct node *n)
 {
     return pubsub_has_pending_work(n) || cache_many_can_resume(n) ||
-           (cache_doors(n)->legacy != NULL && n->legacy->can_resume(n)) || cache_doors(n)->redirected_repeats.len > 0;
+           (cache_doors(n)->legacy != NULL && n->legacy->can_resume(n)) || cache_doors(n)->redirected_repeats.len > 0 ||
+           track_has_new_held_reply(n);
 }
 
 static void stats(struct node *n, struct buf *b)
@@ -119,6 +124,7 @@ const struct service_api cache_api = {
     .conn_closed = conn_closed,
     .timers = cache_doors_timers,
     .has_pending_work = has_pending_work,
+    .reply_held = track_reply_held,
     .flush = flush,
     .read_ahead = read_ahead,
     .long_args = &large_upload_ops,

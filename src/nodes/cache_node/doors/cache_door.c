@@ -21,7 +21,7 @@ void cache_doors_open(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
     d->free_ask = NO_ASK;
-    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->unsent_reads, &d->holding, &d->delaying, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
+    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->unsent_reads, &d->holding, &d->delaying, &d->catching_up, &d->no_room, &d->bcast, &d->bcast_waits, &d->uploads, &d->downloads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }

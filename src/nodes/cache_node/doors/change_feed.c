@@ -25,11 +25,14 @@ struct polled_group {
     uint64_t confirmed_ms;    /* All writes that were acknowledged before this time have been handled. */
     uint64_t poll;            /* The request in flight, or 0. */
     bool poll_waits, poll_is_unfiltered;
-    uint64_t next_poll_ms;
+    uint64_t next_poll_ms, retry_ms;
+    /* The newest round that a client waits for, that the poll in flight covers, and that has finished. */
+    uint64_t wanted_round, poll_round, finished_round;
 };
 
 struct change_feed {
     bool listens;
+    uint64_t round; /* The number of calls of change_feed_request_round(). */
     uint8_t filter[CHANGE_FILTER_BYTES];
     int32_t keys_of_bit[CHANGE_FILTER_BITS];
     struct polled_group groups[];
@@ -52,6 +55,7 @@ static void reset(struct node *n, struct polled_group *p, bool is_running)
     p->poll = p->broadcast = 0;
     p->checked = p->unchecked = UINT64_MAX;
     p->confirmed_ms = n->now_ms;
+    p->finished_round = p->wanted_round;
 }
 
 static struct polled_group *start(struct node *n, uint32_t group)
@@ -90,7 +94,7 @@ static void apply_changes(struct node *n, uint32_t group, struct reader *r)
             flushed_at = c.index;
             continue;
         }
-        track_key_changed(n, &c);
+        track_key_changed(n, &c, NULL);
         if (names_keys && c.index > p->broadcast) {
             cache_here(n)->cause = c.cause;
             doors_cache_told(n, c.key, false, 0);
@@ -116,10 +120,12 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
     p->poll = 0;
     if (a.kind == REPLY_RESULT) {
         p->confirmed_ms = r->began_ms;
+        p->finished_round = p->poll_round;
         apply_changes(n, r->group, &in);
+        track_release_replies(n);
         return;
     }
-    p->next_poll_ms = n->now_ms + RETRY_MS;
+    p->next_poll_ms = p->retry_ms = n->now_ms + RETRY_MS;
     if (error_find(a.bytes, &word) && word == ERROR_ERR) { /* The leader's release has no change log. */
         give_up(n, r->group);
         bcast_refuse_waiting(n, SLICE_LIT("-ERR BCAST through a gateway needs release 0.9.0 on the members: upgrade "
@@ -147,18 +153,21 @@ static void put_filter(const struct node *n, struct buf *out)
 static void poll_if_due(struct node *n, uint32_t group)
 {
     struct polled_group *p = start(n, group);
-    bool is_urgent = p->unchecked != UINT64_MAX || (feed_of(n)->listens && p->broadcast == 0);
+    bool is_awaited = p->wanted_round > p->finished_round;
+    uint64_t due_ms = is_awaited ? p->retry_ms : p->next_poll_ms;
+    bool is_urgent = is_awaited || p->unchecked != UINT64_MAX || (feed_of(n)->listens && p->broadcast == 0);
     if ((p->poll != 0 && !(p->poll_waits && is_urgent)) || n->stopping) {
         return;
     }
-    if (n->now_ms < p->next_poll_ms) {
-        doors_wake(n, p->next_poll_ms);
+    if (n->now_ms < due_ms) {
+        doors_wake(n, due_ms);
         return;
     }
     request_drop(n, p->poll);
     struct request *r = request_new(n, group, REQUEST_READ, true, on_reply);
     r->wait_ms = WAIT_FOREVER; /* SILENCE_MS takes the place of a timeout. */
     p->poll = r->seq;
+    p->poll_round = p->wanted_round;
     p->poll_waits = !is_urgent;
     p->poll_is_unfiltered = feed_of(n)->listens;
     p->next_poll_ms = n->now_ms + POLL_INTERVAL_MS;
@@ -194,6 +203,30 @@ void change_feed_rewind(struct node *n, uint32_t group, uint64_t index)
 {
     struct polled_group *p = start(n, group);
     p->unchecked = index < p->unchecked ? index : p->unchecked;
+}
+
+uint64_t change_feed_request_round(struct node *n, uint64_t groups)
+{
+    struct change_feed *f = feed_of(n);
+    f->round++;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct polled_group *p = &f->groups[i];
+        if (groups >> i % 64 & 1 && p->is_running && (f->listens || p->keys > 0)) {
+            p->wanted_round = f->round;
+        }
+    }
+    return f->round;
+}
+
+bool change_feed_has_finished(const struct node *n, uint64_t groups, uint64_t round)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct polled_group *p = &feed_of(n)->groups[i];
+        if (groups >> i % 64 & 1 && p->finished_round < round && p->finished_round < p->wanted_round) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void change_feed_listen(struct node *n, bool on)

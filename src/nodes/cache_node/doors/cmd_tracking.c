@@ -172,6 +172,7 @@ static void tracking_on(struct call *c, const struct tracking *t)
     }
     cache_doors(c->n)->n_tracking += !k->tracking;
     k->tracking = true;
+    c->conn->holds_replies = c->n->opt.is_gateway;
     k->track_optin = t->optin;
     k->track_optout = t->optout;
     k->track_noloop = t->noloop;

@@ -17,6 +17,12 @@ void change_feed_count_key(struct node *n, uint32_t group, slice_t key, int sign
 /* Makes the group's next poll cover all entries after `index`. */
 void change_feed_rewind(struct node *n, uint32_t group, uint64_t index);
 
+/* Asks for a poll of each of these groups (as in cache_conn.tracked_groups), and returns the number of that round. */
+uint64_t change_feed_request_round(struct node *n, uint64_t groups);
+
+/* Returns true once track_delay() has got all changes that were acknowledged before the round was requested. */
+bool change_feed_has_finished(const struct node *n, uint64_t groups, uint64_t round);
+
 /* Starts or stops polling for all keys, which BCAST needs. */
 void change_feed_listen(struct node *n, bool on);
 
@@ -31,8 +37,12 @@ void change_feed_turn(struct node *n);
 /* Tracks a key whose value the client has read as of entry `index`. If that is 0, the key is invalidated at once. */
 void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t index);
 
-/* Notifies the clients that read a key before this change. */
-void track_key_changed(struct node *n, const struct key_change *change);
+/* Notifies the clients that read a key before this change. If `writer` is not NULL, that client of this gateway has
+ * made the change, and the invalidations are not delayed. */
+void track_key_changed(struct node *n, const struct key_change *change, const conn_id_t *writer);
+
+/* Queues a null for the connection. */
+void track_drop_all(struct node *n, struct conn *c);
 
 /* Sends a null to each client that read a key of this group and these databases (a bit each) before entry `index`. */
 void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64_t index);
@@ -41,6 +51,41 @@ void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64
 
 /* Fails the calls of CLIENT TRACKING that wait for BCAST to begin. */
 void bcast_refuse_waiting(struct node *n, slice_t error);
+
+/* Returns true if the name, which has no database prefix, begins with one of the BCAST client's prefixes. */
+bool bcast_wants(const struct conn *c, slice_t key);
+
+/* --- track_order.c */
+
+/* Repeats the invalidations that have overtaken the replies which the connection has been sent so far. */
+void track_repeat_for(struct node *n, struct conn *c);
+
+/* --- track_before_reply.c */
+
+/* Returns true once the connection has been sent the invalidations of all writes that were acknowledged before the
+ * first call with this `wait`. Until then, the caller must hold its reply back and call again. */
+bool track_catch_up(struct node *n, struct conn *c, struct catch_up *wait);
+
+/* Implements service_api.reply_held. */
+void track_reply_held(struct node *n, struct conn *c);
+
+/* Begins the waits of new held replies, and writes those whose waits have ended. */
+void track_release_replies(struct node *n);
+
+/* Returns true if a held reply has not begun its wait yet. */
+bool track_has_new_held_reply(const struct node *n);
+
+/* Returns true if the keys of writes must be passed to track_keys_written(). */
+static inline bool track_wants_writes(const struct node *n)
+{
+    return n->opt.is_gateway && cache_doors(n)->n_tracking > 0;
+}
+
+/* Records the length-prefixed keys that a client's write in entry `index` has named, in the turn of its reply. */
+void track_keys_written(struct node *n, conn_id_t writer, slice_t keys, uint64_t index);
+
+/* Invalidates the recorded keys. Call it before output is flushed. */
+void track_invalidate_written(struct node *n);
 
 /* --- track_delay.c */
 
@@ -52,6 +97,9 @@ void track_note_sent(struct node *n, struct conn *c, const slice_t *key);
 
 /* Sends the delayed invalidations that are due. Call it before output is flushed. */
 void track_send_delayed(struct node *n);
+
+/* Sends all of a connection's delayed invalidations, even if they overtake replies. */
+void track_send_all_delayed(struct node *n, struct conn *c);
 
 /* Remembers the cause of a write if its connection has NOLOOP. */
 void track_remember_write(struct node *n, struct conn *c, uint64_t cause);

@@ -135,6 +135,7 @@ void track_push_keys(struct node *n, struct conn *c, const slice_t *keys, uint32
 
 void track_flush(struct node *n)
 {
+    track_release_replies(n);
     change_feed_turn(n);
     track_release_held(n, false);
     if (cache_doors(n)->told) {
@@ -265,6 +266,7 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
         return;
     }
     struct tracker *r = tracker_of(n, c, cache_group(n, key), key);
+    cache_conn(c)->tracked_groups |= UINT64_C(1) << r->key->group % 64;
     if (index < r->read_at || r->is_dropped) {
         list_remove(&r->of_conn);
         list_push_back(&cache_conn(c)->tracked, &r->of_conn);
@@ -275,7 +277,7 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
     trim_tracked(n, LIMIT_GATEWAY_TRACKING_BYTES);
 }
 
-void track_key_changed(struct node *n, const struct key_change *change)
+void track_key_changed(struct node *n, const struct key_change *change, const conn_id_t *writer)
 {
     struct tracked_key *t = key_find(n, change->key);
     if (t == NULL) {
@@ -284,8 +286,9 @@ void track_key_changed(struct node *n, const struct key_change *change)
     list_each_safe(it, &t->readers) {
         struct tracker *r = CONTAINER_OF(it, struct tracker, of_key);
         /* A key stays tracked after a write that NOLOOP hides, because the client may have read it again since. */
-        if (r->read_at < change->index && !track_hides_cause(r->conn, change->cause)) {
-            track_delay(n, r->conn, &change->key);
+        bool is_hidden = writer != NULL ? cache_conn(r->conn)->track_noloop && r->conn->id == *writer : track_hides_cause(r->conn, change->cause);
+        if (r->read_at < change->index && !is_hidden) {
+            (writer != NULL ? track_push : track_delay)(n, r->conn, &change->key);
             tracker_free(n, r);
         }
     }
@@ -302,8 +305,9 @@ static struct tracker *undropped_before(struct conn *c, struct list *it)
 }
 
 /* The keys stay tracked, because a driver may keep a value in spite of the null (track_delay.c). */
-static void drop_all(struct node *n, struct conn *c)
+void track_drop_all(struct node *n, struct conn *c)
 {
+    cache_conn(c)->tracked_groups = 0;
     track_delay(n, c, NULL);
     for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
         r->is_dropped = true;
@@ -316,7 +320,7 @@ void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64
         struct conn *c = CONTAINER_OF(conns, struct conn, all);
         for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
             if (r->key->group == group && r->read_at < index && databases >> database_of(slice_of(r->key->key, r->key->len)) & 1) {
-                drop_all(n, c);
+                track_drop_all(n, c);
                 break;
             }
         }
@@ -338,7 +342,8 @@ void track_forget(struct node *n, struct conn *c)
 {
     struct cache_conn *k = cache_conn(c);
     cache_doors(n)->n_tracking -= k->tracking;
-    k->tracking = false;
+    k->tracking = c->holds_replies = false;
+    k->tracked_groups = 0;
     k->write_cause = 0;
     track_forget_held(n, c);
     track_forget_delayed(n, c);

@@ -27,7 +27,7 @@ static bool hears_all_writes(const struct node *n)
     return n->opt.is_gateway ? change_feed_hears(n) : cacher_hears(cache_here(n)->cacher);
 }
 
-static bool wants(const struct conn *c, slice_t key)
+bool bcast_wants(const struct conn *c, slice_t key)
 {
     const struct cache_conn *k = cache_conn(c);
     struct reader r = reader_of(buf_slice(&k->prefixes));
@@ -84,7 +84,7 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie)
     list_each(it, &d->bcast) {
         struct conn *c = CONTAINER_OF(it, struct cache_conn, of_bcast)->conn;
         const slice_t name = all ? key : name_strip_db_prefix(c, key);
-        if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &key))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
+        if (cache_conn(c)->bcast_ready && (all || (bcast_wants(c, name) && access_may_push(n, c, "GET", &key))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
             all ? (n->opt.is_gateway ? track_delay : track_push)(n, c, NULL) : (void)track_notify(n, c, key);
         }
     }

@@ -96,7 +96,7 @@ void track_delay(struct node *n, struct conn *c, const slice_t *key)
     }
 }
 
-static void send_due(struct node *n, struct delayed_invalidations *d)
+static void send_due(struct node *n, struct delayed_invalidations *d, bool may_wait)
 {
     struct conn *c = d->conn;
     struct buf combined = {0};
@@ -107,7 +107,8 @@ static void send_due(struct node *n, struct delayed_invalidations *d)
         bool has_key = reader_u8(&r) != 0;
         slice_t key = reader_bytes(&r);
         /* A blocked command may wait for ever, and the reads behind it have not begun. */
-        if (c->first_slot < slot && c->first_slot < c->next_slot && !slot_may_block(conn_slot(c, c->first_slot))) {
+        if (may_wait && c->first_slot < slot && c->first_slot < c->next_slot &&
+            !slot_may_block(conn_slot(c, c->first_slot))) {
             is_overdue = n->now_ms >= added_ms + DELAY_MS_MAX;
             break;
         }
@@ -122,7 +123,8 @@ static void send_due(struct node *n, struct delayed_invalidations *d)
         bcast_push_by_prefix(n, c, buf_slice(&combined));
         buf_fini(&combined);
     }
-    consume(n, d, sent);
+    /* A script may read keys that it does not name. Nothing else would repeat their invalidations under BCAST. */
+    consume(n, d, may_wait || cache_conn(c)->scripts_end <= c->first_slot ? sent : 0);
     if (is_overdue) {
         replace_by_null(n, d);
     }
@@ -185,7 +187,7 @@ void track_send_delayed(struct node *n)
     list_each_safe (it, &cache_doors(n)->delaying) {
         struct delayed_invalidations *d = CONTAINER_OF(it, struct delayed_invalidations, link);
         if (d->queue.len > 0) {
-            send_due(n, d);
+            send_due(n, d, true);
         }
         if (d->repeat.stage != REPEAT_NOTHING && n->now_ms >= d->repeat.due_ms) {
             repeat_due(n, d);
@@ -195,6 +197,13 @@ void track_send_delayed(struct node *n)
         } else if (d->queue.len == 0) {
             list_remove(&d->link);
         }
+    }
+}
+
+void track_send_all_delayed(struct node *n, struct conn *c)
+{
+    if (cache_conn(c)->delayed != NULL && cache_conn(c)->delayed->queue.len > 0) {
+        send_due(n, cache_conn(c)->delayed, false);
     }
 }
 

@@ -8,6 +8,7 @@
  * Memory depends on the unanswered reads only, not on the number of writes. It counts towards CLIENT_MEMORY. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/heap.h"
@@ -231,6 +232,13 @@ static void release_written(struct node *n, struct unsent_reads *u)
     }
     if (u->len == 0) {
         track_forget_unsent(n, c);
+    }
+}
+
+void track_repeat_for(struct node *n, struct conn *c)
+{
+    if (cache_conn(c)->unsent != NULL) {
+        release_written(n, cache_conn(c)->unsent);
     }
 }
 

@@ -181,6 +181,10 @@ static inline void flush_done_slots(struct node *n, struct conn *c)
         if (!s->done) {
             break;
         }
+        if (s->held) {
+            apis_call(reply_held, n, c);
+            break;
+        }
         write_reply(n, c, s, buf_slice(&s->reply));
         conn_holds(n, c, -(int64_t)s->reply.len);
         recycle_reply_buffer(n, c, s);
@@ -237,13 +241,28 @@ void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
     struct door_slot *s = slot_complete(n, c, slot, reply_cost_bytes(c, slot, resp3));
     command_stats_record(n, s, resp3);
-    if (slot != c->first_slot) {
+    if (slot != c->first_slot || s->held) {
         conn_holds(n, c, (int64_t)resp3.len);
         buf_append_slice(&s->reply, resp3);
+        if (slot == c->first_slot) {
+            apis_call(reply_held, n, c);
+        }
     } else {
         write_reply(n, c, s, resp3);
         flush_done_slots(n, c);
     }
+    pipeline_on_reply(n, c, slot);
+}
+
+void conn_release_reply(struct node *n, struct conn *c)
+{
+    uint64_t slot = c->first_slot;
+    struct door_slot *s = conn_slot(c, slot);
+    syn_assert(s->done && s->held);
+    write_reply(n, c, s, buf_slice(&s->reply));
+    conn_holds(n, c, -(int64_t)s->reply.len);
+    recycle_reply_buffer(n, c, s);
+    flush_done_slots(n, c);
     pipeline_on_reply(n, c, slot);
 }
 

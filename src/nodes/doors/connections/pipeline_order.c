@@ -242,3 +242,12 @@ bool pipeline_is_blocked(const struct conn *c)
 {
     return c->order.blocking_end > c->first_slot;
 }
+
+bool pipeline_orders_client(const struct command *cmd)
+{
+    /* A held reply to LOCK.WATCH would be overtaken by the notifications of later changes. */
+    bool is_lock_request = strcmp(cmd->group, "lock") == 0 && strcmp(cmd->name, "LOCK.WATCH") != 0;
+    bool is_write = cmd->flags & CMD_WRITE && !(cmd->traits & TRAIT_BLOCKING_POP);
+    return is_write || is_lock_request || cmd->traits & TRAIT_RUNS_SCRIPT || strcmp(cmd->name, "EXEC") == 0 ||
+           strcmp(cmd->name, "WATCH") == 0;
+}

@@ -8,6 +8,7 @@
 #include "utils/slice.h"
 
 struct call;
+struct command;
 struct conn;
 struct node;
 struct request;
@@ -31,5 +32,8 @@ void pipeline_on_waiting(struct node *n, struct request *r);
 void pipeline_hold(struct conn *c, uint64_t slot, void (*release)(struct conn *c));
 /* Returns true if the connection has a command with WAIT or BLOCK whose reply has not been written yet. */
 bool pipeline_is_blocked(const struct conn *c);
+
+/* Returns true if the command's reply is one that conn.holds_replies describes. */
+bool pipeline_orders_client(const struct command *cmd);
 
 #endif

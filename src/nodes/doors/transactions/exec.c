@@ -141,7 +141,7 @@ static void discard_replies(struct node *n, struct conn *c, struct transaction *
 static void reply_header(struct node *n, struct conn *c, const struct transaction *t, slice_t header)
 {
     size_t from = c->out.len;
-    if (t->slot != c->first_slot) {
+    if (t->slot != c->first_slot || conn_slot(c, t->slot)->held) {
         conn_answer(n, c, t->slot, header);
         return;
     }

@@ -1,5 +1,6 @@
 /* Makes the clients of blocking pops wait at their node: asks the leader on their behalf, ends the wait at the timeout,
  * and delivers or returns what was popped (docs/internals/blocking.md, "Waiting pops"). */
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/access/freshness.h"
@@ -43,8 +44,9 @@ struct blocked_client {
     bool moves;
     bool withdrawn; /* the node is stopping, and must not ask again */
     struct buf command, declared_keys;
-    struct buf taken;  /* a result with elements that has arrived in this turn, or empty */
-    uint64_t asked_ms; /* when the request for that result began */
+    struct buf taken;         /* a result with elements that has arrived in this turn, or empty */
+    uint64_t asked_ms;        /* when the request for that result began */
+    struct catch_up catch_up; /* A tracking client of a gateway gets its invalidations before that result. */
     uint64_t began_ms, began_wall_ms, timeout_ms;
     uint64_t end_ms;            /* when the wait should end, or UINT64_MAX */
     uint64_t wait_seq, end_seq; /* the WAIT and END requests in flight, or 0 */
@@ -233,8 +235,28 @@ static void return_elements(struct node *n, const struct blocked_client *b, cons
     }
 }
 
+/* Invalidates the copies of the pop's keys that the clients of this gateway have. */
+static void invalidate_keys(struct node *n, const struct blocked_client *b, uint64_t index)
+{
+    struct buf keys = {0};
+    struct step_arguments args;
+    struct command_context command = {.reply = &keys};
+    struct blocking_pop pop;
+    bool valid = blocking_pop_decode(&n->caches, buf_slice(&b->command), &args, &command, &pop);
+    syn_assert(valid);
+    blocking_pop_put_keys(&pop, &keys);
+    track_keys_written(n, b->conn, buf_slice(&keys), index);
+    track_invalidate_written(n);
+    step_arguments_fini(&args);
+    buf_fini(&keys);
+}
+
 static void deliver_elements(struct node *n, struct blocked_client *b, struct conn *c, const struct pop_result *result)
 {
+    if (track_wants_writes(n)) {
+        invalidate_keys(n, b, result->index);
+    }
+    b->catch_up = (struct catch_up){0};
     for (slice_t rest = result->reply; b->conn != 0; b->id.seq++) {
         slice_t reply = slice_of(rest.ptr, result->replies > 1 ? resp_reply_size(rest) : rest.len);
         rest = slice_of(rest.ptr + reply.len, rest.len - reply.len);
@@ -263,9 +285,11 @@ static void hand_over(struct node *n, struct blocked_client *b)
         answer(n, b, nil_reply(b));
     } else if (!is_fresh(n, b, &result)) {
         buf_fini(&b->taken);
+        b->catch_up = (struct catch_up){0};
         return;
-    } else if (!freshness_use(n)) {
-        wake_at(n, b, n->now_ms + RULES_POLL_MS); /* The lease on the access rules is being renewed. */
+    } else if (!freshness_use(n) || !track_catch_up(n, c, &b->catch_up)) {
+        wake_at(n, b,
+                n->now_ms + RULES_POLL_MS); /* The lease on the access rules is being renewed, or a poll is out. */
         return;
     } else if (rights_refuse(n, b, c, &error)) {
         return_elements(n, b, &result);

@@ -1,4 +1,5 @@
 /* Handles the reply to a batch: delivers the result of each unit, or returns the unit to its client's queue. */
+#include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/full_disk_admission.h"
 #include "nodes/keyspace/host/node_execution.h"
@@ -7,6 +8,7 @@
 #include "nodes/doors/auth/audit.h"
 #include "nodes/doors/transactions/transaction.h"
 #include "nodes/keyspace/host/script_calls.h"
+#include "nodes/keyspace/routing/route_internal.h"
 #include "nodes/replicated/engine/script_placement.h"
 #include "nodes/replicated/engine/scripting.h"
 #include "nodes/replicated/engine/unit_notes.h"
@@ -159,6 +161,25 @@ static void track_unit(struct node *n, const struct pending_unit *u, slice_t key
     buf_fini(&q->keys_read);
 }
 
+/* Passes on the keys that the writes and scripts of a unit name. */
+static void report_written_keys(struct node *n, const struct pending_unit *u, uint64_t index)
+{
+    struct buf keys = {0};
+    struct step s;
+    for (struct reader r = reader_of(unit_of(u).steps); step_next(&r, &s);) {
+        const struct command *cmd = s.kind == STEP_COMMAND ? engine_find_command(n, s.few[0]) : NULL;
+        if (cmd != NULL && cmd->flags & CMD_WRITE) {
+            struct step_arguments arguments;
+            step_arguments_init(&arguments, &s);
+            route_find_keys(n, &(struct engine_call){.cmd = cmd, .argv = arguments.argv, .argc = s.argc, .db = s.db},
+                            &keys);
+            step_arguments_fini(&arguments);
+        }
+    }
+    track_keys_written(n, u->queue->conn, buf_slice(&keys), index);
+    buf_fini(&keys);
+}
+
 /* Returns the last reply slot that the unit fills, or 0 if no client waits for it. */
 static uint64_t last_slot_of(struct node *n, const struct pending_unit *u)
 {
@@ -176,6 +197,10 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
     bool tracks = result->keys_read.len > 0 || q->keys_read.len > 0;
     uint64_t slot = tracks ? last_slot_of(n, u) : 0;
     q->progress_ms = n->now_ms;
+    if (track_wants_writes(n) && u->was_logged && result->status != UNIT_REFUSED &&
+        result->status != UNIT_WATCH_FAILED) {
+        report_written_keys(n, u, index);
+    }
     /* A later command of the same entry may have changed what the unit has read. */
     index -= u->was_logged && !MUTANT("TRACKING_SAME_ENTRY");
     cache_doors(n)->result_index = index;

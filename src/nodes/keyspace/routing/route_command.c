@@ -95,6 +95,9 @@ static void record_broadcast_read(struct call *c, const struct engine_call *e)
         struct buf keys = {0};
         route_find_keys(c->n, e, &keys);
         track_unsent_keys(c->n, c->conn, c->slot, buf_slice(&keys));
+        if (e->cmd->traits & TRAIT_RUNS_SCRIPT) {
+            cache_conn(c->conn)->scripts_end = c->slot + 1;
+        }
         buf_fini(&keys);
     }
 }
