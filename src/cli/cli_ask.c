@@ -12,6 +12,7 @@
 #include "communication/resp.h"
 #include "communication/resp_values.h"
 #include "utils/errors.h"
+#include "utils/limits.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -84,6 +85,17 @@ int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
     return code;
 }
 
+/* Returns true for the subcommands that may connect to a node that has reached MAXCLIENTS. */
+static bool administers(const struct cli *c)
+{
+    static const char *const PREFIXES[] = {"status", "cluster ", "user ", "backup", "switch", "promote"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof PREFIXES / sizeof *PREFIXES; i++) {
+        found |= strncmp(c->command->path, PREFIXES[i], strlen(PREFIXES[i])) == 0;
+    }
+    return found;
+}
+
 /* The server's own password is for the server's own address, as in a container. */
 struct resp_login cli_login(const struct cli *c)
 {
@@ -91,6 +103,7 @@ struct resp_login cli_login(const struct cli *c)
     bool own = c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL;
     struct resp_login login = {.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"),
                                .password = given == NULL && url.user != NULL ? "" : given,
+                               .name = administers(c) ? ADMIN_CLIENT_NAME : NULL,
                                .database = c->opt.database == CLI_UNSET ? UINT32_MAX : (uint32_t)c->opt.database,
                                .on_tls_refusal = cli_warn_of_tls_refusal};
     if (given == NULL && own) {
@@ -138,6 +151,7 @@ static const char *command_line_advice(slice_t error)
         const char *prefix, *advice;
     } table[] = {
         {"NOAUTH ", "Log in with --password and --user, or with SYNAXIS_PASSWORD and SYNAXIS_USER."},
+        {"ERR max number of clients", "The node has reached MAXCLIENTS. An administrator can still run synaxis status, and CLIENT LIST and CLIENT KILL with redis-cli."},
         {"ERR this port speaks TLS", "Add --tls, or --cacert with the certificate of the server's authority."},
         {"ERR unknown command ", "The node's release may be too old for this command; synaxis status shows the versions."},
     };

@@ -402,10 +402,15 @@ static enum call_status log_in(struct resp_client *c, uint64_t deadline_ms, slic
     return s;
 }
 
-bool resp_client_would_retry(const struct resp_client *c, slice_t reply)
+bool resp_is_at_maxclients(slice_t reply)
 {
     slice_t full = SLICE_LIT("-ERR max number of clients");
-    return resp_worth_retrying(reply) || (c->persistent && !c->was_asked && reply.len > full.len && memcmp(reply.ptr, full.ptr, full.len) == 0);
+    return reply.len > full.len && memcmp(reply.ptr, full.ptr, full.len) == 0;
+}
+
+bool resp_client_would_retry(const struct resp_client *c, slice_t reply)
+{
+    return resp_worth_retrying(reply) || (c->persistent && !c->was_asked && resp_is_at_maxclients(reply));
 }
 
 static enum call_status open_connection(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)

@@ -109,6 +109,8 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);
 
 /* True for the replies that resp_call tries again: what was asked for is worth trying again after a pause. */
 bool resp_worth_retrying(slice_t reply);
+/* Returns true for the error with which a node refuses a connection beyond MAXCLIENTS. */
+bool resp_is_at_maxclients(slice_t reply);
 /* Returns true for NOQUORUM, and for NOREPLICAS, which replaces it under STRICT_REDIS. */
 bool resp_lacks_quorum(slice_t reply);
 

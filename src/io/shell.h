@@ -44,6 +44,7 @@ struct client {
     unsigned postponed;        /* those steps: bits of enum teardown_step */
     enum door_kind door;
     bool unix_socket;          /* `tcp` holds a Unix socket, which libuv reads and writes in the same way. */
+    bool is_spare;             /* It is beyond MAXCLIENTS. */
     struct transport transport;
     struct buf in;             /* bytes the node has not consumed */
     bool reading, closing;
@@ -129,6 +130,7 @@ struct shell {
     bool serves_probes;
     uint32_t n_probes;
     uint64_t n_clients, max_clients;
+    uint32_t n_spare[DOOR_HTTP + 1]; /* the part of n_clients that is beyond max_clients, by enum door_kind */
     uint64_t client_memory;    /* CLIENT_MEMORY in bytes */
     struct list teardowns;       /* clients with postponed steps, the oldest first */
     uint32_t teardown_budget;     /* steps that this loop iteration may still take */

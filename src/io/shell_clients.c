@@ -89,6 +89,7 @@ void client_drop(struct client *c, bool tell)
     map_remove(&s->clients, &c->by_id);
     s->recent[c->id % RECENT] = NULL;
     s->n_clients--;
+    s->n_spare[c->door] -= c->is_spare;
     list_remove(&c->teardown);
     client_unwatch(c);
     transport_fini(&c->transport);
@@ -363,6 +364,7 @@ static void client_report_opened(struct client *c, int what)
     struct shell *s = c->shell;
     char remote[112], local[112];
     unsigned origin = what == LISTEN_SENTINEL ? CONN_SENTINEL_PORT : c->unix_socket ? CONN_UNIX_SOCKET : 0;
+    origin |= c->is_spare ? CONN_SPARE : 0;
     transport_remote_address(&c->tcp, remote, sizeof remote);
     transport_local_address(&c->tcp, local, sizeof local);
     if (s->announces_outside && (c->unix_socket || subnets_contain_client(&s->subnets, remote, local, s->poll_ms))) {
@@ -370,6 +372,18 @@ static void client_report_opened(struct client *c, int what)
     }
     struct event ev = {.type = EV_CONN_OPENED, .conn = c->id, .door = c->door, .value = origin, .text = remote, .data = slice_str(local)};
     shell_event(s, &ev);
+}
+
+static bool is_full(const struct shell *s)
+{
+    return s->n_clients - s->n_spare[DOOR_RESP] - s->n_spare[DOOR_HTTP] >= s->max_clients;
+}
+
+/* Lets the node close a client to make room, which must not be postponed. */
+static void ask_for_room(struct shell *s, enum event_type type, enum door_kind door)
+{
+    s->teardown_budget += 2;
+    shell_event(s, &(struct event){.type = type, .door = door});
 }
 
 void clients_accept(struct shell *s, int what, int take_fd)
@@ -387,12 +401,14 @@ void clients_accept(struct shell *s, int what, int take_fd)
         uv_close((uv_handle_t *)&c->tcp, on_refused);
         return;
     }
-    struct event crowded = {.type = EV_CONN_CROWDED};
-    if (s->n_clients >= s->max_clients) {
-        s->teardown_budget += 2; /* The node may close a client to make room, and that must not be postponed. */
-        shell_event(s, &crowded);
+    if (is_full(s)) {
+        ask_for_room(s, EV_CONN_CROWDED, c->door);
     }
-    if (s->n_clients >= s->max_clients + (c->door == DOOR_HTTP ? LIMIT_SPARE_HTTP_CONNECTIONS : 0)) {
+    c->is_spare = is_full(s);
+    if (c->is_spare && what != LISTEN_SENTINEL && s->n_spare[c->door] == LIMIT_SPARE_CONNECTIONS) {
+        ask_for_room(s, EV_CONN_NO_SPARE, c->door);
+    }
+    if (c->is_spare && (what == LISTEN_SENTINEL || s->n_spare[c->door] == LIMIT_SPARE_CONNECTIONS)) {
         client_refuse(c);
         return;
     }
@@ -400,6 +416,7 @@ void clients_accept(struct shell *s, int what, int take_fd)
     c->id = s->next_id++;
     map_insert(&s->clients, &c->by_id, hash_u64(c->id));
     s->n_clients++;
+    s->n_spare[c->door] += c->is_spare;
     client_report_opened(c, what);
     if (client_may_use_tls(c)) {
         handshake_accept(s, &c->transport, &c->tcp, false, c, on_greeted);

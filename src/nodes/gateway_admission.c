@@ -2,6 +2,7 @@
  *
  * This file lists what may proceed, so an operation that is added elsewhere is refused until it is added here. A write
  * must carry the gateway's own origin, and pass the checks that PBFT applies to a member's. */
+#include "nodes/base_node/gateways/gateway_metrics.h"
 #include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
@@ -185,6 +186,7 @@ static bool on_notice(struct node *n, struct gateway *w, slice_t op)
         return gateway_report_receive(n, w, &r);
     }
     return (code == ADMIN_CLOCK_REQUEST && wall_clock_receive(n, &w->peer, op)) ||
+           (code == ADMIN_GATEWAY_METRICS && gateway_metrics_receive(n, w, &r)) ||
            (code == ADMIN_FLOW && link_flow_receive(n, &w->peer, &r)) ||
            (code == ADMIN_RELAY && relay_receive(n, &w->peer, &r)) ||
            (code == ADMIN_CLIENT_PAUSE && client_pause_on_gateway(n, w, &r));

@@ -402,6 +402,7 @@ static void node_dispatch(struct node *n, struct event *ev)
         }
         break;
     case EV_CONN_CROWDED: ev->ok = doors_evict_unauthenticated(n); break;
+    case EV_CONN_NO_SPARE: doors_evict_spare(n, ev->door); break;
     case EV_CONN_REFUSED: metrics_refused(&n->metrics, (enum refused_reason)ev->value); break;
     case EV_LINK_UP: links_up(n, ev->link, ev->peer, ev->text); break;
     case EV_LINK_FRAME: ev->ok = links_frame(n, ev->link, ev->data); break;

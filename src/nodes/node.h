@@ -35,6 +35,7 @@ enum event_type {
     EV_CONN_DRAINED,     /* conn, or data = u64 numbers of several, little-endian: everything sent to them so far has left. The node may resume a paused reader, and sets `ok` if a
                           * turn is to follow */
     EV_CONN_CROWDED,     /* a client comes and all places are taken; the node sets `ok` if it has closed another for it */
+    EV_CONN_NO_SPARE,    /* door: the spare connections are taken too, and the node closes one of them */
     EV_CONN_REFUSED,     /* value = enum refused_reason: a connection was turned away before it could say anything */
     EV_LINK_UP,          /* link, peer = the node dialled, 0 when the peer dialled us; text = whom it has proven to be, names separated by spaces; NULL: it had not to */
     EV_LINK_FRAME,       /* link, data = one whole frame body (peer_codec.h: frame_split did the framing); the node sets `ok` once longer ones may come */
@@ -73,6 +74,7 @@ enum conn_origin {
     CONN_SENTINEL_PORT = 1,
     CONN_UNIX_SOCKET = 2,
     CONN_DIRECT = 4, /* ANNOUNCE_TO is outside, and the client is inside. */
+    CONN_SPARE = 8,  /* The connection is beyond MAXCLIENTS (spare_connections.h). */
 };
 
 struct event {

@@ -298,6 +298,11 @@ bool eviction_learn_policies(struct node *n, slice_t encoded);
 
 /* Returns the number of client connections. */
 uint32_t doors_count_clients(const struct node *n);
+/* Updates the gauges of node.metrics, as a scrape does. Returns true if the node has reached MAXCLIENTS. */
+bool doors_measure(struct node *n);
+/* What `synaxis status` says of such a node, after its name. */
+#define AT_MAXCLIENTS_TEXT                                                                                             \
+    "has reached MAXCLIENTS and refuses new clients (find them with CLIENT LIST, close them with CLIENT KILL)"
 /* Returns true if any connection may belong to an application, as those of probes and of Prometheus do not. */
 bool doors_have_applications(const struct node *n);
 /* Closes the connections of user default whose login a change of REQUIREPASS has revoked, as a member's restart does.

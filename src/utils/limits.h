@@ -159,12 +159,17 @@ enum {
 
     /* Doors of one node. */
     LIMIT_CONNECTIONS = 10 * 1000,                 /* Redis' default; each may hold a buffer */
-    LIMIT_SPARE_HTTP_CONNECTIONS = 32,             /* so that health checks work when all connections are taken */
+    LIMIT_SPARE_CONNECTIONS = 32,                  /* beyond MAXCLIENTS, for each of RESP and HTTP (spare_connections.h) */
+    LIMIT_SPARE_WAIT_MS = 2000,                    /* the silence of such a connection before it has shown its purpose */
+    LIMIT_SPARE_IDLE_MS = 10 * 1000,               /* its silence afterwards */
     LIMIT_RESERVED_DESCRIPTORS = 256,              /* for files and peers; clients may not take them */
     LIMIT_REQUESTS_PARKED = 100 * 1000,            /* waiting for a leader; beyond it BUSY at once */
     LIMIT_LOG_LINE_BYTES = 2 * 1024,               /* one log line, escaped */
     LIMIT_LOG_LINES_PER_SECOND = 1,                /* per source of trouble (bad input, one peer) */
 };
+
+/* The client name with which an administrator may run any command on a spare connection. */
+#define ADMIN_CLIENT_NAME "synaxis-admin"
 
 /* Time to live of a key, by HTTP and the command line: a hundred years. SET itself takes whatever ends before the end of time, as in Redis. */
 #define LIMIT_EXPIRY_MS (100ull * 366 * 24 * 60 * 60 * 1000)

@@ -9,7 +9,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS };
+enum metric_type { TYPE_COUNTER, TYPE_GAUGE, TYPE_SECONDS, TYPE_AMOUNT, TYPE_MICROSECONDS, TYPE_RATIO = TYPE_MICROSECONDS };
 enum metric_labels { LABELS_NONE, LABELS_REQUEST, LABELS_REQUEST_STATUS, LABELS_OPERATION, LABELS_LOCK_TYPE, LABELS_DOOR, LABELS_TRANSACTION, LABELS_REFUSAL, LABELS_STATE, LABELS_REASON,
                      LABELS_CROSS_SLOT, LABELS_TOPIC_REST, LABELS_PART, LABELS_TOPIC, LABELS_CONSUMER_GROUP, LABELS_FOLLOWER, LABELS_PEER, LABELS_VERSION,
                      LABELS_ARCHIVE, LABELS_ARCHIVE_STATE, LABELS_DATABASE, LABELS_DATABASE_TOPIC };
@@ -32,6 +32,7 @@ static const struct layout {
 #define TYPE_NAME_SECONDS "histogram"
 #define TYPE_NAME_AMOUNT "histogram"
 #define TYPE_NAME_MICROSECONDS "gauge"
+#define TYPE_NAME_RATIO "gauge"
 #define LABEL_NAMES_NONE ""
 #define LABEL_NAMES_REQUEST "request_type"
 #define LABEL_NAMES_REQUEST_STATUS "request_type, operation, status"
@@ -116,7 +117,7 @@ void metrics_fini(struct metrics *m)
 static uint32_t cell_of(enum metric_id id, uint32_t label)
 {
     syn_assert(id < METRIC_COUNT && label < layouts[id].label_cells);
-    syn_assert(layouts[id].type == TYPE_COUNTER || layouts[id].type == TYPE_GAUGE);
+    syn_assert(layouts[id].type != TYPE_SECONDS && layouts[id].type != TYPE_AMOUNT);
     return layouts[id].at + label;
 }
 
@@ -426,6 +427,9 @@ static void render_metric(const struct metrics *m, enum metric_id id, const char
 {
     const struct layout *l = &layouts[id];
     put_head(out, metrics_info[id].name, type_names[l->type], metrics_info[id].help);
+    if (m->cells[METRIC_AT_IS_GATEWAY] && (id == METRIC_VIA_GATEWAY_REQUESTS_TOTAL || id == METRIC_VIA_GATEWAY_LATENCY_SECONDS)) {
+        return; /* These would add hundreds of zeros to every gateway that is scraped. */
+    }
     for (uint32_t label = 0; label < l->label_cells; label++) {
         if (l->type == TYPE_SECONDS || l->type == TYPE_AMOUNT) {
             render_histogram(m, id, label, node, out);
@@ -433,7 +437,7 @@ static void render_metric(const struct metrics *m, enum metric_id id, const char
             buf_append_str(out, metrics_info[id].name);
             put_labels(out, node, l->labels, label);
             buf_append_str(out, "} ");
-            put_u64(out, m->cells[l->at + label]);
+            (l->type == TYPE_MICROSECONDS ? put_seconds : put_u64)(out, m->cells[l->at + label]);
         }
     }
     render_named(m, id, node, out);

@@ -113,6 +113,7 @@ enum {
     METRIC_TYPE_CELLS_COUNTER = 1,
     METRIC_TYPE_CELLS_GAUGE = 1,
     METRIC_TYPE_CELLS_MICROSECONDS = 1, /* a gauge, shown in seconds */
+    METRIC_TYPE_CELLS_RATIO = 1,        /* a gauge, recorded in millionths */
     METRIC_TYPE_CELLS_SECONDS = METRIC_HISTOGRAM_CELLS, /* recorded in microseconds, shown in seconds */
     METRIC_TYPE_CELLS_AMOUNT = METRIC_HISTOGRAM_CELLS,
 };

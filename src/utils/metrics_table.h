@@ -242,6 +242,28 @@
       "Gateways that have authenticated with GATEWAY_SECRET_OLD.")                                                     \
     X(GATEWAY_RELEASES, GAUGE, "synaxis_gateway_releases", VERSION,                                                    \
       "Gateways by release. Beyond eight releases, the label is `other`.")                                             \
+    X(GATEWAY_CONNECTIONS, GAUGE, "synaxis_gateway_connections", NONE,                                                 \
+      "Open client connections of all gateways.")                                                                      \
+    X(GATEWAY_QUEUE_WAITING, GAUGE, "synaxis_gateway_queue_waiting", NONE,                                             \
+      "Consumers that wait at gateways, in addition to the sum of synaxis_queue_waiting over the members.")            \
+    X(GATEWAY_NOT_READY, GAUGE, "synaxis_gateway_not_ready", NONE,                                                     \
+      "Linked gateways that are not ready.")                                                                           \
+    X(GATEWAY_AT_MAXCLIENTS, GAUGE, "synaxis_gateway_at_maxclients", NONE,                                             \
+      "Gateways that have reached MAXCLIENTS.")                                                                        \
+    X(GATEWAY_MEMORY_RATIO, RATIO, "synaxis_gateway_memory_ratio", NONE,                                               \
+      "The highest share of synaxis_memory_limit_bytes that is resident at any gateway.")                              \
+    X(GATEWAY_CLIENT_MEMORY_RATIO, RATIO, "synaxis_gateway_client_memory_ratio", NONE,                                 \
+      "The highest share of CLIENT_MEMORY that any gateway uses.")                                                     \
+    X(GATEWAY_ROUND_TRIP_SECONDS, MICROSECONDS, "synaxis_gateway_round_trip_seconds", NONE,                            \
+      "The longest round-trip time between any gateway and a member.")                                                 \
+    X(GATEWAY_TLS_CHAIN_EXPIRY, GAUGE, "synaxis_gateway_tls_chain_expiry_timestamp_seconds", PART,                     \
+      "The earliest synaxis_tls_chain_expiry_timestamp_seconds of any gateway.")                                       \
+    X(VIA_GATEWAY_REQUESTS_TOTAL, COUNTER, "synaxis_via_gateway_requests_total", REQUEST_STATUS,                       \
+      "The part of the synaxis_requests_total of gateways that they passed to this member.")                           \
+    X(VIA_GATEWAY_LATENCY_SECONDS, SECONDS, "synaxis_via_gateway_operation_latency_seconds", OPERATION,                \
+      "The part of the synaxis_operation_latency_seconds of gateways that they passed to this member.")                \
+    X(REPORTS_TO_MEMBERS, GAUGE, "synaxis_reports_to_members", NONE,                                                   \
+      "1 at a gateway whose requests the members count, else 0.")                                                      \
     X(IS_GATEWAY, GAUGE, "synaxis_is_gateway", NONE, "1 at a gateway, and 0 at a member.")                             \
     X(PEER_LINKS, GAUGE, "synaxis_peer_links", NONE, "Peers with a working connection.")                                  \
     X(PEER_UP, GAUGE, "synaxis_peer_up", PEER, "1 if this node has a working connection to that member, else 0.")         \
@@ -286,6 +308,7 @@
     X(HAS_LEADER, "synaxis_consensus_has_leader", "1 while this node knows the Raft group's leader, else 0.")
 
 /* The bounded label sets. X(ID, value). Only TOPIC and CONSUMER_GROUP have names that clients chose, of the largest hundred (queue_topic_metrics.c); PEER and FOLLOWER those of nodes. */
+/* Gateways send request types and operations by position, so new ones go at the end. */
 #define METRICS_REQUEST_TYPES(X) X(READ, "read") X(WRITE, "write") X(LOCAL, "local") X(ADMIN, "admin")
 /* X(ID, value, kind, errors): kind is the request_type that most of its requests have, errors are those that it has by its nature. */
 #define METRICS_OPERATIONS(X)                                                                                             \

@@ -139,6 +139,7 @@ FULL_ONLY = [
     'test_gateway_job_queues',
     'test_import_backup_jobs',
     'test_import_backup.test_streams_apart_from_keys_come_back_through_a_rolling_restart',
+    'test_gateway_metrics.test_panels_agree_whether_or_not_gateways_are_scraped',
     'test_gateway_operations.test_scraped_gateways_are_not_taken_for_members',
     'test_gateway_deployment.test_compose_merges_the_example',
     'test_zones.test_a_running_cluster_is_spread_over_zones_and_survives_the_loss_of_one',

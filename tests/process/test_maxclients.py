@@ -2,11 +2,15 @@
 import contextlib
 import resource
 import socket
+import subprocess
 
-from harness import CALM, MEMORY_SLACK, SLOW, Cluster, Skip, expect_error, needs_one_program, wait_for
-from resp import as_map, encode
+from harness import CALM, MEMORY_SLACK, SLOW, Cluster, Node, Skip, expect_error, needs_one_program, tls_settings, wait_for
+from resp import Client, RespError, as_map, encode
+from support.gateways import GatewayCluster
+from support.status import run
 
 FULL = b'-ERR max number of clients reached\r\n'
+SPARE = 32
 
 
 def shown_limit(client):
@@ -72,3 +76,71 @@ def test_fifty_thousand_connections():
             one.sendall(encode('INCR', 'visits'))
         assert sorted(int(one.recv(100)[1:]) for one in opened) == list(range(1, len(opened) + 1))
         assert node.request('GET', '/readyz')[0] == 200
+
+
+def leak(node: Node, stack: contextlib.ExitStack) -> None:
+    """Takes all ten connections, as earlier ones close, and checks that the next client gets Redis' error."""
+    def connect() -> bool:
+        with contextlib.suppress(RespError):
+            return stack.enter_context(node.client()).cmd('CLIENT', 'SETNAME', 'leak') == 'OK'
+        return False
+    for _ in range(10):
+        wait_for('a connection', connect)
+    with node.client() as client:
+        assert 'max number of clients reached' in expect_error('ERR', client.cmd, 'PING')
+
+
+def test_an_administrator_closes_leaked_connections() -> None:
+    needs_one_program('it has no spare connections', since=12)
+    env = {'MAXCLIENTS': '10', 'REQUIREPASS': 'right', 'GATEWAY_SECRET': 'a' * 32}
+    with GatewayCluster(1, env, start=False) as cluster, contextlib.ExitStack() as stack:
+        member = cluster.all[0]
+        tls = tls_settings(cluster.base, [member.name, 'gateway1'])
+        member.env.update(tls[member.name])
+        cluster.start()
+        gateway = cluster.gateway(**env, **tls['gateway1'])
+        options = ['--password', 'right', *member.tls_options()]
+        with member.client() as client:
+            client.cmd('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '+@all', '-@admin')
+        for node, named in (member, member.name), (gateway, 'gateway gateway1'):
+            leak(node, stack)
+            wait_for('status to name it', lambda node=node, named=named: (line := run([node], 'status', *options).stdout.split('\n')[0])
+                     .startswith('DEGRADED') and named in line and 'has reached MAXCLIENTS' in line)
+            assert 'has reached MAXCLIENTS' in run([node], 'cache', 'get', 'k', *options).stderr
+            assert 'has reached MAXCLIENTS' in run([node], 'status', '--user', 'app', '--password', 'secret', *member.tls_options()).stderr
+            assert 'WRONGPASS' in run([node], 'status', '--password', 'wrong', *member.tls_options()).stderr
+            assert run([node], 'user', 'list', *options).returncode == 0
+            assert node.request('GET', '/readyz')[0] == 200 and node.refused('connections') >= 3
+            status, body = node.request('GET', '/cache/k')
+            assert status == 503 and body['error'] == 'max number of clients reached', body
+            for command in (('HELLO', 3, 'AUTH', 'default', 'right'), ('AUTH', 'app', 'secret'), ('CLIENT', 'KILL', 'USER', 'default'),
+                            ('HELLO', 3, 'AUTH', 'app', 'secret', 'SETNAME', 'synaxis-admin')):
+                with Client(node.resp, tls=node.tls()) as client:
+                    assert 'max number of clients' in expect_error('ERR', client.cmd, *command) and client.closed_by_server(10 * SLOW)
+
+            redis_cli = ['redis-cli', '-p', str(node.resp), '-a', 'right', *node.tls_options(), 'CLIENT']
+            assert subprocess.run([*redis_cli, 'LIST'], capture_output=True, text=True, check=True).stdout.count('name=leak') == 10
+            subprocess.run([*redis_cli, 'KILL', 'TYPE', 'normal'], capture_output=True, check=True)
+            wait_for('room', lambda node=node: run([node], 'cache', 'set', 'k', 'v', *options).returncode == 0)
+
+
+def test_a_leak_cannot_hold_the_spare_connections() -> None:
+    needs_one_program('it has no spare connections', since=12)
+    with Cluster(1, env={**CALM, 'MAXCLIENTS': '10'}) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.nodes[0]
+        leak(node, stack)
+        admin = stack.enter_context(node.client())
+        admin.cmd('CLIENT', 'SETNAME', 'synaxis-admin')
+        silent = []
+        for _ in range(4 * SPARE):
+            silent += [stack.enter_context(socket.create_connection((node.host, port), 20 * SLOW)) for port in (node.resp, node.http)]
+            assert len(admin.cmd('CLIENT', 'LIST').splitlines()) <= 10 + 2 * SPARE
+        assert node.request('GET', '/readyz')[0] == 200
+        assert silent[0].recv(100) == FULL and silent[1].recv(100).startswith(b'HTTP/1.1 503 ')
+
+        # Even connections that have shown an administrator's purpose make way.
+        for _ in range(2 * SPARE):
+            assert 'name=leak' in stack.enter_context(node.client()).cmd('CLIENT', 'LIST')
+        with node.client() as last:
+            assert last.cmd('CLIENT', 'KILL', 'TYPE', 'normal') >= 10
+        wait_for('room', lambda: stack.enter_context(node.client()).cmd('PING') == 'PONG')

@@ -171,8 +171,10 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
     with GatewayCluster(3, env=env) as raft, Cluster(4, pbft=True) as pbft, \
             Prometheus(raft.base, shipped_config({'lock': raft.nodes, 'queue': pbft.all, 'cache': []})) as prometheus:
         wait_for('all seven to be scraped', lambda: len(prometheus.now('synaxis_ready == 1')) == 7 or prometheus.proc.poll())
-        raft.gateway()
+        gateway = raft.gateway()
         change_leaders(raft)
+        with gateway.client() as client:
+            retry(client.cmd, 'GET', 'k')
         for nodes in (raft.nodes, pbft.all):
             use_cache(nodes)
             use_locks(nodes)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from compat_data import data_sets, open_stored
-from harness import (ANY_RELEASE, CALM, Cluster, Node, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
+from harness import (ANY_RELEASE, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
                      wait_for, wait_raised)
 from resp import Client, RespError
 from support.database_usage import is_full, usage_of
@@ -67,14 +67,6 @@ def fill(client: Client) -> None:
             assert error.word == 'OOM', error
             return
     raise AssertionError('the memory has no limit')
-
-
-def connect(held: contextlib.ExitStack, node: Node) -> bool:
-    """Opens a connection that lasts as long as `held`. Returns false if the node refuses it."""
-    try:
-        return held.enter_context(node.client()).cmd('PING') == 'PONG'
-    except (RespError, OSError):
-        return False
 
 
 def test_topics_that_fitted_version_10_stop_the_upgrade() -> None:
@@ -145,16 +137,14 @@ def test_missing_figures_stop_the_upgrade() -> None:
         done = run(cluster.nodes, 'cluster', 'upgrade', '--user', 'confined', '--password', 'any')
         assert done.returncode == 1 and 'n1 gives no forecast' in done.stderr, done
 
-        # The last node keeps its links, but has no room for another client.
+        # The last node keeps its links, but refuses the command's login.
         stop(last)
-        last.env['MAXCLIENTS'] = '4'
+        last.env['REQUIREPASS'] = 'another'
         cluster.start()
-        with contextlib.ExitStack() as held:
-            wait_for('room for no client', lambda: not connect(held, last))
-            wait_for('the link', lambda: 'n3 does not answer' in run([first], 'cluster', 'upgrade', '--check').stderr)
-            done = run([first], 'cluster', 'upgrade')
-            assert done.returncode == 1 and 'n3 does not answer' in done.stderr, done
-            assert run([first], 'cluster', 'upgrade', '--check', '--force').returncode == 0
+        wait_for('the link', lambda: 'n3 does not answer' in run([first], 'cluster', 'upgrade', '--check').stderr)
+        done = run([first], 'cluster', 'upgrade')
+        assert done.returncode == 1 and 'n3 does not answer' in done.stderr, done
+        assert run([first], 'cluster', 'upgrade', '--check', '--force').returncode == 0
 
         stop(last)
         done = run(cluster.nodes, 'cluster', 'upgrade', '--force')

@@ -15,7 +15,7 @@ import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from dashboards_panels import DASHBOARDS, Panel, Row
+from dashboards_panels import DASHBOARDS, VIA_GATEWAYS, Panel, Row
 
 Json = dict[str, object]
 FOLDER = Path(__file__).resolve().parents[2] / 'docker/monitoring/grafana/dashboards'
@@ -23,8 +23,11 @@ SOURCE: Json = {'type': 'prometheus', 'uid': '$datasource'}
 CLUSTERS = 'cluster=~"$cluster",namespace=~"$namespace",job=~"$job"'
 SELECT = {'{@': '{' + CLUSTERS + ',instance=~"$instance"', '{#': '{' + CLUSTERS}
 SERIES = re.compile(r'(?:\b(?:rate|increase)\()?(synaxis_\w+)\{[^}]*\}(?:\[[^]]*\]\))?')
-ALSO_OF_GATEWAYS = ('synaxis_requests_total', 'synaxis_operation_latency_seconds_bucket', 'synaxis_connections',
-                    'synaxis_tls_chain_expiry_timestamp_seconds')
+# The members show these figures for a gateway that reports to them, so its own series would count them again.
+NOT_REPORTED = 'unless on (cluster, namespace, job, instance) synaxis_reports_to_members == 1'
+ALSO_OF_GATEWAYS = {'synaxis_requests_total': NOT_REPORTED, 'synaxis_operation_latency_seconds_bucket': NOT_REPORTED,
+                    'synaxis_tls_chain_expiry_timestamp_seconds': NOT_REPORTED, 'synaxis_connections': '',
+                    **dict.fromkeys(VIA_GATEWAYS.values(), '')}
 # The recorded series covers gateways of release 0.8.0 too, but appears only when the rules are next evaluated.
 NO_GATEWAYS = 'unless on (cluster, namespace, job, instance) (synaxis_is_gateway == 1 or synaxis:target:gateway)'
 COLUMNS = 24
@@ -65,7 +68,7 @@ def expression(query: str) -> str:
 
 def target(ref: int, query: str, legend: str, kind: str) -> Json:
     style = STYLES[kind]
-    query = SERIES.sub(lambda found: found[0] if found[1] in ALSO_OF_GATEWAYS else f'({found[0]} {NO_GATEWAYS})', query)
+    query = SERIES.sub(lambda found: f'({found[0]} {ALSO_OF_GATEWAYS.get(found[1], NO_GATEWAYS)})', query)
     return {'datasource': SOURCE, 'editorMode': 'code', 'expr': expression(query), 'format': 'table' if kind == 'table' else 'time_series',
             'instant': style.instant, 'legendFormat': legend, 'range': not style.instant, 'refId': chr(ord('A') + ref)}
 

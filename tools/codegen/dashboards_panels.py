@@ -26,17 +26,37 @@ class Panel:
     nothing: str = ''  # tables only: the text shown when there are no rows
 
 
+# The metrics in which the members count the requests of gateways.
+VIA_GATEWAYS = {'synaxis_requests_total': 'synaxis_via_gateway_requests_total',
+                'synaxis_operation_latency_seconds_bucket': 'synaxis_via_gateway_operation_latency_seconds_bucket'}
+
+
+def plus(first: str, second: str) -> str:
+    """Returns the sum of two queries. Nodes of older releases lack the second one."""
+    return f'({first} + {second} or {first})'
+
+
+def summed(query: str, *labels: str) -> str:
+    by = ', '.join(label for label in labels if label)
+    return f'sum{f" by ({by})" if by else ""} ({query})'
+
+
 def rate(metric: str, by: str = '', of: str = '') -> str:
     """Returns the query for a counter's summed rate, grouped by `by`. `of` adds matchers and starts with a comma."""
-    return f'sum{f" by ({by})" if by else ""} (rate({metric}{{@{of}}}[$__rate_interval]))'
+    own = summed(f'rate({metric}{{@{of}}}[$__rate_interval])', by)
+    if metric not in VIA_GATEWAYS:
+        return own
+    # Only the second part keeps the label instance, so `or` drops nothing from it.
+    passed = summed(f'rate({VIA_GATEWAYS[metric]}{{@{of}}}[$__rate_interval])', by, 'instance')
+    return summed(f'{own} or {passed}', by)
 
 
 def quantile(share: float, metric: str, by: str = '', of: str = '') -> str:
-    return f'histogram_quantile({share}, sum by ({by}{", " if by else ""}le) (rate({metric}_bucket{{@{of}}}[$__rate_interval])))'
+    return f'histogram_quantile({share}, {rate(f"{metric}_bucket", f"{by}, le" if by else "le", of)})'
 
 
 def total(metric: str, by: str = '') -> str:
-    return f'sum{f" by ({by})" if by else ""} ({metric}{{@}})'
+    return summed(f'{metric}{{@}}', by)
 
 
 def when(condition: str, query: str) -> str:
@@ -108,7 +128,8 @@ LAG = 'synaxis_consensus_replica_lag_entries{#}'
 BACKUP_AGE = (f'max(clamp_min(time() - (max by ({CLUSTER}) (synaxis:cluster:last_backup_timestamp_seconds{{#}})'
               f' or 0 * max by ({CLUSTER}) (synaxis:cluster:last_seen_timestamp_seconds{{#}})'
               f' or max by ({CLUSTER}) (synaxis_backup_last_success_timestamp_seconds{{#}}) or 0 * max by ({CLUSTER}) ({NODES})), 0))')
-EXPIRING = 'sum((synaxis_tls_chain_expiry_timestamp_seconds{@} - time() < bool 14 * 86400) or 0 * synaxis_build_info{@})'
+EXPIRING = plus('sum((synaxis_tls_chain_expiry_timestamp_seconds{@} - time() < bool 14 * 86400) or 0 * synaxis_build_info{@})',
+                f"sum({of_gateways('synaxis_gateway_tls_chain_expiry_timestamp_seconds{@} - time() < bool 14 * 86400', 'part')})")
 COVERAGE = Panel('Metrics coverage',
                  'While a node does not report, the rates below omit it, and figures that depend on it are unknown or marked as partial.',
                  ((MISSING, ''),), kind='stat', width=24, height=3,
@@ -118,7 +139,9 @@ BACKLOG = f'sum(synaxis_queue_backlog{{@}} or on ({CLUSTER}, instance) synaxis_q
 READY_MESSAGES = 'synaxis_queue_group_ready{@} or synaxis_queue_group_lag{@}'  # An older release exports only the lag.
 CONSUMER_GROUP = f'{CLUSTER}, topic, consumer_group'
 GROUP_LEGEND = '{{topic}} / {{consumer_group}}'
-HIT_RATIO = f'{rate("synaxis_cache_hits_total")} / ({rate("synaxis_cache_hits_total")} + {rate("synaxis_cache_misses_total")})'
+GATEWAY_READS = rate('synaxis_via_gateway_requests_total', of=',operation="cache_read"')
+READS = plus(f"{rate('synaxis_cache_hits_total')} + {rate('synaxis_cache_misses_total')}", GATEWAY_READS)
+HIT_RATIO = f'{rate("synaxis_cache_hits_total")} / {READS}'
 HEALTH = {'0': ('Healthy', 'green'), '1+': ('Unhealthy', 'red')}
 READY = {'0': ('not ready', 'red'), '1': ('ready', 'green')}
 
@@ -135,7 +158,7 @@ OVERVIEW: list[Panel | Row] = [
            'Data in such a group cannot be written. Start the missing nodes; synaxis status names the group.',
            f'sum({LEADERLESS})', ALL_CLUSTERS, bounds=(1,)),
     number('Requests',
-           'Client requests per second, on all nodes.',
+           'Client requests per second, on all nodes and gateways.',
            rate('synaxis_requests_total'), ALL_NODES, unit='reqps'),
     number('Failed requests',
            'Requests that failed because of the cluster: no leader, no quorum, no memory or disk space, or overload. '
@@ -154,8 +177,8 @@ OVERVIEW: list[Panel | Row] = [
            'docs/recovery.md.',
            'sum(synaxis_replica_diverged{@} + synaxis_replica_disputed_groups{@} > bool 0)', ALL_NODES, bounds=(1,), width=5),
     number('Expiring certificates',
-           'Leaf, intermediate and CA certificates that expire within 14 days, counted on each node. Renew them and '
-           'replace the files.',
+           'Leaf, intermediate and CA certificates that expire within 14 days, counted on each node, and once for all '
+           'gateways. Renew them and replace the files.',
            EXPIRING, ALL_NODES, bounds=(1,), width=5),
     number('Age of the last backup',
            'The time since synaxis backup last succeeded. Nodes forget this when they restart, but the Prometheus rules '
@@ -190,8 +213,8 @@ OVERVIEW: list[Panel | Row] = [
           'Messages that are waiting for a consumer, and dead letters. The Queues dashboard has details.',
           ((when(ALL_LEADERS, BACKLOG), 'waiting'), (held('synaxis_queue_dead'), 'dead letters'))),
     Panel('Cache hit ratio',
-          "The share of reads that were served from a cached copy. A miss asks the leader of the key's group. The Cache "
-          'dashboard has details.',
+          "The share of reads that were served from a cached copy. A miss asks the leader of the key's group, as does "
+          'every read through a gateway. The Cache dashboard has details.',
           ((HIT_RATIO, 'hit ratio'),), unit='percentunit'),
     Row('Resources'),
     Panel('CPU',
@@ -207,8 +230,8 @@ OVERVIEW: list[Panel | Row] = [
           'its own disk.',
           ((quantile(0.99, 'synaxis_wal_fsync_seconds', 'instance'), '{{instance}}'),), unit='s'),
     Panel('Connections',
-          'Client connections over RESP and HTTP. MAXCLIENTS limits them on each node.',
-          (('sum by (instance) (synaxis_connections{@})', '{{instance}}'),), width=12),
+          'Client connections over RESP and HTTP. MAXCLIENTS limits them on each node and gateway.',
+          (('sum by (instance) (synaxis_connections{@})', '{{instance}}'), (of_gateways('synaxis_gateway_connections{@}'), 'all gateways')), width=12),
     Panel('Gateways',
           'Each gateway links to every member, directly or through another one, so the lines should coincide.',
           (('synaxis_gateway_links{@}', '{{instance}}'),), width=12),
@@ -217,9 +240,12 @@ OVERVIEW: list[Panel | Row] = [
           'synaxis at a member lists them by gateway.',
           ((of_gateways('rate(synaxis_gateway_failed_requests_total{@}[$__rate_interval])'), 'failed'),), unit='reqps'),
     Panel('Gateway problems',
-          'Missing direct links to running members, and gateways that still use GATEWAY_SECRET_OLD.',
+          'Missing direct links to running members, and gateways that still use GATEWAY_SECRET_OLD, are not ready or '
+          'have reached MAXCLIENTS.',
           ((f"sum({of_gateways('synaxis_gateway_broken_links{@}', 'peer')})", 'broken links'),
-           (of_gateways('synaxis_gateway_old_secret_links{@}'), 'old secret'))),
+           (of_gateways('synaxis_gateway_old_secret_links{@}'), 'old secret'),
+           (of_gateways('synaxis_gateway_not_ready{@}'), 'not ready'),
+           (of_gateways('synaxis_gateway_at_maxclients{@}'), 'at MAXCLIENTS'))),
     Panel('Gateways by release',
           'A gateway runs its old release until it is restarted.',
           ((of_gateways('synaxis_gateway_releases{@}', 'version'), '{{version}}'),), stacked=True),
@@ -293,7 +319,7 @@ QUEUES: list[Panel | Row] = [
     number('Idle consumers',
            'Consumers that are blocked waiting for messages. If some are idle and no message is waiting, they are '
            'keeping up.',
-           total('synaxis_queue_waiting'), ALL_LEADERS),
+           plus(total('synaxis_queue_waiting'), of_gateways('synaxis_gateway_queue_waiting{@}')), ALL_LEADERS),
     number('Topics',
            'Topics and streams.',
            total('synaxis_queue_topics'), ALL_LEADERS),
@@ -363,11 +389,12 @@ CACHE: list[Panel | Row] = [
     COVERAGE,
     number('Hit ratio',
            'The share of reads that were served from a cached copy. If it is low with many evictions, raise CACHE_SIZE. '
-           'If it is low without them, keys are written about as often as they are read.',
+           'If it is low without them, keys are written about as often as they are read, or are read through gateways, '
+           'which keep no copies.',
            HIT_RATIO, ALL_NODES, unit='percentunit'),
     number('Reads',
-           'Key reads per second, on all nodes.',
-           f"{rate('synaxis_cache_hits_total')} + {rate('synaxis_cache_misses_total')}", ALL_NODES, unit='ops'),
+           'Key reads per second, on all nodes and gateways.',
+           READS, ALL_NODES, unit='ops'),
     number('Keys',
            'The number of keys in all databases.',
            total('synaxis_cache_memory_keys'), ALL_LEADERS),
@@ -382,8 +409,10 @@ CACHE: list[Panel | Row] = [
            'Writes that a node failed to flush in time. This is always 0 unless CACHE_WRITE_POLICY=back.',
            total('synaxis_cache_writes_lost_total'), ALL_NODES, bounds=(1,)),
     Panel('Hits and misses',
-          "hits: served from a cached copy on the node. misses: fetched from the leader of the key's group.",
-          ((rate('synaxis_cache_hits_total'), 'hits'), (rate('synaxis_cache_misses_total'), 'misses')), unit='ops', stacked=True),
+          "hits: served from a cached copy on the node. misses: fetched from the leader of the key's group. "
+          'through gateways: also fetched from the leader, because gateways keep no copies.',
+          ((rate('synaxis_cache_hits_total'), 'hits'), (rate('synaxis_cache_misses_total'), 'misses'), (GATEWAY_READS, 'through gateways')),
+          unit='ops', stacked=True),
     Panel('Request latency (p99)',
           'The 99th percentile. A cache hit takes less than a millisecond.',
           ((quantile(0.99, 'synaxis_operation_latency_seconds', 'operation', ',operation=~"cache_.*"'), '{{operation}}'),), unit='s'),

@@ -3,6 +3,9 @@
 #
 # A cluster is the set of targets that agree in the labels cluster, namespace and job. Any of them may be missing, and
 # their values do not matter.
+#
+# Members pass on the figures of their gateways. An alert that comes from those has no label instance, and INFO synaxis
+# at a member says which gateway it concerns.
 groups:
   - name: synaxis
     rules:
@@ -143,11 +146,11 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisNodeNotReady
-        expr: synaxis_ready == 0
+        expr: synaxis_ready == 0 or max by (cluster, namespace, job) (synaxis_gateway_not_ready) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} is not ready'
+          summary: '{{ or $labels.instance "a gateway" }} is not ready'
           description: GET /readyz?verbose on this node says what is missing.
           runbook_url: *runbook
 
@@ -322,12 +325,13 @@ groups:
           (
             synaxis_tls_chain_expiry_timestamp_seconds
               or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
+              or min by (cluster, namespace, job, part) (synaxis_gateway_tls_chain_expiry_timestamp_seconds)
           ) - time() < 14 * 86400
         for: 5m
         labels: {severity: warning}
         annotations: &certificate
           summary: >-
-            the {{ or $labels.part "leaf" }} certificate of {{ $labels.instance }}
+            the {{ or $labels.part "leaf" }} certificate of {{ or $labels.instance "a gateway" }}
             {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
           description: Renew it and replace the file. After it expires, clients and other nodes cannot connect.
           runbook_url: *runbook
@@ -337,6 +341,7 @@ groups:
           (
             synaxis_tls_chain_expiry_timestamp_seconds
               or ignoring (part) synaxis_tls_certificate_expiry_timestamp_seconds > 0
+              or min by (cluster, namespace, job, part) (synaxis_gateway_tls_chain_expiry_timestamp_seconds)
           ) - time() < 2 * 86400
         for: 5m
         labels: {severity: critical}
@@ -351,11 +356,11 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisPeerSlow
-        expr: synaxis_peer_round_trip_seconds > 0.15
+        expr: (synaxis_peer_round_trip_seconds or max by (cluster, namespace, job) (synaxis_gateway_round_trip_seconds)) > 0.15
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} waits {{ $value | humanizeDuration }} for an answer of {{ $labels.peer }}'
+          summary: '{{ or $labels.instance "a gateway" }} waits {{ $value | humanizeDuration }} for an answer of {{ or $labels.peer "a member" }}'
           description: Every write waits as long, and leaders may change. Look at the network between the two.
           runbook_url: *runbook
 
@@ -461,8 +466,14 @@ groups:
           description: Finish the upgrade. A gateway keeps its release until it is restarted.
           runbook_url: *runbook
 
+      # The label via keeps a member's own series apart from its share of the gateways' requests.
       - alert: SynaxisLockWaits
-        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, le) (rate(synaxis_operation_latency_seconds_bucket{operation="lock_acquire"}[5m]))) > 5
+        expr: |
+          histogram_quantile(0.99, sum by (cluster, namespace, job, le) (
+            (rate(synaxis_operation_latency_seconds_bucket{operation="lock_acquire"}[5m])
+              unless on (cluster, namespace, job, instance) synaxis_reports_to_members == 1)
+              or label_replace(rate(synaxis_via_gateway_operation_latency_seconds_bucket{operation="lock_acquire"}[5m]), "via", "gateway", "", "")
+          )) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -490,20 +501,26 @@ groups:
           runbook_url: *runbook
 
       - alert: SynaxisMemoryNearLimit
-        expr: process_resident_memory_bytes / on (cluster, namespace, job, instance) (synaxis_memory_limit_bytes > 0) > 0.9
+        expr: |
+          process_resident_memory_bytes / on (cluster, namespace, job, instance) (synaxis_memory_limit_bytes > 0) > 0.9
+            or max by (cluster, namespace, job) (synaxis_gateway_memory_ratio) > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory that its machine or container allows'
+          summary: '{{ or $labels.instance "a gateway" }} uses {{ $value | humanizePercentage }} of the memory that its machine or container allows'
           description: The kernel may kill the node. Give it more memory, or lower CACHE_MEMORY, CACHE_SIZE or CLIENT_MEMORY.
           runbook_url: *runbook
 
       - alert: SynaxisClientsDoNotRead
-        expr: synaxis_client_bytes > 0.75 * (synaxis_client_bound_bytes > 0)
+        expr: |
+          synaxis_client_bytes > 0.75 * (synaxis_client_bound_bytes > 0)
+            or max by (cluster, namespace, job) (synaxis_gateway_client_memory_ratio) > 0.75
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: clients of {{ $labels.instance }} have not read {{ $value | humanize1024 }}B of answers
+          summary: >-
+            {{ if $labels.instance }}clients of {{ $labels.instance }} have not read {{ $value | humanize1024 }}B of answers
+            {{- else }}unread answers take {{ $value | humanizePercentage }} of a gateway's CLIENT_MEMORY{{ end }}
           description: The log names the connection that is closed at CLIENT_MEMORY.
           runbook_url: *runbook
 

@@ -109,3 +109,45 @@ tests:
         exp_samples:
           - {labels: '{job="broken",peer="n3"}', value: 1}
           - {labels: '{job="old",peer="n2"}', value: 1}
+
+  - name: the members' figures about gateways raise each alert once
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_gateway_not_ready{job="a",instance="n1"}', values: 1+0x12}
+      - {series: 'synaxis_gateway_not_ready{job="a",instance="n2"}', values: 1+0x12}
+      - {series: 'synaxis_gateway_memory_ratio{job="a",instance="n1"}', values: 0.95+0x12}
+      - {series: 'synaxis_gateway_memory_ratio{job="a",instance="n2"}', values: 0.95+0x12}
+      - {series: 'synaxis_gateway_client_memory_ratio{job="a",instance="n1"}', values: 0.8+0x12}
+      - {series: 'synaxis_gateway_client_memory_ratio{job="a",instance="n2"}', values: 0.8+0x12}
+      - {series: 'synaxis_gateway_round_trip_seconds{job="a",instance="n1"}', values: 0.2+0x12}
+      - {series: 'synaxis_gateway_round_trip_seconds{job="a",instance="n2"}', values: 0.2+0x12}
+      - {series: 'synaxis_gateway_tls_chain_expiry_timestamp_seconds{job="a",instance="n1",part="leaf"}', values: 86400+0x12}
+      - {series: 'synaxis_gateway_tls_chain_expiry_timestamp_seconds{job="a",instance="n2",part="leaf"}', values: 86400+0x12}
+      - {series: 'synaxis_gateway_tls_chain_expiry_timestamp_seconds{job="a",instance="n1",part="ca"}', values: 9000000+0x12}
+      - {series: 'synaxis_gateway_tls_chain_expiry_timestamp_seconds{job="a",instance="n2",part="ca"}', values: 9000000+0x12}
+      - {series: 'synaxis_via_gateway_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="5"}', values: 0+0x12}
+      - {series: 'synaxis_via_gateway_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="10"}', values: 0+60x12}
+      - {series: 'synaxis_via_gateway_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="+Inf"}', values: 0+60x12}
+      - {series: 'synaxis_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="5"}', values: 0+0x12}
+      - {series: 'synaxis_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="10"}', values: 0+0x12}
+      - {series: 'synaxis_operation_latency_seconds_bucket{job="a",instance="n1",operation="lock_acquire",le="+Inf"}', values: 0+0x12}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",job="a"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SynaxisNodeNotReady"}', value: 1}
+          - {labels: '{alertname="SynaxisMemoryNearLimit"}', value: 1}
+          - {labels: '{alertname="SynaxisClientsDoNotRead"}', value: 1}
+          - {labels: '{alertname="SynaxisPeerSlow"}', value: 1}
+          - {labels: '{alertname="SynaxisCertificateExpiresSoon"}', value: 1}
+          - {labels: '{alertname="SynaxisCertificateExpiresVerySoon"}', value: 1}
+          - {labels: '{alertname="SynaxisLockWaits"}', value: 1}
+    alert_rule_test:
+      - alertname: SynaxisClientsDoNotRead
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: unread answers take 80% of a gateway's CLIENT_MEMORY
+              description: The log names the connection that is closed at CLIENT_MEMORY.
+              runbook_url: docs/monitoring.md#alerts

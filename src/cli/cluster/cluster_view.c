@@ -202,7 +202,7 @@ static void read_gateways(struct gateway_totals *t, const struct node_report *r)
     if (keep_highest(r, "gateways_linked", &t->linked) && releases.len > 0) {
         copy_text(releases, t->releases, sizeof t->releases);
     }
-    if (keep_highest(r, "gateways_broken_links", &t->broken_links)) {
+    if (keep_highest(r, "gateways_broken_links", &t->broken_links) || t->warning[0] == '\0') {
         copy_text(node_report_info(r, "gateways_warning"), t->warning, sizeof t->warning);
     }
     if (parse_number(failure) < parse_number(slice_str(t->last_failure))) { /* The text begins with its age. */

@@ -29,7 +29,9 @@ static struct buf *next_problem(struct problems *p, enum health health)
 static void describe_silence(const struct member *m, struct buf *out)
 {
     slice_t word = m->attempt != NULL ? resp_error_word(buf_slice(&m->attempt->refusal)) : SLICE_NONE;
-    if (word.len > 0) {
+    if (word.len > 0 && resp_is_at_maxclients(buf_slice(&m->attempt->refusal))) {
+        buf_printf(out, "%s has reached MAXCLIENTS and refuses new clients", m->id);
+    } else if (word.len > 0) {
         bool denied = !resp_worth_retrying(buf_slice(&m->attempt->refusal));
         buf_printf(out, "%s %s", m->id, denied ? "refuses this user or password" : "cannot check logins at present");
     } else if (m->attempt != NULL && channel_is_tls_refusal(m->attempt->why)) {
@@ -136,7 +138,7 @@ static void find_problems(const struct view *view, struct problems *p)
         buf_append_slice(next_problem(p, HEALTH_DEGRADED), buf_slice(&text));
     }
     buf_fini(&text);
-    if (view->gateways.broken_links > 0) {
+    if (view->gateways.warning[0] != '\0') {
         buf_append_str(next_problem(p, HEALTH_DEGRADED), view->gateways.warning);
     }
 }

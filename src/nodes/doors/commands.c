@@ -8,6 +8,7 @@
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/connections/pipeline_order.h"
+#include "nodes/doors/connections/spare_connections.h"
 #include "nodes/doors/subscriptions/subscriptions.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/doors/sentinel/sentinel_port.h"
@@ -315,7 +316,7 @@ bool command_execute(struct call *c)
     if (n->opt.strict_redis) {
         strict_redis_note_command(c);
     }
-    if (!command_resolve(c)) {
+    if ((conn->is_spare && spare_refuses_command(c)) || !command_resolve(c)) {
         conn->multi_refused = true;
     } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && (takes_turn_itself(c) || has_turn(c))) {
         begin(c);
@@ -341,6 +342,9 @@ bool command_execute(struct call *c)
         return true;
     }
     if (!c->later) {
+        if (conn->is_spare) {
+            spare_check_login(c);
+        }
         if (c->cmd != NULL && c->cmd->flags & (CMD_AUDITED | CMD_REPLY_AUDITED)) {
             audit_call(c);
         }

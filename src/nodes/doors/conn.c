@@ -88,6 +88,7 @@ struct doors *doors_new(struct node *n)
     list_init(&d->gathers);
     list_init(&d->audits);
     list_init(&d->unauthenticated);
+    list_init(&d->spares);
     list_init(&d->watchers);
     list_init(&d->monitors);
     list_init(&d->logins);
@@ -128,6 +129,12 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, unsigned or
     c->sentinel_only = origin & CONN_SENTINEL_PORT;
     c->unix_socket = origin & CONN_UNIX_SOCKET;
     c->direct = origin & CONN_DIRECT;
+    c->is_spare = origin & CONN_SPARE;
+    list_init(&c->spares);
+    if (c->is_spare) {
+        list_push_back(&d->spares, &c->spares);
+        doors_wake(n, n->now_ms + LIMIT_SPARE_WAIT_MS);
+    }
     c->proto = 2;
     c->opened_ms = c->last_ms = c->unauthenticated_since_ms = n->now_ms;
     snprintf(c->remote, sizeof c->remote, "%s", remote ? remote : "?");
@@ -175,6 +182,7 @@ static void conn_free(struct node *n, struct conn *c)
     list_remove(&c->monitors);
     list_remove(&c->ready);
     list_remove(&c->unauthenticated);
+    list_remove(&c->spares);
     d->n_conns--;
     d->owed_bytes -= conn_held(c);
     d->evicted_bytes -= c->evicted_bytes;

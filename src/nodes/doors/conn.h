@@ -159,6 +159,9 @@ struct conn {
     enum door_kind kind;
     bool sentinel_only;         /* the client connected to SENTINEL_PORT (sentinel_port.h) */
     bool unix_socket;           /* the client connected to UNIX_SOCKET */
+    bool is_spare;              /* the connection is beyond MAXCLIENTS (spare_connections.h) */
+    bool spare_is_in_use;       /* it has made a request for which spare connections exist */
+    struct list spares;         /* in doors.spares if is_spare is set */
     bool direct;                /* the client is given the nodes' real addresses instead of the announced ones */
     struct buf out;             /* output that is handed to the driver at the end of the turn */
     bool closing;               /* no more input is read; the connection closes once its replies are sent */
@@ -370,6 +373,9 @@ void conn_close(struct node *n, struct conn *c);
 
 /* Closes the connection at once, dropping unsent replies. The struct stays valid until the driver reports the close. */
 void conn_end(struct node *n, struct conn *c);
+
+/* Like conn_end, but first hands the output so far to the driver. */
+void conn_flush_and_end(struct node *n, struct conn *c);
 
 /* Tells the driver to stop reading from the connection. */
 void conn_pause(struct node *n, struct conn *c);

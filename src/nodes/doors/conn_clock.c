@@ -13,6 +13,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/doors/connections/blocked_command.h"
 #include "nodes/doors/connections/overload.h"
+#include "nodes/doors/connections/spare_connections.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -132,6 +133,9 @@ static void conn_timers(struct node *n, struct conn *c)
             log_unauthenticated(n, c, "not authenticated within 5 s");
             conn_refuse(n, c, REFUSED_NOAUTH, "NOAUTH", "not authenticated within 5 s: connect again and begin with AUTH");
         }
+    }
+    if (c->is_spare) {
+        spare_timers(n, c);
     }
     admission_timers(n, c);
     if (c->unblock_due) {

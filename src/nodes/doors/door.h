@@ -69,6 +69,7 @@ struct doors {
     struct list audits;        /* what is logged once it is answered (audit.c) */
     struct log_limit audit_refused, unauthenticated_log;
     struct list unauthenticated;     /* who has not authenticated, the oldest first (unauthenticated.c) */
+    struct list spares;        /* the connections beyond MAXCLIENTS, the oldest first (spare_connections.h) */
     struct list transactions;  /* that are under way (exec.c) */
     struct list put_off;       /* parked calls that run again with the next timers */
     struct list disk_waits;    /* WAITAOF calls that have no reply yet (cmd_waitaof.c) */
@@ -184,6 +185,8 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data);
 void http_door_reply(struct node *n, struct conn *c, const struct door_slot *s, slice_t reply); /* writes it to c->out */
 void http_door_fini(struct conn *c);
 void http_door_wrong_password(struct node *n, struct conn *c, uint64_t slot);
+/* Sends the last response of a connection, and closes it. */
+void http_door_refuse(struct node *n, struct conn *c, int status, const char *reason);
 void http_door_timers(struct node *n, struct conn *c);
 
 /* http_events.c */

@@ -8,6 +8,7 @@
 #include "nodes/access/accounts.h"
 #include "communication/json_fields.h"
 #include "communication/resp_values.h"
+#include "nodes/doors/connections/spare_connections.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/stats/command_stats.h"
@@ -308,8 +309,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     }
 }
 
-/* The last response of a connection whose bytes make no sense, or come too slowly. */
-static void refuse_connection(struct node *n, struct conn *c, int status, const char *reason)
+void http_door_refuse(struct node *n, struct conn *c, int status, const char *reason)
 {
     struct http_request none = {0};
     struct http_call h = {.n = n, .conn = c, .req = &none, .slot = conn_alloc_slot(c)};
@@ -386,7 +386,10 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
         }
         if (r == HTTP_BAD) {
             metrics_refused(&n->metrics, REFUSED_HTTP);
-            refuse_connection(n, c, status, reason);
+            http_door_refuse(n, c, status, reason);
+            break;
+        }
+        if (c->is_spare && spare_refuses_request(n, c, &req)) {
             break;
         }
         /* Only safe requests of a pipeline may be processed in parallel (RFC 9112, section 9.3.2). */
@@ -426,7 +429,7 @@ void http_door_timers(struct node *n, struct conn *c)
         conn_end(n, c);
     } else if (c->http != NULL && http_parser_overdue(c->http, busy_clock_ms(n))) {
         metrics_refused(&n->metrics, REFUSED_SLOW);
-        refuse_connection(n, c, 408, "the request was not complete in time: its head has 10 s to arrive, its body 30 s");
+        http_door_refuse(n, c, 408, "the request was not complete in time: its head has 10 s to arrive, its body 30 s");
     } else if (c->first_slot == c->next_slot && busy_waited_ms(n, c->last_ms) >= LIMIT_HTTP_IDLE_MS) {
         conn_close(n, c);
     }

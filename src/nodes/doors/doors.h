@@ -30,6 +30,10 @@ void doors_closed(struct node *n, conn_id_t id);
  * Returns false if every client has authenticated. */
 bool doors_evict_unauthenticated(struct node *n);
 
+/* Closes a spare connection of this kind to make room for a new one (EV_CONN_NO_SPARE). It prefers one that is being
+ * refused, then the oldest that has not shown its purpose, and then the oldest. */
+void doors_evict_spare(struct node *n, enum door_kind kind);
+
 /* Applies a changed or newly loaded user table to all connections. Connections of deleted users are closed. */
 void doors_users_changed(struct node *n);
 

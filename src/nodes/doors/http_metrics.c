@@ -8,6 +8,7 @@
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/connections/overload.h"
+#include "nodes/doors/connections/spare_connections.h"
 #include "nodes/service_calls.h"
 
 #include <stdio.h>
@@ -139,7 +140,7 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_READY, node_is_ready(n));
 }
 
-void metrics_text(struct node *n, struct buf *out)
+static void fill_all(struct node *n, struct buf *out)
 {
     apis_each(k) {
         if (k->metrics != NULL) {
@@ -148,6 +149,19 @@ void metrics_text(struct node *n, struct buf *out)
     }
     fill_groups(n);
     fill_node(n);
+}
+
+bool doors_measure(struct node *n)
+{
+    struct buf unused = {0};
+    fill_all(n, &unused);
+    buf_fini(&unused);
+    return doors_are_full(n);
+}
+
+void metrics_text(struct node *n, struct buf *out)
+{
+    fill_all(n, out);
     metrics_render(&n->metrics, node_name_of(n, n->opt.self), out);
 }
 

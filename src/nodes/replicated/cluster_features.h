@@ -137,6 +137,7 @@ enum {
     FEATURE_OVERDRAFT = 12,
     FEATURE_BOUNDED_ENTRIES = 12, /* What one entry makes a replica allocate is bounded by the group's ceiling. */
     FEATURE_USER_CREATIONS = 12,  /* A new user's line says which creation of that name it is (access_table.h). */
+    FEATURE_GATEWAY_METRICS = 12, /* Gateways pass their metrics to the members (gateway_metrics.h). */
     CLUSTER_VERSION_NEWEST = 12,
 };
 

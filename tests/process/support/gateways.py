@@ -56,6 +56,7 @@ class FrameRelay:
     def __init__(self, port, member):
         self.port, self.member, self.bodies = port, member, []
         self.listener = socket.create_server(('127.0.0.1', port))
+        self.swallowed = None  # The next frame that contains these bytes is dropped, and its link is cut.
         self.sending, self.upstream = threading.Lock(), None
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -82,6 +83,9 @@ class FrameRelay:
         with contextlib.suppress(OSError), gateway.makefile('rb') as frames:
             while len(head := frames.read(HEAD)) == HEAD:
                 body = frames.read(int.from_bytes(head[:4], 'little'))
+                if self.swallowed is not None and self.swallowed in body:
+                    self.swallowed = None
+                    break
                 with self.sending:
                     self.bodies.append(body)
                     member.sendall(head + body)

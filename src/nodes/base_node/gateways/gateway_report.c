@@ -4,6 +4,7 @@
 #include "nodes/base_node/gateways/gateway_report.h"
 
 #include "nodes/base_node/gateways/cluster_usage.h"
+#include "nodes/base_node/gateways/gateway_metrics.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
@@ -130,6 +131,8 @@ static const char *release_of(const struct gateway *w)
 /* The totals over the linked gateways. */
 struct summary {
     uint32_t broken_links, old_secret, unreported, n_releases;
+    uint64_t clients;
+    const struct gateway *full;   /* one that has reached MAXCLIENTS, or NULL */
     const struct gateway *broken; /* one that has a broken link, or NULL */
     struct {
         const char *name;
@@ -159,6 +162,8 @@ static struct summary summarize(const struct node *n)
         if (peer_linked(&w->peer)) {
             s.broken_links += broken_links(n, w);
             s.broken = broken_links(n, w) > 0 ? w : s.broken;
+            s.clients += w->clients;
+            s.full = w->gauges[GAUGE_FULL] != 0 ? w : s.full;
             s.old_secret += uses_old_secret(n, w);
             s.unreported += w->report == NULL;
             count_release(&s, release_of(w));
@@ -173,6 +178,8 @@ void gateways_fill_metrics(struct node *n)
     struct summary s = summarize(n);
     metrics_set(m, METRIC_IS_GATEWAY, n->opt.is_gateway);
     metrics_set(m, METRIC_GATEWAY_LINKS, gateways_linked(n));
+    metrics_set(m, METRIC_GATEWAY_CONNECTIONS, s.clients);
+    gateway_metrics_fill(n);
     metrics_set(m, METRIC_GATEWAY_OLD_SECRET_LINKS, s.old_secret);
     metrics_forget_named(m, METRIC_GATEWAY_RELEASES);
     for (uint32_t i = 0; i < s.n_releases; i++) {
@@ -196,6 +203,9 @@ static void put_summary(const struct node *n, struct buf *out)
     if (s.broken != NULL) {
         buf_printf(out, "gateways_warning:gateway %s (number %u) has no direct link to %s\r\n",
                    s.broken->peer.member.name, s.broken->peer.member.id, node_name_of(n, s.broken->report->broken[0]));
+    } else if (s.full != NULL) {
+        buf_printf(out, "gateways_warning:gateway %s (number %u) " AT_MAXCLIENTS_TEXT "\r\n", s.full->peer.member.name,
+                   s.full->peer.member.id);
     }
     buf_printf(out, "gateways_failed_requests:%" PRIu64 "\r\n",
                metrics_get(&n->metrics, METRIC_GATEWAY_FAILED_REQUESTS_TOTAL));
@@ -223,6 +233,7 @@ void gateways_info(const struct node *n, struct buf *out)
                 buf_printf(out, ",failed_requests=%" PRIu64 ",broken_links=%u", w->report->failed_requests,
                            broken_links(n, w));
             }
+            gateway_metrics_info(w, out);
             buf_append_str(out, "\r\n");
         }
     }

@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/gateways/gateway_credentials.h"
+#include "nodes/base_node/gateways/gateway_metrics.h"
 #include "nodes/base_node/gateways/gateway_report.h"
 #include "nodes/base_node/gateways/gateway_search.h"
 #include "nodes/base_node/members.h"
@@ -122,6 +123,7 @@ void gateway_end(struct node *n)
         for (uint32_t i = 0; i < n->n_peers; i++) {
             buf_fini(&n->as_gateway->members[i].description);
         }
+        gateway_metrics_free(n);
         free(n->as_gateway->search);
         free(n->as_gateway->credentials);
     }
@@ -180,6 +182,8 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
         client_pause_receive(n, p, &r);
     } else if (code == ADMIN_USAGE) {
         cluster_usage_receive(n, p, &r);
+    } else if (code == ADMIN_GATEWAY_METRICS) {
+        gateway_metrics_answer(n, p, &r);
     } else if (code == ADMIN_KILLED_USERS) {
         killed_users_receive(n, p, &r);
     } else if (code == ADMIN_SWITCH) {
@@ -237,6 +241,7 @@ void gateway_duty(struct node *n)
     struct gateway_role *own = n->as_gateway;
     bool never_serves_again = n->switching.known.phase == SWITCH_COMMITTED;
     if (own->leave_ms != 0 && (n->now_ms >= own->leave_ms || is_idle(n) || never_serves_again)) {
+        gateway_metrics_flush(n);
         node_shutdown(n);
     }
     if (gateway_is_discovering(n)) {

@@ -29,6 +29,7 @@ struct gateway_role {
     struct login_rule own_login;
     struct gateway_credentials *credentials; /* owned (gateway_credentials.h) */
     struct gateway_search *search;           /* owned (gateway_search.h) */
+    struct gateway_metrics *metrics;         /* owned (gateway_metrics.h); NULL until a member polls */
     uint64_t used_ms;                        /* when an application last used the gateway */
     uint64_t warn_ms;                        /* when to log next that no seed has answered */
     uint64_t leave_ms;                       /* when the grace period of a shutdown ends; 0 before that */

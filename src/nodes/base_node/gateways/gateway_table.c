@@ -4,6 +4,7 @@
 #include "nodes/base_node/gateways/cluster_description.h"
 #include "nodes/base_node/gateways/cluster_usage.h"
 #include "nodes/base_node/gateways/gateway_hello.h"
+#include "nodes/base_node/gateways/gateway_metrics.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/reads.h"
@@ -121,6 +122,7 @@ void gateways_link_up(struct node *n, struct link *l, const struct peer_hello *h
     client_pause_announce(n, p);
     killed_users_announce(n, p, 0);
     cluster_usage_send(n, w);
+    gateway_metrics_poll(n, w);
     members_tell_led(n, p);
 }
 
@@ -166,6 +168,7 @@ void gateways_duty(struct node *n)
             links_drop(n, &w->peer, "silent for too long");
         } else if (keepalive) {
             members_keepalive(n, &w->peer);
+            gateway_metrics_poll(n, w);
         }
     }
 }

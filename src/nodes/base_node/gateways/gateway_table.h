@@ -8,15 +8,32 @@
 
 struct peer_subscriptions;
 
+/* The gauges that a gateway sends (gateway_metrics.h), in their order on the wire. New ones go at the end. */
+enum gateway_gauge {
+    GAUGE_WAITING,
+    GAUGE_NOT_READY,
+    GAUGE_FULL,
+    GAUGE_MEMORY,
+    GAUGE_CLIENT_MEMORY,
+    GAUGE_ROUND_TRIP,
+    GAUGE_LEAF,
+    GAUGE_INTERMEDIATE,
+    GAUGE_CA,
+    GATEWAY_GAUGES
+};
+
 /* A gateway that is linked to this member, or was within the last ORIGIN_GONE_MS. */
 struct gateway {
     struct node_peer peer;
     struct map_node by_id;
-    uint64_t unlinked_ms;                     /* when its last link ended */
-    struct list link;                         /* in gateway_table.all */
-    struct list with_output;                  /* in gateway_table.with_output while peer.frame_open is set */
-    struct gateway_report *report;            /* owned; NULL before its first report */
-    uint32_t clients;                         /* its client connections, as last reported */
+    uint64_t unlinked_ms;            /* when its last link ended */
+    struct list link;                /* in gateway_table.all */
+    struct list with_output;         /* in gateway_table.with_output while peer.frame_open is set */
+    struct gateway_report *report;   /* owned; NULL before its first report */
+    uint32_t clients;                /* its client connections, as last reported */
+    uint64_t poll_number;            /* the batch of its metrics that is counted next */
+    uint64_t gauges[GATEWAY_GAUGES]; /* all 0 unless has_gauges is set */
+    bool has_gauges;
     uint64_t pause_confirmed;                 /* the latest round of CLIENT PAUSE that it has confirmed */
     bool missed_pause;                        /* it may have begun writes without knowing of the current pause */
     struct peer_subscriptions *subscriptions; /* what it has reported on its current link, or NULL */

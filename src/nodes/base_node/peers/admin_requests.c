@@ -38,7 +38,8 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
     };
     uint8_t code = op.ptr[1];
     bool may_send = !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST ||
-                    code == ADMIN_FLOW || code == ADMIN_RELAY || code == ADMIN_CLIENT_PAUSE;
+                    code == ADMIN_FLOW || code == ADMIN_RELAY || code == ADMIN_CLIENT_PAUSE ||
+                    code == ADMIN_GATEWAY_METRICS;
     if (!may_send || to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[code]) {
         return false;
     }

@@ -1,6 +1,7 @@
 /* Tracks the connections that have not authenticated, and limits what they can cost.
  *
- * Invariant: a connection is in doors.unauthenticated, oldest first, exactly while its client is not authenticated.
+ * Invariant: a connection within MAXCLIENTS is in doors.unauthenticated, oldest first, exactly while its client is not
+ * authenticated.
  *
  * At the connection limit, the oldest of them is closed to make room for a new client, so they cannot lock out clients
  * that know the password. conn_set_limits() bounds their input and output, and conn_clock.c bounds their time. */
@@ -41,7 +42,7 @@ void conn_set_authenticated(struct node *n, struct conn *c, bool authenticated)
     c->authenticated = authenticated;
     if (authenticated) {
         list_remove(&c->unauthenticated);
-    } else if (list_empty(&c->unauthenticated)) {
+    } else if (list_empty(&c->unauthenticated) && !c->is_spare) {
         list_push_back(&n->doors->unauthenticated, &c->unauthenticated);
     }
     conn_set_limits(n, c);

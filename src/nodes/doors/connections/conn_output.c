@@ -433,6 +433,12 @@ static void conn_flush(struct node *n, struct conn *c)
     }
 }
 
+void conn_flush_and_end(struct node *n, struct conn *c)
+{
+    conn_flush(n, c);
+    conn_end(n, c);
+}
+
 /* Returns true if log entries are probably being replicated. That takes several turns, and copying large values in each
  * of them would delay the commit. */
 static bool entries_in_flight(const struct node *n)

@@ -4,6 +4,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
+#include "nodes/doors/connections/spare_connections.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/stats/info_stats.h"
@@ -101,6 +102,9 @@ static void info_stats(struct node *n, struct buf *b)
 /* Returns what ails this node although it may be ready, as words that follow its name, or "". */
 static const char *node_warning(const struct node *n)
 {
+    if (doors_are_full(n)) {
+        return AT_MAXCLIENTS_TEXT;
+    }
     if (busy_is_starved(n)) {
         return "lacks processor time";
     }

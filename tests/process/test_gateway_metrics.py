@@ -1,0 +1,138 @@
+"""Tests that the members' metrics cover their gateways, so that scraping the members is enough."""
+import contextlib
+import json
+import re
+
+from harness import Node, expect_error, free_port, needs_one_program, released, tls_settings, wait_for, wait_raised
+from resp import encode
+from support.gateways import FrameRelay, GatewayCluster, behind_gateways
+from support.monitoring import RULES, Prometheus, as_grafana, dashboards
+
+REQUESTS, LATENCY = 'synaxis_via_gateway_requests_total', 'synaxis_via_gateway_operation_latency_seconds_count'
+
+
+def needs_metrics() -> None:
+    needs_one_program('its gateways pass no metrics to the members', since=12)
+
+
+def total(nodes: list[Node], name: str, labels: str) -> int:
+    pattern = re.compile(rf'^{name}{{.*{labels}.*}} (\d+)$', re.M)
+    return sum(int(value) for node in nodes for value in pattern.findall(node.request('GET', '/metrics')[1]))
+
+
+def reads(*nodes: Node) -> int:
+    return total(list(nodes), REQUESTS, 'operation="cache_read",status="ok"')
+
+
+def read(gateway: Node, times: int) -> None:
+    with gateway.client() as client:
+        for _ in range(times):
+            assert client.cmd('GET', 'k') is None
+
+
+def test_each_request_is_counted_once_across_restarts() -> None:
+    needs_metrics()
+    with behind_gateways(2) as (cluster, first, second):
+        members = cluster.all
+        read(first, 100)
+        read(second, 20)
+        with first.client() as client:
+            expect_error('STALE', client.cmd, 'LOCK.RELEASE', 'job', 1)
+        wait_for('the reads', lambda: reads(*members) == 120 == total(members, LATENCY, 'operation="cache_read"'))
+        wait_for('the error', lambda: total(members, REQUESTS, 'operation="lock_release",status="stale"') == 1)
+        assert first.metric('synaxis_reports_to_members') == 1 and reads(first) == 0
+
+        # A member that restarts loses its share, and is not sent it again.
+        lost = reads(members[0])
+        members[0].kill()
+        members[0].start()
+        wait_for('the links', lambda: members[0].metric('synaxis_gateway_links') == 2)
+        read(first, 7)
+        wait_for('only the new reads', lambda: reads(*members) == 127 - lost)
+
+        read(second, 30)
+        second.terminate()
+        second.start()
+        cluster.wait_ready([second])
+        read(second, 5)
+        wait_for('the reads of both processes', lambda: reads(*members) == 162 - lost)
+
+
+def test_a_batch_that_a_link_loses_is_sent_again() -> None:
+    needs_metrics()
+    with behind_gateways(0, members=1) as (cluster,), FrameRelay(free_port(), cluster.all[0]) as relay:
+        member, gateway = cluster.all[0], cluster.gateway(CLUSTER_NODES=f'127.0.0.1:{relay.port}')
+        with gateway.client() as client:
+            wait_for('a poll', lambda: gateway.metric('synaxis_reports_to_members') == 1)
+            relay.swallowed = b'LIMIT'
+            assert client.cmd('GET', 'k') is None
+            expect_error('LIMIT', client.cmd, 'LOCK.INFO', 'x' * 100_000)
+            wait_for('the batch to be lost', lambda: relay.swallowed is None)
+        wait_for('the batch', lambda: total([member], REQUESTS, 'status="limit"') == 1 == reads(member))
+
+
+def test_members_show_the_certificates_and_consumers_of_gateways() -> None:
+    needs_metrics()
+    secret = {'GATEWAY_SECRET': 'a' * 32}
+    with GatewayCluster(1, secret, start=False) as cluster:
+        member = cluster.all[0]
+        tls = tls_settings(cluster.base, [member.name, 'gateway1'])
+        member.env.update(tls[member.name])
+        cluster.start()
+        expiry = 'synaxis_gateway_tls_chain_expiry_timestamp_seconds'
+        gateway = cluster.gateway(**secret, **tls['gateway1'])
+        leaf = wait_for('the measurement', lambda: int(gateway.metric('synaxis_tls_certificate_expiry_timestamp_seconds')))
+        wait_for('the expiry', lambda: total([member], expiry, 'part="leaf"') == leaf)
+        with member.client() as admin, gateway.client() as consumer:
+            assert f',leaf_expiry={leaf},ca_expiry=' in admin.cmd('INFO', 'synaxis')
+            assert 0 < member.metric('synaxis_gateway_memory_ratio') < 1
+            wait_for('readiness', lambda: member.metric('synaxis_gateway_not_ready') == 0)
+            admin.cmd('QUEUE.CREATE', 'mail')
+            consumer.send(encode('QUEUE.CONSUME', 'mail', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 600000))
+            wait_for('one consumer', lambda: member.metric('synaxis_queue_waiting') + member.metric('synaxis_gateway_queue_waiting') == 1)
+        gateway.kill()
+        wait_for('the certificate to be forgotten', lambda: total([member], expiry, '') == 0)
+
+
+def test_requests_go_to_the_members_that_can_count_them() -> None:
+    needs_metrics()
+    old = released('5c298e9')
+    with GatewayCluster(3, start=False) as cluster:
+        for member in cluster.all[1:]:
+            member.start(old)
+        cluster.start()
+        new = cluster.all[0]
+        wait_for('gateways to be admitted', lambda: new.metric('synaxis_cluster_version{') >= 10)
+        read(cluster.gateway(old), 3)
+        gateway = cluster.gateway()
+        wait_for('a poll', lambda: gateway.metric('synaxis_reports_to_members') == 1)
+        read(gateway, 50)
+        wait_for('the reads', lambda: reads(new) == 50)
+        assert [node.refused('forward') + node.refused('peer') for node in cluster.all + cluster.gateways] == [0] * 5
+
+
+def test_panels_agree_whether_or_not_gateways_are_scraped() -> None:
+    needs_metrics()
+    tiles = {panel['title']: panel['targets'][0]['expr'] for board in dashboards().values() for panel in board['panels'] if 'targets' in panel}
+    with GatewayCluster(3) as cluster, contextlib.ExitStack() as stack:
+        wait_raised(cluster)
+        gateway = cluster.gateway()
+        jobs = {'nodes': cluster.all, 'both': [*cluster.all, gateway]}
+        scrapes = [{'job_name': job, 'static_configs': [{'targets': [f'127.0.0.1:{node.http}' for node in nodes]}]} for job, nodes in jobs.items()]
+        config = {'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [RULES], 'scrape_configs': scrapes}
+        prometheus = stack.enter_context(Prometheus(cluster.base, json.dumps(config)))
+        read(gateway, 200)
+        for name in 'ab':
+            consumer = stack.enter_context(gateway.client())
+            consumer.cmd('QUEUE.CREATE', name)
+            consumer.send(encode('QUEUE.CONSUME', name, 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 600000))
+
+        def shown(title: str, job: str) -> dict[str, float]:
+            """Evaluates a panel with the counters' totals in place of their rates, which depend on timing."""
+            query = as_grafana(re.sub(r'rate\((\w+\{[^}]*\})\[\$__rate_interval\]\)', r'(1 * \1)', tiles[title]), job)
+            return {dict(labels).get('operation', ''): value for labels, value in prometheus.now(query).items()}
+        for job in jobs:
+            wait_for('the requests', lambda job=job: shown('Requests by operation', job).get('cache_read') == 200, 60)
+            wait_for('the reads', lambda job=job: shown('Reads', job) == {'': 200})
+            wait_for('the consumers', lambda job=job: shown('Idle consumers', job) == {'': 2})
+            assert 0 < shown('Request latency (p99)', job)['cache_read'] <= 10
