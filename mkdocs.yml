@@ -80,6 +80,8 @@ nav:
       - docs/metrics.md
       - docs/log.md
       - docs/access-rules.md
+      - docs/install-by-hand.md
+      - docs/standby-by-hand.md
       - docs/older-releases.md
       - docs/*.md
   - Internals:

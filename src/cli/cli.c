@@ -184,6 +184,11 @@ const struct cli_command CLI_COMMANDS[] = {
     {"inspect", cmd_inspect, "DATA_DIR|BACKUP|ARCHIVE", 1, 1, false, "",
      "Verifies and describes a stopped node's data directory, a backup or an archive, or shows a standby's lag. It changes nothing.",
      "synaxis inspect /var/lib/synaxis\nsynaxis inspect /var/lib/synaxis --json | jq .topics"},
+    {"init", cmd_init, "", 0, 0, false, "nodes gateways standby remove promoted renew out days quiet",
+     "Writes a folder for each machine of a cluster, with its settings, certificate, secrets and an install script. "
+     "Run again, it adds the machines in --nodes, --gateways and --standby, and keeps the CA and the secrets.",
+     "synaxis init --nodes n1,n2,n3 --gateways app1,app2 --out cluster\ncluster/push   # or for each machine: scp -r cluster/n1 root@n1: && ssh root@n1 n1/install\n"
+     "synaxis init --nodes n4@10.0.0.4 --out cluster\nsynaxis init --renew --out cluster"},
     {"keygen", cmd_keygen, "NAME[@HOST]...", 1, NAMES_MAX, false, "out rotate days quiet",
      "Generates node keys (NAME.pub for all nodes, NAME.key for that node only), or with --tls certificates.",
      "synaxis keygen n1 n2 n3 n4 --out keys\nsynaxis keygen n2 --rotate   # a new key; the old one stays valid\n"

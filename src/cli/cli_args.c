@@ -16,6 +16,7 @@
 #define AT(field) offsetof(struct cli_options, field)
 const struct cli_option CLI_OPTIONS[] = {
     {"nodes", 'n', OPT_TEXT, AT(nodes), 0, 0, "HOST[:PORT],...", "RESP addresses to try in turn (SYNAXIS_NODES; default port 7379)"},
+    {"nodes", 0, OPT_TEXT, AT(new_nodes), 0, 0, "[NAME@]HOST,...", "add these machines as nodes"},
     {"user", 0, OPT_TEXT, AT(user), 0, 0, "NAME", "the user to log in as (SYNAXIS_USER; default: user default)"},
     {"password", 'a', OPT_TEXT, AT(password), 0, 0, "PASSWORD", "the password (prefer SYNAXIS_PASSWORD, which ps does not show)"},
     {"db", 0, OPT_NUMBER, AT(database), 0, DATABASES - 1, "N", "the database to use (default 0, or that of redis://HOST:PORT/N)"},
@@ -104,7 +105,12 @@ const struct cli_option CLI_OPTIONS[] = {
     {"reads", 0, OPT_NUMBER, AT(reads), 0, 100, "N", "mixed: the percentage of reads (default 90)"},
     {"zipf", 0, OPT_TEXT, AT(zipf), 0, 0, "EXPONENT", "choose keys by Zipf's law, as in 0.99 (default 0: uniformly)"},
     {"preload", 0, OPT_FLAG, AT(preload), 0, 0, NULL, "set every key once before the clock starts"},
-    {"out", 'o', OPT_TEXT, AT(out), 0, 0, "DIR", "the output directory (default: keys, or tls with --tls)"},
+    {"out", 'o', OPT_TEXT, AT(out), 0, 0, "DIR", "the output directory (keygen: keys, or tls with --tls; init: SYNAXIS_CLUSTER_DIR)"},
+    {"gateways", 0, OPT_TEXT, AT(gateways), 0, 0, "[NAME@]HOST,...", "add these machines as gateways"},
+    {"standby", 0, OPT_TEXT, AT(standby), 0, 0, "[NAME@]HOST,...", "add the nodes of a standby cluster; the first replays the archive"},
+    {"remove", 0, OPT_TEXT, AT(remove), 0, 0, "NAME,...", "forget these machines, and delete their folders"},
+    {"promoted", 0, OPT_TEXT, AT(promoted), 0, 0, "NAME", "this standby was promoted: its cluster replaces the nodes"},
+    {"renew", 0, OPT_FLAG, AT(rotate), 0, 0, NULL, "give every machine a new key and certificate from the same CA"},
     {"rotate", 0, OPT_FLAG, AT(rotate), 0, 0, NULL, "generate a new key; the previous one stays valid"},
     {"days", 0, OPT_NUMBER, AT(days), 1, 3650, "N", "days for which the certificates are valid (default 825)"},
     {"dir", 0, OPT_TEXT, AT(dir), 0, 0, "DIR", "write a file with the date in its name into this directory"},
@@ -170,6 +176,10 @@ bool cli_takes(const struct cli_command *command, const struct cli_option *optio
     /* --wait is a flag for the cluster commands, and takes a time for the others. */
     if (strcmp(option->name, "wait") == 0 && word_in(command->options, "wait")) {
         return (option->kind == OPT_FLAG) == word_in(command->path, "cluster");
+    }
+    /* `init` has its own row for --nodes, which names machines instead of addresses. */
+    if (strcmp(option->name, "nodes") == 0) {
+        return (option->offset == AT(new_nodes)) == word_in(command->options, "nodes");
     }
     /* `queue limit` has its own rows for these two, which accept 0. */
     if (word_in("concurrency rate", option->name) && word_in(command->options, option->name)) {

@@ -37,6 +37,7 @@ struct cli_options {
     const char *zipf;
     const char *out; /* keygen; NULL: the directory that its kind of keys has */
     uint64_t days;
+    const char *new_nodes, *gateways, *standby, *remove, *promoted; /* init */
     const char *dir; /* backup */
     uint64_t cluster_time; /* restore, on every node */
     bool wait_for_replicas; /* restore */

@@ -6,6 +6,7 @@
 
 #include "cli/cli.h"
 #include "cli/cli_output.h"
+#include "cli/connection/cluster_dir.h"
 #include "client/dial.h"
 #include "client/node_url.h"
 #include "client/system.h"
@@ -33,7 +34,7 @@ const char *cli_server_setting(const char *name)
             return places[i];
         }
     }
-    return cli_config_setting(name);
+    return cluster_dir_setting(name) != NULL ? cluster_dir_setting(name) : cli_config_setting(name);
 }
 
 void cli_own_address(const char *port, char *out, size_t size)
@@ -53,6 +54,10 @@ static const char *variable(const char *name)
 int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n)
 {
     const char *text = c->opt.nodes != NULL ? c->opt.nodes : variable("SYNAXIS_NODES");
+    if (!c->has_read_nodes && cluster_dir_select(c, text) != CLI_OK) {
+        return CLI_USAGE;
+    }
+    text = text != NULL ? text : cluster_dir_nodes();
     if (text == NULL) {
         cli_config_read();
     }
@@ -96,11 +101,11 @@ static bool administers(const struct cli *c)
     return found;
 }
 
-/* The server's own password is for the server's own address, as in a container. */
+/* The server's own password is for the server's own address, as in a container, and that of a cluster's directory for its nodes. */
 struct resp_login cli_login(const struct cli *c)
 {
     const char *given = c->opt.password != NULL ? c->opt.password : url.password != NULL ? url.password : variable("SYNAXIS_PASSWORD");
-    bool own = c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL;
+    bool own = cluster_dir_nodes() != NULL || (c->opt.nodes == NULL && variable("SYNAXIS_NODES") == NULL);
     struct resp_login login = {.user = c->opt.user != NULL ? c->opt.user : url.user != NULL ? url.user : variable("SYNAXIS_USER"),
                                .password = given == NULL && url.user != NULL ? "" : given,
                                .name = administers(c) ? ADMIN_CLIENT_NAME : NULL,

@@ -21,7 +21,7 @@ void cli_use_server_password(struct resp_login *login);
 /* host:port of that server, as it is reached from its own machine. */
 void cli_own_address(const char *port, char *out, size_t size);
 
-/* The addresses of --nodes, else SYNAXIS_NODES, else NODE_HOST:RESP_PORT when there are settings of a server on this machine, else the
+/* The addresses of --nodes, else SYNAXIS_NODES, else those of connection/cluster_dir.h, else NODE_HOST:RESP_PORT when there are settings of a server on this machine, else the
  * three of ./run. CLI_USAGE with a line on c->err when they are malformed. */
 int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n);
 

@@ -19,6 +19,7 @@ int cmd_rescue(struct cli *c);
 int cmd_restore(struct cli *c);
 int cmd_promote(struct cli *c);
 int cmd_keygen(struct cli *c);
+int cmd_init(struct cli *c);
 int cmd_lock_acquire(struct cli *c);
 int cmd_lock_release(struct cli *c);
 int cmd_lock_renew(struct cli *c);

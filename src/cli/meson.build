@@ -53,6 +53,7 @@ cli_files = files(
   'connection/http_get.c',
   'connection/cli_config.c',
   'connection/cli_tls.c',
+  'connection/cluster_dir.c',
   'connection/quorum.c',
   'connection/request.c',
   'export/export_command.c',
@@ -80,6 +81,9 @@ cli_files = files(
   'import/setup.c',
   'import/snapshot.c',
   'import/stored_value.c',
+  'init/folders.c',
+  'init/init.c',
+  'init/machines.c',
   'lock_commands.c',
   'lock_run.c',
   'locks/lock_candidate.c',
@@ -109,6 +113,13 @@ cli_files = files(
   'terminal/option_warnings.c',
   'terminal/prompt.c',
 )
+# `synaxis init` writes these files, so the program contains them.
+foreach template : ['share/init/gateway.conf', 'share/init/install.sh', 'share/init/nodes.conf', 'share/init/prometheus.yml', 'share/init/push.sh',
+  'share/init/standby.env', 'share/init/synaxis.conf', 'docker/monitoring/rules/synaxis.yml']
+  symbol = 'init_' + fs.name(template).underscorify()
+  cli_files += custom_target(symbol, input : '../..' / template, output : symbol + '.c',
+    command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', symbol, meson.project_version()])
+endforeach
 zlib_dep = dependency('zlib')
 cli_lib = static_library('cli',
   cli_files, c_pch : is_quick_build ? '../cli/resp_client.h' : [], override_options : cold_code_options,

@@ -23,7 +23,7 @@ from e2e import ROOT, step  # This import also makes the modules of tests/proces
 import bare_root
 from harness import Skip
 from machines import Machines, NoMachine, isolated, make_base, run
-from manual import follow, know_each_other
+from manual import administer, know_each_other
 from support.programs import javascript
 
 CONTENTS = ('bin/synaxis lib/systemd/system/synaxis.service lib/systemd/system/synaxis-backup.timer lib/systemd/system/synaxis-archive.service '
@@ -52,15 +52,15 @@ def check_contents(folder, arch):
 
 
 def follow_the_page(base, folder):
-    with Machines(base, ['n1', 'n2', 'n3']) as lab:
-        three = [lab.start(name) for name in lab.names]
-        know_each_other(three)
-        for machine in three:
+    with Machines(base, ['admin', 'n1', 'n2', 'n3', 'app1']) as lab:
+        machines = [lab.start(name) for name in lab.names]
+        know_each_other(machines)
+        for machine in machines:
             machine.give(tarball_of(folder, platform.machine()), '/srv')
             machine.give(f'{folder}/SHA256SUMS', '/srv')
-        follow(three, 'docs/install.md', '## The tarball', '## The package')
-        follow(three, 'docs/install.md', '## Three machines')
-        three[0].run('systemctl start synaxis-backup && ls /var/backups/synaxis/*.backup')
+        administer(machines, 'docs/install.md', '## The tarball', '## The package')
+        administer(machines, 'docs/install.md', '## Three machines')
+        lab.all['n1'].run('systemctl start synaxis-backup && ls /var/backups/synaxis/*.backup')
 
 
 def in_namespaces(*arguments):

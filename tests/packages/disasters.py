@@ -6,7 +6,7 @@ timer's schedule with one that elapses every three seconds; the shipped schedule
 import json
 import re
 
-from manual import follow, know_each_other
+from manual import administer, follow, know_each_other
 
 PAGE = 'docs/backup.md'
 NODES = ('n1', 'n2', 'n3')
@@ -70,9 +70,9 @@ def nodes(lab):
 
 
 def turn_on_backups(lab):
-    """Enables the timer, and checks that backups need their own user once user default is off."""
+    """Checks that the timer is enabled, and that backups need their own user once user default is off."""
     first = lab.all['n1']
-    assert first.says('systemctl is-enabled synaxis-backup.timer')[1] == 'disabled'
+    assert first.says('systemctl is-enabled synaxis-backup.timer')[1] == 'enabled'
     assert first.run('systemd-analyze verify --man=no synaxis.service synaxis-backup.service synaxis-backup.timer') == ''
     follow(nodes(lab), PAGE, '## Backing up', '### A user for backups')
     assert re.search(r' 03:[0-3]\d:\d\d', first.run('systemctl show -P NextElapseUSecRealtime synaxis-backup.timer'))
@@ -128,6 +128,8 @@ def replace(lab, names, package):
     for name in names:
         lab.start(name).give(package, '/srv')
     know_each_other(nodes(lab))
+    lab.all['admin'].run('rm -f ~/.ssh/known_hosts')
+    know_each_other([lab.all['admin'], *nodes(lab)])
     know_each_other([lab.all['vault'], lab.all['n1']])
 
 
@@ -153,7 +155,8 @@ def wait_for_lock_grants(lab, name):
 def restore(lab, package, stored):
     """Destroys all three machines, installs new ones, and restores the newest backup on the backup machine."""
     replace(lab, NODES, package)
-    follow(nodes(lab), 'docs/install.md', '## The package', end='## Testing a failure')
+    lab.all['app1'].run('systemctl stop synaxis-gateway')
+    administer([lab.all[name] for name in ('admin', *NODES, 'app1')], 'docs/install.md', '## The package', '## Testing a failure')
     assert lab.all['n1'].run('synaxis cache get price >/dev/null 2>&1; echo $?') == '6', 'the new cluster is not empty'
     follow([*nodes(lab), lab.all['vault']], PAGE, '## Restoring', '## When the majority is lost', prepare=AS_ADMIN)
     wait_for_lock_grants(lab, 'restored')
@@ -163,13 +166,13 @@ def restore(lab, package, stored):
 def rescue(lab, package):
     """Destroys two machines, and continues from the third, with a write that is in no backup."""
     survivor = lab.all['n1']
-    follow(nodes(lab), PAGE, '### A user for backups', '### Copies on another machine', prepare=AS_ADMIN)
     ask(survivor, 'RPUSH list d')
     stored = contents(survivor)
     replace(lab, NODES[1:], package)
-    follow(nodes(lab), PAGE, '## When the majority is lost', prepare=AS_ADMIN)
+    follow([*nodes(lab), lab.all['admin']], PAGE, '## When the majority is lost', prepare=AS_ADMIN)
     wait_for_lock_grants(lab, 'rescued')
     check_contents(lab, stored)
+    follow(nodes(lab), PAGE, '### A user for backups', '### Copies on another machine', prepare=AS_ADMIN)
     replaced = lab.all['n3']
     waiting = json.loads(ask(replaced, 'QUEUE.CONSUME jobs GROUP billing CONSUMER c COUNT 10'))
     assert [message['payload'] for message in waiting] == ['second'], waiting

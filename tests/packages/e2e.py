@@ -4,8 +4,9 @@
   tests/packages/e2e.py [--package DIRECTORY]      --package uses what tools/package.sh built in DIRECTORY
 
 It builds the package and checks it with lintian. On one machine it runs the five-minute tour of docs/tour.md against
-the installed service, then an upgrade, a removal and a purge. On three machines it follows docs/install.md from the
-package to a secured cluster, and then docs/backup.md through the loss of all three machines and of two (disasters.py).
+the installed service, then an upgrade, a removal and a purge. On several machines it follows docs/install.md from
+the package to a secured cluster, replaces a node and switches to a standby (moves.py). It then follows docs/backup.md
+through the loss of all three nodes and of two (disasters.py), and docs/install-by-hand.md on new machines.
 
 The script prints one line per step, and finally 'packages: all passed' or the failure. If this host cannot boot a
 machine, it runs the steps that need none, prints the reason, and exits with 77.
@@ -25,13 +26,15 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
 import disasters  # noqa: E402
+import moves  # noqa: E402
 from c_client import build_shop, library_environment  # noqa: E402
 from machines import Machines, NoMachine, isolated, make_base, run  # noqa: E402
-from manual import follow, know_each_other, terminal  # noqa: E402
+from manual import administer, follow, know_each_other, terminal  # noqa: E402
 from manual_examples import read, type_page  # noqa: E402
 from manual_pages import examples  # noqa: E402
 
 NEWER = '99.0'
+MACHINES = ['n1', 'n2', 'n3', 'alone', 'vault', 'admin', 'app1', 'n4', 's1', 's2', 's3']
 LISTENS = "ss -Hltn | awk '{ print $4 }'"
 
 
@@ -187,9 +190,26 @@ def remove(machine):
     assert machine.run('ls -d /etc/synaxis /var/lib/synaxis /lib/systemd/system/synaxis.service 2>/dev/null; pgrep -x synaxis; true') == ''
 
 
-def follow_the_page(machines):
-    known = follow(machines, 'docs/install.md', '## The package')
+def follow_the_page(lab, folder):
+    """Replaces all machines with empty ones, and follows docs/install.md on them. Returns the nodes."""
+    for name in list(lab.all):
+        lab.destroy(name)
+    machines = [lab.start(name) for name in ('admin', 'n1', 'n2', 'n3', 'app1')]
+    know_each_other(machines)
+    know_each_other(machines[1:4])
+    for machine in machines:
+        machine.give(the_package(folder), '/srv')
+    known = administer(machines, 'docs/install.md', '## The package')
     assert len(known) == 1, known
+    return machines[1:4]
+
+
+def by_hand(lab, folder):
+    disasters.replace(lab, disasters.NODES, the_package(folder))
+    three = disasters.nodes(lab)
+    follow(three, 'docs/install-by-hand.md', prepare='apt-get install -y ./synaxis_*.deb')
+    check_security(three)
+    check_certificate(three[1])
 
 
 def check_certificate(machine):
@@ -218,24 +238,32 @@ def use_all(lab, folder):
     step('the archive undoes a flush', archived, alone)
     step('an upgrade keeps settings and data', upgrade, alone, folder)
     step('removed, then purged', remove, alone)
-    three = [lab.start(name) for name in lab.names[:3]]
-    know_each_other(three)
-    for machine in three:
-        machine.give(the_package(folder), '/srv')
-    step('from the package to three secured nodes (docs/install.md)', follow_the_page, three)
+    use_moves(lab, folder)
+    use_backups(lab, folder)
+    step('three nodes are set up by hand (docs/install-by-hand.md)', by_hand, lab, folder)
+    print('packages: all passed')
+
+
+def use_moves(lab, folder):
+    three = step('from the package to three secured nodes and a gateway (docs/install.md)', follow_the_page, lab, folder)
     step('they are secured', check_security, three)
     step('a new certificate is in use', check_certificate, three[1])
+    step('a dead node is replaced (docs/scaling.md)', moves.replace_a_node, lab, the_package(folder))
+    step('the cluster moves to a standby (docs/standby.md)', moves.switch, lab, the_package(folder))
+
+
+def use_backups(lab, folder):
+    step('a second cluster is installed', follow_the_page, lab, folder)
     step('backups are turned on (docs/backup.md)', disasters.turn_on_backups, lab)
     stored = step('the timer makes backups and deletes old ones', disasters.timed_backups, lab)
     step('a machine without a node makes a backup', disasters.remote_backup, lab, the_package(folder))
     step('all machines are destroyed, and a backup is restored', disasters.restore, lab, the_package(folder), stored)
     step('two machines are destroyed, and the third is rescued', disasters.rescue, lab, the_package(folder))
-    print('packages: all passed')
 
 
 def on_machines(base, folder):
     """Runs the steps that need machines. This is the child process that runs under isolated()."""
-    with Machines(base, ['n1', 'n2', 'n3', 'alone', 'vault']) as lab:
+    with Machines(base, MACHINES) as lab:
         try:
             use_all(lab, folder)
         except AssertionError:

@@ -30,8 +30,8 @@ def examples_between(page, first=None, end=None):
     return found
 
 
-def follow(machines, page, first=None, end=None, prepare='true'):
-    """Runs examples_between() on the machines that the page names for each example, or else on n1.
+def follow(machines, page, first=None, end=None, prepare='true', default='n1'):
+    """Runs examples_between() on the machines that the page names for each example, or else on `default`.
 
     Each machine gets one shell, which first runs `prepare`. Returns the values of the page's varying words.
     """
@@ -41,10 +41,15 @@ def follow(machines, page, first=None, end=None, prepare='true'):
         for shell in shells.values():
             assert shell.type('sh', prepare)[0] == 0
         for example in examples_between(page, first, end):
-            for name in example.machines or ['n1']:
+            for name in example.machines or [default]:
                 complaints = type_example(example, shells[name], str, known)
                 assert not complaints, f'{page} on {name}, {complaints[0]}'
     finally:
         for shell in shells.values():
             shell.close()
     return known
+
+
+def administer(machines, page, first=None, end=None):
+    """Runs follow() for a page whose commands are typed on the machine that has the cluster's directory."""
+    return follow(machines, page, first, end, '[ ! -d ~/cluster ] || export SYNAXIS_CLUSTER_DIR=~/cluster', 'admin')

@@ -10,7 +10,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 FENCE = re.compile(r'^ *```(\w*)$')
 COMMENT = re.compile(r'^ *<!-- (varies|soon|not typed|on)(?:: (.*))? -->$')
 LANGUAGES = ('sh', 'python', 'js', 'java', 'go', 'c')
-ON_THREE_MACHINES = ('docs/install.md', 'docs/backup.md')  # tests/packages/e2e.py runs these.
+# tests/packages/e2e.py runs these pages.
+ON_THREE_MACHINES = ('docs/install.md', 'docs/install-by-hand.md', 'docs/backup.md', 'docs/scaling.md', 'docs/standby.md')
 
 
 @dataclass

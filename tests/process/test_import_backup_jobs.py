@@ -40,8 +40,8 @@ def undone_flush(prepare: list[str], produce: list[str], work: list[str]) -> Ite
             archive.catch_up()
             wait_for('new jobs', lambda: len(worker.jobs('ran')) > len(OLD_JOBS), 60)
             until = json.loads(tool('inspect', archive.path, '--json'))['deletions'][0]['restore_until']
-            local = {'/var/backups/synaxis/archive': archive.path, '2026-11-23T14:05:30.627Z': until, 'n1,n2,n3': address}
-            tool(*(local.get(word, word) for word in recipe('--source-db 2', address).split()[1:]))
+            local = {'/var/backups/synaxis/archive': archive.path, '2026-11-23T14:05:30.627Z': until}
+            tool(*(local.get(word, word) for word in recipe('--source-db 2', address).split()[1:]), '--nodes', address)
             yield address
             producer.child.stdin.close()
             finish(producer)
@@ -61,6 +61,6 @@ def test_celery() -> None:
 
         assert len(unfinished()) == 2
         run(python('celery', '-c', recipe('restore_by_tag', address)), {})
-        command = recipe('--broker', address).replace('tasks', 'celery_gateway').split()
+        command = recipe('--broker', address).replace('tasks', 'celery_gateway').replace('$SYNAXIS_PASSWORD', '').split()
         with Process(python('celery', '-m', *command, '--concurrency', '1'), {'REDIS_URL': f'redis://{address}/2'}) as worker:
             wait_for('the old jobs to run', lambda: worker.jobs('ran') == OLD_JOBS and not unfinished(), 60)

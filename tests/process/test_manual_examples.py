@@ -29,7 +29,7 @@ globals().update({test: functools.partial(run_examples, page) for test, page in 
 
 def test_standby_after_a_disaster() -> None:
     """The planned switch ends the old cluster, so the page's disaster needs another one."""
-    page, cuts = re.subn(r'(?s)## A planned switch\n.*(?=## After a disaster\n)', '', read('docs/standby.md'))
+    page, cuts = re.subn(r'(?s)## A planned switch\n.*(?=## After a disaster\n)', '', read('docs/standby-by-hand.md'))
     page, steps = re.subn('<!-- not typed: a test of its own -->', '', page)
     assert cuts and steps
     complaints = type_on_own_cluster(page)

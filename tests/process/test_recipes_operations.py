@@ -36,7 +36,7 @@ def test_a_failed_backup_keeps_the_previous_copy():
             sh.run('synaxis inspect synaxis.backup && rm synaxis.backup')
         sh.script('bin/scp', 'echo $copy >"$3/a.backup"; [ $copy = whole ]')
         sh.script('bin/ssh', 'echo $copy; [ $copy = whole ]')
-        for fragment, name in (('root@n1:/var/backups/synaxis/', 'a.backup'), ('root/ca', 'settings.tar')):
+        for fragment, name in (('root@n1:/var/backups/synaxis/', 'a.backup'), ('tar -c cluster', 'settings.tar')):
             for copy in ('whole', 'partial'):
                 sh.run(f'export copy={copy}\n' + manual('docs/backup.md', fragment), succeeds=copy == 'whole')
                 assert sh.lines(f'backups/{name}') == ['whole']
@@ -75,9 +75,9 @@ def test_procedures_stop_at_a_failed_step():
     procedures = [manual(f'docs/{page}.md', fragment) for page, fragment in (
         ('backup', 'synaxis.old-'), ('backup', 'synaxis rescue /var'), ('backup', 'user add backup'), ('containers', 'n1 restore'),
         ('kubernetes', 'helm uninstall synaxis'), ('kubernetes', '--wait=false'), ('operating', 'until synaxis status'),
-        ('upgrading', 'until synaxis status'))]
+        ('upgrading', 'until synaxis status'), ('scaling', 'init --nodes n4'), ('scaling', 'init --remove n3'))]
     stubs = 'step() { case $1 in status|healthcheck) return;; esac; echo "$*" >>steps; [ $(wc -l <steps) != $failing ]; }\n'
-    stubs += ''.join(f'{name}() {{ step "$@"; }}\n' for name in 'synaxis mv ssh scp systemctl apt-get docker helm kubectl'.split())
+    stubs += ''.join(f'{name}() {{ step "$@"; }}\n' for name in 'synaxis ./cluster/push mv ssh scp systemctl apt-get docker helm kubectl'.split())
     with shell() as sh:
         for procedure in (*procedures, manual('docker/README.md', 'restore --check'), manual('docker/README.md', 'volume rm'),
                           help_example('cluster remove')):
@@ -89,9 +89,9 @@ def test_procedures_stop_at_a_failed_step():
 
 def test_setting_up_rescued_machines_reports_a_failure_within_a_pipeline() -> None:
     with shell() as sh:
-        recipe = 'synaxis() { :; }; ssh() { :; }\n' + manual('docs/backup.md', '--rotate --out ~/ca')
+        recipe = 'synaxis() { :; }; ssh() { :; }\n' + manual('docs/install-by-hand.md', 'node=n4')
         sh.run('tar() { :; }; ' + recipe)
-        sh.run('tar() { [[ $* != *n2.key* ]]; }; ' + recipe, succeeds=False)
+        sh.run('tar() { [[ $* != *n4.key* ]]; }; ' + recipe, succeeds=False)
 
 
 def test_an_unfinished_removal_does_not_stop_the_node():
@@ -113,12 +113,12 @@ def test_an_unfinished_removal_does_not_stop_the_node():
 
 
 def test_the_installed_cluster_admits_the_installed_gateway() -> None:
-    """Follows docs/install.md with one node. Both machines share a directory."""
+    """Follows docs/install-by-hand.md with one node. Both machines share a directory."""
     def block(fragment: str) -> str:
-        return manual('docs/install.md', fragment)
+        return manual('docs/install-by-hand.md', fragment)
 
     with shell() as sh:
-        sh.local = {'n1:7380,n2:7380,n3:7380': f'n1@127.0.0.1:{free_port()}', '0.0.0.0': '127.0.0.1',
+        sh.local = {'n1@n1:7380,n2@n2:7380,n3@n3:7380': f'n1@127.0.0.1:{free_port()}', '0.0.0.0': '127.0.0.1',
                     '7379': str(free_port()), '7381': str(free_port()), '/etc/synaxis': f'{sh.home}/etc',
                     '/var/lib/synaxis': f'{sh.home}/lib', '~/ca': f'{sh.home}/ca'}
         sh.script('bin/ssh', 'shift; exec "$@"')
@@ -131,5 +131,5 @@ def test_the_installed_cluster_admits_the_installed_gateway() -> None:
         login = 'password=$(cat etc/password)\n'
         write = login + 'REDISCLI_AUTH=$password redis-cli -p 7379 SET price 10; true'
         wait_for('the gateway to serve', lambda: sh.run(write).strip() == 'OK')
-        assert sh.run(login + block('enable --now synaxis-gateway')).strip() == '10'
+        assert sh.run(login + block('enable --now synaxis-gateway')).strip() == 'PONG'
         assert 'NOAUTH' in sh.run('redis-cli -p 7379 GET price; true')

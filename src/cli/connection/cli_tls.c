@@ -1,8 +1,9 @@
 /* Decides whether the command-line client uses TLS, and with which files. They come from its options, from
- * SYNAXIS_TLS_CA, or from the settings of the server on this machine. */
+ * SYNAXIS_TLS_CA, from the cluster's directory, or from the settings of the server on this machine. */
 #include "cli/cli_ask.h"
 
 #include "cli/cli.h"
+#include "cli/connection/cluster_dir.h"
 #include "tls/tls_context.h"
 
 #include <stdatomic.h>
@@ -16,7 +17,7 @@ enum { WARNING_INTERVAL_MS = 60 * 1000 };
 static bool is_configured_locally(void)
 {
     const char *ca = getenv("SYNAXIS_TLS_CA"), *name = getenv("SYNAXIS_TLS_SERVER_NAME");
-    return (ca != NULL && ca[0] != '\0') || (name != NULL && name[0] != '\0') ||
+    return (ca != NULL && ca[0] != '\0') || (name != NULL && name[0] != '\0') || cluster_dir_nodes() != NULL ||
            (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
 }
 

@@ -15,17 +15,33 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { KEY_FILE_BYTES_MAX = 4096 };
+enum { KEY_FILE_BYTES_MAX = 4096, READ_BYTES_MAX = 2 * 1024 * 1024 };
 
 int keygen_report_error(const struct cli *c, const char *path, const char *why)
 {
-    fprintf(c->err, "synaxis: keygen: %s: %s\n", path, why);
+    fprintf(c->err, "synaxis: %s: %s: %s\n", c->command->path, path, why);
     return CLI_FAILED;
 }
 
 void key_path(const char *dir, const char *name, const char *suffix, char path[KEY_PATH_BYTES])
 {
     snprintf(path, KEY_PATH_BYTES, "%s/%s%s", dir, name, suffix);
+}
+
+bool key_file_read(const char *path, struct buf *out)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t n = 1;
+    while (out->len <= READ_BYTES_MAX && (n = read(fd, buf_reserve(out, 4096), 4096)) > 0) {
+        out->len += (size_t)n;
+    }
+    int err = n > 0 ? EFBIG : errno;
+    close(fd);
+    errno = err;
+    return n == 0;
 }
 
 /* Gives the new file `fd` the owner of the file at `path` that it will replace, so that the service can still read it.

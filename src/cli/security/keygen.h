@@ -1,4 +1,4 @@
-/* File helpers shared by `synaxis keygen` (keygen.c) and `synaxis keygen --tls` (keygen_tls.c). */
+/* File helpers shared by `synaxis keygen` (keygen.c), `synaxis keygen --tls` (keygen_tls.c) and `synaxis init`. */
 #ifndef SYN_CLI_SECURITY_KEYGEN_H
 #define SYN_CLI_SECURITY_KEYGEN_H
 
@@ -10,9 +10,15 @@
 
 /* The size of a buffer for the path of a key or certificate file. */
 enum { KEY_PATH_BYTES = 4096 };
+/* The number of days for which a generated CA is valid. */
+enum { KEYGEN_CA_DAYS = 3650 };
+/* Every node certificate includes these names, for clients on the node's own machine. */
+#define KEYGEN_LOOPBACK_NAMES "localhost 127.0.0.1 ::1"
 
 /* Writes "DIR/NAME" followed by `suffix` to `path`. */
 void key_path(const char *dir, const char *name, const char *suffix, char path[KEY_PATH_BYTES]);
+/* Appends a file to `out`. Returns false with errno set if it is unreadable or larger than 2 MiB. */
+bool key_file_read(const char *path, struct buf *out);
 /* Writes `text` to a new file and syncs it. An existing file is an error unless `replace` is set, in which case it is
  * replaced atomically. Returns an exit code, and prints the reason for a failure to c->err. */
 int key_file_write(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool replace);

@@ -10,15 +10,12 @@
 #include "utils/config.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { CA_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 8192, FILE_BYTES_MAX = 64 * 1024 };
+enum { NODES_MAX = 64, NAMES_BYTES = 8192 };
 
 #define CLIENT "client"
-/* Every node certificate includes these names, for clients on the node's own machine. */
-static const char LOOPBACK_NAMES[] = "localhost 127.0.0.1 ::1";
 
 struct node_names {
     char node[64];
@@ -55,7 +52,7 @@ static struct node_names *find_or_add_node(struct node_list *w, slice_t node)
     }
     struct node_names *n = &w->nodes[w->n++];
     snprintf(n->node, sizeof n->node, "%.*s", (int)node.len, (const char *)node.ptr);
-    snprintf(n->names, sizeof n->names, "%.*s %s", (int)strlen(n->node), (const char *)node.ptr, LOOPBACK_NAMES);
+    snprintf(n->names, sizeof n->names, "%.*s %s", (int)strlen(n->node), (const char *)node.ptr, KEYGEN_LOOPBACK_NAMES);
     return n;
 }
 
@@ -111,16 +108,7 @@ static bool parse_operands(const struct cli *c, struct node_list *w)
 
 static bool read_whole(const struct cli *c, const char *path, struct buf *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd >= 0 ? read(fd, buf_reserve(out, FILE_BYTES_MAX), FILE_BYTES_MAX) : -1;
-    if (n < 0) {
-        keygen_report_error(c, path, strerror(errno));
-    }
-    out->len = n > 0 ? (size_t)n : 0;
-    if (fd >= 0) {
-        close(fd);
-    }
-    return n >= 0;
+    return key_file_read(path, out) || keygen_report_error(c, path, strerror(errno)) == CLI_OK;
 }
 
 static int write_pem_pair(const struct cli *c, const char *name, const struct tls_pem_pair *m, bool replace)
@@ -143,7 +131,7 @@ static int load_or_create_ca(const struct cli *c, struct tls_pem_pair *out, bool
     if (!*is_new) {
         return read_whole(c, cert, &out->cert) && read_whole(c, key, &out->key) ? CLI_OK : CLI_FAILED;
     }
-    tls_generate_ca(CA_DAYS, out);
+    tls_generate_ca(KEYGEN_CA_DAYS, out);
     return write_pem_pair(c, "ca", out, false);
 }
 

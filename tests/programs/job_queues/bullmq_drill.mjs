@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
-const connection = { host: '127.0.0.1', port: Number(process.env.GATEWAY_PORT) };
+const connection = { host: '127.0.0.1', port: Number(process.env.GATEWAY_PORT), password: process.env.GATEWAY_PASSWORD };
 // The hash tag keeps the queue's keys in one shard.
 const options = { connection, prefix: '{bull}' };
 const record = (event, number) => console.log(`${event} ${number} ${Date.now()}`);

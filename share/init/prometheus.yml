@@ -1,0 +1,14 @@
+# synaxis init wrote this configuration, and rewrites it when the machines change.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+rule_files: [synaxis.yml]
+scrape_configs:
+  - job_name: synaxis
+    scheme: https
+    tls_config: {ca_file: ca.crt}
+    static_configs:
+      - targets: [{{node_targets}}]
+  - job_name: synaxis-standby
+    static_configs:
+      - targets: [{{standby_target}}]
