@@ -18,6 +18,7 @@
 
 enum { PLAIN, OPTIN, BCAST, NOLOOP, READERS, WRITER = READERS };
 enum { KEYS = 100, NO_KEY = KEYS, PIPELINE_MAX = 32, STALE_US = 4 * SECOND, FAULT_US = 7 * SECOND };
+enum { CLIENT_SKEW_US = 5 * MS }; /* What a gateway sends in one turn reaches all its clients within this time. */
 enum fault { NO_FAULT, KILL, FREEZE, SHORT_FREEZE, CUT_ONE_LINK, CUT_ALL_LINKS, FAULTS };
 
 struct awaited_reply {
@@ -41,6 +42,7 @@ struct tracking_run {
     struct tracking_client clients[EPISODE_CONNECTIONS];
     uint64_t sent_us[KEYS], written_us[KEYS]; /* When each write was sent and acknowledged. */
     uint32_t writer[KEYS];                    /* One more than the connection that has sent the key's write, or 0. */
+    uint64_t ordered_us; /* When a tracking client last received the reply to an ordering command. */
     bool had_fault;
 };
 
@@ -49,6 +51,17 @@ struct tracking_run {
 static bool is_written_at_gateway(const struct tracking_run *t, uint32_t key)
 {
     return t->writer[key] != 0 && t->writer[key] - 1 != CONTROL;
+}
+
+/* Returns true if the gateway may be hurrying invalidations because of an ordering command. */
+static bool is_ordering_near(const struct tracking_run *t)
+{
+    for (uint32_t i = 0; i < READERS; i++) {
+        if (t->clients[i].received < t->clients[i].ordering_end) {
+            return true;
+        }
+    }
+    return t->episode->sim->now_us <= t->ordered_us + CLIENT_SKEW_US;
 }
 
 static void on_invalidation(struct tracking_run *t, struct tracking_client *c, slice_t keys)
@@ -64,7 +77,7 @@ static void on_invalidation(struct tracking_run *t, struct tracking_client *c, s
         unsigned long key = strtoul(name + strlen(e->name) + 1, NULL, 10);
         if (expect(e, reply_begins(slice_str(name), e->name) && key < KEYS, "GW-precise: nobody tracks %s", name)) {
             c->cached_us[key] = 0;
-            c->was_named[key] |= c->received >= c->ordering_end && !is_written_at_gateway(t, (uint32_t)key);
+            c->was_named[key] |= !is_ordering_near(t) && !is_written_at_gateway(t, (uint32_t)key);
         }
     }
 }
@@ -107,6 +120,7 @@ static void receive(struct tracking_run *t, uint32_t connection)
     const struct awaited_reply *awaited = &c->awaited[c->received++ % PIPELINE_MAX];
     uint32_t key = awaited->key;
     check_order(t, connection, awaited);
+    t->ordered_us = awaited->is_ordering && connection < READERS ? t->episode->sim->now_us : t->ordered_us;
     expect(t->episode, !reply_begins(reply, "-"), "GW-unnoticed: a command has failed");
     on_value(t, connection, key, reply);
     for (uint32_t i = 0; i < reply_count(reply); i++) {

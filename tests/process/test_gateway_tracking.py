@@ -241,6 +241,28 @@ def test_earlier_changes_precede_the_reply_to_an_ordering_command() -> None:
                     assert has_heard_of(client, 'k'), (options, commands)
 
 
+def test_an_ordering_command_catches_up_the_other_connections_of_a_pool() -> None:
+    with tracked_cluster(sharded=True) as (_, gateway, writer), tracking(gateway) as reader, tracking(gateway) as sibling:
+        for value in range(20):
+            reader.cmd('GET', 'k')
+            reader.pushes.clear()
+            writer.cmd('SET', 'k', value)
+            sibling.cmd('WATCH', 'k')
+            reader.cmd('PING')
+            assert has_heard_of(reader, 'k')
+
+
+def test_a_write_that_returns_a_large_value_follows_an_invalidation() -> None:
+    with tracked_cluster() as (_, gateway, writer), tracking(gateway) as client:
+        for size in 1 << 20, (1 << 20) + 1:
+            writer.cmd('SET', 'large', 'x' * size)
+            client.cmd('GET', 'k')
+            client.pushes.clear()
+            writer.cmd('SET', 'k', size)
+            assert len(client.cmd('GETDEL', 'large')) == size
+            assert has_heard_of(client, 'k')
+
+
 def test_a_write_invalidates_the_copies_of_its_gateways_clients_first() -> None:
     writes: list[list[Command]] = [[('RPUSH', 'k', 1, 2, 3)], [('BLPOP', 'k', 0)], [('MULTI',), ('RPUSH', 'k', 4), ('EXEC',)],
                                    [('EVAL', "return redis.call('RPUSH', KEYS[1], 5)", 1, 'k')], [('DEL', 'k')]]

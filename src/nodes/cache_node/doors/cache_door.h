@@ -107,6 +107,7 @@ struct cache_doors {
     uint64_t result_index;      /* While a unit's result is delivered, the newest entry that it has seen whole. Otherwise 0. */
     struct change_feed *feed;   /* On a gateway that has had a tracking client (change_feed.c). Otherwise NULL. */
     struct list delaying;       /* On a gateway, the connections that have delayed invalidations (track_delay.c). */
+    uint32_t hurried_databases; /* On a gateway, the delayed invalidations of their clients leave at the next flush. */
     struct list catching_up;    /* On a gateway, the connections whose oldest reply is held (track_before_reply.c). */
     struct buf written_keys;    /* On a gateway, the keys that the writes of this turn have named (track_before_reply.c). */
     struct list no_room;        /* back_pressure.c */
@@ -130,10 +131,10 @@ struct key_filter {
     uint64_t bits; /* A Bloom filter of the keys. */
 };
 
-/* A wait until a gateway has learned of all earlier changes to a connection's keys. It begins zeroed. */
+/* A wait until a gateway has learned of all earlier changes in a connection's databases. It begins zeroed. */
 struct catch_up {
     uint64_t round;  /* See change_feed_request_round(). It is 0 until the wait has begun. */
-    uint64_t groups; /* as cache_conn.tracked_groups */
+    uint32_t databases; /* a bit for each */
     uint64_t until_ms;
 };
 
@@ -155,7 +156,7 @@ struct cache_conn {
     uint64_t write_cause;       /* The cause of its write that is in flight (write_cause.h), or 0. */
     struct held_invalidations *held; /* Invalidations that have not been sent yet (track_own_writes.c), or NULL. */
     struct delayed_invalidations *delayed; /* What a gateway keeps instead of these two (track_delay.c), or NULL. */
-    uint64_t tracked_groups;    /* On a gateway, it may have copies from group g if bit g % 64 is set. */
+    uint32_t tracked_databases; /* On a gateway, a bit for each database from which it may have copies. */
     struct list of_catching_up; /* in cache_doors.catching_up */
     struct catch_up catch_up;   /* The wait for its held replies before slot `catch_up_end`. */
     uint64_t catch_up_end;

@@ -18,6 +18,7 @@ enum {
 struct polled_group {
     bool is_running;
     int64_t keys;             /* The number of its keys that are tracked. */
+    uint32_t databases;       /* A bit for each database from which a client may have copies. */
     uint64_t wanted_until_ms; /* It is polled until then even without any. */
     uint64_t checked;         /* The reads from before the last poll began have been checked up to this entry. */
     uint64_t unchecked;       /* The lowest index of the later reads. Both are UINT64_MAX if there are no reads. */
@@ -56,6 +57,7 @@ static void reset(struct node *n, struct polled_group *p, bool is_running)
     p->checked = p->unchecked = UINT64_MAX;
     p->confirmed_ms = n->now_ms;
     p->finished_round = p->wanted_round;
+    p->databases = 0;
 }
 
 static struct polled_group *start(struct node *n, uint32_t group)
@@ -199,31 +201,36 @@ void change_feed_count_key(struct node *n, uint32_t group, slice_t key, int sign
     f->filter[bit / 8] |= (uint8_t)((f->keys_of_bit[bit] > 0) << bit % 8);
 }
 
-void change_feed_rewind(struct node *n, uint32_t group, uint64_t index)
+void change_feed_rewind(struct node *n, uint32_t group, uint32_t database, uint64_t index)
 {
     struct polled_group *p = start(n, group);
+    p->databases |= 1u << database;
     p->unchecked = index < p->unchecked ? index : p->unchecked;
 }
 
-uint64_t change_feed_request_round(struct node *n, uint64_t groups)
+uint64_t change_feed_request_round(struct node *n, uint32_t databases, bool is_bcast)
 {
     struct change_feed *f = feed_of(n);
     f->round++;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct polled_group *p = &f->groups[i];
-        if (groups >> i % 64 & 1 && p->is_running && (f->listens || p->keys > 0)) {
+        if (p->is_running && (is_bcast || (p->databases & databases && p->keys > 0))) {
             p->wanted_round = f->round;
         }
     }
     return f->round;
 }
 
-bool change_feed_has_finished(const struct node *n, uint64_t groups, uint64_t round)
+bool change_feed_finish_round(struct node *n, uint32_t databases, bool is_bcast, uint64_t round, bool gives_up)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct polled_group *p = &feed_of(n)->groups[i];
-        if (groups >> i % 64 & 1 && p->finished_round < round && p->finished_round < p->wanted_round) {
-            return false;
+        if ((is_bcast || p->databases & databases) && p->finished_round < round &&
+            p->finished_round < p->wanted_round) {
+            if (!gives_up) {
+                return false;
+            }
+            give_up(n, i);
         }
     }
     return true;

@@ -14,14 +14,16 @@ void change_feed_want(struct node *n, uint32_t group);
 /* Adds a key to those whose changes are polled for if `sign` is 1, and removes it if `sign` is -1. */
 void change_feed_count_key(struct node *n, uint32_t group, slice_t key, int sign);
 
-/* Makes the group's next poll cover all entries after `index`. */
-void change_feed_rewind(struct node *n, uint32_t group, uint64_t index);
+/* Makes the group's next poll cover all entries after `index`, as of which a client has read a key of this database. */
+void change_feed_rewind(struct node *n, uint32_t group, uint32_t database, uint64_t index);
 
-/* Asks for a poll of each of these groups (as in cache_conn.tracked_groups), and returns the number of that round. */
-uint64_t change_feed_request_round(struct node *n, uint64_t groups);
+/* Asks for a poll of each group from which clients have copies in these databases (a bit each), and returns the number
+ * of that round. With `is_bcast`, all groups are polled. */
+uint64_t change_feed_request_round(struct node *n, uint32_t databases, bool is_bcast);
 
-/* Returns true once track_delay() has got all changes that were acknowledged before the round was requested. */
-bool change_feed_has_finished(const struct node *n, uint64_t groups, uint64_t round);
+/* Returns true once track_delay() has got all changes that were acknowledged before the round was requested. With
+ * `gives_up`, it queues nulls for the groups that have not answered, and always returns true. */
+bool change_feed_finish_round(struct node *n, uint32_t databases, bool is_bcast, uint64_t round, bool gives_up);
 
 /* Starts or stops polling for all keys, which BCAST needs. */
 void change_feed_listen(struct node *n, bool on);
@@ -41,9 +43,6 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
  * made the change, and the invalidations are not delayed. */
 void track_key_changed(struct node *n, const struct key_change *change, const conn_id_t *writer);
 
-/* Queues a null for the connection. */
-void track_drop_all(struct node *n, struct conn *c);
-
 /* Sends a null to each client that read a key of this group and these databases (a bit each) before entry `index`. */
 void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64_t index);
 
@@ -62,8 +61,9 @@ void track_repeat_for(struct node *n, struct conn *c);
 
 /* --- track_before_reply.c */
 
-/* Returns true once the connection has been sent the invalidations of all writes that were acknowledged before the
- * first call with this `wait`. Until then, the caller must hold its reply back and call again. */
+/* Returns true once the clients of the connection's databases get the invalidations of all writes that were
+ * acknowledged before the first call with this `wait`. Until then, the caller must hold its reply back and call again.
+ */
 bool track_catch_up(struct node *n, struct conn *c, struct catch_up *wait);
 
 /* Implements service_api.reply_held. */

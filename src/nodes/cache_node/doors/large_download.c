@@ -79,6 +79,10 @@ static void write_bytes(struct node *n, struct conn *c, struct large_download *o
 {
     size_t len = o->left.bytes < bytes.len ? (size_t)o->left.bytes : bytes.len, from = c->out.len;
     if (o->left.from == o->from) {
+        if (conn_slot(c, o->slot)->held && !c->partial_reply) { /* A reply in parts cannot wait for a poll. */
+            track_push(n, c, NULL);
+            from = c->out.len;
+        }
         put_head(n, c, o);
         o->begun = true;
         conn_set_partial_reply(c, true);

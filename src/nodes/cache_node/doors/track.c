@@ -266,13 +266,13 @@ void track_at_gateway(struct node *n, struct conn *c, slice_t key, uint64_t inde
         return;
     }
     struct tracker *r = tracker_of(n, c, cache_group(n, key), key);
-    cache_conn(c)->tracked_groups |= UINT64_C(1) << r->key->group % 64;
+    cache_conn(c)->tracked_databases |= 1u << database_of(key);
     if (index < r->read_at || r->is_dropped) {
         list_remove(&r->of_conn);
         list_push_back(&cache_conn(c)->tracked, &r->of_conn);
         r->is_dropped = false;
         r->read_at = index;
-        change_feed_rewind(n, r->key->group, index);
+        change_feed_rewind(n, r->key->group, database_of(key), index);
     }
     trim_tracked(n, LIMIT_GATEWAY_TRACKING_BYTES);
 }
@@ -305,9 +305,8 @@ static struct tracker *undropped_before(struct conn *c, struct list *it)
 }
 
 /* The keys stay tracked, because a driver may keep a value in spite of the null (track_delay.c). */
-void track_drop_all(struct node *n, struct conn *c)
+static void drop_all(struct node *n, struct conn *c)
 {
-    cache_conn(c)->tracked_groups = 0;
     track_delay(n, c, NULL);
     for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
         r->is_dropped = true;
@@ -320,7 +319,7 @@ void track_drop_older(struct node *n, uint32_t group, uint32_t databases, uint64
         struct conn *c = CONTAINER_OF(conns, struct conn, all);
         for (struct tracker *r = undropped_before(c, &cache_conn(c)->tracked); r != NULL; r = undropped_before(c, &r->of_conn)) {
             if (r->key->group == group && r->read_at < index && databases >> database_of(slice_of(r->key->key, r->key->len)) & 1) {
-                track_drop_all(n, c);
+                drop_all(n, c);
                 break;
             }
         }
@@ -343,7 +342,7 @@ void track_forget(struct node *n, struct conn *c)
     struct cache_conn *k = cache_conn(c);
     cache_doors(n)->n_tracking -= k->tracking;
     k->tracking = c->holds_replies = false;
-    k->tracked_groups = 0;
+    k->tracked_databases = 0;
     k->write_cause = 0;
     track_forget_held(n, c);
     track_forget_delayed(n, c);

@@ -1,15 +1,15 @@
 /* Sends a gateway's invalidations before the replies that Redis would send after them (gateway_tracking.h).
  *
- * A client that has been told of its write, WATCH or lock relies on its copies from then on. The gateway therefore
- * holds such a reply to a tracking client until a later poll has returned. It also invalidates the keys that any of its
- * clients' writes names, which needs no poll, because the connections of a pool share one cache.
+ * A client that has been told of its write, WATCH or lock relies on its copies from then on, and the connections of a
+ * pool share their copies. The gateway therefore holds such a reply to a tracking client until a later poll has brought
+ * the changes in its database. It also invalidates the keys that any client's write names, which needs no poll.
  *
  * These invalidations may overtake the reply to a read. track_order.c or the next poll then repeats them. */
 #include "nodes/cache_node/doors/gateway_tracking.h"
 #include "nodes/doors/auth/access_check.h"
 #include "utils/mutant.h"
 
-/* A group without a leader holds up a client's replies for this long. The client then drops all its copies. */
+/* A group without a leader holds up a client's replies for this long. Those who have copies from it then drop them. */
 enum { CATCH_UP_MS_MAX = 1000 };
 
 /* --- Earlier changes */
@@ -21,17 +21,16 @@ bool track_catch_up(struct node *n, struct conn *c, struct catch_up *wait)
         return true;
     }
     if (wait->round == 0) {
-        wait->groups = k->track_bcast ? UINT64_MAX : list_empty(&k->tracked) ? 0 : k->tracked_groups;
-        wait->round = change_feed_request_round(n, wait->groups);
+        wait->databases = k->tracked_databases | 1u << c->db;
+        wait->round = change_feed_request_round(n, wait->databases, k->track_bcast);
         wait->until_ms = n->now_ms + CATCH_UP_MS_MAX;
     }
-    if (!change_feed_has_finished(n, wait->groups, wait->round)) {
-        if (n->now_ms < wait->until_ms && !n->stopping) {
-            doors_wake(n, wait->until_ms);
-            return false;
-        }
-        track_drop_all(n, c);
+    bool gives_up = n->now_ms >= wait->until_ms || n->stopping;
+    if (!change_feed_finish_round(n, wait->databases, k->track_bcast, wait->round, gives_up)) {
+        doors_wake(n, wait->until_ms);
+        return false;
     }
+    cache_doors(n)->hurried_databases |= wait->databases;
     track_send_all_delayed(n, c);
     return true;
 }

@@ -40,6 +40,7 @@ struct delayed_invalidations {
     struct conn *conn;
     /* Each item has the connection's next slot and the time when it was added, u8 has_key, and the key. */
     struct buf queue;
+    size_t hurried_bytes;               /* The items up to here have been sent early, and wait to be sent again. */
     uint64_t causes[REMEMBERED_WRITES]; /* A ring with the causes of the client's latest writes. */
     uint32_t n_writes;
     struct repetition repeat;
@@ -60,6 +61,7 @@ static struct delayed_invalidations *delayed_of(struct node *n, struct conn *c)
 static void consume(struct node *n, struct delayed_invalidations *d, size_t bytes)
 {
     conn_holds_long(n, d->conn, -(int64_t)bytes);
+    d->hurried_bytes -= bytes < d->hurried_bytes ? bytes : d->hurried_bytes;
     if (bytes == d->queue.len) {
         buf_fini(&d->queue);
     } else if (bytes > 0) {
@@ -112,9 +114,10 @@ static void send_due(struct node *n, struct delayed_invalidations *d, bool may_w
             is_overdue = n->now_ms >= added_ms + DELAY_MS_MAX;
             break;
         }
-        if (has_key && n->opt.strict_redis && cache_conn(c)->track_bcast) {
+        bool is_due = may_wait || sent >= d->hurried_bytes;
+        if (is_due && has_key && n->opt.strict_redis && cache_conn(c)->track_bcast) {
             buf_put_bytes(&combined, key);
-        } else {
+        } else if (is_due) {
             track_push(n, c, has_key ? &key : NULL);
         }
         sent = d->queue.len - reader_left(&r);
@@ -123,8 +126,11 @@ static void send_due(struct node *n, struct delayed_invalidations *d, bool may_w
         bcast_push_by_prefix(n, c, buf_slice(&combined));
         buf_fini(&combined);
     }
-    /* A script may read keys that it does not name. Nothing else would repeat their invalidations under BCAST. */
-    consume(n, d, may_wait || cache_conn(c)->scripts_end <= c->first_slot ? sent : 0);
+    if (may_wait || (d->hurried_bytes == 0 && cache_conn(c)->scripts_end <= c->first_slot)) {
+        consume(n, d, sent);
+    } else { /* A script may read keys that it does not name, and nothing else repeats those under BCAST. */
+        d->hurried_bytes = sent;
+    }
     if (is_overdue) {
         replace_by_null(n, d);
     }
@@ -186,6 +192,9 @@ void track_send_delayed(struct node *n)
 {
     list_each_safe (it, &cache_doors(n)->delaying) {
         struct delayed_invalidations *d = CONTAINER_OF(it, struct delayed_invalidations, link);
+        if ((cache_conn(d->conn)->tracked_databases | 1u << d->conn->db) & cache_doors(n)->hurried_databases) {
+            track_send_all_delayed(n, d->conn);
+        }
         if (d->queue.len > 0) {
             send_due(n, d, true);
         }
@@ -198,11 +207,12 @@ void track_send_delayed(struct node *n)
             list_remove(&d->link);
         }
     }
+    cache_doors(n)->hurried_databases = 0;
 }
 
 void track_send_all_delayed(struct node *n, struct conn *c)
 {
-    if (cache_conn(c)->delayed != NULL && cache_conn(c)->delayed->queue.len > 0) {
+    if (cache_conn(c)->delayed != NULL && cache_conn(c)->delayed->queue.len > cache_conn(c)->delayed->hurried_bytes) {
         send_due(n, cache_conn(c)->delayed, false);
     }
 }
