@@ -182,6 +182,22 @@ def test_ids_are_renumbered_for_a_cluster_of_hosts() -> None:
             expect_members(cluster, nodes)
 
 
+def test_a_replacement_with_ids_may_start_at_the_dead_members_address_before_it_is_added() -> None:
+    needs_raft('members are fixed')
+    needs_queries()
+    with Cluster(4, start=False) as cluster:
+        n1, n2, n3, n4 = cluster.nodes
+        for node in n1, n2, n3:
+            start(node, ','.join(f'{member.name}@127.0.0.1:{member.peer}' for member in (n1, n2, n3)))
+        expect_members(cluster, [n1, n2, n3])
+        n3.kill()
+        start(n4, f'n1@127.0.0.1:{n1.peer},n2@127.0.0.1:{n2.peer},n4@127.0.0.1:{n3.peer}')
+        wait_for('the answer, which restarts the node', lambda: n4.log().count('"event":"settings"') >= 2)
+        run_cli(n1, 'cluster', 'remove', 'n3', '--wait')
+        run_cli(n1, 'cluster', 'add', f'n4@127.0.0.1:{n3.peer}', '--wait')
+        expect_members(cluster, [n1, n2, n4])
+
+
 def expect_exit(node: Node, members: str, code: int, words: str) -> None:
     start(node, members)
     assert node.wait(30) == code and words in node.log(), node.log()

@@ -65,7 +65,10 @@ int identities_learn(struct server *sv)
     uint32_t count = member_query_decode(buf_slice(&sv->learned), list);
     size_t warned = c->warnings.len;
     int code = 0;
-    if (count > 0 && !identities_adopt(c, list, count, true)) {
+    bool is_stranger = count > 0 && !identities_adopt(c, list, count, true);
+    /* A replacement may start at a dead member's address before the operator has changed the members. */
+    sv->keeps_own_ids = is_stranger && !config_lists_only_addresses(c);
+    if (is_stranger && !sv->keeps_own_ids) {
         buf_append_str(&error, "NODE_ID and CLUSTER_NODES do not identify this node as one of the cluster's members: "
                                "add it with synaxis cluster add, or correct them; the members are ");
         for (uint32_t i = 0; i < count; i++) {
@@ -87,7 +90,8 @@ static void ask(uv_timer_t *timer)
 {
     struct server *sv = timer->data;
     struct buf address = {0};
-    for (uint32_t i = 0; i < sv->config.n_members && member_query_is_needed(sv->shell->node); i++) {
+    for (uint32_t i = 0; i < sv->config.n_members && !sv->keeps_own_ids && member_query_is_needed(sv->shell->node);
+         i++) {
         buf_clear(&address);
         buf_printf(&address, "%s:%u", sv->config.members[i].host, sv->config.members[i].port);
         peers_dial(sv->shell, MEMBER_QUERY_QUESTION, buf_slice(&address));

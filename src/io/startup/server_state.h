@@ -32,6 +32,7 @@ struct server {
     struct notify notify; /* the connection to systemd */
     struct buf learned;   /* what the node has learned about its cluster before NODE_EXIT_RESTART; may be empty */
     bool asks_first;      /* The node asks its cluster for the members' identities before it opens its store. */
+    bool keeps_own_ids;   /* The members do not list the id that the operator wrote, so the node waits to be added. */
     uv_timer_t ask_timer;
     uint64_t ask_until_ms;
 };

@@ -260,6 +260,10 @@ bool config_find_self(struct loading *l)
     }
     append_names(c, error);
     config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), error);
+    if (config_lists_only_addresses(c) && config_name_ok(name) && c->n_members > 1 && !l->in->may_ask_cluster) {
+        buf_printf(error, ", unless it has joined as %.*s: then list the members as id@host:port", (int)name.len,
+                   (const char *)name.ptr);
+    }
     if (defers) {
         c->self = c->n_members - 1;
         snprintf(c->members[c->self].name, sizeof c->members[0].name, "%.*s", (int)name.len, (const char *)name.ptr);
