@@ -80,6 +80,10 @@ def test_a_refused_run_changes_nothing() -> None:
     with site() as s:
         s.init('--gateways', 'app1', code=2)
         assert not s.dir.exists()
+        s.dir.mkdir()
+        (s.dir / 'push').write_text('mine')
+        assert 'already has push' in s.init('--nodes', 'n1', code=1).stderr and s.files() == {'push': b'mine'}
+        (s.dir / 'push').unlink()
         s.init('--nodes', 'n1,n2@db2')
         before = s.files()
         for wrong in ('', 'n3,', '10.0.0.3', 'n3:7380', 'n3@', '@h', '../n3', "n3@a'b", 'n3@h\nx', 'tls', 'n1@other', 'N1', 'n3@db2', 'x' * 64):
@@ -223,6 +227,7 @@ def test_commands_and_a_gateway_reach_the_installed_cluster() -> None:
         assert 'NOAUTH' in s.run(*gateway, code=1).stderr
         assert 'NOAUTH' in s.run(*gateway[:-1], f'{host},127.0.0.1:{port}', '--cacert', s.dir / 'tls/ca.crt', code=1).stderr
         assert 'WRONGPASS' in s.run('synaxis', 'cache', 'get', 'price', code=1, SYNAXIS_PASSWORD='wrong').stderr
+        assert 'NOAUTH' in s.run('synaxis', 'cache', 'get', 'price', code=1, RESP_PORT=port).stderr
         assert 'machines' in s.run('synaxis', 'status', code=2, SYNAXIS_CLUSTER_DIR=str(s.base)).stderr
         s.on('n1', 'backup', 'all.backup')
         s.on('n1', 'import', 'all.backup', '--source-db', '0', '--db', '9')

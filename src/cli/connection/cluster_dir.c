@@ -66,7 +66,7 @@ int cluster_dir_select(const struct cli *c, const char *nodes)
     key_path(dir, MACHINES_FILE, "", path);
     buf_clear(&selected.nodes);
     bool names_a_server = is_set("SYNAXIS_CONFIG") || is_set("SYNAXIS_RESP_PORT") || is_set("RESP_PORT");
-    if (!is_named && (names_a_server || access(path, R_OK) != 0)) {
+    if (names_a_server || (!is_named && access(path, R_OK) != 0)) {
         return CLI_OK;
     }
     struct machines list = {0};

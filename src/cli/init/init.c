@@ -195,6 +195,19 @@ static void report(const struct init *in)
     }
 }
 
+/* Returns a file that a first run would replace although it has not written it, or NULL. */
+static const char *foreign_file(int dir_fd)
+{
+    static const char *const FILES[] = {"push", "prometheus/prometheus.yml", "prometheus/synaxis.yml",
+                                        "prometheus/ca.crt"};
+    for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++) {
+        if (faccessat(dir_fd, FILES[i], F_OK, 0) == 0) {
+            return FILES[i];
+        }
+    }
+    return NULL;
+}
+
 static int run_locked(struct init *in, int dir_fd)
 {
     struct machines before = {0};
@@ -206,6 +219,9 @@ static int run_locked(struct init *in, int dir_fd)
     if (faccessat(dir_fd, "role", F_OK, 0) == 0 || faccessat(dir_fd, "synaxis.conf", F_OK, 0) == 0) {
         fprintf(in->cli->err, "synaxis: init: %s has one machine's settings: give --out the cluster's directory\n",
                 in->dir);
+    } else if (!exists && foreign_file(dir_fd) != NULL) {
+        fprintf(in->cli->err, "synaxis: init: %s already has %s, which it would replace: give --out a new directory\n",
+                in->dir, foreign_file(dir_fd));
     } else if (exists && !(machines_read(&before, path, &why) && machines_read(&in->machines, path, &why))) {
         fprintf(in->cli->err, "synaxis: init: %s: %.*s\n", path, (int)why.len, (const char *)why.ptr);
     } else if (!apply_options(in, &why)) {

@@ -71,7 +71,7 @@ static void print_all_commands(FILE *f)
     }
     fprintf(f, "  %-18s %s\n", "sim", "Runs the simulator: one seed, one history (sim --help).");
     fputs("\nEvery command has --help. Options may come before or after the command.\n"
-          "Nodes: --nodes, SYNAXIS_NODES, SYNAXIS_CLUSTER_DIR, RESP_PORT, /etc/synaxis,\n"
+          "Nodes: --nodes, SYNAXIS_NODES, RESP_PORT, SYNAXIS_CLUSTER_DIR, /etc/synaxis,\n"
           "else 127.0.0.1:7379,7389,7399.\n"
           "Exit codes: 0 done, 1 not done, 2 usage, 3 no quorum, 4 lock not acquired, 5 lock lost, 6 no such key,\n"
           "124 no answer in time.\n",
