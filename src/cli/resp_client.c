@@ -410,7 +410,7 @@ bool resp_is_at_maxclients(slice_t reply)
 
 bool resp_client_would_retry(const struct resp_client *c, slice_t reply)
 {
-    return resp_worth_retrying(reply) || (c->persistent && !c->was_asked && resp_is_at_maxclients(reply));
+    return resp_worth_retrying(reply) || ((c->persistent || c->n_endpoints > 1) && !c->was_asked && resp_is_at_maxclients(reply));
 }
 
 static enum call_status open_connection(struct resp_client *c, uint64_t deadline_ms, slice_t *reply)

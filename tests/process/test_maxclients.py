@@ -124,6 +124,14 @@ def test_an_administrator_closes_leaked_connections() -> None:
             wait_for('room', lambda node=node: run([node], 'cache', 'set', 'k', 'v', *options).returncode == 0)
 
 
+def test_a_command_passes_over_a_full_node() -> None:
+    needs_one_program('it closes the connection before the error is read', since=12)
+    with Cluster(1, env={'MAXCLIENTS': '10'}) as full, Cluster(1) as free, contextlib.ExitStack() as stack:
+        leak(full.nodes[0], stack)
+        done = run([full.nodes[0], free.nodes[0]], 'cache', 'set', 'k', 'v')
+        assert done.returncode == 0, done.stderr
+
+
 def test_a_leak_cannot_hold_the_spare_connections() -> None:
     needs_one_program('it has no spare connections', since=12)
     with Cluster(1, env={**CALM, 'MAXCLIENTS': '10'}) as cluster, contextlib.ExitStack() as stack:
