@@ -146,14 +146,21 @@ def test_renewals_and_workers_move_to_the_leader():
 
 def stays_at(first, other, has_decided):
     """Returns a scenario in which no command goes to `other`. A stalled machine may cause a failover, so it retries."""
+    def cycle(stage, second):
+        """A failover to another cluster loses the lock, which stays taken in the first one."""
+        lock = stage.lock().granted()
+        if lock.driver.begin('release', lock=lock).status('OK LOCK_LOST') == 'LOCK_LOST':
+            assert second.sent('LOCK.ACQUIRE') or second.sent('LOCK.RELEASE')
+            stage.rename()
+
     def scenario(stage):
         for _ in stage.attempts('that the client stays'):
             relays = Relay(first), Relay(other)
             stage.connect(addresses(*relays))
-            wait_for('surveys', lambda relays=relays: stage.lock().granted().release() or
+            wait_for('surveys', lambda relays=relays: cycle(stage, relays[1]) or
                      has_decided(*relays) or relays[1].sent('LOCK.ACQUIRE'), 60)
             for _ in range(20):
-                stage.lock().granted().release()
+                cycle(stage, relays[1])
             if not relays[1].sent('LOCK.ACQUIRE'):
                 break
     return scenario
