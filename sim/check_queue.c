@@ -349,7 +349,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
         if (e->rules >= FEATURE_SIZED_CLAIMS && x->deliveries == 1 && !holds_key && slice_eq(it->reason, SETTLE_UNSEEN)) {
             note_given_back(p, pos, it->receipt.offset);
             /* Version 11 could leave such a message uncounted in an ORDERED topic, and its logs must still replay. */
-            x->must_count &= !t->config.ordered || e->rules >= FEATURE_KEYLESS_RETURNS;
+            x->must_count &= !t->config.ordered || e->rules >= FEATURE_ORDERED_RETURNS;
         }
         x->deliveries -= x->deliveries > 0;
         model_set_out(pos, x, false);

@@ -42,6 +42,7 @@ test('topic_subscription', executable('test_topic_subscription', 'test_topic_sub
 test('queue_limiter', executable('test_queue_limiter', 'test_queue_limiter.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_budget', executable('test_queue_budget', 'test_queue_budget.c', dependencies : [topic_world_dep, queue_world_dep, cmocka_dep]), suite : 'queue')
 test('queue_retries', executable('test_queue_retries', 'test_queue_retries.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
+test('queue_give_back', executable('test_queue_give_back', 'test_queue_give_back.c', dependencies : [queue_world_dep, cmocka_dep]), suite : 'queue')
 test('topic_assign', executable('test_topic_assign', 'test_topic_assign.c', dependencies : topic_world_dep), suite : 'queue', timeout : 300)
 test('topic_spread', executable('test_topic_spread', 'test_topic_spread.c', dependencies : [topic_world_dep, cmocka_dep, cc.find_library('m', required : false)]), suite : 'queue')
 topic_chaos_test = executable('test_topic_chaos', 'test_topic_chaos.c', dependencies : topic_world_dep)

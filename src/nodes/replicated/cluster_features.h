@@ -147,8 +147,8 @@ enum {
     /* Under Raft, a client's units may depend on an earlier batch (STEP_AFTER), and a unit may release a lock. */
     FEATURE_OVERLAPPING_BATCHES = 12,
     FEATURE_SERVED_NOTICE = 12, /* PBFT peers understand SERVED (foreign_waiters.h). */
-    /* A message without a key that is given back counts as overtaken even if messages with keys follow it. */
-    FEATURE_KEYLESS_RETURNS = 12,
+    /* A message that is given back counts as overtaken even if its claim had messages with keys, or skipped some. */
+    FEATURE_ORDERED_RETURNS = 12,
     CLUSTER_VERSION_NEWEST = 12,
 };
 

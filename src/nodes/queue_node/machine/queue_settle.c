@@ -50,13 +50,20 @@ static bool is_overtaken(const struct queue_sm *sm, struct pend *r)
     if (sm->cluster_version < FEATURE_SIZED_CLAIMS || !r->pos->part->is_upgraded || r->deliveries != 1 || r->key != 0) {
         return false;
     }
-    /* A message with an ORDERED key is never counted, so it does not show whether a later one has been delivered. */
+    /* If the claim's next message is uncounted, nothing after that one has been delivered. This does not hold for a
+     * message with an ORDERED key, which is never counted, and it says nothing about those that the claim skipped. */
     struct pend *next = pend_next(r);
-    while (sm->cluster_version >= FEATURE_KEYLESS_RETURNS && is_back_behind(sm, r, next) && next->key != 0) {
+    bool has_skipped = false;
+    while (sm->cluster_version >= FEATURE_ORDERED_RETURNS && is_back_behind(sm, r, next)) {
+        has_skipped |= next->offset != r->offset + 1;
+        if (next->key == 0 && !has_skipped) {
+            break;
+        }
         r = next;
         next = pend_next(r);
     }
-    return !is_back_behind(sm, r, next) && stream_id_cmp(r->id, r->pos->last_id) < 0;
+    bool may_have_delivered_skipped = has_skipped && r->delivery != r->pos->part->deliveries;
+    return may_have_delivered_skipped || (!is_back_behind(sm, r, next) && stream_id_cmp(r->id, r->pos->last_id) < 0);
 }
 
 static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it)
