@@ -67,8 +67,9 @@ bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t vers
     if (version > g->cluster_version) {
         g->cluster_version = version;
         group_set_version(g->machine, version, time_ms);
-        /* Every group's leader follows the cluster's version, so this also makes up for a lost version report. */
-        cluster_version_raise(n, version);
+        if (g->id == 0) {
+            cluster_version_raise(n, version);
+        }
     }
     return true;
 }

@@ -28,7 +28,7 @@ uint32_t cluster_version_of(const struct node *n, const struct node_group *g);
 bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms);
 
 /* Raises this node's record of the cluster version, stores it and announces it to all peers. The version comes from
- * group 0's entries or state, or from a peer. A lower version changes nothing. */
+ * any group's entries, from group 0's state, or from a peer. A lower version changes nothing. */
 void cluster_version_raise(struct node *n, uint32_t version);
 
 /* Logs `why` and ends the process, because this program is too old for the data on its disk or in its cluster. */
