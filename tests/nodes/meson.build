@@ -73,7 +73,7 @@ test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link
 test('read_order', executable('test_read_order', 'test_read_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('overlapping_batches', executable('test_overlapping_batches', 'test_overlapping_batches.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('lease_reads', executable('test_lease_reads', 'test_lease_reads.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), args : files('../transcripts/engine/commands.txt'), suite : ['nodes', 'slow'])
+test('unlogged_writes', executable('test_unlogged_writes', 'test_unlogged_writes.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), args : files('../transcripts/engine/commands.txt'), suite : 'nodes', timeout : 120, env : unfilled)
 test('old_copy', executable('test_old_copy', 'test_old_copy.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('replaced_disk', executable('test_replaced_disk', 'test_replaced_disk.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)
 test('link_health', executable('test_link_health', 'test_link_health.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 120)

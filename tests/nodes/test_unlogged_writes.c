@@ -355,7 +355,8 @@ static void test_a_poll_makes_no_room_outside_the_log(void **state)
         four_pause(f, n, false);
     }
     assert_replicas_agree();
-    assert_non_null(strstr(four_take(f, leader, 0), "-OOM"));
+    assert_int_equal(previous_values(), 0);
+    assert_int_equal(four_take(f, leader, 0)[0], '*'); /* A small write may cross the limit. */
     four_stop(f);
 }
 

@@ -105,7 +105,7 @@ static void every_command_that_writes_or_waits_is_sent(void **state)
     (void)state;
     static const enum sim_work WORKLOADS[] = {SIM_WORK_REPLIES,      SIM_WORK_LOCKS,   SIM_WORK_CACHE,
                                               SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS, SIM_WORK_KEYSPACE,
-                                              SIM_WORK_COLLECTIONS};
+                                              SIM_WORK_COLLECTIONS,  SIM_WORK_QUEUES};
     bool *is_sent = xcalloc(command_count(), sizeof *is_sent);
     for (uint64_t seed = 1; seed <= SEEDS_MAX && count_missing(is_sent, false) > 0; seed++) {
         for (size_t i = 0; i < sizeof WORKLOADS / sizeof WORKLOADS[0]; i++) {
