@@ -41,11 +41,14 @@ static int tear_down(void **state)
 /* Gives both messages back, and returns the count with which the first one is delivered next. */
 static uint32_t give_back_and_claim(void)
 {
+    world_begin(&w, QUEUE_OP_SETTLE);
+    queue_put_settle(&w.op, WORLD_TOPIC, SLICE_LIT("g"), 2);
     for (uint32_t i = 2; i-- > 0;) {
         struct settle_item item = {.kind = SETTLE_NACK, .mode = NACK_SILENT, .reason = SETTLE_UNSEEN};
         item.receipt = claimed[i];
-        assert_int_equal(world_settle(&w, "g", &item), SETTLE_OK);
+        queue_put_settle_item(&w.op, &item);
     }
+    world_apply(&w);
     assert_int_equal(world_claim(&w, "g", "c", 0, 1, 1), 1);
     assert_int_equal(w.got[0].receipt.offset, 0);
     return w.got[0].deliveries;

@@ -44,29 +44,47 @@ static bool is_back_behind(const struct queue_sm *sm, const struct pend *r, cons
            next->deliveries == 0 && next->ready_ms == sm->time_ms;
 }
 
-/* Returns true if a first delivery could not be repeated in order, because a later message has been delivered. */
-static bool is_overtaken(const struct queue_sm *sm, struct pend *r)
+/* The deliveries that an operation has given back in an unbroken row, from their partition's newest one down. */
+struct returned_row {
+    const struct partition *part;
+    uint64_t oldest;
+};
+
+/* Adds a delivery to the row if it belongs there. It then returns true: no later delivery has reached any client. */
+static bool extend_row(struct returned_row *row, const struct pend *r)
 {
+    const struct partition *p = r->pos->part;
+    bool belongs = r->delivery == p->deliveries || (row->part == p && row->oldest == r->delivery + 1);
+    if (belongs) {
+        *row = (struct returned_row){p, r->delivery};
+    }
+    return belongs;
+}
+
+/* Returns true if a first delivery could not be repeated in order, because a later message may have been delivered. */
+static bool is_overtaken(const struct queue_sm *sm, struct pend *r, struct returned_row *row)
+{
+    bool is_newest = extend_row(row, r);
     if (sm->cluster_version < FEATURE_SIZED_CLAIMS || !r->pos->part->is_upgraded || r->deliveries != 1 || r->key != 0) {
         return false;
     }
     /* If the claim's next message is uncounted, nothing after that one has been delivered. This does not hold for a
-     * message with an ORDERED key, which is never counted, and it says nothing about those that the claim skipped. */
+     * message with an ORDERED key, which is never counted. */
     struct pend *next = pend_next(r);
-    bool has_skipped = false;
     while (sm->cluster_version >= FEATURE_ORDERED_RETURNS && is_back_behind(sm, r, next)) {
-        has_skipped |= next->offset != r->offset + 1;
-        if (next->key == 0 && !has_skipped) {
+        if (next->offset != r->offset + 1 && !is_newest) {
+            return true; /* The claim has skipped messages, and a later delivery may have been one of them. */
+        }
+        if (next->key == 0) {
             break;
         }
         r = next;
         next = pend_next(r);
     }
-    bool may_have_delivered_skipped = has_skipped && r->delivery != r->pos->part->deliveries;
-    return may_have_delivered_skipped || (!is_back_behind(sm, r, next) && stream_id_cmp(r->id, r->pos->last_id) < 0);
+    return !is_back_behind(sm, r, next) && stream_id_cmp(r->id, r->pos->last_id) < 0;
 }
 
-static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it)
+static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it, struct returned_row *row)
 {
     sm->stats.nacked++;
     queue_event(sm, QUEUE_EV_NACKED, r->pos->part->topic, r->pos);
@@ -81,7 +99,7 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     } else {
         bool at_once = it->delay_ms == SETTLE_DELAY_DEFAULT || it->delay_ms == 0;
         queue_snap_pend(sm, r);
-        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r);
+        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r, row);
         r->was_overtaken |= stays_counted;
         r->ending = stays_counted && sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ENDING_RETURNED : r->ending;
         r->deliveries -= r->deliveries > 0 && !stays_counted;
@@ -140,7 +158,8 @@ const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *
     return r != NULL && (it->kind == SETTLE_ACK || r->state == PEND_IN_FLIGHT) ? r : NULL;
 }
 
-static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it)
+static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it,
+                                     struct returned_row *row)
 {
     struct partition *p = topic_part(t, it->receipt.partition);
     struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
@@ -163,7 +182,7 @@ static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t,
             pend_done(sm, r);
         }
     } else if (it->kind == SETTLE_NACK) {
-        nack(sm, r, it);
+        nack(sm, r, it, row);
     } else {
         extend(sm, r, it->delay_ms);
     }
@@ -188,11 +207,12 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct buf *out = queue_reply(sm, QUEUE_DONE);
+    struct returned_row row = {0};
     buf_put_u32(out, s.n);
     for (uint32_t i = 0; i < s.n; i++) {
         queue_get_settle_item(&again, sm->cluster_version, &it);
         bool skip = MUTANT("S52") && i + 1 < s.n;
-        buf_put_u8(out, skip ? SETTLE_OK : (uint8_t)settle_one(sm, t, s.group, &it));
+        buf_put_u8(out, skip ? SETTLE_OK : (uint8_t)settle_one(sm, t, s.group, &it, &row));
     }
 }
 
