@@ -206,14 +206,16 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         resp_simple(reply, "OK");
         return QUERY_DONE;
     }
+    if (cluster_version_of(n, g) < engine_first_version(n)) {
+        reads_retry_later(n, rd); /* The sender has learned the cluster version before this node. */
+        return QUERY_LATER;
+    }
     if (!batch_decode_head(batch_operation(buf_slice(&rd->query)), &b) ||
         !batch_units_are_valid(&b, version_limits(cluster_version_of(n, g)))) {
         return QUERY_UNKNOWN;
     }
-    /* Reads that are over this turn's budget wait, like entries. So do those of a peer that has learned of the engine's
-     * cluster version before this node. */
-    if (bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) || streams_await_adoption(g) ||
-        cluster_version_of(n, g) < engine_first_version(n)) {
+    /* Reads that are over this turn's budget wait, like entries. */
+    if (bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) || streams_await_adoption(g)) {
         reads_retry_later(n, rd);
         return QUERY_LATER;
     }

@@ -158,7 +158,7 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
         !processors_admit_entry(n, g, previous_version, e->index)) {
         return false;
     }
-    if (version > previous_version) {
+    if (version > n->cluster_version) {
         /* Every group's leader follows the cluster's version, so this makes up for a lost version report. */
         cluster_version_raise(n, version);
     }
