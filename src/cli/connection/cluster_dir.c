@@ -58,6 +58,14 @@ static bool is_set(const char *variable)
     return value != NULL && value[0] != '\0' && strstr(value, "://") == NULL;
 }
 
+/* Returns true if the environment has this setting of a server, with or without its prefix. */
+static bool has_setting(const char *name)
+{
+    char prefixed[64];
+    snprintf(prefixed, sizeof prefixed, "SYNAXIS_%s", name);
+    return is_set(prefixed) || is_set(name);
+}
+
 int cluster_dir_select(const struct cli *c, const char *nodes)
 {
     bool is_named = is_set("SYNAXIS_CLUSTER_DIR");
@@ -65,7 +73,7 @@ int cluster_dir_select(const struct cli *c, const char *nodes)
     char path[KEY_PATH_BYTES];
     key_path(dir, MACHINES_FILE, "", path);
     buf_clear(&selected.nodes);
-    bool names_a_server = is_set("SYNAXIS_CONFIG") || is_set("SYNAXIS_RESP_PORT") || is_set("RESP_PORT");
+    bool names_a_server = is_set("SYNAXIS_CONFIG") || has_setting("NODE_HOST") || has_setting("RESP_PORT");
     if (names_a_server || (!is_named && access(path, R_OK) != 0)) {
         return CLI_OK;
     }
@@ -93,8 +101,7 @@ const char *cluster_dir_nodes(void)
 
 const char *cluster_dir_setting(const char *name)
 {
-    const char *path = strcmp(name, "TLS_CA") == 0             ? selected.ca
-                       : strcmp(name, "REQUIREPASS_FILE") == 0 ? selected.password
-                                                               : NULL;
+    bool is_password = strcmp(name, "REQUIREPASS_FILE") == 0 && !has_setting("REQUIREPASS");
+    const char *path = strcmp(name, "TLS_CA") == 0 ? selected.ca : is_password ? selected.password : NULL;
     return selected.nodes.len > 0 ? path : NULL;
 }

@@ -10,8 +10,8 @@
 int cluster_dir_select(const struct cli *c, const char *nodes);
 /* Returns the addresses of the nodes, separated by commas, or NULL if the directory does not apply. */
 const char *cluster_dir_nodes(void);
-/* Returns the directory's file for the setting TLS_CA or REQUIREPASS_FILE. Returns NULL for other settings, and if the
- * directory does not apply. */
+/* Returns the directory's file for the setting TLS_CA or REQUIREPASS_FILE. Returns NULL for other settings, if the
+ * directory does not apply, and if the variable REQUIREPASS replaces its password. */
 const char *cluster_dir_setting(const char *name);
 
 #endif

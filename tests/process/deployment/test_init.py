@@ -233,6 +233,10 @@ def test_commands_and_a_gateway_reach_the_installed_cluster() -> None:
         assert 'NOAUTH' in s.run(*gateway[:-1], f'{host},127.0.0.1:{port}', '--cacert', s.dir / 'tls/ca.crt', code=1).stderr
         assert 'WRONGPASS' in s.run('synaxis', 'cache', 'get', 'price', code=1, SYNAXIS_PASSWORD='wrong').stderr
         assert 'NOAUTH' in s.run('synaxis', 'cache', 'get', 'price', code=1, RESP_PORT=port).stderr
+        assert 'WRONGPASS' in s.run('synaxis', 'cache', 'get', 'price', code=1, REQUIREPASS='wrong').stderr
+        # NODE_HOST names another server, so the directory is not even read.
+        assert 'machines' not in s.run('synaxis', 'cache', 'get', 'price', '--nodes', f'127.0.0.1:{port}', code=1,
+                                       SYNAXIS_CLUSTER_DIR=str(s.base), NODE_HOST='127.0.0.1').stderr
         assert 'machines' in s.run('synaxis', 'status', code=2, SYNAXIS_CLUSTER_DIR=str(s.base)).stderr
         s.on('n1', 'backup', 'all.backup')
         s.on('n1', 'import', 'all.backup', '--source-db', '0', '--db', '9')
