@@ -189,10 +189,17 @@ static node_id_t route_guess(struct node *n, struct node_group *g, struct reques
 
 /* Returns true if a write that an overloaded leader has refused is tried again. The second half of its timeout is left
  * for the commit, so that lasting overload gives BUSY and not an unknown outcome. A request that may block, such as a
- * lock request with WAIT, is refused at once, because its timeout may be unlimited. */
+ * lock request with WAIT, is refused at once, because its timeout may be unlimited. So is a write of a chain, if the
+ * leader may be too old to hold back the writes behind it. */
 static bool waits_for_room(const struct node *n, const struct request *r)
 {
-    return !r->waits && n->now_ms - r->began_ms < n->opt.request_timeout_ms / 2;
+    bool keeps_order = r->chain == CHAIN_NONE || n->cluster_version >= FEATURE_WRITE_CHAINS;
+    return keeps_order && !r->waits && n->now_ms - r->began_ms < n->opt.request_timeout_ms / 2;
+}
+
+bool route_is_busy(const struct node *n, const struct node_group *g, uint8_t chain)
+{
+    return chain != CHAIN_NONE && n->now_ms < g->busy_until_ms && g->busy_chains >> chain & 1;
 }
 
 /* The leader cannot take it now. "Nothing was done" is an answer only when no earlier attempt may still be done. */
@@ -216,7 +223,7 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
         request_fail(n, r, REPLY_REFUSED, "FULL", (const char *)text.ptr);
         buf_fini(&text);
     } else {
-        request_fail(n, r, REPLY_REFUSED, "BUSY", "too many bytes wait for the leader's disk: nothing was done, retry later");
+        request_fail(n, r, REPLY_REFUSED, "BUSY", ROUTE_BUSY_TEXT);
     }
 }
 
@@ -396,7 +403,7 @@ void route_leader_changed(struct node *n, struct node_group *g)
     if (!group_leads(g) && g->leader == 0 && group_leader_hint(n, g) == 0) {
         return;
     }
-    g->held_chains = 0;
+    g->held_chains = g->busy_chains = 0;
     write_order_resend(n, g, false, route_again);
 }
 
@@ -538,8 +545,9 @@ void request_refused(struct node *n, uint64_t seq, enum forward_status status, n
     r->uncertain -= r->uncertain > 0 && r->kind == REQUEST_WRITE;
     /* An overloaded leader says BUSY to the first write of a chain, and NOT_READY to those behind it. */
     if (status == FORWARD_BUSY) {
+        g->busy_chains = (uint8_t)((n->now_ms < g->busy_until_ms ? g->busy_chains : 0) | 1u << r->chain);
         g->busy_until_ms = n->now_ms + n->opt.request_timeout_ms / 2;
-    } else if (status == FORWARD_NOT_READY && r->chain != CHAIN_NONE && !r->waits && n->now_ms < g->busy_until_ms) {
+    } else if (status == FORWARD_NOT_READY && !r->waits && route_is_busy(n, g, r->chain)) {
         status = FORWARD_BUSY;
     }
     switch (status) {

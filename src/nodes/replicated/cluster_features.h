@@ -95,6 +95,7 @@ enum {
     FEATURE_STREAM_CURSORS = 10, /* An XREAD that the engine hands back has a cursor for each stream. */
     /* Members admit gateways, and the engine keeps the replies for a quiet node longer than those for busy ones. */
     FEATURE_GATEWAYS = 10,
+    FEATURE_WRITE_CHAINS = 10, /* Every leader refuses the writes behind one that it has refused (write_order.h). */
     /* Consumer groups share the records of delayed messages, ORDERED keys have digests, a last redelivery is made
      * alone, and QUEUE_OP_CONTROL and QUEUE_OP_MEMORY exist. */
     FEATURE_QUEUE_CONTROL = 10,

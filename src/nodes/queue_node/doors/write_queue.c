@@ -4,6 +4,7 @@
 
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/queue_node/machine/reply_rows.h"
+#include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/hash.h"
 #include "utils/prefetch.h"
@@ -342,6 +343,9 @@ static bool give_up(struct node *n, struct queued_write *w)
         resp_error(
             &error, "LOADING",
             "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
+    } else if (t->state == TOPIC_KNOWN && t->id == w->topic_id &&
+               route_is_busy(n, &n->groups[group_of(w)], w->queue->settles ? CHAIN_SETTLE : CHAIN_PUBLISH)) {
+        resp_error(&error, "BUSY", ROUTE_BUSY_TEXT);
     } else {
         route_no_leader(n, &error);
     }
