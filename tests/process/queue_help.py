@@ -26,8 +26,8 @@ def message(raw):
 
 def spread(say):
     """Returns the options with which QUEUE.CREATE spreads a topic over the Raft groups. Older clusters need none."""
-    version = int(re.search(r'cluster_version:(\d+)', retry(say, 'INFO', 'server'))[1])
-    return ('SPREAD',) if version >= 12 else ()
+    version = re.search(r'cluster_version:(\d+)', retry(say, 'INFO', 'server'))  # The first release reports none.
+    return ('SPREAD',) if version and int(version[1]) >= 12 else ()
 
 
 def publish(client, topic, payload, *options):

@@ -179,6 +179,7 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
         change_leaders(raft)
         with gateway.client() as client:
             retry(client.cmd, 'GET', 'k')
+            wait_for("the gateway's connection to be scraped", lambda: any(prometheus.now('synaxis_gateway_connections').values()))
         for nodes in (raft.nodes, pbft.all):
             use_cache(nodes)
             use_locks(nodes)
