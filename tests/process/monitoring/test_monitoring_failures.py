@@ -4,12 +4,14 @@ The cluster under test shares its Prometheus with a healthy one. They differ onl
 mention Synaxis. The rules lose their `for` clauses here; the promtool tests in docker/monitoring/rules check those.
 """
 import contextlib
+import functools
 import json
 import math
 import os
 import re
 import shutil
 import signal
+import sys
 import tempfile
 import threading
 import time
@@ -58,10 +60,17 @@ def display(panel, value):
     return f'{value:g}', [step['color'] for step in steps if step['value'] is None or value >= step['value']][-1]
 
 
+@functools.cache
+def console_queries():
+    """Returns the console's own query for each tile, by dashboard and title."""
+    module = run(sys.executable, os.path.join(ROOT, 'tools', 'codegen', 'console_boards.py'), '/dev/stdout')
+    boards = json.loads(module[module.index('['):module.rindex(';')])
+    return {(board['name'], panel['title']): panel['queries'][0][0]
+            for board in boards for panel in board['panels'] if panel.get('kind') == 'stat'}
+
+
 def console_values(nodes, queries):
     """Returns the values that the console's evaluator gives for each query, from the metrics of the running nodes."""
-    # The console sees only members, so its queries lack the clause that leaves out gateways.
-    queries = [re.sub(r' unless on \([^)]*\) \(synaxis_is_gateway[^)]*\)', '', query) for query in queries]
     view = {'nodes': []}
     for node in filter(lambda node: node.alive(), nodes):
         text = re.sub(r'node_id="\w+",?', '', node.request('GET', '/metrics')[1]).replace('{}', '')
@@ -129,7 +138,7 @@ class Monitor:
         if not shutil.which('node') or not any(node.alive() for node in self.nodes):
             return []
         shown = self.tiles()
-        found = console_values(self.nodes, [as_grafana(panel['targets'][0]['expr']) for _, panel in self.panels])
+        found = console_values(self.nodes, [console_queries()[board, panel['title']] for board, panel in self.panels])
         wrong = []
         for (board, panel), values in zip(self.panels, found):
             title, console = panel['title'], display(panel, values[0] if values else None)
