@@ -212,7 +212,7 @@ def test_large_values_through_a_node_without_a_replica():
 
 
 def test_large_values_are_in_a_backup():
-    needs_one_program('it cannot open what this binary restores', since=11)
+    needs_one_program('it cannot open what this binary restores', since=12)
     needs_raft('a backup of it is another test')
     with Cluster(3, env=PATIENT) as cluster, Cluster(3, env=CALM, start=False) as other:
         wait_raised(cluster)
