@@ -7,6 +7,7 @@
 #include "nodes/queue_node/machine/queue_retained.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
+#include "utils/compare.h"
 
 enum {
     OP_REWRITES = 160,                   /* It differs from every queue_op_kind, and from the steps of adoption. */
@@ -82,7 +83,10 @@ static void write_if_needed(struct node *n, const struct node_group *g)
  * fit, because it is what frees the emptied file. */
 static uint64_t spare_bytes(const struct node *n, const struct node_group *g)
 {
-    uint64_t reserve = LOG_RESERVE_BYTES + n->disk.reserve;
+    /* A node with smaller files than usual is meant for a smaller disk, of which the log needs less. */
+    uint64_t file_bytes =
+        n->opt.queue_file_bytes > 0 ? max_u64(n->opt.queue_file_bytes, n->disk.segment) : LOG_RESERVE_BYTES;
+    uint64_t reserve = min_u64(LOG_RESERVE_BYTES, 2 * file_bytes) + n->disk.reserve;
     for (const struct node_group *other = n->groups; other < n->groups + n->opt.groups; other++) {
         bool precedes = other < g || !queue_log_is_emptying(queue_machine(g)->log);
         if (precedes && queue_machine(other) != NULL && queue_log_is_emptying(queue_machine(other)->log)) {
