@@ -295,11 +295,25 @@ static void test_only_the_disk_can_be_overdrawn(void **state)
     }
 }
 
-/* Locks count against a disk quota, but no level of the disk refuses them. They can thus use up an overdraft. */
+enum { WORKER = 1 }; /* a connection */
+
+static void log_in_worker(struct four *f)
+{
+    assert_reply(four_ask(f, HONEST, 0, "ACL SETUSER w on nopass worker ~* +@all"), NULL);
+    assert_reply(four_ask(f, HONEST, 0, "RPUSH work a b c d"), NULL);
+    assert_reply(four_ask(f, HONEST, WORKER, "AUTH w any"), NULL);
+}
+
+/* Locks count against a disk quota, but no level of the disk refuses them. They can thus use up an overdraft. A worker
+ * gets jobs only during its first half. */
 static void check_disk_levels(struct four *f, enum tenant_level after_half, enum tenant_level after_all)
 {
     enum { META_BYTES = 1000, OVERDRAFT_BYTES = 1024 * 1024, MARGIN_BYTES = 64 * 1024 };
     const struct tenant_usage *usage = &four_node(f, HONEST)->tenants.of[RESOURCE_DISK][0];
+    bool has_worker = after_half == LEVEL_HALF_DRAWN;
+    if (has_worker) {
+        log_in_worker(f);
+    }
     assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1"), NULL);
     four_run(f, 500);
     const struct {
@@ -324,6 +338,10 @@ static void check_disk_levels(struct four *f, enum tenant_level after_half, enum
         four_run(f, 300);
         for (int n = 0; n < FOUR; n++) {
             assert_int_equal(recorded_levels(group_at(f, n))->disk[0], steps[step].level);
+        }
+        if (has_worker) {
+            const char *expected = steps[step].level == LEVEL_FULL ? "$1\r\na\r\n" : "$-1\r\n";
+            assert_string_equal(four_ask(f, HONEST, WORKER, "LPOP work"), expected);
         }
     }
     assert_write(f, HONEST, RESOURCE_DISK, "-FULL");
