@@ -64,8 +64,8 @@ struct node_group {
     struct list pending[2];
     struct list chained;     /* Those that must stay in order, by sequence number (routing/write_order.h). */
     uint8_t held_chains;     /* A bit for each chain that waits for a parked write (routing/write_order.h). */
-    uint8_t busy_chains;     /* A bit for each chain to which the leader has said BUSY. It holds until busy_until_ms. */
-    uint64_t busy_until_ms;
+    uint8_t busy_chains;     /* A bit for each chain to which the leader has recently said BUSY. */
+    uint64_t busy_until_ms;  /* The time at which busy_chains expires. */
     uint64_t awake_until_ms; /* The leader does not let the group quiesce before this time. */
 
     /* The replica's role as last observed. Comparing it with the current role reveals changes. */
