@@ -234,9 +234,7 @@ def test_commands_and_a_gateway_reach_the_installed_cluster() -> None:
         assert 'WRONGPASS' in s.run('synaxis', 'cache', 'get', 'price', code=1, SYNAXIS_PASSWORD='wrong').stderr
         assert 'NOAUTH' in s.run('synaxis', 'cache', 'get', 'price', code=1, RESP_PORT=port).stderr
         assert 'WRONGPASS' in s.run('synaxis', 'cache', 'get', 'price', code=1, REQUIREPASS='wrong').stderr
-        # NODE_HOST names another server, so the directory is not even read.
-        assert 'machines' not in s.run('synaxis', 'cache', 'get', 'price', '--nodes', f'127.0.0.1:{port}', code=1,
-                                       SYNAXIS_CLUSTER_DIR=str(s.base), NODE_HOST='127.0.0.1').stderr
+        assert s.run('synaxis', 'cache', 'get', 'price', NODE_HOST='127.0.0.1').stdout.strip() == '10'
         assert 'machines' in s.run('synaxis', 'status', code=2, SYNAXIS_CLUSTER_DIR=str(s.base)).stderr
         s.on('n1', 'backup', 'all.backup')
         s.on('n1', 'import', 'all.backup', '--source-db', '0', '--db', '9')
