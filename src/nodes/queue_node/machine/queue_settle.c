@@ -44,27 +44,27 @@ static bool is_back_behind(const struct queue_sm *sm, const struct pend *r, cons
            next->deliveries == 0 && next->ready_ms == sm->time_ms;
 }
 
-/* The deliveries that an operation has given back in an unbroken row, from their partition's newest one down. */
-struct returned_row {
+/* The range of consecutive deliveries that an operation has given back. It ends with the partition's newest one. */
+struct returned_range {
     const struct partition *part;
     uint64_t oldest;
 };
 
-/* Adds a delivery to the row if it belongs there. It then returns true: no later delivery has reached any client. */
-static bool extend_row(struct returned_row *row, const struct pend *r)
+/* Adds a delivery to the range and returns true if every later delivery of its partition has been given back. */
+static bool extend_range(struct returned_range *range, const struct pend *r)
 {
     const struct partition *p = r->pos->part;
-    bool belongs = r->delivery == p->deliveries || (row->part == p && row->oldest == r->delivery + 1);
+    bool belongs = r->delivery == p->deliveries || (range->part == p && range->oldest == r->delivery + 1);
     if (belongs) {
-        *row = (struct returned_row){p, r->delivery};
+        *range = (struct returned_range){p, r->delivery};
     }
     return belongs;
 }
 
 /* Returns true if a first delivery could not be repeated in order, because a later message may have been delivered. */
-static bool is_overtaken(const struct queue_sm *sm, struct pend *r, struct returned_row *row)
+static bool is_overtaken(const struct queue_sm *sm, struct pend *r, struct returned_range *range)
 {
-    bool is_newest = extend_row(row, r);
+    bool is_newest = extend_range(range, r);
     if (sm->cluster_version < FEATURE_SIZED_CLAIMS || !r->pos->part->is_upgraded || r->deliveries != 1 || r->key != 0) {
         return false;
     }
@@ -84,7 +84,7 @@ static bool is_overtaken(const struct queue_sm *sm, struct pend *r, struct retur
     return !is_back_behind(sm, r, next) && stream_id_cmp(r->id, r->pos->last_id) < 0;
 }
 
-static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it, struct returned_row *row)
+static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *it, struct returned_range *range)
 {
     sm->stats.nacked++;
     queue_event(sm, QUEUE_EV_NACKED, r->pos->part->topic, r->pos);
@@ -99,7 +99,7 @@ static void nack(struct queue_sm *sm, struct pend *r, const struct settle_item *
     } else {
         bool at_once = it->delay_ms == SETTLE_DELAY_DEFAULT || it->delay_ms == 0;
         queue_snap_pend(sm, r);
-        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r, row);
+        bool stays_counted = slice_eq(it->reason, SETTLE_UNSEEN) && is_overtaken(sm, r, range);
         r->was_overtaken |= stays_counted;
         r->ending = stays_counted && sm->cluster_version >= FEATURE_DELIVERY_ENDINGS ? ENDING_RETURNED : r->ending;
         r->deliveries -= r->deliveries > 0 && !stays_counted;
@@ -159,7 +159,7 @@ const struct pend *queue_settles(const struct queue_sm *sm, const struct topic *
 }
 
 static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t, slice_t group, const struct settle_item *it,
-                                     struct returned_row *row)
+                                     struct returned_range *range)
 {
     struct partition *p = topic_part(t, it->receipt.partition);
     struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
@@ -182,7 +182,7 @@ static enum settle_status settle_one(struct queue_sm *sm, const struct topic *t,
             pend_done(sm, r);
         }
     } else if (it->kind == SETTLE_NACK) {
-        nack(sm, r, it, row);
+        nack(sm, r, it, range);
     } else {
         extend(sm, r, it->delay_ms);
     }
@@ -207,12 +207,12 @@ void queue_op_settle(struct queue_sm *sm, struct reader *r)
         return;
     }
     struct buf *out = queue_reply(sm, QUEUE_DONE);
-    struct returned_row row = {0};
+    struct returned_range range = {0};
     buf_put_u32(out, s.n);
     for (uint32_t i = 0; i < s.n; i++) {
         queue_get_settle_item(&again, sm->cluster_version, &it);
         bool skip = MUTANT("S52") && i + 1 < s.n;
-        buf_put_u8(out, skip ? SETTLE_OK : (uint8_t)settle_one(sm, t, s.group, &it, &row));
+        buf_put_u8(out, skip ? SETTLE_OK : (uint8_t)settle_one(sm, t, s.group, &it, &range));
     }
 }
 
