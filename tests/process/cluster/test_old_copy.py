@@ -3,7 +3,7 @@ import os
 import shutil
 import signal
 
-from harness import Cluster, acquire, expect_error, needs_one_program, retry, wait_for
+from harness import Cluster, acquire, as_map, expect_error, needs_one_program, retry, wait_for
 from support.status import wait_verdict
 from traits import traits
 
@@ -30,6 +30,20 @@ def write(client, text):
         retry(client.cmd, 'SET', f'key{i}', f'{text}{i}')
 
 
+def logs_are_replicated(cluster):
+    """Returns true if each group's leader reports that all its replicas are voters, and have stored its whole log."""
+    def is_replicated(group):
+        replicas = [as_map(replica) for replica in group['replicas']]
+        return all(r['kind'] == 'voter' and (r['state'] == 'self' or r['match'] == group['last_index']) for r in replicas)
+
+    done = set()
+    for node in cluster.all:
+        with node.client() as client:
+            groups = [as_map(row) for row in client.cmd('CLUSTER.GROUPS')]
+        done |= {group['group'] for group in groups if group['role'] == 'LEADER' and is_replicated(group)}
+    return len(done) == len(groups)
+
+
 def test_a_replaced_disk_does_not_vote():
     needs_one_program('it counts the vote of any disk', since=10)
     with Cluster(3) as cluster:
@@ -38,6 +52,8 @@ def test_a_replaced_disk_does_not_vote():
         os.rename(third.data, third.data + '.volume')
         third.start()
         cluster.wait_ready()
+        # Otherwise the second node may restart with the third as a learner, and never ask for its vote.
+        wait_for('all replicas to store the promotions', lambda: logs_are_replicated(cluster))
         second.kill()
         retry(first.client(timeout=20).cmd, 'SET', 'key', 'new', words=('LOADING', 'NOQUORUM', 'UNCERTAIN'))
         first.kill()
