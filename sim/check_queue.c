@@ -356,6 +356,9 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
         x->not_before_ms = e->time_ms + (it->delay_ms == SETTLE_DELAY_DEFAULT ? 0 : it->delay_ms);
         x->retry = x->not_before_ms > e->time_ms ? RETRY_FAILED : RETRY_NONE;
     }
+    if (x->state == MODEL_DONE || x->state == MODEL_DEAD) {
+        queue_note_key_released(t, p, pos, it->receipt.offset);
+    }
 }
 
 /* Q6: accepted if and only if it is the newest delivery and its time is not over; before FEATURE_RECEIPTS under the position's generation alone. */

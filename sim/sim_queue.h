@@ -58,7 +58,7 @@ struct model_message {
 
 enum model_state { MODEL_NEW = 0, MODEL_OUT, MODEL_FREE, MODEL_DEAD, MODEL_DONE, MODEL_NOT_MINE };
 
-/* A message is RETRY_FAILED only during the entry that has failed or postponed it. */
+/* A message is RETRY_FAILED only during the entry that has failed or postponed it, or has released its key. */
 enum model_retry { RETRY_NONE, RETRY_FAILED, RETRY_WAITING, RETRY_DUE };
 
 /* A message for one consumer group. */
@@ -186,6 +186,10 @@ void queue_check_priority(struct sim *s, struct model_topic *t, uint32_t partiti
  * were published or retried before it became due, and before the others. In an ORDERED topic, exactly one message that
  * is not a retry goes before the first retry, if there is such a message. */
 void queue_check_turn(struct sim *s, struct model_topic *t, uint32_t partition, uint32_t group, uint64_t offset);
+/* Call after a settlement has finished the message at `offset`. A retry that waited for its key has no timer, so it is
+ * due at once if its backoff has ended by the time of this entry. */
+void queue_note_key_released(const struct model_topic *t, const struct model_partition *p, struct model_position *pos,
+                             uint64_t offset);
 /* Advances the retries of a Raft group after an operation that may have failed messages, or made them due. */
 void queue_note_retries(struct sim *s, uint32_t raft_group, uint32_t cluster_version, uint64_t time_ms);
 /* Applies QUEUE.PROMOTE to one message of the model. `group` is QSIM_NONE for all consumer groups. */

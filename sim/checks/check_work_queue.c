@@ -119,6 +119,17 @@ static void note_retry(struct sim *s, const struct model_partition *p, struct mo
     }
 }
 
+void queue_note_key_released(const struct model_topic *t, const struct model_partition *p, struct model_position *pos,
+                             uint64_t offset)
+{
+    for (uint64_t o = 0; t->config.ordered && p->messages[offset].key != 0 && o < p->count; o++) {
+        struct model_pend *x = model_pend(pos, o);
+        if (x->retry == RETRY_WAITING && p->messages[o].key == p->messages[offset].key) {
+            x->retry = RETRY_FAILED;
+        }
+    }
+}
+
 void queue_note_retries(struct sim *s, uint32_t raft_group, uint32_t cluster_version, uint64_t time_ms)
 {
     for (struct model_topic *t = s->queue->topics; t < s->queue->topics + QSIM_TOPICS; t++) {
