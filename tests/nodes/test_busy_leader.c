@@ -87,23 +87,25 @@ static void test_a_lasting_overload_is_named_to_writes_that_were_never_sent(void
     enum { MESSAGES = 50, MESSAGE_BYTES = 50 * 1000 };
     static char command[MESSAGE_BYTES + 100];
     (void)state;
-    struct four *f = overload(four_start_raft());
-    set_budget(f, 0);
-    assert_string_equal(four_ask(f, 0, 0, "QUEUE.CREATE other PARTITIONS 1"), "+OK\r\n");
-    assert_int_equal(four_ask(f, 1, 0, "QUEUE.INFO other")[0], '*');
-    set_budget(f, 1);
     snprintf(command, sizeof command, "*3\r\n$13\r\nQUEUE.PUBLISH\r\n$5\r\nother\r\n$%d\r\n%0*d", MESSAGE_BYTES,
              MESSAGE_BYTES, 0);
-    for (int i = 0; i < MESSAGES; i++) {
-        four_send(f, 1, 0, command);
+    for (int n = 0; n < NODES; n++) {
+        struct four *f = overload(four_start_raft());
+        set_budget(f, 0);
+        assert_string_equal(four_ask(f, 0, 0, "QUEUE.CREATE other PARTITIONS 1"), "+OK\r\n");
+        assert_int_equal(four_ask(f, n, 0, "QUEUE.INFO other")[0], '*');
+        set_budget(f, 1);
+        for (int i = 0; i < MESSAGES; i++) {
+            four_send(f, n, 0, command);
+        }
+        four_run(f, 2 * four_node(f, n)->opt.request_timeout_ms);
+        int refused = 0;
+        for (const char *at = four_take(f, n, 0); (at = strstr(at, "-BUSY too many bytes wait")) != NULL; at++) {
+            refused++;
+        }
+        assert_int_equal(refused, MESSAGES);
+        four_stop(f);
     }
-    four_run(f, 2 * four_node(f, 1)->opt.request_timeout_ms);
-    int refused = 0;
-    for (const char *at = four_take(f, 1, 0); (at = strstr(at, "-BUSY too many bytes wait")) != NULL; at++) {
-        refused++;
-    }
-    assert_int_equal(refused, MESSAGES);
-    four_stop(f);
 }
 
 static void stay_before_write_chains(int n, struct node_options *options)
@@ -123,6 +125,19 @@ static void test_a_publish_does_not_wait_at_an_older_cluster_version(void **stat
     four_stop(f);
 }
 
+/* The refused publish is not resent there, so the leader still holds back the next one until that is resent. */
+static void test_a_refusal_does_not_outlast_the_overload_at_an_older_cluster_version(void **state)
+{
+    (void)state;
+    for (int n = 0; n < NODES; n++) {
+        struct four *f = overload(four_start_raft_with(stay_before_write_chains));
+        assert_non_null(strstr(four_ask(f, n, 0, "QUEUE.PUBLISH q a"), "-BUSY too many bytes wait"));
+        set_budget(f, 0);
+        assert_string_equal(four_ask(f, n, 0, "QUEUE.PUBLISH q b"), "$5\r\nq:0:4\r\n");
+        four_stop(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -131,6 +146,7 @@ int main(void)
         cmocka_unit_test(test_a_lasting_overload_refuses_a_whole_burst_in_one_round),
         cmocka_unit_test(test_a_lasting_overload_is_named_to_writes_that_were_never_sent),
         cmocka_unit_test(test_a_publish_does_not_wait_at_an_older_cluster_version),
+        cmocka_unit_test(test_a_refusal_does_not_outlast_the_overload_at_an_older_cluster_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -197,11 +197,6 @@ static bool waits_for_room(const struct node *n, const struct request *r)
     return keeps_order && !r->waits && n->now_ms - r->began_ms < n->opt.request_timeout_ms / 2;
 }
 
-bool route_is_busy(const struct node *n, const struct node_group *g, uint8_t chain)
-{
-    return chain != CHAIN_NONE && n->now_ms < g->busy_until_ms && g->busy_chains >> chain & 1;
-}
-
 /* The leader cannot take it now. "Nothing was done" is an answer only when no earlier attempt may still be done. */
 static void route_not_taken(struct node *n, struct request *r, enum forward_status why)
 {
@@ -255,6 +250,9 @@ static void route_here(struct node *n, struct node_group *g, struct request *r)
         return;
     }
     r->uncertain--;
+    if (st == FORWARD_BUSY) {
+        write_order_note_busy(n, r);
+    }
     if (st == FORWARD_FULL || st == FORWARD_SEALED || st == FORWARD_BUSY) {
         route_not_taken(n, r, st);
     } else {
@@ -545,9 +543,8 @@ void request_refused(struct node *n, uint64_t seq, enum forward_status status, n
     r->uncertain -= r->uncertain > 0 && r->kind == REQUEST_WRITE;
     /* An overloaded leader says BUSY to the first write of a chain, and NOT_READY to those behind it. */
     if (status == FORWARD_BUSY) {
-        g->busy_chains = (uint8_t)((n->now_ms < g->busy_until_ms ? g->busy_chains : 0) | 1u << r->chain);
-        g->busy_until_ms = n->now_ms + n->opt.request_timeout_ms / 2;
-    } else if (status == FORWARD_NOT_READY && !r->waits && route_is_busy(n, g, r->chain)) {
+        write_order_note_busy(n, r);
+    } else if (status == FORWARD_NOT_READY && !r->waits && write_order_is_busy(n, g, r->chain)) {
         status = FORWARD_BUSY;
     }
     switch (status) {

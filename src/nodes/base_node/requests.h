@@ -172,9 +172,6 @@ void route_timers(struct node *n);
  * wheel has its own deadline. */
 uint64_t route_deadline(const struct node *n);
 
-/* Returns true if the group's leader has recently said BUSY to a write of this chain (an enum write_chain). */
-bool route_is_busy(const struct node *n, const struct node_group *g, uint8_t chain);
-
 #define ROUTE_BUSY_TEXT "too many bytes wait for the leader's disk: nothing was done, retry later"
 
 /* Appends the error for a request that reached no leader and had no effect: NOQUORUM if too few members are linked,

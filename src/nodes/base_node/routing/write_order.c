@@ -98,6 +98,22 @@ uint8_t write_order_waiting_chains(const struct node_group *g)
     return (uint8_t)waiting;
 }
 
+void write_order_note_busy(struct node *n, const struct request *r)
+{
+    /* At an older cluster version the refused write is not resent. The next one must be, to end the refusals. */
+    if (r->chain == CHAIN_NONE || n->cluster_version < FEATURE_WRITE_CHAINS) {
+        return;
+    }
+    struct node_group *g = &n->groups[r->group];
+    g->busy_chains = (uint8_t)((n->now_ms < g->busy_until_ms ? g->busy_chains : 0) | 1u << r->chain);
+    g->busy_until_ms = n->now_ms + n->opt.request_timeout_ms / 2;
+}
+
+bool write_order_is_busy(const struct node *n, const struct node_group *g, uint8_t chain)
+{
+    return n->now_ms < g->busy_until_ms && g->busy_chains >> chain & 1;
+}
+
 static enum write_chain chain_of(const struct peer_forward *f)
 {
     return f->kind == FORWARD_WRITE ? services_write_chain(f->payload) : CHAIN_NONE;

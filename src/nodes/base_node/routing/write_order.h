@@ -28,6 +28,12 @@ bool write_order_is_retrying(const struct node *n);
 /* Returns a bit for each chain in which a parked write is followed by one that is still unanswered. */
 uint8_t write_order_waiting_chains(const struct node_group *g);
 
+/* Records that the leader, which may be this node, has refused `r` because it is overloaded. */
+void write_order_note_busy(struct node *n, const struct request *r);
+
+/* Returns true if the group's leader has recently said BUSY to a write of this chain (an enum write_chain). */
+bool write_order_is_busy(const struct node *n, const struct node_group *g, uint8_t chain);
+
 /* Returns true if the forwarded write `f` must be refused, because an earlier one was and has not been resent. */
 bool write_order_refuses(struct node *n, const struct node_peer *p, const struct peer_forward *f);
 

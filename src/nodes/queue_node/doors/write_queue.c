@@ -2,6 +2,7 @@
  * topic of one of them, and have it for a later one. */
 #include "nodes/queue_node/doors/write_queue.h"
 
+#include "nodes/base_node/routing/write_order.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/service_calls.h"
@@ -344,7 +345,7 @@ static bool give_up(struct node *n, struct queued_write *w)
             &error, "LOADING",
             "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
     } else if (t->state == TOPIC_KNOWN && t->id == w->topic_id &&
-               route_is_busy(n, &n->groups[group_of(w)], w->queue->settles ? CHAIN_SETTLE : CHAIN_PUBLISH)) {
+               write_order_is_busy(n, &n->groups[group_of(w)], w->queue->settles ? CHAIN_SETTLE : CHAIN_PUBLISH)) {
         resp_error(&error, "BUSY", ROUTE_BUSY_TEXT);
     } else {
         route_no_leader(n, &error);
