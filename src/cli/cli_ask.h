@@ -10,6 +10,8 @@
  * NULL when none has it; an empty one is not set, nor is the address of a service (tcp://...), which Kubernetes and Docker set under such names. */
 const char *cli_server_setting(const char *name);
 
+#define CLI_INSTALLED_CONFIG "/etc/synaxis/synaxis.conf"
+
 /* Reads the file that SYNAXIS_CONFIG names, or that of the installed service, unless the environment says where the server is. For a command that goes to the
  * server on this machine: another one's password and certificates are others. */
 void cli_config_read(void);

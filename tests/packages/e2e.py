@@ -225,6 +225,8 @@ def check_security(machines):
         assert machine.run('ls /etc/synaxis/tls/*.key') == f'/etc/synaxis/tls/{machine.name}.key'
         read_by_others = f'setpriv --reuid nobody --clear-groups cat /etc/synaxis/password /etc/synaxis/synaxis.conf /etc/synaxis/tls/{machine.name}.key'
         assert machine.says(read_by_others)[1].count('denied') == 3
+        # NODE_HOST must not send a user who cannot read the node's settings to the ports of ./run, without TLS.
+        machine.run('SYNAXIS_PASSWORD=$(cat /etc/synaxis/password) NODE_HOST=n1 setpriv --reuid nobody --clear-groups synaxis lock list')
 
 
 def use_all(lab, folder):

@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define INSTALLED "/etc/synaxis/synaxis.conf"
 enum { FILE_BYTES_MAX = 1024 * 1024 };
 
 static struct {
@@ -58,7 +57,8 @@ static void load(struct config *out, const char *flag, const char *path, bool ag
 
 void cli_config_read(void)
 {
-    const char *named = getenv("SYNAXIS_CONFIG"), *path = named != NULL && named[0] != '\0' ? named : INSTALLED;
+    const char *named = getenv("SYNAXIS_CONFIG");
+    const char *path = named != NULL && named[0] != '\0' ? named : CLI_INSTALLED_CONFIG;
     if (installed.read || cli_server_setting("RESP_PORT") != NULL || access(path, R_OK) != 0) {
         return;
     }

@@ -73,8 +73,10 @@ int cluster_dir_select(const struct cli *c, const char *nodes)
     char path[KEY_PATH_BYTES];
     key_path(dir, MACHINES_FILE, "", path);
     buf_clear(&selected.nodes);
-    /* NODE_HOST replaces only the host of this machine's node, so a named directory or node takes precedence. */
-    bool names_a_host = !is_named && nodes == NULL && has_setting("NODE_HOST");
+    /* NODE_HOST replaces only the host in the settings of this machine's node. It has no effect for a user who cannot
+     * read those, and a named directory or node takes precedence. */
+    bool names_a_host =
+        !is_named && nodes == NULL && has_setting("NODE_HOST") && access(CLI_INSTALLED_CONFIG, R_OK) == 0;
     bool names_a_server = names_a_host || is_set("SYNAXIS_CONFIG") || has_setting("RESP_PORT");
     if (names_a_server || (!is_named && access(path, R_OK) != 0)) {
         return CLI_OK;
