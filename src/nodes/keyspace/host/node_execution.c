@@ -18,8 +18,8 @@ static struct execution *open_stateless(struct node_execution *e, struct node *n
                                            .report = &e->report,
                                            .caches = &n->caches,
                                            .hash_key = n->hash_key},
-                                 .hints = {n, g},
-                                 .report = {n, g}};
+                                 .hints = {.n = n, .g = g},
+                                 .report = {.n = n, .g = g}};
     return &e->x;
 }
 
