@@ -23,9 +23,18 @@ def test_keyboard_alone():
     browse('keyboard.mjs')
 
 
+class SettledCluster(Cluster):
+    """A cluster whose groups have their preferred leaders, and so hold no further elections."""
+
+    def start(self):
+        super().start()
+        self.settle_leaders()
+        return self
+
+
 def test_the_protocol_step_by_step():
-    """The script counts events, so a busy machine must not cause an election."""
-    browse('protocol.mjs', env=CALM)
+    """The script counts events, so neither a busy machine nor a transfer of leadership may cause an election."""
+    browse('protocol.mjs', cluster_class=SettledCluster, env=CALM)
 
 
 def test_accessibility_and_phone_layout():
