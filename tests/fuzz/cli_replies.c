@@ -176,7 +176,8 @@ bool __wrap_channel_open(struct channel *c, const struct endpoint *e, uint64_t d
 {
     struct sigaction interrupt;
     (void)deadline_ms;
-    *c = (struct channel){.fd = replies.len > 0 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1};
+    *c = (struct channel){.process = process_identity()};
+    c->fd = replies.len > 0 ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
     if (c->fd < 0) {
         server_is_gone = 1;
         snprintf(why, why_size, "%s", strerror(ECONNREFUSED));
