@@ -225,8 +225,11 @@ def check_security(machines):
         assert machine.run('ls /etc/synaxis/tls/*.key') == f'/etc/synaxis/tls/{machine.name}.key'
         read_by_others = f'setpriv --reuid nobody --clear-groups cat /etc/synaxis/password /etc/synaxis/synaxis.conf /etc/synaxis/tls/{machine.name}.key'
         assert machine.says(read_by_others)[1].count('denied') == 3
-        # NODE_HOST must not send a user who cannot read the node's settings to the ports of ./run, without TLS.
-        machine.run('SYNAXIS_PASSWORD=$(cat /etc/synaxis/password) NODE_HOST=n1 setpriv --reuid nobody --clear-groups synaxis lock list')
+
+
+def check_ordinary_user(machine):
+    """Checks that a user who cannot read the node's settings finds the cluster of `synaxis init`, despite NODE_HOST."""
+    machine.run('SYNAXIS_PASSWORD=$(cat /etc/synaxis/password) NODE_HOST=n1 setpriv --reuid nobody --clear-groups synaxis lock list')
 
 
 def use_all(lab, folder):
@@ -249,6 +252,7 @@ def use_all(lab, folder):
 def use_moves(lab, folder):
     three = step('from the package to three secured nodes and a gateway (docs/install.md)', follow_the_page, lab, folder)
     step('they are secured', check_security, three)
+    step('an ordinary user finds them', check_ordinary_user, three[0])
     step('a new certificate is in use', check_certificate, three[1])
     step('a dead node is replaced (docs/scaling.md)', moves.replace_a_node, lab, the_package(folder))
     step('the cluster moves to a standby (docs/standby.md)', moves.switch, lab, the_package(folder))
