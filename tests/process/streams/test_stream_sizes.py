@@ -4,7 +4,7 @@ import random
 import shutil
 
 from faults import Faults
-from harness import SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from harness import HEAVY, SLOW, Cluster, blocked, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from resp import RespError, encode
 from support.backups import back_up, files_of, flip, rescue, restore
 from support.compat_data import make_snapshots, restart, speaker
@@ -45,7 +45,7 @@ def add_entries(say, sizes):
 
 
 def check_every_read(size):
-    with started(3) as cluster:
+    with started(3, env=HEAVY) as cluster:
         node = cluster.followers()[0]
         client, reader, consumer = (connect(cluster, node) for _ in range(3))
         client.cmd('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM')

@@ -1,6 +1,6 @@
 """Runs load on every service at once, and checks that each service kept its guarantees."""
 from cache_history import Counters
-from harness import RETRY_WORDS, SLOW, Node, retry, wait_for
+from harness import RETRY_WORDS, SANITIZER, SLOW, Node, retry, wait_for
 from history import Load
 from queue_help import QueueLoad
 from resp import as_map
@@ -16,6 +16,8 @@ class Clients:
 
     def __init__(self, nodes, light=False):
         """A light load takes a fraction of the CPU time, and does not wait for locks whose grant was lost."""
+        # Under ThreadSanitizer, a restarted node may never catch up with the full load that two older releases accept.
+        light = light or SANITIZER == 'tsan'
         pause = 0.04 if light else 0.002
         self.nodes, services = nodes, services_of(*nodes)
         self.locks = Load(nodes, workers=6, hold=pause, wait_ms=50 if light else 3000) if LOCKS in services else None
