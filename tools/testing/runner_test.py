@@ -111,6 +111,14 @@ class Selection(unittest.TestCase):
         self.assertEqual(sorted(target for step in parts for target in step.tests()), steps.Fuzzers('all', 1).tests())
         self.assertLessEqual(max(len(step.tests()) * step.seconds for step in parts), 40 * 60)
 
+    def test_the_long_sanitizer_parts_run_each_process_test_once(self):
+        for name, whole in ('asan-process', tiers.ASAN_PROCESSES), ('tsan', tiers.TSAN_PROCESSES):
+            shell = mock.Mock(run=mock.Mock(return_value=(0, '')))
+            for step in tiers.long_steps(name):
+                step.run(shell)
+            named = [word for call in shell.run.call_args_list for word in call.args[0] if word.startswith('test_')]
+            self.assertEqual(sorted(named), sorted(whole.tests()))
+
     def test_every_mutant_in_the_source_has_a_description(self):
         self.assertEqual(set(mutants.list_mutants()), set(mutants.WHAT))
 

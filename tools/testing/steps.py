@@ -324,9 +324,12 @@ class Processes(Step):
     # The keys of PROCESS_PACKAGES that these tests may need.
     needs: tuple[str, ...] = tuple(PROCESS_PACKAGES)
     env: Mapping[str, str] = field(default_factory=dict)
+    # The tests are dealt out in turn to `parts` steps, of which this is number `part`.
+    part: int = 1
+    parts: int = 1
 
     def tests(self) -> list[str]:
-        return list(self.only) or query([sys.executable, PROCESS_RUNNER, *self.options.split(), '--list']).split()
+        return list(self.only) or query([sys.executable, PROCESS_RUNNER, *self.options.split(), '--list']).split()[self.part - 1::self.parts]
 
     def needed(self, patterns: Mapping[str, str]) -> list[str]:
         """Returns the keys whose pattern occurs in the source of the selected tests. An unfiltered step needs all of them."""
@@ -347,7 +350,7 @@ class Processes(Step):
                 shell.record(Outcome(ended[2], int(ended[1] == 'passed'), float(ended[3]), float(ended[4])))
             return is_process_progress(line)
         command = [sys.executable, PROCESS_RUNNER, *self.options.split(), '--binary', self.path('synaxis'), '--slow', str(self.slow)]
-        code, output = shell.run([*command, *self.only], self.env, follow)
+        code, output = shell.run([*command, *(self.tests() if self.parts > 1 else self.only)], self.env, follow)
         totals = re.search(r'^process tests: (\d+) passed, \d+ failed, (\d+) skipped', output, re.M)
         if not totals:
             return Result(failures=[self.failure(f'{output}run.py ended with exit code {code} and without its totals')])

@@ -76,6 +76,7 @@ ADVERSARY_SEEDS = 10000
 SEED_PARTS, ADVERSARY_PARTS = 10, 4
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
+ASAN_PARTS, TSAN_PARTS = 2, 6
 
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
 SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|mixed_versions|pauses|service_layout|successor|time|two_voters)|'
@@ -178,8 +179,8 @@ ASAN_IN_PROCESS: list[Step] = [ASAN_UNIT, *simulator('asan', ASAN)]
 ASAN_IN_CI: list[Step] = [replace(ASAN_UNIT, in_slow_suite=False, matching=SANITIZED_UNITS_IN_CI), *seeds('quick', ASAN)]
 # --full ends with these steps, unless it has a filter. Only --asan sanitizes the slow unit tests, which take longer than all others.
 FULL_SANITIZED = in_mode('--asan', [replace(ASAN_UNIT, in_slow_suite=False), *seeds('quick', ASAN)])
-ASAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)]
-TSAN_PROCESSES: list[Step] = [Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)]
+ASAN_PROCESSES = Processes('process', SANITIZED_PROCESSES, slow=4, env=SANITIZER_OPTIONS, build=ASAN)
+TSAN_PROCESSES = Processes('process', SANITIZED_PROCESSES, slow=4, build=TSAN)
 
 # The tiers, by the option of ./test that selects them.
 TIERS: dict[str, list[Step]] = {
@@ -190,8 +191,8 @@ TIERS: dict[str, list[Step]] = {
     'extended': EXTENDED,
     'sanitized': in_mode('--sanitized', ASAN_IN_CI),
     'full': FULL,
-    'asan': in_mode('--asan', ASAN_IN_PROCESS + ASAN_PROCESSES),
-    'tsan': in_mode('--tsan', TSAN_PROCESSES),
+    'asan': in_mode('--asan', [*ASAN_IN_PROCESS, ASAN_PROCESSES]),
+    'tsan': in_mode('--tsan', [TSAN_PROCESSES]),
     'mutants': in_mode('--mutants', [Mutants('mutants')]),
 }
 
@@ -217,8 +218,9 @@ LONG: dict[str, tuple[str, list[Step]]] = {
     'soak': ('30 minutes of faults on a busy cluster with 7 GB of data (15 GB of memory, 80 GB of disk)',
              [ServerScript('soak', ('tests/process/soak.py',), needs=('process', 'drivers'), passes=r'^soak: passed$')]),
     'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
-    'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
-    'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),
+    **{f'asan-process-{part}': ('process tests under the same sanitizers', [replace(ASAN_PROCESSES, part=part, parts=ASAN_PARTS)])
+       for part in range(1, ASAN_PARTS + 1)},
+    **{f'tsan-{part}': ('process tests under ThreadSanitizer', [replace(TSAN_PROCESSES, part=part, parts=TSAN_PARTS)]) for part in range(1, TSAN_PARTS + 1)},
     **{f'fuzz-{part}': ('ten minutes of libFuzzer for each target', [Fuzzers('fuzz', FUZZ_SECONDS, part, FUZZ_PARTS)])
        for part in range(1, FUZZ_PARTS + 1)},
     'mutants': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants')]),
