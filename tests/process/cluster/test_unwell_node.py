@@ -15,7 +15,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import needs_one_program, needs_raft, wait_for, wait_raised
+from harness import SANITIZER, SLOW, needs_one_program, needs_raft, wait_for, wait_raised
 from proxy import ProxiedCluster
 from queue_help import spread
 from support.disks import fill, give_small_disks, leave_free, status, wait_for_redundancy
@@ -166,7 +166,8 @@ def crash_loop(_, sick):
         sick.start()
         wait_for('the node to reach both peers', lambda: sick.log().count('"linked"') >= links + 2)
     crash()
-    return repeating(crash, pause=1.5)
+    # The node reports the loop itself, so it must live long enough to replay its log and answer.
+    return repeating(crash, pause=1.5 * (SLOW if SANITIZER else 1))
 
 
 def wrong_clock(_, sick):
