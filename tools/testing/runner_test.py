@@ -238,7 +238,7 @@ class RerunCommands(unittest.TestCase):
 
     def test_a_process_test_keeps_its_variant(self):
         for step in (step for step in tiers.FULL + tiers.long_steps('all') if isinstance(step, steps.Processes)):
-            test = step.tests()[0] if '--tier long' in step.options else A_PROCESS_TEST
+            test = step.tests()[0] if '--tier long' in step.options or step.parts > 1 else A_PROCESS_TEST
             failure = self.failure(step, f'failed: {test}\n    AssertionError\nprocess tests: 3 passed, 1 failed, 0 skipped\n')
             [(again, _)] = selected(*shlex.split(failure.rerun)[1:])
             self.assertEqual((failure.output, again.only), ('AssertionError\n', (test,)))
