@@ -73,10 +73,9 @@ SEEDS = {
 }
 ADVERSARY_SEEDS = 10000
 # Long runs are split into this many parts, so that each takes less than an hour on two cores.
-SEED_PARTS, ADVERSARY_PARTS = 10, 4
+SEED_PARTS, ADVERSARY_PARTS, ASAN_PARTS, TSAN_PARTS = 10, 4, 2, 6
 # A part runs its fuzz targets one after another. Four targets leave it 20 minutes for the build.
 FUZZ_SECONDS, FUZZ_PARTS = 600, 8
-ASAN_PARTS, TSAN_PARTS = 2, 6
 
 # Only --full runs the other slow unit tests, and sanitizes the other fast ones.
 SLOW_UNITS_IN_CI = (r'queue/|nodes/(doors|mixed_versions|pauses|service_layout|successor|time|two_voters)|'
