@@ -191,7 +191,14 @@ def test_the_forecast_holds_for_the_streams_of_version_6() -> None:
         cluster.start()
         check(cluster, 0)
         with cluster.nodes[0].client() as client:
-            lines = re.findall(r'^upgrade(\d+)_keys:used=(\d+),.*used_now=(\d+)', client.cmd('INFO', 'upgrade'), re.M)
+            # A node measures its keys ten times a second, so its figures may date from before it had replayed its log.
+            # They are current once they include a new key, which goes into a database that the data set does not use.
+            with cluster.nodes[0].client() as marker:
+                marker.cmd('SELECT', 2)
+                assert 'upgrade2_keys' not in client.cmd('INFO', 'upgrade')
+                retry(marker.cmd, 'SET', 'marker', 'value')
+            wait_for('a new measurement', lambda: 'upgrade2_keys' in client.cmd('INFO', 'upgrade'))
+            lines = re.findall(r'^upgrade([01])_keys:used=(\d+),.*used_now=(\d+)', client.cmd('INFO', 'upgrade'), re.M)
             assert any(int(used) > int(now) for _, used, now in lines), lines
             assert run(cluster.nodes, 'cluster', 'upgrade', '--wait').returncode == 0
             # An unattached stream gets no key, and a key with a TTL takes a few bytes more.
