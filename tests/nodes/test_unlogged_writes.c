@@ -229,6 +229,42 @@ static void test_a_script_gets_an_entry_only_to_write(void **state)
     }
 }
 
+/* Sends `poll` in many batches of reads, which reach the leader in one turn and all turn out to need an entry. */
+static void check_mispredicted_polls(const char *poll)
+{
+    enum { POLLS = 20, LESS_THAN_A_RETRY_MS = 8 };
+    start(NULL);
+    entries_for(follower, poll, "$-1\r\n");
+    assert_int_equal(entries_for(follower, poll, "$-1\r\n"), 0);
+    four_hold(f, leader, follower, true);
+    four_hold(f, follower, leader, true);
+    struct buf expected = {0};
+    for (int i = 0; i < POLLS; i++) {
+        four_send(f, leader, 0, "RPUSH jobs a");
+        four_send(f, follower, 0, poll);
+        four_run(f, 2);
+        buf_append_str(&expected, "$1\r\na\r\n");
+    }
+    buf_put_u8(&expected, 0);
+    four_send(f, follower, 1, "HGET h f");
+    four_run(f, 2);
+
+    four_hold(f, follower, leader, false);
+    four_hold(f, leader, follower, false);
+    four_run(f, LESS_THAN_A_RETRY_MS);
+    assert_string_equal(four_take(f, follower, 1), "$1\r\nv\r\n");
+    assert_string_equal(four_take(f, follower, 0), (const char *)expected.ptr);
+    buf_fini(&expected);
+    four_stop(f);
+}
+
+static void test_a_wrong_prediction_does_not_use_up_the_leaders_budget(void **state)
+{
+    (void)state;
+    check_mispredicted_polls(POLL);
+    check_mispredicted_polls("RPOP jobs");
+}
+
 /* Each script does nothing with the argument 0, and so is first tried outside the log with the argument 1. */
 static void test_a_script_cannot_hide_an_effect(void **state)
 {
@@ -469,6 +505,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_deletion_still_ends_a_lease_to_fill),
         cmocka_unit_test(test_fencing_checks_get_an_entry),
         cmocka_unit_test(test_a_script_gets_an_entry_only_to_write),
+        cmocka_unit_test(test_a_wrong_prediction_does_not_use_up_the_leaders_budget),
         cmocka_unit_test(test_a_script_cannot_hide_an_effect),
         cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
         cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),
