@@ -232,7 +232,7 @@ static void test_a_script_gets_an_entry_only_to_write(void **state)
 /* Sends `poll` in many batches of reads, which reach the leader in one turn and all turn out to need an entry. */
 static void check_mispredicted_polls(const char *poll)
 {
-    enum { POLLS = 20, LESS_THAN_A_RETRY_MS = 8 };
+    enum { POLLS = 20 };
     start(NULL);
     entries_for(follower, poll, "$-1\r\n");
     assert_int_equal(entries_for(follower, poll, "$-1\r\n"), 0);
@@ -249,10 +249,15 @@ static void check_mispredicted_polls(const char *poll)
     four_send(f, follower, 1, "HGET h f");
     four_run(f, 2);
 
+    /* The next two runs together are shorter than the 10 ms after which a node resends a read that was turned away. */
+    uint64_t applied = node_applied(four_node(f, leader), 0);
     four_hold(f, follower, leader, false);
+    four_run(f, 4);
+    assert_int_equal(node_applied(four_node(f, leader), 0), applied); /* The polls did not arrive as writes. */
     four_hold(f, leader, follower, false);
-    four_run(f, LESS_THAN_A_RETRY_MS);
+    four_run(f, 4);
     assert_string_equal(four_take(f, follower, 1), "$1\r\nv\r\n");
+    four_run(f, 4);
     assert_string_equal(four_take(f, follower, 0), (const char *)expected.ptr);
     buf_fini(&expected);
     four_stop(f);
@@ -263,6 +268,31 @@ static void test_a_wrong_prediction_does_not_use_up_the_leaders_budget(void **st
     (void)state;
     check_mispredicted_polls(POLL);
     check_mispredicted_polls("RPOP jobs");
+}
+
+/* Returns true if the leader spends a turn's whole budget on a script that runs `effect` outside the log. */
+static bool uses_up_a_turn(const char *effect)
+{
+    char command[256];
+    int len = snprintf(command, sizeof command, "EVAL \"if ARGV[1] == '1' then %s end return 7\" 0 0", effect);
+    start(NULL);
+    entries_for(follower, command, ":7\r\n");
+    assert_int_equal(entries_for(follower, command, ":7\r\n"), 0);
+    uint64_t rested_until_ms = four_node(f, leader)->costly.rest_until_ms;
+    four_hold(f, leader, follower, true); /* The follower does not learn that it should send a write. */
+    command[len - 1] = '1';
+    four_send(f, follower, 0, command);
+    four_run(f, 5);
+    bool has_rested = four_node(f, leader)->costly.rest_until_ms != rested_until_ms;
+    four_stop(f);
+    return has_rested;
+}
+
+static void test_a_script_that_runs_out_of_work_gets_no_refund(void **state)
+{
+    (void)state;
+    assert_false(uses_up_a_turn("redis.call('set', 'k', 'v')"));
+    assert_true(uses_up_a_turn("while true do end"));
 }
 
 /* Each script does nothing with the argument 0, and so is first tried outside the log with the argument 1. */
@@ -506,6 +536,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_fencing_checks_get_an_entry),
         cmocka_unit_test(test_a_script_gets_an_entry_only_to_write),
         cmocka_unit_test(test_a_wrong_prediction_does_not_use_up_the_leaders_budget),
+        cmocka_unit_test(test_a_script_that_runs_out_of_work_gets_no_refund),
         cmocka_unit_test(test_a_script_cannot_hide_an_effect),
         cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
         cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),

@@ -38,7 +38,7 @@ struct command_context {
     bool in_script;
     bool prepaid;           /* the command has checked memory and work for all its changes, which cannot fail */
     bool has_changed;       /* the command has changed a collection, and must run to its end */
-    bool lacks_entry;       /* command_lacks_entry() has stopped it, which never happens in an entry */
+    bool refunds_work;      /* it has stopped only because it needs an entry; see unit_state.refunded_work */
     enum command_stop stop; /* if set, an error replaces the command's reply */
     struct execution *run;
 };

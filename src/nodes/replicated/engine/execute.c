@@ -53,7 +53,7 @@ bool command_lacks_entry(struct command_context *c)
     if (in_entry(x) || x->line != NULL) {
         return false;
     }
-    x->current.is_tentative = c->lacks_entry = true;
+    x->current.is_tentative = c->refunds_work = true;
     c->stop = STOP_WORK;
     return true;
 }
@@ -139,10 +139,10 @@ void execute_command(struct command_context *c)
         }
         c->run->current.exhausted = c->stop == STOP_WORK ? EXHAUSTED_WORK : EXHAUSTED_REPLY;
         if (c->stop == STOP_WORK) {
-            /* Counting the work may have cost as much as doing it, so it must not be free to repeat. A command that
-             * only lacks an entry has not done that work. */
+            /* The unit ends and pays its whole allowance, because counting the work may have cost as much as doing
+             * it. If it ends only because it needs an entry, charge_unit() refunds what was left. */
             struct unit_state *u = &c->run->current;
-            u->unused_work += c->lacks_entry && u->work_left > 0 ? (uint64_t)u->work_left : 0;
+            u->refunded_work += c->refunds_work && u->work_left > 0 ? (uint64_t)u->work_left : 0;
             u->work_left = 0;
             if (command_limits(c)->runs_to_end) {
                 ceiling_error(c);

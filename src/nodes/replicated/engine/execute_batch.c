@@ -145,7 +145,7 @@ static void charge_unit(struct execution *x, struct batch_budget *budget, enum u
         status >= UNIT_DEFERRED || (status == UNIT_NEEDS_ENTRIES && in_entry(x)) || u->has_long_reply;
     x->is_unfinished |= budget->client_waits || result_bytes >= LARGE_RESULT_BYTES;
     uint64_t taken = u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
-    budget->work += taken > u->unused_work ? taken - u->unused_work : 0;
+    budget->work += taken > u->refunded_work ? taken - u->refunded_work : 0;
     budget->work += u->script_command_work;
     budget->range_bytes += !in_entry(x) ? u->range_bytes : 0;
 }

@@ -41,7 +41,7 @@ struct script_caller {
 struct unit_state {
     const struct unit *unit; /* NULL on a cached copy */
     int64_t work_left;
-    uint64_t unused_work;         /* what was taken from work_left only to end a unit that needs an entry */
+    uint64_t refunded_work;       /* what was left when it stopped to get an entry; its batch does not pay for this */
     uint64_t script_command_work; /* what its scripts' commands have used of SCRIPT_COMMAND_WORK */
     enum exhausted exhausted;
     size_t reply_limit; /* the size beyond which the reply of the running command is of no use */

@@ -433,6 +433,8 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
 {
     struct execution *x = c->run;
     if (command_lacks_entry(c)) {
+        /* The script gets a refund only if its last command did. Otherwise it may have overspent by any amount. */
+        c->refunds_work = x->current.refunded_work > 0;
         return;
     }
     struct ceiling_state *state = &writer_of(x)->engine->ceiling;

@@ -104,12 +104,13 @@ static bool drop_references_below(struct command_context *c, const struct stream
         const struct position *group = CONTAINER_OF(it, struct position, all);
         list.n = 0;
         for (const struct pend *r = position_seek(group, p->floor, (struct stream_id){0, 0});
-             r != NULL && r->offset < end; r = pend_next(r)) {
+             done && r != NULL && r->offset < end; r = pend_next(r)) {
             if (!part_erased(p, r->offset)) {
                 *array_push(list.items, list.n, list.cap) = (struct pending_info){.offset = r->offset};
+                done = !command_lacks_entry(c); /* Outside the log, nothing would pay for the rest of the walk. */
             }
         }
-        done = stream_acknowledge(c, s, group, &list) >= 0;
+        done = done && stream_acknowledge(c, s, group, &list) >= 0;
     }
     free(list.items);
     return done;
