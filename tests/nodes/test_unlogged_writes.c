@@ -276,6 +276,7 @@ static bool uses_up_a_turn(const char *effect)
     char command[256];
     int len = snprintf(command, sizeof command, "EVAL \"if ARGV[1] == '1' then %s end return 7\" 0 0", effect);
     start(NULL);
+    entries_for(leader, "XADD holes 1-1 f v\r\nXADD holes 2-1 f v\r\nXDEL holes 2-1", "$3\r\n1-1");
     entries_for(follower, command, ":7\r\n");
     assert_int_equal(entries_for(follower, command, ":7\r\n"), 0);
     uint64_t rested_until_ms = four_node(f, leader)->costly.rest_until_ms;
@@ -288,11 +289,14 @@ static bool uses_up_a_turn(const char *effect)
     return has_rested;
 }
 
-static void test_a_script_that_runs_out_of_work_gets_no_refund(void **state)
+static void test_uncounted_work_gets_no_refund(void **state)
 {
     (void)state;
     assert_false(uses_up_a_turn("redis.call('set', 'k', 'v')"));
+    assert_false(uses_up_a_turn("redis.call('xtrim', 's', 'maxlen', 0)"));
     assert_true(uses_up_a_turn("while true do end"));
+    assert_true(uses_up_a_turn("redis.call('xtrim', 'holes', 'maxlen', 0)"));
+    assert_true(uses_up_a_turn("redis.call('xtrim', 's', 'maxlen', 0, 'delref')"));
 }
 
 /* Each script does nothing with the argument 0, and so is first tried outside the log with the argument 1. */
@@ -536,7 +540,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_fencing_checks_get_an_entry),
         cmocka_unit_test(test_a_script_gets_an_entry_only_to_write),
         cmocka_unit_test(test_a_wrong_prediction_does_not_use_up_the_leaders_budget),
-        cmocka_unit_test(test_a_script_that_runs_out_of_work_gets_no_refund),
+        cmocka_unit_test(test_uncounted_work_gets_no_refund),
         cmocka_unit_test(test_a_script_cannot_hide_an_effect),
         cmocka_unit_test(test_a_script_that_only_reads_is_not_evicted),
         cmocka_unit_test(test_monitor_shows_the_calls_of_a_script_that_only_reads),

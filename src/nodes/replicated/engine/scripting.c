@@ -433,7 +433,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
 {
     struct execution *x = c->run;
     if (command_lacks_entry(c)) {
-        /* The script gets a refund only if its last command did. Otherwise it may have overspent by any amount. */
+        /* Only a script that a command stopped to get an entry is refunded. One that hit a limit may have overspent. */
         c->refunds_work = x->current.refunded_work > 0;
         return;
     }

@@ -104,13 +104,12 @@ static bool drop_references_below(struct command_context *c, const struct stream
         const struct position *group = CONTAINER_OF(it, struct position, all);
         list.n = 0;
         for (const struct pend *r = position_seek(group, p->floor, (struct stream_id){0, 0});
-             done && r != NULL && r->offset < end; r = pend_next(r)) {
+             r != NULL && r->offset < end; r = pend_next(r)) {
             if (!part_erased(p, r->offset)) {
                 *array_push(list.items, list.n, list.cap) = (struct pending_info){.offset = r->offset};
-                done = !command_lacks_entry(c); /* Outside the log, nothing would pay for the rest of the walk. */
             }
         }
-        done = done && stream_acknowledge(c, s, group, &list) >= 0;
+        done = stream_acknowledge(c, s, group, &list) >= 0;
     }
     free(list.items);
     return done;
@@ -180,7 +179,11 @@ static int64_t stream_trim(struct command_context *c, const struct stream *s, co
         uint64_t counted_end = count > 0 ? part_floor_of_newest(p, part_live(p) - count) : p->floor;
         end = counted_end < end ? counted_end : end;
     }
-    return o->policy != REFERENCES_DELETE || drop_references_below(c, s, end) ? remove_below(c, s, end) : -1;
+    /* Nothing has charged for walking held, pending or deleted entries, so an attempt that did gets no refund. */
+    bool has_walked = has_held || o->policy == REFERENCES_DELETE || p->erased.len > 0 || p->gaps.len > 0;
+    int64_t removed = o->policy != REFERENCES_DELETE || drop_references_below(c, s, end) ? remove_below(c, s, end) : -1;
+    c->refunds_work &= !has_walked;
+    return removed;
 }
 
 /* --- The commands */
