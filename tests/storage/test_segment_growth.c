@@ -1,5 +1,5 @@
-/* Tests that a log segment that outgrew its normal size, while the upkeep thread was busy, is truncated when it is
- * recycled as the spare segment. */
+/* Tests that a log that has grown beyond its usual size, while the upkeep thread was busy or a snapshot was late, does
+ * not keep the disk full. */
 #include "fixture.h"
 
 #include <string.h>
@@ -39,8 +39,43 @@ static void test_a_spare_is_no_longer_than_a_segment(void **state)
     files_mem_free(m);
 }
 
+static bool is_low_with(struct store *s, struct files_mem *m, uint64_t free_bytes)
+{
+    bool low = false;
+    files_mem_quota(m, disk_used(m) + free_bytes);
+    assert_int_equal(store_prepare(s, &low), STORE_OK);
+    return low;
+}
+
+/* Checks that the disk becomes low below `mark` free bytes, and stays so until it has one segment more. */
+static void check_low_mark(uint64_t segments, uint64_t mark)
+{
+    struct files_mem *m = files_mem_new();
+    struct store *s = fixture_open(m, NULL);
+    uint64_t last = 0;
+    assert_int_equal(store_prepare(s, NULL), STORE_OK);
+    for (uint64_t n = 2; n <= segments; n++) {
+        append_large(s, &last, n, 0);
+        assert_int_equal(store_prepare(s, NULL), STORE_OK);
+    }
+    assert_false(is_low_with(s, m, mark));
+    assert_true(is_low_with(s, m, mark - 1));
+    assert_true(is_low_with(s, m, mark + SEGMENT - 1));
+    assert_false(is_low_with(s, m, mark + SEGMENT));
+    store_close(s);
+    files_mem_free(m);
+}
+
+static void test_a_borrowed_segment_counts_as_free_in_both_directions(void **state)
+{
+    (void)state;
+    check_low_mark(2, UINT64_C(2) * SEGMENT);
+    check_low_mark(3, SEGMENT);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_spare_is_no_longer_than_a_segment)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_spare_is_no_longer_than_a_segment),
+                                       cmocka_unit_test(test_a_borrowed_segment_counts_as_free_in_both_directions)};
     return cmocka_run_group_tests_name("segment_growth", tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ bool room_is_low(struct upkeep_side *s)
     /* The threshold for leaving the low state is higher, so that the state does not flip with every segment.
      * While a snapshot is late, the log may borrow a segment, which that snapshot returns. */
     bool has_borrowed = s->segments.n + s->have_spare > 2;
-    s->low = s->room < s->reserve + (s->low ? 3 : has_borrowed ? 1 : 2) * segment;
+    s->low = s->room < s->reserve + ((has_borrowed ? 1 : 2) + s->low) * segment;
     return s->low;
 }
 
