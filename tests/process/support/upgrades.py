@@ -20,17 +20,21 @@ def fill_logs(cluster):
     """Writes until each node has taken a snapshot of every group, so that the next binary starts from snapshots."""
     def made():
         return {node.name: node.metric('synaxis_snapshots_total') for node in cluster.nodes}
+
+    def all_have_snapshots():
+        return all(count >= before[name] + groups for name, count in made().items())
     before = made()
     with cluster.nodes[0].client(timeout=30) as client:
         groups = len(retry(client.cmd, 'CLUSTER.GROUPS'))
-        turn = 0
-        while any(count < before[name] + groups for name, count in made().items()):
+        for turn in range(40):
+            if all_have_snapshots():
+                return
             for tag in range(4 * groups):
                 retry(client.cmd, 'SET', f'{{fill{tag}}}', b'%d' % turn * 400000, words=(*RETRY_WORDS, 'UNCERTAIN'))
                 wait_applied(cluster)  # A node that falls behind receives snapshots instead of taking them.
             retry(client.cmd, 'CACHE.FLUSH')
-            turn += 1
-            assert turn < 40, f'no snapshots: {before}, then {made()}'
+    # The log is long enough now, but PBFT delays snapshots for 30 s after a node has fetched state from its peers.
+    wait_for('the snapshots', all_have_snapshots, 90)
 
 
 def stop(node):
