@@ -50,6 +50,14 @@ class Server:
         """Returns the database's size, or 0 on Redis, which promises no bound."""
         return 0 if self.is_redis else int(usage_of(self.client)[DATABASE, 'keys']['used'])
 
+    def growth(self) -> int:
+        """Returns the bytes that were added since the database became full. A node measures its keys ten times a
+        second, so this first waits until its figures include a new key in another database."""
+        if not self.is_redis:
+            assert send_all(self.client, [('SELECT', DATABASE + 1), ('SET', 'marker', 1), ('SELECT', DATABASE)]) == ['OK'] * 3
+            wait_for('a new measurement', lambda: (DATABASE + 1, 'keys') in usage_of(self.client))
+        return self.used() - self.full_at
+
     def fill(self) -> None:
         """The ballast alone exceeds the quota, so the database stays full however many jobs are removed."""
         assert send_all(self.client, [('SETRANGE', key, 59999, 'x') for key in BALLAST]) == [60000] * len(BALLAST)
@@ -88,7 +96,7 @@ def run_jobs(command: list[str], server: Server) -> tuple[Outcome, int]:
         server.fill()
         worker.child.stdin.close()
         wait_for('the worker to end or wait', lambda: has_ended(worker) or server.withholds_jobs(), PATIENCE_SECONDS)
-        growth = server.used() - server.full_at
+        growth = server.growth()
         server.free()
         wait_for('the worker to end', lambda: has_ended(worker), PATIENCE_SECONDS)
         output = worker.text()
