@@ -37,8 +37,12 @@ def database(cluster: Cluster, number: int) -> Iterator[Any]:
         yield client
 
 
+def compressible_value() -> bytes:
+    return os.urandom(VALUE_BYTES // 32) * 32
+
+
 def store_compressible(client: Any, size: int) -> None:
-    value = os.urandom(VALUE_BYTES // 32) * 32
+    value = compressible_value()
     for first in range(0, size // VALUE_BYTES, 8):
         assert send_all(client, [('SET', i, value) for i in range(first, first + 8)]) == ['OK'] * 8, first
 
@@ -80,7 +84,11 @@ def test_copies_that_do_not_compress_are_refused_in_time() -> None:
 def test_what_fitted_at_version_10_fits_after_the_upgrade() -> None:
     with small_node(released('0f1b047')) as cluster:
         with database(cluster, 3) as greedy:
-            store_compressible(greedy, 150 * MIB)
+            # That release does not slow down a writer, and its disk becomes full if the log outruns its snapshots.
+            value = compressible_value()
+            for i in range(150 * MIB // VALUE_BYTES):
+                wait_for('a shorter log', lambda: shutil.disk_usage(cluster.nodes[0].data).free > 80 * MIB)
+                assert greedy.cmd('SET', i, value) == 'OK'
         assert cluster.nodes[0].terminate() == 0
         cluster.start()
         with database(cluster, 3) as greedy, database(cluster, 4) as small:
