@@ -37,7 +37,7 @@ class Server:
     def __init__(self, client: Client, port: int, is_redis: bool = False, has_worker: bool = False) -> None:
         self.client, self.is_redis, self.has_worker = client, is_redis, has_worker
         self.url = f'redis://127.0.0.1:{port}/{DATABASE}'
-        self.full_at = self.blocked_at = 0
+        self.full_at = self.blocked_at = self.markers = 0
         retry(client.cmd, 'ACL', 'SETUSER', 'producer', 'on', '>secret', '~*', '&*', '+@all')
         wait_for('the user', lambda: client.cmd('AUTH', 'producer', 'secret'))
         client.cmd('SELECT', DATABASE)
@@ -47,24 +47,24 @@ class Server:
         return isinstance(reply, RespError) and reply.word == 'OOM'
 
     def used(self) -> int:
-        """Returns the database's size, or 0 on Redis, which promises no bound."""
-        return 0 if self.is_redis else int(usage_of(self.client)[DATABASE, 'keys']['used'])
-
-    def growth(self) -> int:
-        """Returns the bytes that were added since the database became full. A node measures its keys ten times a
-        second, so this first waits until its figures include a new key in another database."""
-        if not self.is_redis:
-            assert send_all(self.client, [('SELECT', DATABASE + 1), ('SET', 'marker', 1), ('SELECT', DATABASE)]) == ['OK'] * 3
-            wait_for('a new measurement', lambda: (DATABASE + 1, 'keys') in usage_of(self.client))
-        return self.used() - self.full_at
+        """Returns the database's size, or 0 on Redis, which promises no bound. A node measures its keys ten times a
+        second, so this waits until its figures include a new key in another database."""
+        if self.is_redis:
+            return 0
+        other = DATABASE + 1
+        before = usage_of(self.client).get((other, 'keys'), {}).get('used')
+        self.markers += 1
+        assert send_all(self.client, [('SELECT', other), ('SET', self.markers, 1), ('SELECT', DATABASE)]) == ['OK'] * 3
+        wait_for('a new measurement', lambda: usage_of(self.client).get((other, 'keys'), {}).get('used') != before)
+        return int(usage_of(self.client)[DATABASE, 'keys']['used'])
 
     def fill(self) -> None:
         """The ballast alone exceeds the quota, so the database stays full however many jobs are removed."""
         assert send_all(self.client, [('SETRANGE', key, 59999, 'x') for key in BALLAST]) == [60000] * len(BALLAST)
         self.client.cmd('CONFIG', 'SET', 'maxmemory' if self.is_redis else f'maxmemory-db{DATABASE}', QUOTA)
         wait_for('producers to be refused', self.refuses_producers)
-        wait_for('INFO to count the ballast', lambda: self.is_redis or self.used() >= QUOTA)
         self.full_at = self.used()
+        assert self.is_redis or self.full_at >= QUOTA
 
     def withholds_jobs(self) -> bool:
         """Returns whether this call and the last one found the worker in a blocking pop, at the same size beyond half
@@ -96,7 +96,7 @@ def run_jobs(command: list[str], server: Server) -> tuple[Outcome, int]:
         server.fill()
         worker.child.stdin.close()
         wait_for('the worker to end or wait', lambda: has_ended(worker) or server.withholds_jobs(), PATIENCE_SECONDS)
-        growth = server.growth()
+        growth = server.used() - server.full_at
         server.free()
         wait_for('the worker to end', lambda: has_ended(worker), PATIENCE_SECONDS)
         output = worker.text()
