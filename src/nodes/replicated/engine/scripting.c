@@ -433,7 +433,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
 {
     struct execution *x = c->run;
     if (command_lacks_entry(c)) {
-        /* Only a script that a command stopped to get an entry is refunded. One that hit a limit may have overspent. */
+        /* Refund the script only if one of its commands needed an entry. One that hit a limit may have overspent. */
         c->refunds_work = x->current.refunded_work > 0;
         return;
     }

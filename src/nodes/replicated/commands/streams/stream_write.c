@@ -179,10 +179,10 @@ static int64_t stream_trim(struct command_context *c, const struct stream *s, co
         uint64_t counted_end = count > 0 ? part_floor_of_newest(p, part_live(p) - count) : p->floor;
         end = counted_end < end ? counted_end : end;
     }
-    /* Nothing has charged for walking held, pending or deleted entries, so an attempt that did gets no refund. */
-    bool has_walked = has_held || o->policy == REFERENCES_DELETE || p->erased.len > 0 || p->gaps.len > 0;
+    /* The walks over held, pending and deleted entries are not counted, so an attempt with one gets no refund. */
+    bool may_walk = has_held || o->policy == REFERENCES_DELETE || p->erased.len > 0 || p->gaps.len > 0;
     int64_t removed = o->policy != REFERENCES_DELETE || drop_references_below(c, s, end) ? remove_below(c, s, end) : -1;
-    c->refunds_work &= !has_walked;
+    c->refunds_work &= !may_walk;
     return removed;
 }
 
