@@ -124,6 +124,16 @@ class Application:
         while time.monotonic() < end:
             await self.run_for(WARM_UP_S / 2)
 
+    async def find_job_rate(self) -> None:
+        """Repeats a round until the rate stops growing, so that the measured rounds have enough jobs.
+
+        A short run underestimates the rate, because a BullMQ worker reaches its concurrency one job at a time.
+        """
+        previous = 0.0
+        while self.rate > 1.2 * previous:
+            previous = self.rate
+            await self.run_for(self.args.seconds)
+
 
 async def measure(args: argparse.Namespace) -> list[Any]:
     """Returns an entry for each round of each system."""
@@ -144,7 +154,7 @@ async def measure(args: argparse.Namespace) -> list[Any]:
         await asyncio.gather(*(application.warm_up() for application in applications))
         for application in applications:
             if application.has_jobs:
-                await application.run_for(0.5)  # This finds the rate that it has without the others.
+                await application.find_job_rate()
         for _ in range(args.rounds):
             for application in applications:
                 ticks = machine_ticks()
