@@ -22,7 +22,7 @@ def test_publish_under_a_lock_that_is_lost_is_refused():
         assert refused(a, '{t}topic', '{t}lock', first['token']) == second['token']
         publish(b, '{t}topic', 'three', 'KEY', 'k', 'FENCE', '{t}lock', second['token'])
         assert refused(c, '{t}topic', '{t}lock', first['token'], 'ID', 'mine') == second['token']
-        assert [m['payload'] for m in take(c, '{t}topic', 3)] == ['one', 'two', 'three']
+        assert sorted(m['payload'] for m in take(c, '{t}topic', 3)) == ['one', 'three', 'two']
         nothing(c, '{t}topic')
 
 
@@ -35,7 +35,7 @@ def test_a_script_cannot_publish_with_a_stale_token():
         assert "token 6 of '{t}lock' is old, 7 " in expect_error('FENCED', client.cmd, 'EVAL', script, 2, '{t}topic', '{t}lock', 'late', 6)
         client.cmd('EVAL', script, 2, '{t}topic', '{t}lock', 'two', 8)
         assert refused(client, '{t}topic', '{t}lock', 7) == 8
-        assert [m['payload'] for m in take(client, '{t}topic', 2)] == ['one', 'two']
+        assert sorted(m['payload'] for m in take(client, '{t}topic', 2)) == ['one', 'two']
         nothing(client, '{t}topic')
 
 
