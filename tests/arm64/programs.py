@@ -10,7 +10,7 @@ import harness
 import released
 
 RELEASE = '68e3423'
-NEWEST_VERSION = 12  # the cluster version of this build
+NEWEST_VERSION = 13  # the cluster version of this build
 SYSROOT = os.path.join(harness.ROOT, '.run', 'tools', 'sysroot-aarch64')
 BUILD = os.path.join(harness.ROOT, 'build-arm64')
 CROSS = ('--cross-file', os.path.join(SYSROOT, 'cross.ini'))

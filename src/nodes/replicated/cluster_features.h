@@ -150,7 +150,9 @@ enum {
     FEATURE_SERVED_NOTICE = 12, /* PBFT peers understand SERVED (foreign_waiters.h). */
     /* A message that is given back counts as overtaken even if its claim had messages with keys, or skipped some. */
     FEATURE_ORDERED_RETURNS = 12,
-    CLUSTER_VERSION_NEWEST = 12,
+    /* An entry's memory is measured against one limit, which follows SCRIPT_MEMORY (docs/internals/memory.md). */
+    FEATURE_COUNTED_MEMORY = 13,
+    CLUSTER_VERSION_NEWEST = 13,
 };
 
 #endif
