@@ -18,6 +18,8 @@ add_project_arguments(
   language : 'c')
 # Replicas must compute alike on every processor, so no multiplication is fused with an addition, and char has a sign.
 add_project_arguments('-ffp-contract=off', '-fsigned-char', language : 'c')
+# With type-based alias analysis, GCC 12 assumes that a store through a list's node cannot change the list's head.
+add_project_arguments('-fno-strict-aliasing', language : 'c')
 # A record that ends in a flexible array is sometimes embedded in another structure, which both compilers support.
 add_project_arguments(cc.get_supported_arguments('-Wno-gnu-variable-sized-type-not-at-end'), language : 'c')
 if get_option('b_sanitize') == 'none'
