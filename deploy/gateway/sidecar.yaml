@@ -31,7 +31,7 @@ spec:
         - name: gateway
           # This policy makes the container a sidecar, which starts before the application and stops after it.
           restartPolicy: Always
-          image: synaxis:0.10.0
+          image: synaxis:0.11.0
           args: [gateway]
           securityContext:
             allowPrivilegeEscalation: false
@@ -65,7 +65,7 @@ spec:
       containers:
         # Replace this worker with your application, and give it redis://:PASSWORD@127.0.0.1:7379.
         - name: application
-          image: synaxis:0.10.0
+          image: synaxis:0.11.0
           args: [queue, work, mail, "--", sh, -c, "cat && echo"]
           securityContext:
             allowPrivilegeEscalation: false

@@ -54,7 +54,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: synaxis}
       containers:
         - name: synaxis
-          image: synaxis:0.10.0
+          image: synaxis:0.11.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -28,7 +28,7 @@ from ._task_run import RunningJob, current_job
 from ._tasks import Tasks
 from ._time import Duration
 
-__version__ = '0.10.0'
+__version__ = '0.11.0'
 __all__ = ['Cache', 'Call', 'Client', 'CommitError', 'Counts', 'DeadLetter', 'DeadMessage', 'DeniedError', 'Duration',
            'Election', 'Error', 'Failure', 'Job', 'JobError', 'JobStatus', 'JobTimeoutError', 'Leader', 'Lock',
            'LockLostError', 'LockedError', 'Message', 'MessageState', 'Postpone', 'Queue', 'RefusedError', 'Retry',

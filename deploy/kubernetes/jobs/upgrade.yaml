@@ -31,7 +31,7 @@ spec:
         seccompProfile: {"type":"RuntimeDefault"}
       containers:
         - name: upgrade
-          image: synaxis:0.10.0
+          image: synaxis:0.11.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* What each cluster version refuses or changes. docs/upgrading.md and docs/older-releases.md have the details. */
+/* What each cluster version refuses or changes. CHANGELOG.md has the details. */
 static const struct {
     uint32_t version;
     const char *text;
@@ -38,6 +38,7 @@ static const struct {
     {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
     {12, "A job runs alone only after a timeout, and not after a failure in another worker."},
+    {13, "All memory that one command, script or transaction allocates counts against SCRIPT_MEMORY."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)
