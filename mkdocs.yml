@@ -83,6 +83,7 @@ nav:
       - docs/access-rules.md
       - docs/install-by-hand.md
       - docs/standby-by-hand.md
+      - CHANGELOG.md
       - docs/older-releases.md
       - docs/*.md
   - Internals:

@@ -2,7 +2,7 @@
 share = get_option('prefix') / get_option('datadir')
 install_man('../docs/man/synaxis.1', '../docs/man/synaxis-bench.1', '../docs/man/synaxis-cache.1', '../docs/man/synaxis-lock.1', '../docs/man/synaxis-queue.1',
   '../docs/man/synaxis-session.1', '../docs/man/synaxis-user.1', '../docs/man/synaxis.conf.5')
-install_data('../LICENSE', install_dir : share / 'doc/synaxis')
+install_data('../LICENSE', '../CHANGELOG.md', install_dir : share / 'doc/synaxis')
 install_data('synaxis.conf', 'backup.env', install_dir : share / 'doc/synaxis/examples')
 install_data('ship-archive.sh', install_dir : share / 'synaxis', install_mode : 'rwxr-xr-x')
 install_data('../docker/monitoring/rules/synaxis.yml', install_dir : share / 'synaxis/prometheus')

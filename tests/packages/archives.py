@@ -29,7 +29,7 @@ from support.programs import javascript
 CONTENTS = ('bin/synaxis lib/systemd/system/synaxis.service lib/systemd/system/synaxis-backup.timer lib/systemd/system/synaxis-archive.service '
             'share/man/man1/synaxis.1 '
             'share/man/man5/synaxis.conf.5 share/bash-completion/completions/synaxis share/doc/synaxis/LICENSE '
-            'share/doc/synaxis/examples/synaxis.conf').split()
+            'share/doc/synaxis/CHANGELOG.md share/doc/synaxis/examples/synaxis.conf').split()
 LICENCES = 'README LGPL-2.1 Apache-2.0 libc6-dev libssl-dev libjemalloc-dev liblua5.1-0-dev liblzf-dev zlib1g-dev'.split()
 
 

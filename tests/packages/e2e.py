@@ -73,6 +73,7 @@ def install(machine, folder):
     assert not re.search(':(7379|7380|8000)$', machine.run(LISTENS), re.M)
     assert 'synaxis' in machine.run('man -k . 2>/dev/null; ls /usr/share/bash-completion/completions')
     machine.run('cd /usr/share/synaxis && test -s prometheus/synaxis.yml && test -s grafana/dashboards/overview.json')
+    assert '# Changelog' in machine.run('zcat /usr/share/doc/synaxis/CHANGELOG.md.gz')
     llhttp = [] if 'libllhttp' in machine.run('ldd /usr/bin/synaxis') else ['node-llhttp']
     for name in 'liblua5.1-0-dev', 'lua-cjson-dev', 'lua-bitop-dev', *llhttp:
         assert 'Permission is hereby granted' in machine.run(f'zcat -f /usr/share/doc/synaxis/licenses/{name}*'), name

@@ -56,6 +56,7 @@ def installed_from_a_clone(folder):
 
 def check_files(prefix):
     for name in ('share/man/man1/synaxis.1', 'share/man/man1/synaxis-lock.1', 'share/man/man5/synaxis.conf.5', 'share/doc/synaxis/LICENSE',
+                 'share/doc/synaxis/CHANGELOG.md',
                  'share/doc/synaxis/examples/synaxis.conf', 'share/doc/synaxis/examples/backup.env', 'share/synaxis/ship-archive.sh',
                  'share/synaxis/prometheus/synaxis.yml', 'share/synaxis/grafana/dashboards/overview.json',
                  'share/bash-completion/completions/synaxis', 'share/zsh/site-functions/_synaxis', 'share/fish/vendor_completions.d/synaxis.fish'):

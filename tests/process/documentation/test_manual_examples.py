@@ -71,7 +71,7 @@ def test_the_server_has_every_page_and_its_diagrams():
 
 @traits(tier='default')
 def test_links_lead_somewhere():
-    pages = [f'{ROOT}/README.md', *glob.glob(f'{ROOT}/docs/**/*.md', recursive=True)]
+    pages = [f'{ROOT}/README.md', f'{ROOT}/CHANGELOG.md', *glob.glob(f'{ROOT}/docs/**/*.md', recursive=True)]
     links = [(page, link) for page in pages for link in re.findall(r'\]\((?!http|#)([^)#\s]+)', read(page))]
     lost = [(os.path.relpath(page, ROOT), link) for page, link in links if not os.path.exists(os.path.join(os.path.dirname(page), link))]
     assert len(links) > 100 and not lost, lost
