@@ -59,7 +59,7 @@ HEAVY = {**CALM, 'REQUEST_TIMEOUT': '60s', 'CLOCK_SLACK': '30s', 'TCP_USER_TIMEO
 # Settings for tests that bound resident memory while a node allocates and frees much of it. By default, AddressSanitizer
 # keeps 256 MB of freed blocks in quarantine. Other tests keep that default, because it detects more uses after free.
 SMALL_QUARANTINE = {'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=4'} if SANITIZER == 'asan' else {}
-RELEASE_VERSIONS = {'3d04532': 1, 'a027c02': 6, '68e3423': 8, 'f38ca02': 9, '0f1b047': 10, '5c298e9': 11}  # the newest cluster version of each
+RELEASE_VERSIONS = {'3d04532': 1, 'a027c02': 6, '68e3423': 8, 'f38ca02': 9, '0f1b047': 10, '5c298e9': 11, 'd033241': 12}  # the newest cluster version of each
 REPORT_LINES_MAX = 60
 BAD_LOG_WORDS = ('AddressSanitizer', 'ThreadSanitizer', 'runtime error:', 'LeakSanitizer', 'invariant broken')
 RETRY_WORDS = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'TRYAGAIN', 'CLUSTERDOWN', 'BUSY')

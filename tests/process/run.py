@@ -31,7 +31,7 @@ from traits import TIERS, Traits
 HERE = os.path.dirname(os.path.abspath(__file__))
 SKIPPED = 77
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'testing', 'released.py')
-RELEASES = ('3d04532', 'a027c02', '68e3423', 'f38ca02', '0f1b047', '5c298e9')  # oldest first
+RELEASES = ('3d04532', 'a027c02', '68e3423', 'f38ca02', '0f1b047', '5c298e9', 'd033241')  # oldest first
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 # A test waits for most of its time, so a core is busy only with several of them.
 JOBS_PER_CORE, JOBS_MAX = 4, 16

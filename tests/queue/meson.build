@@ -53,7 +53,7 @@ test('queue_transcripts', executable('test_queue_transcripts', 'test_queue_trans
   '../consensus/transcript_files.c', dependencies : [queue_world_dep, topic_world_dep]),
   args : [meson.project_source_root() / 'tests' / 'transcripts' / 'queue'], suite : 'queue')
 # As earlier releases apply entries: what a cluster does until it is raised.
-foreach version : ['1', '2', '10', '11']
+foreach version : ['1', '2', '10', '11', '12']
   foreach name, t : {'queue_sm' : [queue_sm_test], 'queue_chaos' : [queue_chaos_test], 'queue_model' : [queue_model_test, '0', '500'],
                      'topics' : [topics_test], 'topic_chaos' : [topic_chaos_test, '1', '5000']}
     test(name + '_version' + version, t[0], args : t.length() > 1 ? [t[1], t[2]] : [], env : ['SYN_CLUSTER_VERSION=' + version], suite : 'queue')

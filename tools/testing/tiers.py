@@ -8,7 +8,7 @@ from shell import ROOT
 from steps import (JOBS, Adversaries, BareMachine, Canary, Costs, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, ServerScript, Step,
                    Structure, ToolTest, Unit)
 
-LAST_RELEASE, LAST_CLUSTER_VERSION = '5c298e9', 11
+LAST_RELEASE, LAST_CLUSTER_VERSION = 'd033241', 12
 # With all kinds of fault at once, a cluster of this size would hardly get to serve a request.
 LARGE_CLUSTER = ('--nodes 50 --groups 100 --partitions 10000 --clients 32 --work both --seconds 10 --ample --operators add,remove '
                  '--only crash,power_node,net_partition,net_isolate,pause,shutdown,client_retry,client_dies')
@@ -166,6 +166,7 @@ FULL: list[Step] = [
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
     Processes('process-beside', f'--tier full --having beside --beside {LAST_RELEASE}'),
+    Processes('process-beside-version-11', '--tier full --having beside --beside 5c298e9'),
     Processes('process-beside-version-10', '--tier full --having beside --beside 0f1b047'),
     Processes('process-beside-version-9', '--tier full --having beside --beside f38ca02'),
     Processes('process-beside-legacy', '--tier full --having beside --beside a027c02'),

@@ -92,9 +92,13 @@ def test_gateways_serve_through_an_upgrade_from_version_10_and_a_rollback() -> N
     serve_through_an_upgrade_and_a_rollback('0f1b047')
 
 
-@traits(tier='extended')
 def test_gateways_serve_through_an_upgrade_from_version_11_and_a_rollback() -> None:
     serve_through_an_upgrade_and_a_rollback('5c298e9')
+
+
+@traits(tier='extended')
+def test_gateways_serve_through_an_upgrade_from_version_12_and_a_rollback() -> None:
+    serve_through_an_upgrade_and_a_rollback('d033241')
 
 
 def wait_for_an_old_gateway(release: str) -> None:
@@ -119,9 +123,13 @@ def test_the_cluster_version_waits_for_a_gateway_of_version_10() -> None:
     wait_for_an_old_gateway('0f1b047')
 
 
-@traits(tier='extended')
 def test_the_cluster_version_waits_for_a_gateway_of_version_11() -> None:
     wait_for_an_old_gateway('5c298e9')
+
+
+@traits(tier='extended')
+def test_the_cluster_version_waits_for_a_gateway_of_version_12() -> None:
+    wait_for_an_old_gateway('d033241')
 
 
 def test_a_new_gateway_recovers_from_a_broken_link_to_old_members() -> None:

@@ -50,9 +50,14 @@ def use_every_service(release: str) -> None:
         play(scenario, node)
 
 
+@traits(tier='full')
 def test_the_libraries_work_at_cluster_version_10() -> None:
     use_every_service('0f1b047')
 
 
 def test_the_libraries_work_at_cluster_version_11() -> None:
     use_every_service('5c298e9')
+
+
+def test_the_libraries_work_at_cluster_version_12() -> None:
+    use_every_service('d033241')

@@ -303,7 +303,7 @@ def test_the_manuals_access_rules_suffice_and_missing_ones_stop_the_worker():
 
 
 @traits(tier='extended')
-def test_a_tagged_queue_works_on_the_last_release():
+def test_a_tagged_queue_works_at_cluster_version_11():
     needs_one_program('it runs a release')
     with Cluster(1, env=CALM, start=False) as cluster:
         cluster.nodes[0].start(released('5c298e9'))

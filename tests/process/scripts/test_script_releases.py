@@ -281,6 +281,10 @@ def compare_with(commit: str) -> None:
 
 
 @traits(tier='extended')
+def test_scripts_get_the_results_of_version_12():
+    compare_with('d033241')
+
+
 def test_scripts_get_the_results_of_version_11():
     compare_with('5c298e9')
 

@@ -35,7 +35,7 @@ def test_clusters_with_several_node_types():
 
 
 def test_backups_of_the_earlier_release_are_restored():
-    binaries = {commit: released(commit) for commit in ('68e3423', 'f38ca02', '0f1b047', '5c298e9')}
+    binaries = {commit: released(commit) for commit in ('68e3423', 'f38ca02', '0f1b047', '5c298e9', 'd033241')}
     for path in paths_of(lambda layout: True):
         old, stages = open_stored(path)
         with old, Cluster(1, start=False) as new:

@@ -74,9 +74,13 @@ def test_upgrade_from_version_10():
     there_and_back({'GROUPS': '2'}, kill, '0f1b047')
 
 
-@traits(tier='extended')
 def test_upgrade_from_version_11():
     there_and_back({'GROUPS': '2'}, kill, '5c298e9')
+
+
+@traits(tier='extended')
+def test_upgrade_from_version_12():
+    there_and_back({'GROUPS': '2'}, kill, 'd033241')
 
 
 def upgrade_behind_gateways(release):
@@ -113,9 +117,13 @@ def test_upgrade_from_version_10_behind_gateways_and_with_an_archive():
     upgrade_behind_gateways('0f1b047')
 
 
-@traits(tier='extended')
 def test_upgrade_from_version_11_behind_gateways_and_with_an_archive():
     upgrade_behind_gateways('5c298e9')
+
+
+@traits(tier='extended')
+def test_upgrade_from_version_12_behind_gateways_and_with_an_archive():
+    upgrade_behind_gateways('d033241')
 
 
 def upgrade_under_pbft(release):
@@ -145,6 +153,10 @@ def test_upgrade_from_version_10_under_pbft():
 
 def test_upgrade_from_version_11_under_pbft():
     upgrade_under_pbft('5c298e9')
+
+
+def test_upgrade_from_version_12_under_pbft():
+    upgrade_under_pbft('d033241')
 
 
 def replace_disks(cluster, clients, binary, what):
@@ -184,3 +196,7 @@ def test_upgrade_from_version_10_by_snapshots():
 
 def test_upgrade_from_version_11_by_snapshots():
     upgrade_by_snapshots(released('5c298e9'))
+
+
+def test_upgrade_from_version_12_by_snapshots():
+    upgrade_by_snapshots(released('d033241'))

@@ -72,6 +72,7 @@ def fill(client: Client) -> None:
     raise AssertionError('the memory has no limit')
 
 
+@traits(tier='full')
 def test_topics_that_fitted_version_10_stop_the_upgrade() -> None:
     with begun_by('0f1b047', 3, QUEUE_MEMORY='1mb') as cluster:
         first = cluster.nodes[0]
@@ -82,7 +83,7 @@ def test_topics_that_fitted_version_10_stop_the_upgrade() -> None:
                 retry(client.cmd, 'QUEUE.PUBLISH', f'topic{number}', 'job')
         report = check(cluster, 1)
         assert 'still running an older program' in report['message'], report
-        assert {change['version'] for change in report['changes']} == {11, 12}, report
+        assert {change['version'] for change in report['changes']} == {11, 12, 13}, report
 
         restart(cluster)
         found, = check(cluster, 1, (3, 'queues', 'full'))['databases']
@@ -124,17 +125,18 @@ def test_a_database_that_is_full_already_stops_the_upgrade() -> None:
         done = run([node], 'cluster', 'upgrade', '--check')
         assert 'access rule `worker`' in done.stdout and 'version 11:' not in done.stdout and cluster_version(node) == 11, done
         done = run([node], 'cluster', 'upgrade', '--wait', '--force')
-        assert done.stdout == 'the cluster runs at version 12\n', done
+        assert done.stdout == 'the cluster runs at version 13\n', done
         assert done.stderr.count('access rule `worker`') == done.stderr.count('database 0 (keys) is full already') == 1, done
-        assert check(cluster, 0) == {'changed': False, 'done': True, 'message': 'the cluster runs at version 12', 'changes': [],
+        assert check(cluster, 0) == {'changed': False, 'done': True, 'message': 'the cluster runs at version 13', 'changes': [],
                                      'databases': [], 'code': 0}
 
 
 def test_missing_figures_stop_the_upgrade() -> None:
-    with begun_by('5c298e9', 3) as cluster:
+    with begun_by('d033241', 3) as cluster:
         first, _, last = cluster.nodes
         restart(cluster)
-        check(cluster, 0)
+        changes = check(cluster, 0)['changes']
+        assert {change['version'] for change in changes} == {13} and 'too old' not in str(changes), changes
         with first.client() as client:
             retry(client.cmd, 'ACL', 'SETUSER', 'confined', 'on', 'nopass', '~*', '+@all', 'db=0')
         done = run(cluster.nodes, 'cluster', 'upgrade', '--user', 'confined', '--password', 'any')
@@ -151,7 +153,7 @@ def test_missing_figures_stop_the_upgrade() -> None:
 
         stop(last)
         done = run(cluster.nodes, 'cluster', 'upgrade', '--force')
-        assert done.returncode != 0 and cluster_version(first) == 11, done
+        assert done.returncode != 0 and cluster_version(first) == 12, done
 
 
 @traits(tier='full')

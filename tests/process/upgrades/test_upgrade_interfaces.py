@@ -103,9 +103,9 @@ def test_upgrade_keeps_the_stored_interfaces():
 
 
 @traits(tier='extended')
-def test_upgrade_keeps_the_default_settings_of_version_11():
+def test_upgrade_keeps_the_default_settings_of_version_12():
     """Both programs run on this machine, so the defaults that follow its memory are compared too."""
-    assert missing(settings(released('5c298e9')), settings(BINARY)) == []
+    assert missing(settings(released('d033241')), settings(BINARY)) == []
 
 
 def check_command_line(old):
@@ -140,6 +140,10 @@ def test_upgrade_leaves_the_command_line_of_version_10_useful():
     check_command_line(released('0f1b047'))
 
 
-@traits(tier='extended')
 def test_upgrade_leaves_the_command_line_of_version_11_useful():
     check_command_line(released('5c298e9'))
+
+
+@traits(tier='extended')
+def test_upgrade_leaves_the_command_line_of_version_12_useful():
+    check_command_line(released('d033241'))

@@ -119,9 +119,13 @@ def test_replicas_of_two_programs_agree_on_queues_at_version_10():
     agree_on_records('0f1b047', compat_version_10)
 
 
-@traits(tier='extended')
 def test_replicas_of_two_programs_agree_on_queues_at_version_11():
     agree_on_records('5c298e9', compat_version_10, compat_version_11)
+
+
+@traits(tier='extended')
+def test_replicas_of_two_programs_agree_on_queues_at_version_12():
+    agree_on_records('d033241', compat_version_10, compat_version_12)
 
 
 def test_numsub_whole_scans_and_switches_wait_for_version_10():
