@@ -16,6 +16,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import tempfile
 from typing import Any, Callable
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -32,6 +33,8 @@ from support import compat_streams  # noqa: E402
 from support import compat_version_9  # noqa: E402
 from support import compat_version_10  # noqa: E402
 from support import compat_version_11  # noqa: E402
+from support import compat_version_12  # noqa: E402
+from support import node_library  # noqa: E402
 from support.redis_state import RedisState  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from support.archiver import Archiver  # noqa: E402
@@ -241,6 +244,13 @@ def fill_tenants(_: harness.Node, say: fill.Say, when: str) -> None:
     compat_version_11.fill(say, when)
 
 
+def fill_tasks(node: harness.Node, say: fill.Say, when: str) -> None:
+    """The release's own libraries store the jobs."""
+    with tempfile.TemporaryDirectory() as source:
+        compat_version_12.store_jobs(node_library.unpack_libraries(sys.argv[1], source), node, say, when)
+    compat_version_12.fill(say, when)
+
+
 def with_archive(cluster: harness.Cluster, write_records: Callable[[harness.Node, fill.Say, str], None]) -> Made:
     """Fills an unstarted cluster with write_records(), and kills it. Under Raft it also leaves an archive.
 
@@ -355,6 +365,8 @@ def commands_of(name: str, say: fill.Say, tags: list[str], has_locks: bool) -> t
         return compat_version_10.questions(), compat_version_10.acts(say)
     if name.startswith('tenants'):
         return compat_version_11.questions(), compat_version_11.acts()
+    if name.startswith('tasks'):
+        return compat_version_12.job_questions(say) + compat_version_12.questions(), compat_version_12.acts()
     if name == 'full':
         return compat_version_11.full_questions(), []
     if name.startswith('streams'):
@@ -460,6 +472,8 @@ MAKERS: dict[str, Callable[[], Made]] = {
     'queues_pbft': lambda: with_archive(unstarted(4, pbft=True), fill_queues),
     'tenants': lambda: with_archive(unstarted(3, sharded=True), fill_tenants),
     'tenants_pbft': lambda: with_archive(unstarted(4, pbft=True), fill_tenants),
+    'tasks': lambda: with_archive(unstarted(3, sharded=True), fill_tasks),
+    'tasks_pbft': lambda: with_archive(unstarted(4, pbft=True), fill_tasks),
     'full': lambda: with_full_memory(unstarted(1)),
     **{name: functools.partial(with_layout, layout) for name, layout in compat_engine.LAYOUTS.items()},
 }
@@ -485,6 +499,8 @@ RELEASES: dict[str, tuple[list[str], list[str]]] = {
                 ['engine', 'engine_pbft']),
     '5c298e9': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft',
                  'tenants', 'tenants_pbft', 'full'], ['engine', 'engine_pbft']),
+    'd033241': (['one', 'members', 'engine', 'engine_pbft', 'engine_redis', 'pauses', 'pauses_pbft', 'no_cache', 'cache_apart', 'queues', 'queues_pbft',
+                 'tenants', 'tenants_pbft', 'full', 'tasks', 'tasks_pbft'], ['engine', 'engine_pbft', 'tasks']),
 }
 
 

@@ -7,7 +7,6 @@ import importlib
 import json
 import lzma
 import pathlib
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -31,16 +30,13 @@ def write_sorted(path: pathlib.Path, described: dict[str, object]) -> None:
 
 def record_libraries(commit: str, folder: pathlib.Path) -> None:
     with tempfile.TemporaryDirectory() as source:
-        archive = subprocess.check_output(['git', 'archive', commit, 'clients', *COPIED], cwd=harness.ROOT)
-        subprocess.run(['tar', '-x', '-C', source], input=archive, check=True)
         for path, name in COPIED.items():
-            shutil.copy(f'{source}/{path}', folder / name)
-        sys.path.insert(0, f'{source}/clients/python')
+            (folder / name).write_bytes(subprocess.check_output(['git', 'show', f'{commit}:{path}'], cwd=harness.ROOT))
+        clients = node_library.unpack_libraries(commit, source)
+        sys.path.insert(0, f'{clients}/python')
         sys.path.append('/usr/lib/python3/dist-packages')  # An interpreter without redis-py uses Debian's.
         write_sorted(folder / 'python.json', describe_package(importlib.import_module('synaxis')))
-        if (package := pathlib.Path(source, 'clients', 'node')).exists():
-            (package / 'node_modules').symlink_to(f'{node_library.build()}/node_modules')
-            subprocess.run(['node', 'node_modules/typescript/bin/tsc'], cwd=package, check=True)
+        if (package := pathlib.Path(clients, 'node')).exists():
             write_sorted(folder / 'node.json', *describe_declarations(package / 'dist/index.d.ts'))
 
 

@@ -20,7 +20,8 @@ from resp import RespError, encode
 from support.redis_state import RedisState
 
 FOLDER = os.path.join(ROOT, 'tests', 'compat')
-ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'oldest_ready_ms', 'age_ms', 'idle', 'inactive', 'remaining_ms')
+ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'oldest_ready_ms', 'age_ms', 'idle', 'inactive', 'remaining_ms',
+           'pause_remaining_ms', 'running_ms')
 # The tolerance of "about N ms". It covers a test on a slow machine plus the time taken to write the data set.
 NEAR_MS = 15 * 60 * 1000
 

@@ -65,18 +65,18 @@ def fill_keys(say: Say, database: int, value: str) -> None:
 
 
 def fill_messages(say: Say, database: int) -> None:
-    """Fills the memory for queues with dead letters. Two more follow the first refusal, so the database is clearly full."""
+    """Fills the memory for queues with dead letters. Four more follow the first refusal, so the database is clearly full."""
     def reject(count: int) -> None:
         for message in consume(say, 'poison', 'workers', count):
             say('QUEUE.NACK', 'poison', *GROUP, message['receipt'], 'FATAL', 'REASON', VALUE)
 
     with selected(say, database):
         say('QUEUE.CREATE', 'poison', 'PARTITIONS', 1, *PATIENT)
-        say('QUEUE.PUBLISHBATCH', 'poison', 2, 'job', 'job')
+        say('QUEUE.PUBLISHBATCH', 'poison', 4, *['job'] * 4)
         while not (word := refusal(say, 'QUEUE.PUBLISH', 'poison', 'job')):
             reject(1)
         assert word == 'OOM', word
-        reject(2)
+        reject(4)
 
 
 def reach_limits(say: Say, when: str) -> None:

@@ -53,6 +53,17 @@ def build():
     return str(PACKAGE)
 
 
+def unpack_libraries(commit, folder):
+    """Extracts a release's client libraries into the folder, and builds the one for Node.js. Returns the path of `clients`."""
+    archive = subprocess.check_output(['git', 'archive', commit, 'clients', 'share'], cwd=ROOT)
+    subprocess.run(['tar', '-x', '-C', folder], input=archive, check=True)
+    if (package := pathlib.Path(folder, 'clients', 'node')).exists():
+        (package / 'node_modules').symlink_to(f'{build()}/node_modules')
+        done = npm('run', 'build', cwd=package)
+        assert done.returncode == 0, done.stdout + done.stderr
+    return os.path.join(folder, 'clients')
+
+
 def link(folder):
     """Builds the package, and lets programs in the folder and below it import or require 'synaxis'."""
     package, modules = build(), os.path.join(os.path.realpath(folder), 'node_modules')

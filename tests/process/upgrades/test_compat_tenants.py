@@ -107,6 +107,10 @@ def test_a_compressed_archive_is_restored_with_its_quotas_and_limits() -> None:
             say = speaker(new.nodes[0])
             check_is_enforced(say)
             continue_to_work(say)
+            # From cluster version 12, a message remembers its failure, and its retry goes behind the ready messages.
+            expected = [('handed back', None), ('nacked, due', 'failed')]
+            if path in data_sets('tenants', version_max=11):
+                expected = [('nacked, due', 'unknown'), ('handed back', None)]
             for when in TIMES:
                 due = take(say, f'{when}:failed', 'PREVIOUS')
-                assert [(message['payload'], message['previous']) for message in due] == [('nacked, due', 'unknown'), ('handed back', None)], due
+                assert [(message['payload'], message['previous']) for message in due] == expected, due

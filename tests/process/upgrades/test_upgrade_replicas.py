@@ -6,7 +6,7 @@ import json
 
 from harness import BINARY, CALM, Cluster, released, retry, wait_for, wait_raised
 from resp import encode
-from support import compat_contents, compat_version_10, compat_version_11, compat_version_9
+from support import compat_contents, compat_version_10, compat_version_11, compat_version_12, compat_version_9
 from support.backups import tool
 from support.compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 from support.upgrades import start_as, stop
@@ -125,7 +125,7 @@ def test_replicas_of_two_programs_agree_on_queues_at_version_11():
 
 @traits(tier='extended')
 def test_replicas_of_two_programs_agree_on_queues_at_version_12():
-    agree_on_records('d033241', compat_version_10, compat_version_12)
+    agree_on_records('d033241', compat_version_10, compat_version_11, compat_version_12)
 
 
 def test_numsub_whole_scans_and_switches_wait_for_version_10():
