@@ -73,6 +73,7 @@ sim_files = files(
   'unwell/liar.c',
   'unwell/probes.c',
   'unwell/unwell.c',
+  'watchdog.c',
   'wgl.c',
   'workload.c',
   'workloads/bank_workload.c',

@@ -4,6 +4,7 @@
  * printed with the line that replays it. An assertion of the node's own ends the process: the signal handler says which seed it was. */
 #include "replies/replies.h"
 #include "sim.h"
+#include "watchdog.h"
 
 #include "consensus/consensus.h"
 
@@ -393,6 +394,7 @@ static void run_seed(const struct command *c, uint64_t seed, struct totals *t)
     o.seed = seed;
     snprintf(replay_line, sizeof replay_line, "replay: synaxis sim --seed %llu%s --trace   (commit %s)\n",
              (unsigned long long)seed, c->run_options, sim_commit);
+    watchdog_start();
     sim_run(&o, &r);
     t->seeds++;
     add_counters(&t->sum, &r);

@@ -8,6 +8,7 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "unwell/unwell.h"
+#include "watchdog.h"
 
 #include "utils/hash.h"
 
@@ -269,7 +270,9 @@ void sim_run_until(struct sim *s, uint64_t until_us)
         syn_assert(ev.at_us >= s->now_us);
         s->now_us = ev.at_us;
         sim_mix(s, ev.at_us << 8 ^ ev.kind);
+        watchdog_begin_event();
         dispatch(s, &ev);
+        watchdog_end_event();
         if (++s->r->events % SWEEP_EVENTS == 0) {
             net_sweep(s);
         }
