@@ -11,7 +11,7 @@ COPY tools/setup.sh tools/
 RUN tools/setup.sh run && rm -rf /var/lib/apt/lists/*
 COPY . .
 # Beside the program goes a list of the packages whose libraries it is linked with.
-RUN meson setup build --buildtype=release -Dtests=disabled \
+RUN meson setup build -Dtests=disabled \
     && ninja -C build synaxis \
     && install -D --strip build/synaxis /out/usr/bin/synaxis \
     && install -D -m 644 LICENSE /out/usr/share/doc/synaxis/LICENSE \

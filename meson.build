@@ -11,6 +11,8 @@ if host_machine.system() != 'linux' or cc.sizeof('void *') != 8 or host_machine.
   error('Synaxis needs 64-bit little-endian Linux. On other systems, use the container image (docs/containers.md).')
 endif
 
+# The image, the tarballs, the Debian package and CI take all options that affect the code from this file
+# (docs/internals/verification.md, "The shipped build").
 add_project_arguments(
   '-D_GNU_SOURCE', '-DSYNAXIS_VERSION="' + meson.project_version() + '"',
   '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wpointer-arith', '-Wvla', '-Wundef',
@@ -18,7 +20,7 @@ add_project_arguments(
   language : 'c')
 # Replicas must compute alike on every processor, so no multiplication is fused with an addition, and char has a sign.
 add_project_arguments('-ffp-contract=off', '-fsigned-char', language : 'c')
-# With type-based alias analysis, GCC 12 assumes that a store through a list's node cannot change the list's head.
+# GCC 12 miscompiles valid loops over intrusive lists if it uses type-based alias analysis (tests/utils/test_list_aliasing.c).
 add_project_arguments('-fno-strict-aliasing', language : 'c')
 # A record that ends in a flexible array is sometimes embedded in another structure, which both compilers support.
 add_project_arguments(cc.get_supported_arguments('-Wno-gnu-variable-sized-type-not-at-end'), language : 'c')
@@ -31,16 +33,20 @@ else
   # What these two then say of checked code is wrong: the sanitizer's own branches look like calls with NULL.
   add_project_arguments(cc.get_supported_arguments('-Wno-nonnull', '-Wno-format-overflow'), language : 'c')
 endif
-# Link-time optimisation saves a tenth of the instructions, but would make linking each of the many tests slow.
+add_project_link_arguments('-Wl,-z,relro', '-Wl,-z,now', language : 'c')
+# Link-time optimisation saves a tenth of the instructions.
 lto = get_option('lto').require(cc.get_id() == 'gcc', error_message : 'the option lto needs GCC')
-wants_lto = lto.enabled() or (lto.auto() and get_option('tests').disabled() and get_option('optimization') not in ['0', 'g', '1'])
-if wants_lto and get_option('b_pgo') != 'generate'
+is_fully_optimised = get_option('optimization') not in ['0', 'g', '1'] and get_option('b_sanitize') == 'none'
+lto_link_args = []
+if lto.enabled() or (lto.auto() and is_fully_optimised)
   add_project_arguments('-flto=auto', language : 'c')
-  add_project_link_arguments('-flto=auto', language : 'c')
-endif
-# Code that tools/train.sh does not reach is still optimised for speed.
-if get_option('b_pgo') == 'use'
-  add_project_arguments('-fprofile-partial-training', '-Wno-missing-profile', language : 'c')
+  # It would make linking each of the many tests slow, so only the program gets it: its -flto cancels this -fno-lto.
+  add_project_link_arguments('-fno-lto', language : 'c')
+  lto_link_args = ['-flto', '-flto=auto']
+  if not get_option('tests').disabled()
+    # The objects also get ordinary code, for the tests. The program is linked without that code.
+    add_project_arguments('-ffat-lto-objects', language : 'c')
+  endif
 endif
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'c') # everything that a target reaches must guide it
@@ -70,7 +76,7 @@ subdir('src')
 subdir('sim')
 # The static program is not position-independent, because Debian's libmpack.a is not.
 synaxis_exe = executable('synaxis', 'src/main.c', include_directories : src_inc, dependencies : [io_dep, cli_dep, sim_dep],
-  link_args : static_build ? ['-static'] : [], install : true)
+  link_args : lto_link_args + (static_build ? ['-static'] : []), install : true)
 foreach d : static_build ? ['deploy'] : ['deploy', 'tests', 'bench'] # the image is built from src alone
   if fs.exists(d / 'meson.build')
     subdir(d)

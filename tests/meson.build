@@ -14,6 +14,10 @@ endif
 if get_option('b_sanitize') == 'none' and not meson.is_cross_build()
   cmocka_dep = declare_dependency(dependencies : cmocka_dep, link_args : cc.get_supported_link_arguments('-fuse-ld=gold'))
 endif
+# Only the program is optimised at link time, so the tests' own objects need no data for that.
+if lto_link_args.length() > 0
+  cmocka_dep = declare_dependency(dependencies : cmocka_dep, compile_args : '-fno-lto')
+endif
 # Meson would have malloc fill what it gives: megabytes for each of thousands of recoveries, and 4 GB of addresses in search of a place for a Lua state.
 unfilled = {'MALLOC_PERTURB_' : '0'}
 foreach d : ['utils', 'tls', 'communication', 'consensus', 'storage', 'state_machine', 'locks', 'queue', 'cache', 'rdb', 'scripts', 'nodes', 'io', 'sim', 'toy', 'cli', 'fuzz']

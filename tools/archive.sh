@@ -22,7 +22,7 @@ quietly() {
 # Builds the program, and installs it with its manual pages, units and examples into $work/files.
 build() {
     quietly meson setup "$work/build" "$checkout" --cross-file "$work/sysroot/cross.ini" --prefix /usr/local \
-        --buildtype release --strip --prefer-static -Dstatic=true -Dtests=disabled
+        --strip --prefer-static -Dstatic=true -Dtests=disabled
     quietly meson install -C "$work/build" --destdir "$work/files"
 }
 

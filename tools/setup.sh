@@ -16,6 +16,7 @@
 #     prometheus  Prometheus and promtool
 #     browser     Chromium and its driver, for the console
 #     lintian     the checker of Debian packages
+#     debhelper   the tool that configures the build of the Debian package
 #     helm        Helm, for the chart
 #     rclone      rclone, which ships an archive
 #     site        MkDocs, which builds the manual as a site
@@ -372,7 +373,7 @@ packages_of() {
     bench) echo redis-tools ;;
     kubernetes) echo curl jq openssl ;;
     browser) echo nodejs npm ca-certificates ;;
-    lintian | clang | ccache | rclone) echo "$1" ;;
+    lintian | debhelper | clang | ccache | rclone) echo "$1" ;;
     package) echo "$run_packages $package_packages" ;;
     diagrams) echo graphviz mscgen fonts-liberation ;;
     site) echo mkdocs ;;

@@ -13,7 +13,7 @@ BUILD = ROOT / 'build-release'
 def path() -> str:
     """Returns SYNAXIS. If that is not set, sets it to a fully optimised build, which is first brought up to date."""
     if not os.environ.get('SYNAXIS') and {'-h', '--help'}.isdisjoint(sys.argv):
-        configure = [['tools/setup.sh', 'run'], ['meson', 'setup', BUILD.name, '--buildtype=release', '-Dtests=disabled']]
+        configure = [['tools/setup.sh', 'run'], ['meson', 'setup', BUILD.name, '-Dtests=disabled']]
         for command in [*([] if (BUILD / 'build.ninja').exists() else configure), ['ninja', '-C', BUILD.name, 'synaxis']]:
             if subprocess.run(command, cwd=ROOT, stdout=sys.stderr, check=False).returncode != 0:
                 sys.exit(f'bench: {command[0]} failed. To measure an existing program, set SYNAXIS')

@@ -62,7 +62,7 @@ def is_milestone(line: str) -> bool:
     return progress is not None and int(progress[1]) % 100 == 0
 
 
-# These are the options of ./run. CI creates the folder beforehand, with full optimisation and -Werror (.ci/run).
+# These are the options of ./run. CI creates the folder beforehand, with the options of the shipped program and -Werror (.ci/run).
 RELEASE = Build('build', ('-Doptimization=1',))
 # CI makes this build, so it has little optimisation and only the debug information for stack traces. Any finding ends the program.
 ASAN = Build('build-asan', ('-Doptimization=1', '-Ddebug=false', '-Dc_args=-g1 -fno-sanitize-recover=all', '-Db_sanitize=address,undefined',

@@ -255,7 +255,7 @@ def list_mutants():
 
 def build():
     if not os.path.exists(os.path.join(ROOT, BUILD, 'build.ninja')):
-        subprocess.run(['meson', 'setup', BUILD, '-Dmutants=true', '-Dtests=enabled', '--buildtype=release'], cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(['meson', 'setup', BUILD, '-Dmutants=true', '-Dtests=enabled', '-Dlto=disabled'], cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
     subprocess.run(['ninja', '-C', BUILD], cwd=ROOT, check=True)
 
 

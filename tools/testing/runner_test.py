@@ -75,6 +75,11 @@ class Selection(unittest.TestCase):
         self.assertEqual(seeds, list(range(1, 51)))
         self.assertLessEqual({'structure', 'lint', 'browser', 'simulator-regressions'}, {step.name for step, _ in run})
 
+    def test_ci_runs_its_seeds_and_process_tests_on_the_shipped_program(self):
+        run = [(step, targets) for step, targets in selected_by_ci() if step.build == tiers.RELEASE and isinstance(step, (steps.Simulator, steps.Processes))]
+        self.assertLessEqual({'simulator-regressions', 'simulator-mixed', 'process'}, {step.name for step, _ in run})
+        self.assertEqual({targets[0] for _, targets in run}, {'synaxis'})
+
     def test_ci_tests_the_main_claims_and_upgrades_only_from_the_last_release(self):
         tests = {test for step, _ in selected_by_ci() if step.name == 'process' for test in step.tests()}
         self.assertLessEqual({'test_gateway_job_queues.test_bullmq', 'test_upgrade.test_upgrade_from_version_12'}, tests)
@@ -248,7 +253,7 @@ class RerunCommands(unittest.TestCase):
         output = 'SEED 7 FAILED: two leaders\nreplay: synaxis sim --seed 7 --nodes 0 --trace\n9 seeds, 1 failed, 0 run twice\n'
         failure = self.failure(steps.Seeds('simulator-pbft', '--consensus pbft', 9), output)
         self.assertEqual(failure.output, 'SEED 7 FAILED: two leaders\n')
-        self.assertEqual(failure.rerun, 'ninja -C build sim/synaxis-sim && build/sim/synaxis-sim --consensus pbft --seed 7')
+        self.assertEqual(failure.rerun, 'ninja -C build synaxis && build/synaxis sim --consensus pbft --seed 7')
 
     def test_a_lint_finding(self):
         failure = self.failure(steps.Lint('lint'), 'src/a.c:3: leak (cppcheck)\nsrc/a.c:9: leak (cppcheck)\nlint: 5 files, 2 findings\n')

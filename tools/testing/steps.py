@@ -35,7 +35,7 @@ PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis
 PROCESS_PACKAGES = {'drivers': r"'npm'|celery|\.m?js\b", 'more-drivers': r"'go'|golang|django|flask", 'job-queues': r'ruby-sidekiq|php-|python3-rq',
                     'frameworks': r'fastapi|gunicorn|uwsgi|gevent|pytest', 'recent-python': 'recent_python',
                     'prometheus': r"promtool|'prometheus'", 'browser': 'chromium', 'helm': "'helm'", 'site': "'mkdocs'", 'wheel': "'pip'",
-                    'rclone': r"need\('rclone'"}
+                    'rclone': r"need\('rclone'", 'debhelper': 'dh_auto_configure'}
 
 
 @dataclass(frozen=True)
@@ -226,24 +226,29 @@ def split_times(output: str) -> tuple[str, float]:
 @dataclass(frozen=True)
 class Simulator(Step):
     """The base of the steps that run the simulator. Each seed counts as one test."""
+    # The step runs SIMULATOR instead of `synaxis sim`. That builds sooner, but is not the program that we ship.
+    standalone: bool = field(default=False, kw_only=True)
     background = True
 
     def targets(self) -> list[str]:
-        return [SIMULATOR]
+        return [SIMULATOR if self.standalone else 'synaxis']
+
+    def command(self, *arguments: str) -> list[str]:
+        return [self.path(*self.targets()), *([] if self.standalone else ['sim']), *arguments]
 
     def options_of(self, seed: str) -> list[str]:
         """Returns the simulator's arguments that repeat this seed."""
         raise NotImplementedError
 
     def simulate(self, shell: Shell, arguments: list[str], expected: int) -> Result:
-        code, output = shell.run([self.path(SIMULATOR), *arguments])
+        code, output = shell.run(self.command(*arguments))
         totals = re.search(r'^(\d+) seeds, (\d+) failed', output, re.M)
         ran, failed = (int(totals[1]), int(totals[2])) if totals else (0, 0)
         result = Result(passed=ran - failed)
         # The output of a failed seed ends with a 'replay:' line.
         start = 0
         for replay in re.finditer(r'replay: synaxis sim --seed (\d+) .*\n', output):
-            rerun = f'ninja -C {self.path()} {SIMULATOR} && {shlex.join([self.path(SIMULATOR), *self.options_of(replay[1])])}'
+            rerun = f'ninja -C {self.path()} {self.targets()[0]} && {shlex.join(self.command(*self.options_of(replay[1])))}'
             result.failures.append(self.failure(output[start:replay.start()], f'seed {replay[1]}', rerun))
             start = replay.end()
         if ran < expected:
@@ -286,13 +291,14 @@ class Canary(Simulator):
     """Checks the simulator itself: it must notice a disk that acknowledges syncs without performing them."""
 
     def run(self, shell: Shell) -> Result:
-        code, output = shell.run([self.path(SIMULATOR), '--canary', 'sync-lie', '--seeds', '1..200', '--quiet'])
+        code, output = shell.run(self.command('--canary', 'sync-lie', '--seeds', '1..200', '--quiet'))
         return Result(passed=1) if code == 1 else Result(failures=[self.failure(f'{output}the simulator did not notice the faulty disk')])
 
 
 @dataclass(frozen=True)
 class Costs(Simulator):
     """Checks that messages and flushes per operation stay flat as the simulated cluster grows."""
+    standalone: bool = field(default=True, kw_only=True)
 
     def run(self, shell: Shell) -> Result:
         code, output = shell.run([sys.executable, 'tests/sim/costs.py', self.path(SIMULATOR)])

@@ -96,7 +96,7 @@ def seeds(column: str, build: Build = RELEASE, part: int = 1, parts: int = 1) ->
         counts = dict(zip(SEED_COLUMNS, row, strict=True))
         if count := counts[column] // parts:
             earlier = counts['default'] if column == 'extended' else (part - 1) * count
-            steps.append(Seeds(name, options, count, first=earlier + 1, build=build))
+            steps.append(Seeds(name, options, count, first=earlier + 1, build=build, standalone=column == 'quick' or build != RELEASE))
     return steps
 
 
@@ -109,7 +109,9 @@ def new_seeds() -> list[Step]:
 
 
 def simulator(column: str, build: Build = RELEASE) -> list[Step]:
-    return [RegressionSeeds('simulator-regressions', build=build), *seeds(column, build), Canary('simulator-canary', build=build)]
+    standalone = build != RELEASE
+    return [RegressionSeeds('simulator-regressions', build=build, standalone=standalone), *seeds(column, build),
+            Canary('simulator-canary', build=build, standalone=standalone)]
 
 
 def bare_debian(release: str) -> list[Step]:
@@ -151,7 +153,8 @@ DEFAULT: list[Step] = [
 EXTENDED: list[Step] = [
     Unit('unit', in_slow_suite=True, matching=SLOW_UNITS_IN_CI),
     *simulator('extended'),
-    Processes('process', '--tier extended', needs=('drivers', 'more-drivers', 'frameworks', 'recent-python', 'prometheus', 'helm', 'site', 'wheel')),
+    Processes('process', '--tier extended',
+              needs=('drivers', 'more-drivers', 'frameworks', 'recent-python', 'prometheus', 'helm', 'site', 'wheel', 'debhelper')),
     Processes('process-pbft', '--tier extended --consensus pbft --having pbft_in_ci', needs=('drivers',)),
 ]
 

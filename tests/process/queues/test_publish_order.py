@@ -70,6 +70,20 @@ def test_pipelines_through_a_gateway_follow_a_recreated_topic():
 
 
 @traits(tier='default')
+def test_every_publish_of_a_pipeline_to_a_recreated_topic_is_answered():
+    """A leader returns all these publishes at once, and their node puts them back into its queue in one loop."""
+    needs_one_program('its image loops for ever here', since=13)
+    with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
+        wait_raised(cluster)
+        for number, node in enumerate(cluster.nodes):
+            producer, admin = node.client(timeout=30 * SLOW), cluster.nodes[number - 1].client(timeout=60 * SLOW)
+            topic = f'orders-{number}'
+            replace(producer, admin, topic, 1, 1)
+            producer.send(b''.join(encode('QUEUE.PUBLISH', topic, offset, 'KEY', 'ann') for offset in range(300)))
+            assert [position_of(producer.cmd_reply()) for _ in range(300)] == [(0, offset) for offset in range(300)]
+
+
+@traits(tier='default')
 def test_receipts_follow_a_change_in_the_number_of_partitions():
     needs_one_program('it compares a receipt with the partitions of the cached topic', since=11)
     with Cluster(3, env={'REQUEST_TIMEOUT': '60s'}) as cluster:
