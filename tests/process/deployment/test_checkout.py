@@ -49,6 +49,12 @@ def test_copies_equal_their_originals() -> None:
         assert contents(f'deploy/helm/synaxis/files/{copy}') == contents(f'docker/monitoring/{original}') != [], 'run tools/codegen/manifests.py'
 
 
+def test_the_changelogs_begin_with_this_release() -> None:
+    patterns = {'meson.build': rb"version : '(.*?)'", 'CHANGELOG.md': rb'\n## (.*)', 'debian/changelog': rb'synaxis \((.*?)\)'}
+    releases = {name: re.findall(pattern, *contents(name))[0] for name, pattern in patterns.items()}
+    assert len(set(releases.values())) == 1, releases
+
+
 @traits(tier='full')
 def test_the_context_of_the_image_has_all_inputs_and_licences() -> None:
     patterns = re.findall(r'(?m)^!(.*)', pathlib.Path(ROOT, '.dockerignore').read_text(encoding='utf-8'))
