@@ -40,12 +40,14 @@ is_fully_optimised = get_option('optimization') not in ['0', 'g', '1'] and get_o
 lto_link_args = []
 if lto.enabled() or (lto.auto() and is_fully_optimised)
   add_project_arguments('-flto=auto', language : 'c')
-  # It would make linking each of the many tests slow, so only the program gets it: its -flto cancels this -fno-lto.
-  add_project_link_arguments('-fno-lto', language : 'c')
   lto_link_args = ['-flto', '-flto=auto']
-  if not get_option('tests').disabled()
-    # The objects also get ordinary code, for the tests. The program is linked without that code.
+  if get_option('tests').disabled()
+    add_project_link_arguments(lto_link_args, language : 'c')
+  else
+    # Optimising each of the many tests at link time would be slow, so the objects also get ordinary code for them.
+    # The program does not use that code, because its -flto cancels this -fno-lto.
     add_project_arguments('-ffat-lto-objects', language : 'c')
+    add_project_link_arguments('-fno-lto', language : 'c')
   endif
 endif
 if get_option('fuzz')

@@ -18,6 +18,7 @@ TRAITS = traits(tier='extended')
 
 # These arguments do not affect the program's code. With -ffat-lto-objects, the objects also have code for the tests.
 HARMLESS = re.compile(r'-Werror|-Wl,--fatal-warnings|-g|-ffile-prefix-map=.*|-ffat-lto-objects')
+LTO = re.compile(r'-f(no-)?lto.*')
 FLAG_VARIABLES = ('CC', 'CFLAGS', 'CPPFLAGS', 'LDFLAGS')
 
 
@@ -44,11 +45,17 @@ def options_after(script):
         run(folder, 'bash', '-ec', script)
         [ninja_file] = pathlib.Path(folder).glob('*/build.ninja')
         commands = run(ninja_file.parent, 'ninja', '-t', 'commands', 'synaxis').splitlines()
+        # A recipe may also build other programs, which cannot be linked without -flto unless the objects have ordinary code.
+        rules = ninja_file.read_text('utf-8')
+        assert '-ffat-lto-objects' in rules or not re.search('LINK_ARGS = .*-fno-lto', rules)
     found = {}
     # The names of the objects that are compiled from Debian's sources, such as llhttp, depend on the sysroot.
     for words in (shlex.split(line) for line in commands if re.match(r'(\S*ccache )?\S*cc ', line) and not re.search(r' -c \S*/usr/(src|share)/', line)):
         found[words[words.index('-o') + 1]] = [word for word in words if re.match('-(?![IL]|isystem|Wl,-rpath)', word) and not HARMLESS.fullmatch(word)]
-    return found
+    # When GCC links, -flto cancels an earlier -fno-lto.
+    link = found['synaxis']
+    assert [word for word in link if LTO.fullmatch(word)][-2:] == ['-flto', '-flto=auto'], link
+    return {**found, 'synaxis': [word for word in link if not LTO.fullmatch(word)]}
 
 
 def line_of(name, pattern):
@@ -73,7 +80,6 @@ def check_the_code_of_ci():
     assert len(objects) > 1000
     for output, words in objects.items():
         assert {'-O3', '-flto=auto', '-fno-strict-aliasing'} <= set(words) and '-fstrict-aliasing' not in words, (output, words)
-    assert [word for word in options_of_ci()['synaxis'] if 'lto' in word][-2:] == ['-flto', '-flto=auto']
 
 
 def check_the_image():
