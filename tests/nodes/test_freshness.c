@@ -94,14 +94,21 @@ static void test_a_change_of_leader_refuses_nobody(void **state)
     four_stop(f);
 }
 
-static void test_an_unconfirmed_node_answers_only_status_commands(void **state)
+/* Returns a node that can never confirm its access rules, with one connection. */
+static struct one_node *start_unconfirmed(enum door_kind door)
 {
-    (void)state;
     struct one_node *o = malloc(sizeof *o);
     one_unconfirmed = true;
     one_start(o, 3);
     one_unconfirmed = false;
-    one_open(o, 1, DOOR_RESP);
+    one_open(o, 1, door);
+    return o;
+}
+
+static void test_an_unconfirmed_node_answers_only_status_commands(void **state)
+{
+    (void)state;
+    struct one_node *o = start_unconfirmed(DOOR_RESP);
     assert_string_equal(one_ask(o, 1, "PING"), "+PONG\r\n");
     assert_string_equal(one_ask(o, 1, "SHUTDOWN\r\nMONITOR\r\nCONFIG GET port\r\nCLIENT LIST"), "");
     one_run(o, o->options.request_timeout_ms); /* The whole pipeline waits only once. */
@@ -111,6 +118,80 @@ static void test_an_unconfirmed_node_answers_only_status_commands(void **state)
         replies = strchr(replies, '\n') + 1;
     }
     assert_false(o->stopped);
+    one_stop(o);
+    free(o);
+}
+
+static unsigned take_refusals(struct one_node *o)
+{
+    unsigned count = 0;
+    struct buf *out = &o->conns[1].out;
+    buf_put_u8(out, 0);
+    for (const char *at = (const char *)out->ptr; (at = strstr(at, "nothing was done")) != NULL; at++) {
+        count++;
+    }
+    buf_clear(out);
+    return count;
+}
+
+/* Sends the request again as soon as it is refused. */
+static void check_each_attempt_waits(enum door_kind door, const char *request)
+{
+    struct one_node *o = start_unconfirmed(door);
+    for (int attempt = 0; attempt < 3; attempt++) {
+        one_send(o, 1, request);
+        one_run(o, o->options.request_timeout_ms - 100);
+        assert_int_equal(take_refusals(o), 0);
+        one_run(o, 200);
+        assert_int_equal(take_refusals(o), 1);
+    }
+    one_stop(o);
+    free(o);
+}
+
+static void test_a_client_that_retries_at_once_waits_each_time(void **state)
+{
+    (void)state;
+    check_each_attempt_waits(DOOR_RESP, "SET key value\r\n");
+    check_each_attempt_waits(DOOR_RESP, "AUTH eve x\r\n");
+    check_each_attempt_waits(DOOR_RESP, "HELLO 3 AUTH eve x\r\n");
+    check_each_attempt_waits(DOOR_HTTP, "GET /cache/key HTTP/1.1\r\nHost: localhost\r\n\r\n");
+}
+
+static void test_the_refusal_of_a_large_value_waits_too(void **state)
+{
+    (void)state;
+    enum { VALUE_BYTES = 2 * LIMIT_VALUE_BYTES };
+    struct four *f = start_with_eve();
+    struct buf command = {0};
+    buf_printf(&command, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%0*d", VALUE_BYTES, VALUE_BYTES, 0);
+    four_cut(f, 3, true);
+    four_run(f, 3 * LEASE_MS);
+    for (int attempt = 0; attempt < 2; attempt++) {
+        four_send(f, 3, 0, (const char *)command.ptr);
+        four_run(f, REQUEST_TIMEOUT_MS - 100);
+        assert_string_equal(four_take(f, 3, 0), "");
+        four_run(f, 200);
+        assert_memory_equal(four_take(f, 3, 0), "-NOQUORUM", 9);
+    }
+    buf_fini(&command);
+    four_stop(f);
+}
+
+/* Without users, a connection has at most BOUND_PIPELINE commands that wait for their timeout. */
+static void test_an_endless_pipeline_is_refused_in_portions(void **state)
+{
+    (void)state;
+    struct one_node *o = start_unconfirmed(DOOR_RESP);
+    uint64_t portion = bound_of(&BOUNDS_DEFAULT, BOUND_PIPELINE);
+    for (uint64_t i = 0; i < 3 * portion; i++) {
+        buf_append_str(&o->conns[1].in, "DEL key\r\n");
+    }
+    one_send(o, 1, "");
+    for (int i = 0; i < 3; i++) {
+        one_run(o, o->options.request_timeout_ms + 100);
+        assert_int_equal(take_refusals(o), portion);
+    }
     one_stop(o);
     free(o);
 }
@@ -151,6 +232,9 @@ int main(void)
         cmocka_unit_test(test_an_idle_cluster_orders_nothing_and_then_serves_at_once),
         cmocka_unit_test(test_a_change_of_leader_refuses_nobody),
         cmocka_unit_test(test_an_unconfirmed_node_answers_only_status_commands),
+        cmocka_unit_test(test_a_client_that_retries_at_once_waits_each_time),
+        cmocka_unit_test(test_the_refusal_of_a_large_value_waits_too),
+        cmocka_unit_test(test_an_endless_pipeline_is_refused_in_portions),
         cmocka_unit_test(test_an_exposed_node_never_opens_user_default),
     };
     return cmocka_run_group_tests_name("freshness", tests, NULL, NULL);

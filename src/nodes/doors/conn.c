@@ -235,7 +235,7 @@ static bool waits_alone(const struct conn *c)
  * while, because a client that hangs up must lose its place in the queue of a lock or topic. */
 static void pause_commands(struct node *n, struct conn *c, size_t unread)
 {
-    if (!(c->held_by_pause || subscriptions_are_pending(c) || (waits_alone(c) && pipeline_is_blocked(c))) || unread >= BLOCKED_READ_BYTES) {
+    if (!(c->held_by_pause || c->admission.held || subscriptions_are_pending(c) || (waits_alone(c) && pipeline_is_blocked(c))) || unread >= BLOCKED_READ_BYTES) {
         conn_pause(n, c);
     } else if (!c->paused) {
         c->paused = c->reads_while_paused = true;
@@ -436,6 +436,9 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     c->credit = 0;
     n->doors->owed_bytes += data.len - used - c->seen_bytes;
     c->seen_bytes = data.len - used;
+    if (c->seen_bytes == 0 && !c->admission.held) {
+        c->admission.deadline_ms = 0; /* The pipeline has ended, so a client that retries at once waits again. */
+    }
     conn_update_argv_bytes(n, c);
     input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);

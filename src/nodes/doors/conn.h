@@ -139,12 +139,13 @@ struct conn_login {
  * copy of the access rules is up to date. */
 struct conn_admission {
     uint8_t unmet;         /* UNMET_* bits: which of AUTH, HELLO, SELECT and MULTI were refused */
-    bool held;             /* the next request is held, and the connection is not read */
+    bool held;             /* the next request is held, and the connection is paused */
     bool provisional;      /* the client logged in while the access rules were unconfirmed */
     uint32_t password_tag; /* on a gateway: identifies the REQUIREPASS that the client logged in with, or is 0 */
     uint64_t wake_ms;      /* when the held request is checked again */
-    /* When the held request is refused. 0 if no request has been held since the rules were last confirmed. */
+    /* When the held request and those pipelined behind it are refused. 0 if the next one gets a deadline of its own. */
     uint64_t deadline_ms;
+    uint32_t refused; /* how many requests were refused at that deadline */
 };
 
 /* A client connection. It is freed when the driver reports that it has closed, so code that outlives the current event

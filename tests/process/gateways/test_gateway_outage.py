@@ -1,8 +1,9 @@
 """Tests what a gateway with a long REQUEST_TIMEOUT hides. The simulator's scenario gateway-timers covers more timers."""
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import needs_one_program, wait_for
+from harness import expect_error, needs_one_program, wait_for
 from resp import encode
 from support.gateways import behind_gateways
 from traits import traits
@@ -45,3 +46,22 @@ def test_logins_and_long_values_wait_for_the_access_rules() -> None:
                 assert newcomer.cmd_reply() == 'OK'
                 assert written.result() == 'OK'
                 assert newcomer.cmd('STRLEN', 'long') == 2 << 20
+
+
+@traits(tier='full')
+def test_each_refusal_takes_the_timeout_in_a_cluster_with_users() -> None:
+    """BullMQ repeats a refused command at once. A slow machine can only lengthen the waits that are measured here."""
+    needs_one_program('it refuses most commands at once', since=13)
+    with behind_gateways(0, members=1, env=SECRET) as (cluster,):
+        with cluster.all[0].client() as admin:
+            admin.cmd('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '+@all')
+        gateway = cluster.gateway(REQUEST_TIMEOUT='1s', **SECRET)
+        with gateway.client(timeout=60) as worker:
+            wait_for('a login', lambda: worker.cmd('AUTH', 'app', 'secret'))
+            cluster.all[0].kill()
+            wait_for('the rules to lapse', lambda: 'cannot confirm its ACL rules' in gateway.log(), timeout=60)
+            for command in ('SET', 'k', 'v'), ('SET', 'k', b'x' * (2 << 20)), ('AUTH', 'app', 'secret'), ('HELLO', 3, 'AUTH', 'app', 'secret'):
+                for _ in range(2):
+                    began = time.monotonic()
+                    expect_error('NOQUORUM NOREPLICAS LOADING', worker.cmd, *command)
+                    assert time.monotonic() - began > 0.9, command[0]

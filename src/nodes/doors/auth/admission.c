@@ -13,7 +13,7 @@
 #include "nodes/doors/service_api.h"
 #include "utils/database.h"
 
-enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };
+enum { SELECT_POLL_MS = 20 };
 
 /* The bits of conn_admission.unmet. Each stands for connection state that a refused AUTH, HELLO, SELECT or MULTI would
  * have set. */
@@ -116,17 +116,20 @@ static bool selects_too_early(const struct call *c)
 }
 
 /* Holds the connection's request until the access rules are confirmed, or until it is checked again after poll_ms.
- * Returns false, without holding it, once it has waited for REQUEST_TIMEOUT. Requests that follow soon after share that
- * deadline, so that a pipeline waits only once. */
+ * Returns false, without holding it, once it has waited for REQUEST_TIMEOUT. The requests that are pipelined behind
+ * it share that deadline, as many as could have waited for a leader together. */
 static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
 {
     struct conn_admission *a = &c->admission;
     uint64_t deadline_ms = busy_extended_ms(n, a->deadline_ms, n->opt.request_timeout_ms);
-    if (a->deadline_ms == 0 || n->now_ms >= deadline_ms + n->opt.request_timeout_ms + RESUME_SLACK_MS) {
+    uint64_t together = c->kind == DOOR_RESP ? bound_of(n->opt.bounds, BOUND_PIPELINE) : LIMIT_HTTP_PIPELINE;
+    if (a->deadline_ms == 0 || a->refused >= together) {
         a->deadline_ms = deadline_ms = n->now_ms + n->opt.request_timeout_ms;
+        a->refused = 0;
     }
     access_node(n)->freshness.awaited |= !freshness_is_current(n);
     a->held = n->now_ms < deadline_ms && !n->divergence.found;
+    a->refused += !a->held;
     if (a->held) {
         a->wake_ms = deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : deadline_ms;
         doors_wake(n, a->wake_ms);
@@ -273,6 +276,11 @@ bool admission_refuses(struct call *c)
     }
     refuse_unconfirmed(c);
     return true;
+}
+
+bool admission_delays_refusal(struct node *n, struct conn *c)
+{
+    return !freshness_is_current(n) && hold(n, c, UINT64_MAX);
 }
 
 bool admission_allows_push(struct node *n, struct conn *c)

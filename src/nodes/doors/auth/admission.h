@@ -38,6 +38,10 @@ enum admission admission_of_http(struct node *n, struct conn *c, const struct ht
  * error in the reply, if the access rules have lapsed. */
 bool admission_refuses(struct call *c);
 
+/* Returns true if a command that admission_refuses() has refused must be held before its error is sent, like any other.
+ * The caller then pauses the connection, and calls this again when it is resumed. */
+bool admission_delays_refusal(struct node *n, struct conn *c);
+
 /* Returns true if a push message may be sent to the connection. If the access rules have lapsed, it closes the
  * connection and returns false, so that the client does not miss notifications without noticing. */
 bool admission_allows_push(struct node *n, struct conn *c);

@@ -5,6 +5,7 @@
  * Most errors are known before the argument has arrived. The rest of the command is still read before the error is
  * sent, so that the parser finds the start of the next command. */
 #include "nodes/doors/auth/access_check.h"
+#include "nodes/doors/auth/admission.h"
 #include "nodes/doors/service_api.h"
 
 static const struct long_arg_ops *ops_of(const struct command *cmd)
@@ -75,6 +76,9 @@ enum long_arg_status long_arg_ready(struct call *c)
     if (conn->long_error.len == 0) {
         c->long_at = conn->resp.long_at;
         return LONG_READY;
+    }
+    if (conn->long_arg_ops == NULL && admission_delays_refusal(c->n, conn)) {
+        return LONG_WAITS;
     }
     conn_reply(c->n, conn, conn_alloc_slot(conn), buf_slice(&conn->long_error));
     long_arg_end(c->n, conn);
