@@ -122,6 +122,7 @@ struct consensus_status {
     uint64_t first;        /* first index still in memory */
     uint64_t last;
     uint64_t last_term;
+    uint64_t uncommitted_bytes; /* Under Raft, the size of the entries that a leader has not committed yet. */
     uint64_t snapshot;     /* index of the newest durable snapshot */
     uint64_t durable;      /* last own entry known durable */
     uint64_t stable_index;       /* the newest entry that a start will find applied, whatever happens: under Raft as durable */

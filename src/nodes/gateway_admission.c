@@ -188,6 +188,7 @@ static bool on_notice(struct node *n, struct gateway *w, slice_t op)
     return (code == ADMIN_CLOCK_REQUEST && wall_clock_receive(n, &w->peer, op)) ||
            (code == ADMIN_GATEWAY_METRICS && gateway_metrics_receive(n, w, &r)) ||
            (code == ADMIN_FLOW && link_flow_receive(n, &w->peer, &r)) ||
+           (code == ADMIN_ROOM && backoff_receive(n, &w->peer, &r)) ||
            (code == ADMIN_RELAY && relay_receive(n, &w->peer, &r)) ||
            (code == ADMIN_CLIENT_PAUSE && client_pause_on_gateway(n, w, &r));
 }

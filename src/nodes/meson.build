@@ -103,6 +103,7 @@ service_files += files(
   'base_node/replica/settled_index.c',
   'base_node/replica/successor.c',
   'base_node/requests.c',
+  'base_node/routing/backoff.c',
   'base_node/routing/forward_reply.c',
   'base_node/routing/full_disk.c',
   'base_node/routing/leader_admission.c',

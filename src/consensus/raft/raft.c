@@ -461,6 +461,7 @@ void raft_status(const struct replica *c, struct consensus_status *out)
         .term = c->term, .leader = c->leader, .commit = c->commit, .applied = c->applied,
         .first = c->log.prev_index + 1, .last = entry_log_last(&c->log), .last_term = entry_log_last_term(&c->log),
         .snapshot = c->snap_index, .durable = c->durable, .quiesced = c->quiesced, .ready = raft_ready(c), .catching_up = c->role != ROLE_LEADER && !c->catch_up.done,
+        .uncommitted_bytes = c->role == ROLE_LEADER ? entry_log_bytes(&c->log, c->commit, entry_log_last(&c->log)) : 0,
         .needs_removed_voter = raft_config_needs_repeat(c, 0), .witness = raft_witness(c),
         .transferring_to = c->transfer_to, .read_round = c->read_round, .elections = c->elections, .why_no_leader = why_no_leader(c)};
 }

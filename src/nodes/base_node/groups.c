@@ -82,7 +82,7 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
         .append_bytes_max = (uint32_t)bound_of(n->opt.bounds, BOUND_APPEND_BYTES),
         .inflight_bytes_max = 1024 * 1024,
         .inflight_msgs_max = 128,
-        .uncommitted_bytes_max = 32 * 1024 * 1024,
+        .uncommitted_bytes_max = UNCOMMITTED_BYTES_MAX,
         .hold_ms = SNAPSHOT_HOLD_MS,
         .first_term = n->opt.first_term,
         .crypto = n->opt.crypto,

@@ -4,6 +4,7 @@
 #define SYN_NODES_BASE_NODE_GROUPS_H
 
 #include "consensus/consensus.h"
+#include "nodes/base_node/routing/backoff.h"
 #include "nodes/base_node/routing/reply.h"
 #include "nodes/base_node/snapshots/disk_space.h"
 #include "nodes/base_node/snapshots/snapshot_holds.h"
@@ -18,6 +19,9 @@
 #include "utils/list.h"
 
 struct store_group;
+
+/* A leader is busy while this many bytes of its log await their commit. */
+enum { UNCOMMITTED_BYTES_MAX = 32 * 1024 * 1024 };
 
 /* The value that a replica stores in place of its vote when it is "amnesiac", which means that it may have forgotten
  * its earlier votes. It keeps the replica from voting after a restart too, since it could otherwise vote twice in one
@@ -64,8 +68,7 @@ struct node_group {
     struct list pending[2];
     struct list chained;     /* Those that must stay in order, by sequence number (routing/write_order.h). */
     uint8_t held_chains;     /* A bit for each chain that waits for a parked write (routing/write_order.h). */
-    uint8_t busy_chains;     /* A bit for each chain to which the leader has recently said BUSY. */
-    uint64_t busy_until_ms;  /* The time at which busy_chains expires. */
+    struct backoff backoff;  /* What this node may resend to a busy leader. */
     uint64_t awake_until_ms; /* The leader does not let the group quiesce before this time. */
 
     /* The replica's role as last observed. Comparing it with the current role reveals changes. */

@@ -76,6 +76,7 @@ void request_detach(struct node *n, struct request *r)
     n->n_requests--;
     n->n_resent -= r->tries > 0 && !r->waits;
     n->pending_work -= r->work;
+    backoff_request_ended(n, r);
 }
 
 void request_free_detached(struct node *n, struct request *r)
@@ -164,6 +165,7 @@ static bool route_forward(struct node *n, struct request *r, node_id_t to)
     m.u.forward.payload = buf_slice(&r->payload);
     links_send(n, p, &m);
     r->sent_to = to;
+    backoff_on_send(r);
     r->uncertain += r->kind == REQUEST_WRITE;
     request_set_state(n, r, REQUEST_SENT);
     return true;
@@ -189,12 +191,14 @@ static node_id_t route_guess(struct node *n, struct node_group *g, struct reques
 
 /* Returns true if a write that an overloaded leader has refused is tried again. The second half of its timeout is left
  * for the commit, so that lasting overload gives BUSY and not an unknown outcome. A request that may block, such as a
- * lock request with WAIT, is refused at once, because its timeout may be unlimited. So is a write of a chain, if the
- * leader may be too old to hold back the writes behind it. */
+ * lock request with WAIT, also has its waiting time, but only one more attempt, because that time may be unlimited. A
+ * write of a chain is refused at once if the leader may be too old to hold back the writes behind it. */
 static bool waits_for_room(const struct node *n, const struct request *r)
 {
     bool keeps_order = r->chain == CHAIN_NONE || n->cluster_version >= FEATURE_WRITE_CHAINS;
-    return keeps_order && !r->waits && n->now_ms - r->began_ms < n->opt.request_timeout_ms / 2;
+    uint64_t age_ms = n->now_ms - r->began_ms;
+    bool has_time = age_ms < n->opt.request_timeout_ms / 2 || r->timeout_extensions > 0 || (r->waits && age_ms < r->wait_ms);
+    return keeps_order && has_time && (!r->waits || r->busy_refusals < 2);
 }
 
 /* The leader cannot take it now. "Nothing was done" is an answer only when no earlier attempt may still be done. */
@@ -244,15 +248,14 @@ static void route_here(struct node *n, struct node_group *g, struct request *r)
     /* Its state first: a claim that finds nothing is answered, and the request freed, before this returns. */
     uint64_t seq = r->seq;
     r->uncertain++;
+    backoff_on_send(r);
     request_set_state(n, r, REQUEST_PROPOSED);
     enum forward_status st = route_take(n, g, 0, seq, buf_slice(&r->payload));
     if (st == FORWARD_OK) {
         return;
     }
     r->uncertain--;
-    if (st == FORWARD_BUSY) {
-        write_order_note_busy(n, r);
-    }
+    backoff_on_refusal(n, r, st);
     if (st == FORWARD_FULL || st == FORWARD_SEALED || st == FORWARD_BUSY) {
         route_not_taken(n, r, st);
     } else {
@@ -270,6 +273,18 @@ static void route_park(struct node *n, struct request *r)
     }
     request_set_state(n, r, REQUEST_PROPOSED);
     request_fail(n, r, REPLY_REFUSED, "BUSY", "too many requests wait for a leader: nothing was done, retry later");
+}
+
+/* Returns true if `r` may go to node `to` now. Otherwise it has been parked, or answered and freed. */
+static bool route_admits(struct node *n, struct request *r, node_id_t to)
+{
+    enum forward_status st = write_order_holds(n, r, to) ? FORWARD_NOT_READY : r->awaits_room ? backoff_admit(n, r, to) : FORWARD_OK;
+    if (st == FORWARD_BUSY) {
+        route_not_taken(n, r, st);
+    } else if (st != FORWARD_OK) {
+        route_park(n, r);
+    }
+    return st == FORWARD_OK;
 }
 
 /* r is in no state here (just made, or taken out of its former one). May answer and free it. */
@@ -296,15 +311,13 @@ static void route_try(struct node *n, struct request *r)
         return;
     }
     if (group_leads(g) || (r->kind == REQUEST_READ && group_accepts_reads(g))) {
-        if (write_order_holds(n, r, n->opt.self)) {
-            route_park(n, r);
-        } else {
+        if (route_admits(n, r, n->opt.self)) {
             route_here(n, g, r);
         }
         return;
     }
     node_id_t to = group_takes_part(n, g) && !g->amnesiac ? g->leader : route_guess(n, g, r);
-    if (to == n->opt.self || to == 0 || write_order_holds(n, r, to) || !route_forward(n, r, to)) {
+    if (to == n->opt.self || to == 0 || (route_admits(n, r, to) && !route_forward(n, r, to))) {
         route_park(n, r);
     }
 }
@@ -401,7 +414,9 @@ void route_leader_changed(struct node *n, struct node_group *g)
     if (!group_leads(g) && g->leader == 0 && group_leader_hint(n, g) == 0) {
         return;
     }
-    g->held_chains = g->busy_chains = 0;
+    g->held_chains = 0;
+    g->backoff.ask_ms = 0;
+    backoff_forget_room(&g->backoff);
     write_order_resend(n, g, false, route_again);
 }
 
@@ -441,6 +456,9 @@ static void request_give_up(struct node *n, struct request *r)
     if (r->uncertain) {
         services_request_failed(n, r);
         request_fail(n, r, REPLY_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
+    } else if ((r->met_busy_leader || (r->awaits_room && n->groups[r->group].backoff.is_answered && !is_settling(r))) &&
+               group_leader_hint(n, &n->groups[r->group]) != 0) {
+        request_fail(n, r, REPLY_REFUSED, "BUSY", ROUTE_BUSY_TEXT);
     } else if (r->not_ready && n->groups[r->group].hosted && restored_awaits_replicas(n, &n->groups[r->group])) {
         request_fail(n, r, REPLY_REFUSED, "NOQUORUM", "the cluster was just restored, and accepts writes once more replicas have joined: "
                                                        "nothing was done, start the other nodes and retry");
@@ -528,6 +546,15 @@ void request_refuse(struct node *n, uint64_t seq, slice_t error)
     }
 }
 
+void route_note_leader(const struct node *n, struct node_group *g, node_id_t leader)
+{
+    if (!g->hosted && leader != 0) {
+        g->leader = leader;
+    } else if (leader != n->opt.self) {
+        g->heard_leader = leader; /* 0: who was said to lead does not, and knows no better */
+    }
+}
+
 void request_refused(struct node *n, uint64_t seq, enum forward_status status, node_id_t leader, node_id_t from)
 {
     struct request *r = request_find(n, seq);
@@ -541,19 +568,12 @@ void request_refused(struct node *n, uint64_t seq, enum forward_status status, n
         return; /* our replica has seen what the leader says itself: one word counts for one attempt */
     }
     r->uncertain -= r->uncertain > 0 && r->kind == REQUEST_WRITE;
-    /* An overloaded leader says BUSY to the first write of a chain, and NOT_READY to those behind it. */
-    if (status == FORWARD_BUSY) {
-        write_order_note_busy(n, r);
-    } else if (status == FORWARD_NOT_READY && !r->waits && write_order_is_busy(n, g, r->chain)) {
-        status = FORWARD_BUSY;
+    if (current) {
+        backoff_on_refusal(n, r, status);
     }
     switch (status) {
     case FORWARD_NOT_LEADER:
-        if (!g->hosted && leader != 0) {
-            g->leader = leader;
-        } else if (leader != n->opt.self) {
-            g->heard_leader = leader; /* 0: who was said to lead does not, and knows no better */
-        }
+        route_note_leader(n, g, leader);
         /* fall through */
     case FORWARD_NOT_READY:
         if (current) {

@@ -50,6 +50,12 @@ struct request {
     bool is_cleanup;
     uint8_t chain;  /* The enum write_chain of a write that has been submitted. */
     bool not_ready; /* The leader's last refusal was FORWARD_NOT_READY. */
+    /* The write is sent, or sent again, only when the leader has room for it (routing/backoff.h). */
+    bool awaits_room;
+    /* The leader has refused it, or the write before it in its chain, with FORWARD_BUSY, and it was not sent since. */
+    bool met_busy_leader;
+    uint64_t retry_ms;      /* If it awaits room, it is not sent before this time. */
+    uint32_t busy_refusals; /* How often the leader has refused it with FORWARD_BUSY. */
     /* The number of times that this write was sent or proposed and not refused. If it is above 0, the write may have
      * taken effect. */
     uint32_t uncertain;
@@ -149,6 +155,9 @@ void request_refuse(struct node *n, uint64_t seq, slice_t error);
  * retried after its client session has been registered with the group. `leader` is the leader that `from` knows, or
  * 0. */
 void request_refused(struct node *n, uint64_t seq, enum forward_status status, node_id_t leader, node_id_t from);
+
+/* Records the leader, or 0, that another node has named instead of taking a request. */
+void route_note_leader(const struct node *n, struct node_group *g, node_id_t leader);
 
 /* Routes request `seq` again, if it is still pending. */
 void request_again(struct node *n, uint64_t seq);

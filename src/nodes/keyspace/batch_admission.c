@@ -174,12 +174,11 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
                  (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
                  (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
     waits = waits || lacks_disk_space(n, g, &b, st);
-    if (!waits && node_memory_above(n, 4) && find_appends(n, g, &b, false)) {
+    /* A script may append messages too, so it must not outrun the disk either. */
+    if (!waits && node_memory_above(n, 4) && (has_scripts(&b) || find_appends(n, g, &b, false))) {
         *st = FORWARD_BUSY;
         return true;
     }
-    /* A script may append messages too, so it must not outrun the disk either. */
-    waits = waits || (node_memory_above(n, 4) && has_scripts(&b));
     waits = waits || streams_await_adoption(g) || (group_cache(g)->eviction.holds_writes && !(b.flags & BATCH_FREES));
     if (!waits && n->opt.cache_back) {
         batch_put_declared_keys(&b, 0, &scratch);

@@ -152,6 +152,7 @@ enum {
     FEATURE_ORDERED_RETURNS = 12,
     /* An entry's memory is measured against one limit, which follows SCRIPT_MEMORY (docs/internals/memory.md). */
     FEATURE_COUNTED_MEMORY = 13,
+    FEATURE_LEADER_ROOM = 13, /* A busy leader tells senders how many bytes it can take (backoff.h). */
     CLUSTER_VERSION_NEWEST = 13,
 };
 

@@ -190,6 +190,8 @@ static void on_notice(struct node *n, struct node_peer *p, slice_t op)
         switch_receive(n, p, &r);
     } else if (code == ADMIN_FLOW) {
         link_flow_receive(n, p, &r);
+    } else if (code == ADMIN_ROOM) {
+        backoff_receive(n, p, &r);
     } else if (code == ADMIN_RELAY) {
         relay_receive(n, p, &r);
     } else if (code == ADMIN_CLOCK_REPLY) {

@@ -35,11 +35,12 @@ bool admin_notify(struct node *n, struct node_peer *to, uint32_t group, slice_t 
         [ADMIN_ARCHIVES] = FEATURE_ARCHIVE_REGISTRY,
         [ADMIN_SWITCH] = FEATURE_SWITCH,
         [ADMIN_LEVELS] = FEATURE_TENANTS,
+        [ADMIN_ROOM] = FEATURE_LEADER_ROOM,
     };
     uint8_t code = op.ptr[1];
     bool may_send = !n->opt.is_gateway || code == ADMIN_GATEWAY_REPORT || code == ADMIN_CLOCK_REQUEST ||
                     code == ADMIN_FLOW || code == ADMIN_RELAY || code == ADMIN_CLIENT_PAUSE ||
-                    code == ADMIN_GATEWAY_METRICS;
+                    code == ADMIN_GATEWAY_METRICS || code == ADMIN_ROOM;
     if (!may_send || to == NULL || !peer_linked(to) || to->version_max < FIRST_VERSION[code]) {
         return false;
     }
@@ -53,7 +54,7 @@ bool admin_for_any_node(slice_t op)
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES || op.ptr[1] == ADMIN_BACKUP_DONE ||
                        op.ptr[1] == ADMIN_CONDITION || op.ptr[1] == ADMIN_MASTER || op.ptr[1] == ADMIN_REFERRAL ||
                        op.ptr[1] == ADMIN_ARCHIVE_HOLD || op.ptr[1] == ADMIN_ARCHIVES || op.ptr[1] == ADMIN_FLOW ||
-                       op.ptr[1] == ADMIN_RELAY || op.ptr[1] == ADMIN_LEVELS)) {
+                       op.ptr[1] == ADMIN_RELAY || op.ptr[1] == ADMIN_LEVELS || op.ptr[1] == ADMIN_ROOM)) {
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
@@ -71,6 +72,8 @@ static bool receive_notice(struct node *n, struct node_group *g, struct node_pee
         if (!(code == ADMIN_FLOW ? link_flow_receive : relay_receive)(n, from, r)) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
+    } else if (code == ADMIN_ROOM && from != NULL) {
+        backoff_receive(n, from, r);
     } else if (code == ADMIN_PAUSES) {
         costly_on_peer_pause(n);
     } else if (code == ADMIN_BACKUP_DONE) {

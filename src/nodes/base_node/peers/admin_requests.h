@@ -35,7 +35,7 @@ enum { ADMIN_MASTER = 40, ADMIN_REFERRAL = 41 }; /* master_choice.h */
 enum { ADMIN_CLIENT_PAUSE = 47 /* doors/connections/client_pause.c */ };
 enum { ADMIN_SWITCH = 48 /* switch.h */ };
 enum { ADMIN_LINKS = 52 /* link_health.h */, ADMIN_REPLACED_DISK = 53 /* replaced_disk.h */ };
-enum { ADMIN_FLOW = 56 /* link_flow.h */, ADMIN_RELAY = 57 /* relay.h */ };
+enum { ADMIN_FLOW = 56 /* link_flow.h */, ADMIN_RELAY = 57 /* relay.h */, ADMIN_ROOM = 58 /* backoff.h */ };
 enum { ADMIN_DESCRIPTION = 60 /* cluster_description.h */, ADMIN_GATEWAY_REFUSED = 61 /* gateway_hello.h */ };
 enum { ADMIN_GATEWAY_REPORT = 62 /* gateway_report.h */, ADMIN_GATEWAY_METRICS = 63 /* gateway_metrics.h */ };
 enum { ADMIN_USAGE = 70 /* cluster_usage.h */, ADMIN_KILLED_USERS = 71 /* doors/connections/killed_users.h */ };

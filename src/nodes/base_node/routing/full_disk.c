@@ -83,9 +83,26 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
     return FORWARD_OK;
 }
 
+enum { BURST_MS = 50 };
+
+/* Returns by how many bytes the admitted writes are ahead of the pace. */
+static uint64_t bytes_ahead(const struct node *n)
+{
+    enum { WAIT_MS_MAX = 3000 };
+    const struct disk_sharing *s = &n->disk_sharing;
+    uint64_t elapsed_ms = n->now_ms - s->paced_ms, paid = elapsed_ms * s->pace_bytes_per_ms;
+    return elapsed_ms < WAIT_MS_MAX && paid < s->admitted_bytes ? s->admitted_bytes - paid : 0;
+}
+
+uint64_t full_disk_paced_room(const struct node *n)
+{
+    uint64_t burst = BURST_MS * n->disk_sharing.pace_bytes_per_ms, ahead = bytes_ahead(n);
+    return n->disk.is_undecided ? 0 : burst == 0 ? UINT64_MAX : ahead > burst ? 0 : burst - ahead + 1;
+}
+
 bool full_disk_delays(struct node *n, slice_t payload)
 {
-    enum { SHORT_BYTES = 1024, BURST_MS = 50, WAIT_MS_MAX = 3000 };
+    enum { SHORT_BYTES = 1024 };
     struct disk_sharing *s = &n->disk_sharing;
     if (n->disk.is_undecided && payload.ptr[0] == SERVICE_ENGINE) {
         return true;
@@ -93,8 +110,7 @@ bool full_disk_delays(struct node *n, slice_t payload)
     if (payload.len <= SHORT_BYTES || payload.ptr[0] == SERVICE_LOCKS || s->pace_bytes_per_ms == 0) {
         return false;
     }
-    uint64_t elapsed_ms = n->now_ms - s->paced_ms, paid = elapsed_ms * s->pace_bytes_per_ms;
-    uint64_t ahead = elapsed_ms < WAIT_MS_MAX && paid < s->admitted_bytes ? s->admitted_bytes - paid : 0;
+    uint64_t ahead = bytes_ahead(n);
     if (ahead > BURST_MS * s->pace_bytes_per_ms) {
         return true;
     }

@@ -27,6 +27,9 @@ enum forward_status full_disk_admit(struct node *n, struct node_group *g, enum s
  * engine's writes also wait while snapshot_disk.is_undecided, because a short command can store much. */
 bool full_disk_delays(struct node *n, slice_t payload);
 
+/* Returns how many bytes of writes may begin now before full_disk_delays() delays the next one. */
+uint64_t full_disk_paced_room(const struct node *n);
+
 /* Appends the start of a FULL error. It names the group's replicas that are known to be full, or else its leader. */
 void full_disk_describe(struct node *n, const struct node_group *g, struct buf *out);
 

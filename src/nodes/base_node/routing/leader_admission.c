@@ -30,7 +30,10 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
             return st;
         }
     }
-    if (disk_is_overloaded(n) || group_clock_is_resuming(n, g) || full_disk_delays(n, payload) ||
+    if (disk_is_overloaded(n)) {
+        return FORWARD_BUSY;
+    }
+    if (group_clock_is_resuming(n, g) || full_disk_delays(n, payload) ||
         (payload.ptr[0] == SERVICE_META ? !members_may_change(n) : restored_awaits_replicas(n, g))) {
         return FORWARD_NOT_READY;
     }
@@ -99,7 +102,7 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
             }
             m.u.forward_reply.status = FORWARD_NOT_READY;
         } else if (write_order_refuses(n, p, f)) {
-            m.u.forward_reply.status = FORWARD_NOT_READY;
+            m.u.forward_reply.status = backoff_is_busy(n, g, f->payload) ? FORWARD_BUSY : FORWARD_NOT_READY;
         } else {
             m.u.forward_reply.status = (uint8_t)route_take(n, g, p->member.id, f->req, f->payload);
             if (m.u.forward_reply.status == FORWARD_OK) {

@@ -60,7 +60,7 @@ void write_order_resend(struct node *n, const struct node_group *g, bool only_pa
     free(items);
 }
 
-bool write_order_holds(const struct node *n, const struct request *r, node_id_t to)
+bool write_order_holds(const struct node *n, struct request *r, node_id_t to)
 {
     const struct node_group *g = &n->groups[r->group];
     if (r->chain == CHAIN_NONE) {
@@ -70,6 +70,8 @@ bool write_order_holds(const struct node *n, const struct request *r, node_id_t 
     for (struct list *it = r->in_chain.prev; it != &g->chained && it != &r->in_chain; it = it->prev) {
         const struct request *earlier = CONTAINER_OF(it, struct request, in_chain);
         if (earlier->chain == r->chain) {
+            r->awaits_room |= earlier->awaits_room && earlier->state == REQUEST_PARKED;
+            r->met_busy_leader |= earlier->met_busy_leader;
             return is_held || earlier->state == REQUEST_PARKED ||
                    to != (earlier->state == REQUEST_SENT ? earlier->sent_to : n->opt.self);
         }
@@ -96,22 +98,6 @@ uint8_t write_order_waiting_chains(const struct node_group *g)
         parked |= r->state == REQUEST_PARKED ? 1u << r->chain : 0;
     }
     return (uint8_t)waiting;
-}
-
-void write_order_note_busy(struct node *n, const struct request *r)
-{
-    /* At an older cluster version the refused write is not resent. The next one must be, to end the refusals. */
-    if (r->chain == CHAIN_NONE || n->cluster_version < FEATURE_WRITE_CHAINS) {
-        return;
-    }
-    struct node_group *g = &n->groups[r->group];
-    g->busy_chains = (uint8_t)((n->now_ms < g->busy_until_ms ? g->busy_chains : 0) | 1u << r->chain);
-    g->busy_until_ms = n->now_ms + n->opt.request_timeout_ms / 2;
-}
-
-bool write_order_is_busy(const struct node *n, const struct node_group *g, uint8_t chain)
-{
-    return n->now_ms < g->busy_until_ms && g->busy_chains >> chain & 1;
 }
 
 static enum write_chain chain_of(const struct peer_forward *f)

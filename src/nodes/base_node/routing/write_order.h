@@ -19,20 +19,15 @@ void write_order_enter(struct node *n, struct request *r);
 void write_order_resend(struct node *n, const struct node_group *g, bool only_parked,
                         void (*resend)(struct node *n, struct request *r));
 
-/* Returns true if `r` must be parked, because it could overtake an earlier write if it went to node `to` now. */
-bool write_order_holds(const struct node *n, const struct request *r, node_id_t to);
+/* Returns true if `r` must be parked, because it could overtake an earlier write if it went to node `to` now. Behind a
+ * parked write that awaits room at the leader, `r` then awaits room too. */
+bool write_order_holds(const struct node *n, struct request *r, node_id_t to);
 
 /* Returns true while a request is parked, or one that does not block has been resent and is unanswered. */
 bool write_order_is_retrying(const struct node *n);
 
 /* Returns a bit for each chain in which a parked write is followed by one that is still unanswered. */
 uint8_t write_order_waiting_chains(const struct node_group *g);
-
-/* Records that the leader, which may be this node, has refused `r` because it is overloaded. */
-void write_order_note_busy(struct node *n, const struct request *r);
-
-/* Returns true if the group's leader has recently said BUSY to a write of this chain (an enum write_chain). */
-bool write_order_is_busy(const struct node *n, const struct node_group *g, uint8_t chain);
 
 /* Returns true if the forwarded write `f` must be refused, because an earlier one was and has not been resent. */
 bool write_order_refuses(struct node *n, const struct node_peer *p, const struct peer_forward *f);

@@ -2,7 +2,6 @@
  * topic of one of them, and have it for a later one. */
 #include "nodes/queue_node/doors/write_queue.h"
 
-#include "nodes/base_node/routing/write_order.h"
 #include "nodes/doors/transactions/multi.h"
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/service_calls.h"
@@ -23,6 +22,7 @@ struct write_queue {
     struct list link; /* in queue_doors.writes_ready, .writes_paused or .writes_in_flight */
     conn_id_t conn;
     bool settles;
+    bool met_busy_leader; /* The latest of its writes to be answered has failed with BUSY. */
     struct send_order order;
     uint64_t topics_replaced; /* queue_doors.topics_replaced when the set began */
     uint64_t progress_ms;     /* when a whole set was last executed */
@@ -136,6 +136,7 @@ static void on_result(struct node *n, struct gather *g, uint32_t group, slice_t 
             send_order_return(&q->order, &w->item);
             topic_refresh(n, t);
         }
+        q->met_busy_leader = false;
         count_answer(n, q, true);
     }
     b->n_writes = 0;
@@ -146,8 +147,11 @@ static void on_error(struct node *n, struct gather *g, uint32_t group, slice_t e
 {
     (void)group;
     struct write_batch *b = (struct write_batch *)g;
+    enum error_word word;
+    bool is_busy = error_find(error, &word) && word == ERROR_BUSY;
     for (uint32_t i = 0; i < b->n_writes; i++) {
         struct write_queue *q = b->writes[i]->queue;
+        q->met_busy_leader = is_busy;
         fail_write(n, b->writes[i], error);
         free(b->writes[i]);
         count_answer(n, q, false);
@@ -344,8 +348,7 @@ static bool give_up(struct node *n, struct queued_write *w)
         resp_error(
             &error, "LOADING",
             "the topic or stream was being created or replaced, and was not ready in time: nothing was done, retry");
-    } else if (t->state == TOPIC_KNOWN && t->id == w->topic_id &&
-               write_order_is_busy(n, &n->groups[group_of(w)], w->queue->settles ? CHAIN_SETTLE : CHAIN_PUBLISH)) {
+    } else if (t->state == TOPIC_KNOWN && t->id == w->topic_id && w->queue->met_busy_leader) {
         resp_error(&error, "BUSY", ROUTE_BUSY_TEXT);
     } else {
         route_no_leader(n, &error);
