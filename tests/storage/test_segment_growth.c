@@ -73,9 +73,30 @@ static void test_a_borrowed_segment_counts_as_free_in_both_directions(void **sta
     check_low_mark(3, SEGMENT);
 }
 
+/* A full database leaves a small disk less than three free segments, so the disk would otherwise stay low. */
+static void test_a_spare_is_the_segment_that_ends_the_low_state(void **state)
+{
+    (void)state;
+    struct files_mem *m = files_mem_new();
+    struct store *s = fixture_open(m, NULL);
+    uint64_t last = 0;
+    assert_int_equal(store_prepare(s, NULL), STORE_OK);
+    append_large(s, &last, 2, 0);
+    assert_int_equal(store_prepare(s, NULL), STORE_OK);
+    assert_int_equal(snapshot_make(s, 0, last, 1), STORE_OK);
+    assert_int_equal(store_trim(s, (const uint64_t[GROUPS]){last, UINT64_MAX, UINT64_MAX}), STORE_OK);
+    uint64_t mark = s->table->snapshot_bytes(s, 0) + UINT64_C(2) * SEGMENT;
+    assert_true(is_low_with(s, m, mark - 1));
+    assert_true(is_low_with(s, m, mark));
+    assert_false(is_low_with(s, m, mark + SEGMENT / 16));
+    store_close(s);
+    files_mem_free(m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_spare_is_no_longer_than_a_segment),
+                                       cmocka_unit_test(test_a_spare_is_the_segment_that_ends_the_low_state),
                                        cmocka_unit_test(test_a_borrowed_segment_counts_as_free_in_both_directions)};
     return cmocka_run_group_tests_name("segment_growth", tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@
 enum {
     OP_REWRITES = 160,                   /* It differs from every queue_op_kind, and from the steps of adoption. */
     NODE_SLACK_BYTES = 32 * 1024 * 1024, /* for all groups together */
-    LOG_RESERVE_BYTES = 8 * 1024 * 1024, /* Compaction leaves this much of a nearly full disk to the log. */
+    LOG_RESERVE_BYTES = 1024 * 1024,     /* Compaction leaves this much of a nearly full disk to the log. */
     TIGHT_BYTES = 64 * 1024 * 1024,      /* With less headroom, it treats the disk as nearly full. */
 };
 
@@ -86,7 +86,8 @@ static uint64_t spare_bytes(const struct node *n, const struct node_group *g)
     /* A node with smaller files than usual is meant for a smaller disk, of which the log needs less. */
     uint64_t file_bytes =
         n->opt.queue_file_bytes > 0 ? max_u64(n->opt.queue_file_bytes, n->disk.segment) : LOG_RESERVE_BYTES;
-    uint64_t reserve = min_u64(LOG_RESERVE_BYTES, 2 * file_bytes) + n->disk.reserve;
+    uint64_t reserve =
+        min_u64(LOG_RESERVE_BYTES, 2 * file_bytes) + n->disk.reserve + queue_log_young_bytes(queue_machine(g)->log);
     for (const struct node_group *other = n->groups; other < n->groups + n->opt.groups; other++) {
         bool precedes = other < g || !queue_log_is_emptying(queue_machine(g)->log);
         if (precedes && queue_machine(other) != NULL && queue_log_is_emptying(queue_machine(other)->log)) {

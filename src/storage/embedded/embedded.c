@@ -24,6 +24,14 @@ static struct upkeep_side *upkeep_of(struct store *s)
     return &enter(s)->upkeep;
 }
 
+/* Returns the upkeep side, having made room for a write of `bytes` if the ballast can. */
+static struct upkeep_side *upkeep_for_write(struct store *s, uint64_t bytes)
+{
+    struct upkeep_side *u = upkeep_of(s);
+    room_release_ballast(u, bytes);
+    return u;
+}
+
 static void set_threaded(struct store *s, bool threaded)
 {
     enter(s)->threaded = threaded;
@@ -60,6 +68,9 @@ static enum store_status prepare(struct store *s, bool *low)
     int err = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
     enum store_status st =
         err == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", err);
+    if (st == STORE_OK && ((struct embedded *)s)->threaded) { /* Offline tools do not compact. */
+        room_refill_ballast(u);
+    }
     if (low != NULL && st != STORE_FAILED) {
         *low = room_is_low(u) || st == STORE_FULL;
     }
@@ -72,7 +83,7 @@ static enum store_status trim(struct store *s, const uint64_t *indexes)
 }
 static enum store_status set_cluster_meta(struct store *s, slice_t cluster_meta, bool sealed)
 {
-    return upkeep_write_cluster_meta(upkeep_of(s), cluster_meta, sealed);
+    return upkeep_write_cluster_meta(upkeep_for_write(s, cluster_meta.len), cluster_meta, sealed);
 }
 static enum store_status drop(struct store *s, uint32_t group)
 {
@@ -94,7 +105,7 @@ static enum store_status replay(struct store *s, const uint64_t *from, const uin
 static enum store_status write_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
                                         slice_t piece, bool last)
 {
-    return snapshot_write(upkeep_of(s), group, index, term, offset, piece, last);
+    return snapshot_write(upkeep_for_write(s, piece.len), group, index, term, offset, piece, last);
 }
 
 static uint64_t newest_snapshot_bytes(struct store *s, uint32_t group)
@@ -138,7 +149,8 @@ static enum store_status load(struct store *s, uint32_t group, uint64_t index, b
 
 static enum store_status write_backlog(struct store *s, uint32_t group, uint64_t file, uint64_t offset, slice_t data)
 {
-    return backlog_write(upkeep_of(s), group, file, offset, data);
+    upkeep_of(s)->has_backlog = true;
+    return backlog_write(upkeep_for_write(s, data.len), group, file, offset, data);
 }
 
 static enum store_status read_backlog(struct store *s, uint32_t group, uint64_t file, uint64_t offset, uint32_t bytes,

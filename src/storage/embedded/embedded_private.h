@@ -23,6 +23,7 @@ enum {
 };
 
 #define SPARE_NAME "spare.tmp"
+#define BALLAST_NAME "ballast.tmp"
 #define PREPARE_NAME "prepare.tmp"
 
 struct side_error { /* a side's own */
@@ -144,6 +145,8 @@ struct upkeep_side {
     uint64_t made;                /* the number of the last one that was made */
     bool have_spare;              /* a recycled segment waits as SPARE_NAME */
     uint64_t spare_bytes;         /* Its size, which is less than segment_bytes for the first segments. */
+    uint64_t ballast_bytes;       /* The size of BALLAST_NAME, which holds space for compaction (free_space.c). */
+    bool has_backlog;             /* The store has, or has had, a backlog file. */
     struct segment_sum gone;
     bool low;                     /* room_is_low answered so */
     uint64_t room, reserve;       /* as it saw them last */
@@ -162,6 +165,7 @@ struct store_handoff { /* handoff.c's: what one side has told and the other has 
     struct ended *ended;
     uint64_t synced;
     bool large_blocks;
+    uint64_t ballast_bytes;
     struct segment_file ready;
     uint64_t reserve;
     uint64_t newest, made;        /* segments, by number */
@@ -234,6 +238,8 @@ void log_readers_fini(struct upkeep_side *s);
 
 /* free_space.c */
 bool room_is_low(struct upkeep_side *s);
+void room_release_ballast(struct upkeep_side *s, uint64_t bytes); /* Shrinks the ballast until a write of `bytes` fits. */
+void room_refill_ballast(struct upkeep_side *s); /* Grows the ballast to a segment's size, as far as there is room. */
 bool room_for(const struct files *f, uint64_t bytes, uint64_t reserve);
 
 /* snapshot.c */

@@ -55,6 +55,7 @@ static void handoff_upkeep(struct store_handoff *b, struct upkeep_side *s)
     s->synced = b->synced;
     s->large_blocks = b->large_blocks;
     b->reserve = s->reserve;
+    b->ballast_bytes = s->ballast_bytes;
     b->made = s->made;
     b->gone = s->gone;
     b->state.room_bytes = s->room;
@@ -88,5 +89,5 @@ void embedded_handoff(struct embedded *s, enum store_side side)
     b->state.needs_prepare = b->made <= b->newest && !b->error.failed;
     /* Without a next segment, the current one can only grow, in steps of SEGMENT_ZERO_SLICE. */
     b->state.log_ends = b->state.needs_prepare && b->segment_left < SEGMENT_ZERO_SLICE &&
-                        b->state.room_bytes < b->reserve + SEGMENT_ZERO_SLICE;
+                        b->state.room_bytes < b->reserve + b->ballast_bytes + SEGMENT_ZERO_SLICE;
 }

@@ -3,9 +3,10 @@ import contextlib
 import os
 import shutil
 
-from harness import Cluster, retry, wait_for
+from harness import CALM, Cluster, needs_one_program, needs_raft, retry, wait_for, wait_raised
 from queue_help import ack, consume, dead, message, publish
 from resp import RespError
+from support.disks import fill, give_small_disks, leave_free
 from test_disk import small_tmpfs
 from test_queue_disk import backlog_files, payload_of
 from traits import traits
@@ -83,3 +84,66 @@ def test_compaction_frees_a_full_disk_without_using_up_its_reserve():
             jobs -= ack(client, 't', consume(client, 't', count=20, block=20_000))
         wait_for('the files to shrink', lambda: stored_bytes(node) < 0.75 * full, 120)
         wait_for('a write', lambda: accepts('SET', 'key', 1), 60)
+
+
+def check_stragglers_on_a_full_disk(kind, free_bytes, restarts=False):
+    """One message in 50 stays, so no file of the backlog becomes obsolete by itself."""
+    needs_one_program('it keeps no room for compaction', since=13)
+    needs_raft('it runs a single node')
+    with contextlib.ExitStack() as disks, Cluster(1, CALM, start=False) as cluster:
+        give_small_disks(disks, cluster)
+        cluster.start()
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        client, bodies = node.client(timeout=60), [os.urandom(40_000) for _ in range(1800)]
+        stays = set(bodies[::50])
+        if kind == 'stream':
+            ids = [client.cmd('XADD', 't', '*', 'f', body) for body in bodies]
+        else:
+            client.cmd('QUEUE.CREATE', 't', 'PARTITIONS', 1)
+            for body in bodies:
+                delay = ('DELAY', 86_400_000) if kind == 'delayed' and body in stays else ()
+                client.cmd('QUEUE.PUBLISH', 't', body, *delay)
+        fill([node], leaving=free_bytes)
+
+        if kind == 'stream':
+            assert client.cmd('XDEL', 't', *(id_ for i, id_ in enumerate(ids) if i % 50)) == len(bodies) - len(stays)
+        else:
+            messages = []
+            while batch := consume(client, 't', count=100, visibility=3_600_000):
+                messages += batch
+            finished = [m for i, m in enumerate(messages) if kind == 'delayed' or i % 50]
+            for m in messages[::50] if kind in ('dead', 'retrying') else []:
+                how = ('FATAL',) if kind == 'dead' else ('DELAY', 3_600_000)
+                assert client.cmd('QUEUE.NACK', 't', 'GROUP', 'g', m['receipt'], *how) == 1
+            if restarts:
+                leave_free(node, 0)
+                node.kill()
+                reports = node.log().count('disk is full')
+                node.start()  # A node with a full disk never becomes ready.
+                wait_for('the restart', lambda: node.log().count('disk is full') > reports)
+                client = node.client(timeout=60)
+            for i in range(0, len(finished), 500):
+                assert ack(client, 't', finished[i:i + 500]) == len(finished[i:i + 500])
+        wait_for('the files to shrink', lambda: stored_bytes(node) < 24 * MIB, 60)
+        retry(client.cmd, 'QUEUE.PUBLISH', 'other', 'x', words=('FULL',))
+        if kind == 'stream':
+            assert client.cmd('XLEN', 't') == len(client.cmd('XRANGE', 't', '-', '+')) == len(stays)
+        else:
+            assert len(client.cmd('QUEUE.PEEK', 't', 0, 0, 'COUNT', 100)) == len(stays)
+
+
+def test_delayed_messages_do_not_keep_a_disk_without_free_space_full():
+    check_stragglers_on_a_full_disk('delayed', 0)
+
+
+@traits(tier='full')
+def test_no_kind_of_straggler_keeps_a_disk_full():
+    for kind, free_bytes in (('delayed', 4 * MIB), ('dead', MIB), ('retrying', 0), ('in flight', 0), ('stream', 0)):
+        print(kind)
+        check_stragglers_on_a_full_disk(kind, free_bytes)
+
+
+@traits(tier='full')
+def test_a_node_that_restarts_without_free_space_compacts():
+    check_stragglers_on_a_full_disk('delayed', 0, restarts=True)
