@@ -431,6 +431,40 @@ static void test_an_upgrade_replaces_the_common_level(void **state)
     four_stop(f);
 }
 
+static void assert_limit(const struct growth_limit *limits, uint32_t needed, uint64_t pause_bytes, uint64_t unit_bytes)
+{
+    struct growth_limit limit = growth_limit_reached_by(limits, FOUR, needed);
+    assert_int_equal(limit.pause_bytes, pause_bytes);
+    assert_int_equal(limit.unit_bytes, unit_bytes);
+}
+
+static void test_one_vote_neither_sets_nor_lifts_a_growth_limit(void **state)
+{
+    (void)state;
+    assert_limit((struct growth_limit[FOUR]){{1, 1}}, 2, 0, 0);
+    assert_limit((struct growth_limit[FOUR]){{1, 1}}, 1, 1, 1);
+    assert_limit((struct growth_limit[FOUR]){{1, 1}, {70, 20}, {50, 30}, {60, 40}}, 2, 50, 20);
+    assert_limit((struct growth_limit[FOUR]){{0, 0}, {70, 20}, {50, 30}, {60, 40}}, 2, 60, 30);
+    assert_limit((struct growth_limit[FOUR]){{UINT64_MAX, UINT64_MAX}, {50, 20}, {50, 20}}, 2, 50, 20);
+}
+
+static void test_a_snapshot_keeps_the_growth_limit(void **state)
+{
+    (void)state;
+    struct level_machine saved = {.n_votes = FOUR, .limit_votes = {{0}, {70, 20}, {50, 30}}, .built_bytes = 9};
+    struct level_machine loaded = {.n_votes = FOUR};
+    struct buf bytes = {0};
+    uint8_t id;
+    LEVEL_MACHINE.snapshot_begin(&saved, CLUSTER_VERSION_NEWEST, NULL, NULL);
+    assert_true(LEVEL_MACHINE.snapshot_step(&saved, SIZE_MAX, &bytes, &id));
+    assert_true(LEVEL_MACHINE.restore_piece(&loaded, id, buf_slice(&bytes)) && LEVEL_MACHINE.restore_end(&loaded));
+    assert_true(loaded.limit.pause_bytes == 70 && loaded.limit.unit_bytes == 30 && loaded.built_bytes == 9);
+    assert_int_equal(LEVEL_MACHINE.digest(&loaded), LEVEL_MACHINE.digest(&saved));
+    assert_true(LEVEL_MACHINE.restore_piece(&loaded, id, slice_of(bytes.ptr, bytes.len - 1)));
+    assert_false(LEVEL_MACHINE.restore_end(&loaded));
+    buf_fini(&bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -445,6 +479,8 @@ int main(void)
         cmocka_unit_test(test_the_disk_records_each_half_of_the_overdraft),
         cmocka_unit_test(test_an_overshoot_stops_no_neighbour),
         cmocka_unit_test(test_an_upgrade_replaces_the_common_level),
+        cmocka_unit_test(test_one_vote_neither_sets_nor_lifts_a_growth_limit),
+        cmocka_unit_test(test_a_snapshot_keeps_the_growth_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_store.h"
+#include "nodes/cache_node/memory_sharing.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_bft.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -25,6 +26,8 @@ enum {
     FILL_ROOM_MS = 600,
     FILL_RESERVE_MS = 1500,
     FILL_LAGGING_MS = 60 * 1000, /* This replaces both while snapshots fall behind. */
+    UNIT_BYTES_MIN = 1024 * 1024,
+    AMPLE_ROOM_BYTES = 1024 * 1024 * 1024, /* CACHE_MEMORY does not bound messages, which get this much room. */
     AGREE_MS = 2000,
     COUNT_CHUNKS_MS = 1000,
 };
@@ -42,11 +45,27 @@ struct forecast {
     bool has_failures; /* The last snapshot of a group could not be written. */
 };
 
+/* Returns the size of the backlog files. snapshot_disk.files can be a second old, and a small disk would seem to have
+ * shrunk by what was written since. A large one is spared the walk over its many files. */
+static uint64_t backlog_file_bytes(const struct node *n)
+{
+    uint64_t sum = 0;
+    bool is_small = n->disk.usable + n->disk.files < RESERVE_BYTES_MAX * RESERVE_DIVISOR;
+    for (const struct node_group *g = n->groups; is_small && g < n->groups + n->opt.groups; g++) {
+        if (g->hosted && !g->state_released) {
+            struct queue_log_reclaimable files;
+            queue_log_reclaimable(queue_machine(g)->log, &files);
+            sum += minus_or_zero(files.all, queue_log_young_bytes(queue_machine(g)->log));
+        }
+    }
+    return MAX(sum, n->disk.files);
+}
+
 /* Also updates snapshot_disk.reserve. */
 static struct forecast forecast_disk(struct node *n)
 {
-    uint64_t size = n->disk.usable + n->disk.files, largest_file = 0, saved = 0;
-    struct forecast f = {.budget.reserve = MIN(size / RESERVE_DIVISOR, RESERVE_BYTES_MAX), .written = n->disk.files};
+    uint64_t files = backlog_file_bytes(n), size = n->disk.usable + files, largest_file = 0, saved = 0;
+    struct forecast f = {.budget.reserve = MIN(size / RESERVE_DIVISOR, RESERVE_BYTES_MAX), .written = files};
     n->disk.reserve = 0;
     for (const struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         if (g->hosted && !g->state_released) {
@@ -156,6 +175,37 @@ static void protect_reserve(struct node *n, const struct forecast *f)
     n->disk_sharing.pace_bytes_per_ms = is_paced ? pace : 0;
 }
 
+/* Divides the room among the groups that hold data, which may all grow at once, and the next snapshot of one of them.
+ * The smaller databases' half of the reserve is left out, and a quarter of the rest covers what groups add before they
+ * pause, and the age of their limits. */
+static void limit_growth(struct node *n, const struct forecast *f)
+{
+    uint64_t parts = 1, reserve = f->budget.reserve;
+    for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
+        const struct level_machine *m = g->hosted && !g->state_released ? g->machine[SERVICE_LEVELS] : NULL;
+        g->space.metered_bytes = m != NULL ? cache_sm_usage(cache_machine(g)).bytes + m->built_bytes : 0;
+        parts += m != NULL && g->space.state_bytes + g->space.file_bytes + space_growth_bytes(g) >= UNIT_BYTES_MIN;
+    }
+    uint64_t room = MAX(minus_or_zero(n->disk.slack, reserve / OVERSHOOT_DIVISOR), reserve / 4);
+    uint64_t bytes = MAX(room / 4 * 3 / MIN(MAX(parts, 2), DATABASES), UNIT_BYTES_MIN);
+    bool is_provisional = n->disk.is_undecided || (n->disk_sharing.snapshot_growth_bytes != 0 && !f->has_failures);
+    bool is_needed = reserve != 0 && !n->space_low && room / 2 < MAX(memory_sharing_limit(n), AMPLE_ROOM_BYTES);
+    n->disk_sharing.unit_bytes = is_needed ? bytes / 2 * 2 + is_provisional : 0;
+}
+
+/* A snapshot can show that a database has long been beyond its limit. Whatever the largest one holds beyond it when it
+ * becomes full is therefore overshoot, even if it has not grown since the last measurement. */
+static void reopen_overshoot(struct tenant_table *t, const uint64_t used[DATABASES])
+{
+    uint32_t largest = 0;
+    for (uint32_t db = 1; db < DATABASES; db++) {
+        largest = used[db] > used[largest] ? db : largest;
+    }
+    if (t->of[RESOURCE_DISK][largest].level < LEVEL_FULL) {
+        t->overshoot[RESOURCE_DISK][largest] = t->of[RESOURCE_DISK][largest].used;
+    }
+}
+
 void disk_sharing_measure(struct node *n)
 {
     struct forecast f = forecast_disk(n);
@@ -196,6 +246,7 @@ void disk_sharing_measure(struct node *n)
     /* forecast.hidden is added to the total and to the reserve, so it counts fully only against the largest database.
      */
     b.reserve = b.reserve - n->tenants.disk_overshoot_max + hidden;
+    reopen_overshoot(&n->tenants, used);
     tenants_update(&n->tenants, RESOURCE_DISK, b, used);
     bool is_agreed = true;
     n->disk_sharing.refused = 0;
@@ -207,4 +258,5 @@ void disk_sharing_measure(struct node *n)
     }
     n->disk_sharing.agreed_ms = is_agreed ? n->now_ms : n->disk_sharing.agreed_ms;
     protect_reserve(n, &f);
+    limit_growth(n, &f);
 }

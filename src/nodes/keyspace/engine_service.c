@@ -8,6 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/apply_batch.h"
 #include "nodes/state_machine/request_origin.h"
@@ -18,6 +19,7 @@
 #include "nodes/keyspace/blocking/blocking.h"
 #include "nodes/keyspace/disk_sharing.h"
 #include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/keyspace/host/message_backlog.h"
 #include "nodes/keyspace/pubsub/census.h"
 #include "nodes/keyspace/pubsub/pubsub.h"
@@ -151,6 +153,9 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     struct node_execution run;
     struct execution *x = node_execution_open_entry(&run, n, g, e);
     struct buf reply = {0}, declared = {0};
+    struct level_machine *levels = g->machine[SERVICE_LEVELS];
+    run.writer.growth = levels->limit;
+    run.writer.built_bytes = &levels->built_bytes;
     x->env.wall_ms = e->wall_ms != 0 ? e->wall_ms : b.wall_ms;
     run.report.has_client = n->doors != NULL && origin_is(b.req.origin, n->origin);
     bool is_new = batch_begin(x, &in, &reply), unregistered = is_new && !execute_entry(n, g, x, &b, &reply);
@@ -160,6 +165,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     batch_end(x, &in, is_new ? buf_slice(&reply) : SLICE_NONE, unregistered);
     uint64_t stored = key_bytes(g); /* A short command such as COPY can store much more than its entry's size. */
     n->tenants.unmeasured_bytes += stored > counted ? stored - counted : 0;
+    n->tenants.unmeasured_bytes += disk_pauses_growth(x) ? LEVELS_STEP_BYTES_MAX : 0;
     if (x->attached != NULL) {
         waiters_pops_executed(n, attached_pops_executed(x->attached));
         attached_pops_free(x->attached);

@@ -152,7 +152,8 @@ enum {
     FEATURE_ORDERED_RETURNS = 12,
     /* An entry's memory is measured against one limit, which follows SCRIPT_MEMORY (docs/internals/memory.md). */
     FEATURE_COUNTED_MEMORY = 13,
-    FEATURE_LEADER_ROOM = 13, /* A busy leader tells senders how many bytes it can take (backoff.h). */
+    FEATURE_LEADER_ROOM = 13,   /* A busy leader tells senders how many bytes it can take (backoff.h). */
+    FEATURE_GROWTH_LIMITS = 13, /* A group records how much its commands may add to the disk (struct growth_limit). */
     CLUSTER_VERSION_NEWEST = 13,
 };
 

@@ -39,6 +39,13 @@ struct tenant_levels {
     uint8_t queues[DATABASES], locks[DATABASES], disk[DATABASES], topics[DATABASES];
 };
 
+/* Bounds what commands can add to the disk before a level takes effect (docs/internals/disk.md, "Writes that expand").
+ * It is all zero if the disk has room for whatever fits in memory. */
+struct growth_limit {
+    uint64_t pause_bytes; /* While the group's metered size exceeds this, writes that may grow wait for a new limit. */
+    uint64_t unit_bytes;  /* What one unit may add. It is odd if a snapshot is due, which may show more room. */
+};
+
 /* One resource on one node. A database may grow while total < limit + reserve * (1 - its use / largest). */
 struct tenant_budget {
     uint64_t limit; /* 0 means that only quotas apply */

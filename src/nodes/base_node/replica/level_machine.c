@@ -4,6 +4,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/state_machine/request_origin.h"
 #include "utils/alloc.h"
+#include "utils/compare.h"
 #include "utils/hash.h"
 
 #include <stddef.h>
@@ -38,21 +39,49 @@ struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint
     return out;
 }
 
+struct growth_limit growth_limit_reached_by(const struct growth_limit *limits, uint32_t count, uint32_t needed)
+{
+    struct growth_limit out = {UINT64_MAX, UINT64_MAX};
+    for (const struct growth_limit *a = limits; a < limits + count; a++) {
+        uint32_t pauses = 0, units = 0;
+        for (const struct growth_limit *b = limits; b < limits + count; b++) {
+            pauses += b->unit_bytes != 0 && b->pause_bytes <= a->pause_bytes;
+            units += b->unit_bytes != 0 && b->unit_bytes <= a->unit_bytes;
+        }
+        out.pause_bytes = pauses >= needed ? min_u64(out.pause_bytes, a->pause_bytes) : out.pause_bytes;
+        out.unit_bytes = units >= needed ? min_u64(out.unit_bytes, a->unit_bytes) : out.unit_bytes;
+    }
+    return out.unit_bytes != UINT64_MAX ? out : (struct growth_limit){0};
+}
+
+static struct growth_limit read_limit(struct reader *r)
+{
+    struct growth_limit limit = {.pause_bytes = reader_u64(r)};
+    limit.unit_bytes = reader_u64(r);
+    return limit.unit_bytes != 0 ? limit : (struct growth_limit){0};
+}
+
 /* Ignores the f highest of the 3f+1 votes and takes the next one, which lies between two honest votes. */
 static void count_votes(struct level_machine *m)
 {
     m->levels = levels_reached_by(m->votes, m->n_votes, (m->n_votes - 1) / 3 + 1);
+    m->limit = growth_limit_reached_by(m->limit_votes, m->n_votes, (m->n_votes - 1) / 3 + 1);
 }
 
 void levels_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct level_machine *m = g->machine[SERVICE_LEVELS];
     uint32_t slot = e->requester != 0 ? origin_slot(e->origin) : 0;
-    if (g->cluster_version < FEATURE_TENANTS || slot >= m->n_votes ||
-        !levels_decode(e->op, g->cluster_version, &m->votes[slot])) {
+    struct reader r = reader_of(e->op);
+    slice_t levels = reader_take(&r, sizeof m->levels);
+    bool has_limit = g->cluster_version >= FEATURE_GROWTH_LIMITS && reader_left(&r) > 0;
+    struct growth_limit limit = has_limit ? read_limit(&r) : (struct growth_limit){0};
+    if (g->cluster_version < FEATURE_TENANTS || slot >= m->n_votes || !reader_done(&r) ||
+        !levels_decode(levels, g->cluster_version, &m->votes[slot])) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
+    m->limit_votes[slot] = limit;
     struct tenant_levels before = m->levels;
     count_votes(m);
     if (memcmp(&before, &m->levels, sizeof before) != 0) {
@@ -65,6 +94,7 @@ void levels_reset(struct node *n, struct node_group *g)
 {
     struct level_machine *m = g->machine[SERVICE_LEVELS];
     memset(m->votes, 0, sizeof m->votes);
+    memset(m->limit_votes, 0, sizeof m->limit_votes);
     count_votes(m);
     levels_distribute(n, g);
     services_call(discard_results, n);
@@ -100,10 +130,20 @@ static slice_t stored_votes(const struct level_machine *m)
     return slice_of(m->votes, count * sizeof m->votes[0]);
 }
 
+/* Returns 0 unless growth limits have left something to store. */
+static uint64_t limits_digest(const struct level_machine *m)
+{
+    uint64_t sum = m->built_bytes;
+    for (const struct growth_limit *vote = m->limit_votes; vote < m->limit_votes + m->n_votes; vote++) {
+        sum = vote->unit_bytes != 0 ? hash_u64(hash_u64(sum ^ vote->pause_bytes) ^ vote->unit_bytes) | 1 : sum;
+    }
+    return sum;
+}
+
 static uint64_t digest(const void *machine)
 {
     slice_t votes = stored_votes(machine);
-    return votes.len > 0 ? hash_bytes(0, votes) : 0;
+    return (votes.len > 0 ? hash_bytes(0, votes) : 0) ^ limits_digest(machine);
 }
 
 static uint64_t snapshot_bytes(const void *machine)
@@ -114,7 +154,17 @@ static uint64_t snapshot_bytes(const void *machine)
 static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *head, struct buf *files)
 {
     (void)cluster_version, (void)head, (void)files;
-    buf_append_slice(&((struct level_machine *)machine)->snapshot, stored_votes(machine));
+    struct level_machine *m = machine;
+    if (limits_digest(m) == 0) {
+        buf_append_slice(&m->snapshot, stored_votes(m));
+        return;
+    }
+    buf_append_slice(&m->snapshot, slice_of(m->votes, sizeof m->votes));
+    buf_put_u64(&m->snapshot, m->built_bytes);
+    for (uint32_t i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
+        buf_put_u64(&m->snapshot, m->limit_votes[i].pause_bytes);
+        buf_put_u64(&m->snapshot, m->limit_votes[i].unit_bytes);
+    }
 }
 
 static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
@@ -131,7 +181,7 @@ static bool restore_piece(void *machine, uint8_t id, slice_t bytes)
     (void)id;
     struct level_machine *m = machine;
     buf_append_slice(&m->snapshot, bytes);
-    return m->snapshot.len <= sizeof m->votes;
+    return m->snapshot.len <= sizeof m->votes + sizeof m->built_bytes + sizeof m->limit_votes;
 }
 
 static bool restore_end(void *machine)
@@ -142,9 +192,15 @@ static bool restore_end(void *machine)
     for (uint32_t i = 0; ok && i < CONSENSUS_MEMBERS_MAX && reader_left(&r) > 0; i++) {
         ok = levels_decode(reader_take(&r, sizeof m->votes[i]), FEATURE_OVERDRAFT, &m->votes[i]);
     }
+    if (reader_left(&r) > 0) {
+        m->built_bytes = reader_u64(&r);
+        for (uint32_t i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
+            m->limit_votes[i] = read_limit(&r);
+        }
+    }
     drop_snapshot(m);
     count_votes(m);
-    return ok;
+    return ok && r.ok;
 }
 
 const struct machine_ops LEVEL_MACHINE = {

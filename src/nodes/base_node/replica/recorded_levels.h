@@ -9,13 +9,17 @@
  * its size plus the second. */
 enum { LEVELS_STEP_BYTES_MAX = 1024 * 1024, LEVELS_ENTRY_BYTES = 128 };
 
-/* The replicated state. An entry consists of SERVICE_LEVELS and a struct tenant_levels, which is its proposer's vote.
- */
+/* The replicated state. An entry is its proposer's vote. It consists of SERVICE_LEVELS, a struct tenant_levels and, if
+ * there is a growth limit, its two fields as u64. */
 struct level_machine {
     struct tenant_levels levels;
     /* Under PBFT each member has a vote. Under Raft there is one, which belongs to the current leader. */
     struct tenant_levels votes[CONSENSUS_MEMBERS_MAX];
     uint32_t n_votes;
+    struct growth_limit limit, limit_votes[CONSENSUS_MEMBERS_MAX];
+    /* The messages and stream entries that scripts and COPY have built while there was a limit. A group's metered size
+     * is this plus the memory of its keys. */
+    uint64_t built_bytes;
     struct buf snapshot; /* the votes that are being saved or restored */
 };
 
@@ -35,6 +39,9 @@ static inline bool levels_are_ample(const struct tenant_levels *levels)
 
 /* Returns, for each database and resource, the highest level that `needed` of the reports reach. */
 struct tenant_levels levels_reached_by(const struct tenant_levels *reports, uint32_t count, uint32_t needed);
+
+/* Returns the tightest limit that `needed` of the given ones reach, field by field. */
+struct growth_limit growth_limit_reached_by(const struct growth_limit *limits, uint32_t count, uint32_t needed);
 
 /* Reads the encoding of a struct tenant_levels. Returns false, and leaves `out` unchanged, if it is malformed or has a
  * level that its resource lacks at this cluster version. */

@@ -21,6 +21,7 @@ struct group_space {
     uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
     uint64_t grown_bytes;         /* How much larger a new snapshot would be, as last computed. */
     uint64_t file_bytes;          /* The size of the group's backlog files, as last computed. */
+    uint64_t metered_bytes;       /* The size that a growth limit applies to, as last computed. */
     uint64_t dead_bytes;          /* The bytes that a new snapshot would free, as last computed. */
     uint64_t replay_work;         /* The work of the long entries since the newest snapshot was started. */
     uint64_t next_check_ms;       /* When dead_bytes is computed next. */
@@ -47,6 +48,7 @@ struct disk_sharing {
     uint32_t refusing_groups[DATABASES]; /* The most groups that have refused it since it became full. */
     uint64_t agreed_ms;                  /* When the groups last refused every database that is full here. */
     uint64_t snapshot_growth_bytes;      /* A group that has grown by this much needs a snapshot; 0 if none does. */
+    uint64_t unit_bytes;                 /* This disk's figure for growth_limit.unit_bytes. */
     uint64_t pace_bytes_per_ms;          /* How fast large writes are admitted; 0 if there is no limit. */
     uint64_t admitted_bytes, paced_ms;   /* What had been admitted ahead of that pace at that time. */
 };

@@ -24,6 +24,25 @@ uint32_t disk_find_refused(const struct execution *x, const struct command *cmd,
 /* Appends the error for a database that the group refuses, and returns false. */
 bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out);
 
+/* Returns true if the entry's writes that may grow must wait until the group has recorded a new growth limit. */
+bool disk_pauses_growth(const struct execution *x);
+
+/* Implements disk_has_room() for an entry of a group that has a growth limit. */
+bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes);
+
+/* Returns true if the growth limit lets the command add `bytes` under this name. Otherwise the command has an error,
+ * and its unit is resent, refused or, if it has written, stopped. */
+static inline bool disk_has_room(struct command_context *c, slice_t name, uint64_t bytes)
+{
+    return !in_entry(c->run) || writer_of(c->run)->growth.unit_bytes == 0 || disk_check_growth(c, name, bytes);
+}
+
+/* Works like disk_has_room() for messages or stream entries that a script or COPY builds, and meters them. */
+bool disk_add_messages(struct command_context *c, uint64_t bytes);
+
+/* Appends the error of a script or transaction for which unit_state.lacks_disk is set. */
+void disk_put_stop_error(const struct execution *x, struct buf *out);
+
 /* These return true if the command adds a message or stream entry, and if it can need disk space at all. */
 bool command_publishes(const struct command *cmd);
 bool command_may_grow_disk(const struct command *cmd);

@@ -15,6 +15,8 @@ struct writer {
     struct engine_machine *engine;
     struct queue_log *messages;
     uint64_t stream_bytes; /* the size of the entries that this log entry has added to streams */
+    struct growth_limit growth;
+    uint64_t *built_bytes; /* See level_machine.built_bytes. */
 };
 
 struct exec_env {

@@ -95,7 +95,8 @@ static bool hold_arguments(struct command_context *c)
     for (uint32_t i = 1; i < c->argc && c->cmd->flags & CMD_WRITE; i++) {
         bytes += c->argv[i].len;
     }
-    return command_charge(c, bytes * HELD_BYTE_WORK) && (bytes == 0 || command_hold(c, bytes + SERVICE_OP_BYTES));
+    return command_charge(c, bytes * HELD_BYTE_WORK) && (bytes == 0 || command_hold(c, bytes + SERVICE_OP_BYTES)) &&
+           (!command_publishes(c->cmd) || disk_add_messages(c, bytes));
 }
 
 /* Checks and charges a call with TRAIT_SCRIPTS_ONLY, whose size the client's node has not seen. */
@@ -305,6 +306,10 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
  * delete what the failed one was meant to read. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
+    if (x->current.lacks_disk) {
+        disk_put_stop_error(x, out);
+        return UNIT_REFUSED;
+    }
     report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : ceiling_setting_name(x),
                    NULL);
     resp_error(

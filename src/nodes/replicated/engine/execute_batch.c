@@ -6,6 +6,7 @@
 
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 #include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -105,6 +106,10 @@ static enum unit_status admit_unit(const struct execution *x, const struct batch
     }
     if (u->flags & UNIT_CONTINUES && bytes > request_reply_limit(x, UINT64_MAX)) {
         return UNIT_REFUSED;
+    }
+    /* A script or transaction cannot wait once it has written. Other units wait when they are about to grow. */
+    if (u->flags & (UNIT_SCRIPTS | UNIT_TRANSACTION) && !(b->flags & BATCH_UPLOADED) && disk_pauses_growth(x)) {
+        return UNIT_AWAITS_BUDGET;
     }
     bool needs_budget = u->flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED);
     return needs_budget && cache_sm_scripts_must_wait(x->env.keys) ? UNIT_AWAITS_BUDGET : UNIT_DONE;

@@ -6,6 +6,7 @@
 #include "nodes/replicated/engine/execution.h"
 
 #include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/string_value.h"
@@ -457,6 +458,9 @@ static bool modify_store(struct command_context *c, struct key *key)
     bool reversible = u->reversible && !x->env.limits->runs_to_end && undo_log_add(x, key);
     /* A collection may have been changed in place, so its command has checked the memory limit beforehand. */
     bool bounded = key->type < KEY_LIST && (key->grows || (c->cmd->traits & TRAIT_GROWS)) && !c->prepaid;
+    if (bounded && !disk_has_room(c, key->name, 0)) {
+        return false;
+    }
     unsigned flags = bounded ? memory_slack(x) : STORE_UNBOUNDED;
     flags |= (key->moved ? STORE_MOVED : 0) | (key->filled ? STORE_FILLED : 0) | (shares ? STORE_SHARED : 0);
     report_key_writing(x, key->name);

@@ -86,7 +86,8 @@ bool memory_may_exceed(struct command_context *c, uint32_t database, uint64_t by
 bool command_has_room(struct command_context *c, slice_t name, uint64_t bytes)
 {
     uint32_t database = database_of(name);
-    return store_has_room(c->run, database, bytes, memory_slack(c->run)) || memory_may_exceed(c, database, bytes);
+    return (store_has_room(c->run, database, bytes, memory_slack(c->run)) || memory_may_exceed(c, database, bytes)) &&
+           disk_has_room(c, name, bytes);
 }
 
 bool command_may_take_over(struct command_context *c, slice_t name, uint64_t bytes)

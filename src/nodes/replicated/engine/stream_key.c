@@ -3,6 +3,7 @@
 
 #include "nodes/cache_node/machine/cache_sm_tenants.h"
 #include "nodes/replicated/engine/ceiling.h"
+#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/execution.h"
 #include "nodes/replicated/engine/stream_records.h"
 #include "nodes/queue_node/machine/queue_budget.h"
@@ -166,7 +167,7 @@ bool stream_charge_stored(struct command_context *c, uint64_t bytes, uint64_t ch
 {
     uint64_t total = bytes + RECORD_BYTES + writer_of(c->run)->stream_bytes;
     if (!command_charge(c, total > cheap_bytes ? (bytes + RECORD_BYTES) * HELD_BYTE_WORK : bytes / 2) ||
-        (!stores_own_arguments(c) && !command_hold(c, bytes + RECORD_BYTES))) {
+        (!stores_own_arguments(c) && !(command_hold(c, bytes + RECORD_BYTES) && disk_add_messages(c, bytes)))) {
         return false;
     }
     writer_of(c->run)->stream_bytes = total;
