@@ -43,7 +43,7 @@ struct tenant_levels {
  * It is all zero if the disk has room for whatever fits in memory. */
 struct growth_limit {
     uint64_t pause_bytes; /* While the group's metered size exceeds this, writes that may grow wait for a new limit. */
-    uint64_t unit_bytes;  /* What one unit may add. It is odd if a snapshot is due, which may show more room. */
+    uint64_t unit_bytes;  /* What a first write may add. It is odd if a snapshot is due, which may show more room. */
 };
 
 /* One resource on one node. A database may grow while total < limit + reserve * (1 - its use / largest). */

@@ -13,6 +13,7 @@ TRAITS = traits(tier='full')
 
 # Every burst stores 40 MB. A disk of 200 MiB has room for about 50 MB of keys, and its reserve has 12 MB.
 COUNT, VALUE_BYTES, NEIGHBOUR = 400, 100_000, 9
+UNIT_COUNT = 10  # A script or transaction runs to its end, so each of them stores much less than the reserve.
 TEMPLATES = 20  # Copies of a single value, as the scripts make them, partly compress.
 
 
@@ -21,13 +22,18 @@ def copies(tag):
 
 
 def script(call):
-    text = f"local v = redis.call('GET', KEYS[1]) for i = 1, {COUNT} do local k = ARGV[1] .. i {call} end"
-    return lambda tag: [('EVAL', text, 1, '{t}string', f'{{t}}{tag}.')]
+    text = f"local v = redis.call('GET', KEYS[1]) for i = 1, {UNIT_COUNT} do local k = ARGV[1] .. i {call} end"
+    return lambda tag: [('EVAL', text, 1, '{t}string', f'{{t}}{tag}.{first}.') for first in range(0, COUNT, UNIT_COUNT)]
+
+
+def transactions(tag):
+    commands = copies(tag)
+    return [command for first in range(0, COUNT, UNIT_COUNT) for command in (('MULTI',), *commands[first:first + UNIT_COUNT], ('EXEC',))]
 
 
 BURSTS = {
     'pipeline': copies,
-    'transaction': lambda tag: [('MULTI',), *copies(tag), ('EXEC',)],
+    'transaction': transactions,
     'script': script("redis.call('COPY', KEYS[1], k)"),
     'deleting scripts': lambda tag: [
         ('EVAL', "redis.call('SET', KEYS[3], 1) redis.call('DEL', KEYS[3]) redis.call('COPY', KEYS[1], KEYS[2])", 3,
@@ -121,20 +127,14 @@ def test_every_kind_of_expansion_leaves_room_for_a_neighbour():
 
 
 @traits(tier='extended')
-def test_a_unit_that_outgrows_the_disk_is_stopped_and_deletes_nothing_later():
+def test_a_large_command_is_refused_whole_and_a_large_transaction_runs_to_its_end():
     needs_raft('it runs a single node')
     with cluster_of(1) as cluster, client_of(cluster.nodes[0], 3) as client:
         prepare(cluster.nodes[0], 3)
-        transaction = [('MULTI',), *copies('a'), *copies('b'), ('DEL', '{t}string'), ('EXEC',)]
-        text = "for i = 1, 2000 do redis.pcall('COPY', KEYS[1], '{t}c' .. i) end redis.call('DEL', KEYS[1])"
-        for commands in (transaction, [('EVAL', text, 1, '{t}string')]):
-            error = send_all(client, commands)[-1]
-            assert error.word == 'FULL' and 'earlier writes remain (database 3, disk)' in error.text, error.text
-            assert client.cmd('EXISTS', '{t}string') == 1
-            client.cmd('DEL', *[name for tag in 'ab' for _, _, name in copies(tag)])
-            retry(client.cmd, 'SET', 'probe', 1, words=('FULL',))
         assert 'nothing was done' in send_all(client, [('SETRANGE', 'huge', 60 * MIB, 'x')])[0].text
         assert client.cmd('EXISTS', 'huge') == 0
+        names = [name for tag in 'ab' for _, _, name in copies(tag)]
+        assert send_all(client, [('MULTI',), *copies('a'), *copies('b'), ('DEL', *names), ('EXEC',)])[-1] == [1] * len(names) + [len(names)]
         check_neighbour(cluster)
 
 
@@ -149,6 +149,7 @@ def fill_at_once(cluster, databases, bursts, word='FULL'):
             future.result()
 
 
+@traits(pbft=True)
 def test_many_clients_of_one_database_leave_room_for_a_neighbour():
     with cluster_of(3) as cluster:
         fill_at_once(cluster, [3], [BURSTS['pipeline'], BURSTS['transaction'], BURSTS['script']])
@@ -160,6 +161,7 @@ def test_many_clients_of_one_database_leave_room_for_a_neighbour():
         assert not [node.name for node in cluster.all if 'differs from the state' in node.log()]
 
 
+@traits(pbft=True)
 def test_databases_in_several_groups_leave_room_for_a_neighbour():
     with cluster_of(3) as cluster:
         fill_at_once(cluster, [1, 2, 3, 4], [BURSTS['pipeline'], BURSTS['transaction'], BURSTS['script']])

@@ -3,7 +3,6 @@
 
 #include "nodes/replicated/engine/space_need.h"
 #include "nodes/queue_node/machine/queue_budget.h"
-#include "utils/compare.h"
 
 static const char *const OPTIONAL_STORES[] = {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
 
@@ -72,20 +71,20 @@ bool disk_pauses_growth(const struct execution *x)
 
 bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes)
 {
-    enum { ARGUMENT_FACTOR = 8 }; /* Storing its own arguments stops no unit, even as many tiny keys. */
+    enum { ARGUMENT_FACTOR = 8 }; /* Storing its own arguments refuses no command, even as many tiny elements. */
     struct unit_state *u = &c->run->current;
     struct growth_limit limit = writer_of(c->run)->growth;
-    uint64_t size = metered_bytes(c->run), own = ARGUMENT_FACTOR * u->unit->steps.len;
-    u->metered_from = u->metered_from != 0 ? u->metered_from : size + 1;
-    bool fits = minus_or_zero(size + bytes, u->metered_from + own) < limit.unit_bytes;
-    /* The value of a large argument has been stored and metered already, and a blocking pop only moves data. */
-    if ((fits && (u->changed || size <= limit.pause_bytes)) || c->large_arg != 0 ||
-        u->unit->steps.ptr[0] == STEP_HANDOVER) {
+    /* Stopping a unit that has written would leave it half done. The value of a large argument has been stored and
+     * metered already, and a blocking pop only moves data. */
+    if (u->changed || c->large_arg != 0 || u->unit->steps.ptr[0] == STEP_HANDOVER) {
         return true;
     }
-    u->expects_memory |= size > limit.pause_bytes || limit.unit_bytes % 2 == 1;
-    u->lacks_disk = u->changed;
-    u->exhausted = u->changed ? EXHAUSTED_WORK : EXHAUSTED_MEMORY;
+    bool is_paused = disk_pauses_growth(c->run);
+    if (!is_paused && bytes < limit.unit_bytes + ARGUMENT_FACTOR * u->unit->steps.len) {
+        return true;
+    }
+    u->expects_memory |= is_paused || limit.unit_bytes % 2 == 1;
+    u->exhausted = EXHAUSTED_MEMORY;
     u->disk_refused = (uint8_t)(database_of(name) + 1);
     c->reply->len = c->reply_start;
     return disk_refuse(c->run, database_of(name), c->reply);
@@ -97,12 +96,4 @@ bool disk_add_messages(struct command_context *c, uint64_t bytes)
     bool fits = disk_has_room(c, c->argv[1], bytes);
     *w->built_bytes += fits && w->growth.unit_bytes != 0 ? bytes : 0;
     return fits;
-}
-
-void disk_put_stop_error(const struct execution *x, struct buf *out)
-{
-    resp_error(out, "FULL",
-               "the script or transaction was stopped, because it stores more than the disk has room for: its earlier "
-               "writes remain");
-    tenant_put_refusal(out, x->current.disk_refused - 1u, RESOURCE_DISK);
 }

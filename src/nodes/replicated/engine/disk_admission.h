@@ -31,7 +31,7 @@ bool disk_pauses_growth(const struct execution *x);
 bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes);
 
 /* Returns true if the growth limit lets the command add `bytes` under this name. Otherwise the command has an error,
- * and its unit is resent, refused or, if it has written, stopped. */
+ * and its unit, which has not written yet, is resent or refused. */
 static inline bool disk_has_room(struct command_context *c, slice_t name, uint64_t bytes)
 {
     return !in_entry(c->run) || writer_of(c->run)->growth.unit_bytes == 0 || disk_check_growth(c, name, bytes);
@@ -39,9 +39,6 @@ static inline bool disk_has_room(struct command_context *c, slice_t name, uint64
 
 /* Works like disk_has_room() for messages or stream entries that a script or COPY builds, and meters them. */
 bool disk_add_messages(struct command_context *c, uint64_t bytes);
-
-/* Appends the error of a script or transaction for which unit_state.lacks_disk is set. */
-void disk_put_stop_error(const struct execution *x, struct buf *out);
 
 /* These return true if the command adds a message or stream entry, and if it can need disk space at all. */
 bool command_publishes(const struct command *cmd);

@@ -306,10 +306,6 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
  * delete what the failed one was meant to read. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
-    if (x->current.lacks_disk) {
-        disk_put_stop_error(x, out);
-        return UNIT_REFUSED;
-    }
     report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : ceiling_setting_name(x),
                    NULL);
     resp_error(

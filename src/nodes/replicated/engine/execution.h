@@ -54,8 +54,6 @@ struct unit_state {
     bool must_not_store;     /* in version 11, its script was admitted to full memory only to renew or delete */
     bool disk_granted;       /* its script may write to a database that lacks disk space */
     uint8_t disk_refused;    /* 1 plus the database for which its script was refused disk space, or 0 */
-    bool lacks_disk;         /* it has written, and is ending because it has reached its growth limit */
-    uint64_t metered_from;   /* 1 plus the group's metered size before the unit's first growth, or 0 */
     bool expects_memory;     /* it found no room under a provisional bound (memory_admission.h) or growth limit */
     bool created_larges;     /* it has created large values, and must call cache_sm_publish_larges() */
     bool reads_cached_state; /* the unit has looked at something that nodes cache: a string, or which keys exist */

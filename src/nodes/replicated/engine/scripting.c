@@ -438,11 +438,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
         return;
     }
     struct ceiling_state *state = &writer_of(x)->engine->ceiling;
-    if (x->current.lacks_disk) {
-        x->current.exhausted = EXHAUSTED_WORK;
-        c->reply->len = c->reply_start;
-        disk_put_stop_error(x, c->reply);
-    } else if (why == SCRIPT_INTERRUPTED) {
+    if (why == SCRIPT_INTERRUPTED) {
         runaways_put_error(call->sha, c->reply);
     } else if (why != SCRIPT_PANICKED && x->env.limits->runs_to_end) {
         x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
