@@ -38,13 +38,12 @@ static void open_key(struct world *w, uint32_t key, struct container *box, struc
 }
 
 /* Adds elements to a key, or deletes it if `count` is 0. A hash's fields get `expire_ms`. */
-static void change_key(struct world *w, uint32_t key, uint32_t count, uint64_t expire_ms)
+static void change_in_entry(struct world *w, uint32_t key, uint32_t count, uint64_t expire_ms)
 {
     struct container box;
     struct cache_item item;
     uint8_t handle[COLLECTION_HANDLE_BYTES];
     char name[32];
-    cache_sm_begin(w->store, ++w->index, w->now_ms);
     open_key(w, key, &box, &item);
     for (uint32_t i = 0; i < count; i++) {
         struct element e = {.member = name_of(prng_u64(&w->prng), name)};
@@ -64,6 +63,12 @@ static void change_key(struct world *w, uint32_t key, uint32_t count, uint64_t e
     item.exists = count > 0;
     item.type = (uint8_t)(CACHE_TYPE_LIST + box.kind);
     cache_sm_write(w->store, name_of(key, name), &item, NULL, STORE_UNBOUNDED);
+}
+
+static void change_key(struct world *w, uint32_t key, uint32_t count, uint64_t expire_ms)
+{
+    cache_sm_begin(w->store, ++w->index, w->now_ms);
+    change_in_entry(w, key, count, expire_ms);
     cache_sm_end(w->store);
 }
 
@@ -206,6 +211,27 @@ static void test_large_collection_is_counted_and_freed_later(void **state)
     cache_sm_free(w.store);
 }
 
+static void test_an_entry_frees_at_once_only_what_it_has_added(void **state)
+{
+    struct world w = {.store = store_new()};
+    (void)state;
+    prng_init(&w.prng, 3);
+    change_key(&w, KIND_LIST, 100000, 0);
+    cache_sm_begin(w.store, ++w.index, w.now_ms);
+    for (int round = 0; round < 5; round++) {
+        change_in_entry(&w, KIND_SET, 10000, 0);
+        change_in_entry(&w, KIND_SET, 0, 0);
+    }
+    assert_null(cache_sm_take_released_collections(w.store));
+    change_in_entry(&w, KIND_SET, 10000, 0);
+    change_in_entry(&w, KIND_LIST, 0, 0);
+    cache_sm_end(w.store);
+    struct released_collections *released = cache_sm_take_released_collections(w.store);
+    assert_non_null(released);
+    cache_collections_free(released);
+    cache_sm_free(w.store);
+}
+
 static void test_fields_expire_in_steps_and_take_the_key_along(void **state)
 {
     struct world w = {.store = store_new()};
@@ -244,6 +270,7 @@ int main(void)
         cmocka_unit_test(test_damaged_element_is_refused),
         cmocka_unit_test(test_damaged_snapshots_are_survived),
         cmocka_unit_test(test_large_collection_is_counted_and_freed_later),
+        cmocka_unit_test(test_an_entry_frees_at_once_only_what_it_has_added),
         cmocka_unit_test(test_fields_expire_in_steps_and_take_the_key_along),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,6 +9,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "utils/alloc.h"
 #include "utils/array.h"
+#include "utils/compare.h"
 #include "utils/hash.h"
 #include "utils/heap.h"
 
@@ -18,7 +19,6 @@ enum {
     DUE_FIELDS_MAX = 2048,    /* One entry removes at most this many expired fields. */
     DUE_BYTES_MAX = 4 << 20,  /* One entry removes fields of about this many bytes at most. */
     FREE_AT_ONCE_BYTES = 64 * 1024,
-    RELEASED_BYTES_MAX = 256 << 20,
     NOT_DUE = -1,
 };
 
@@ -80,16 +80,24 @@ static const struct heap_type DUE_HEAP = {sizeof(struct due_collection), due_bef
 
 /* --- Freeing */
 
-static void free_later(struct cache_sm *m, struct released_collections what)
+/* Frees collections that the store still counts. Another thread does that after the entry, because it can take long.
+ * An entry that keeps creating and replacing collections could pile up any amount until then, so it frees at once what
+ * is not much larger than its own additions. */
+static void release(struct cache_sm *m, struct released_collections what)
 {
-    /* Another thread takes the list after the entry, which is too late if a script keeps filling and deleting keys. */
-    if (m->collections.released_bytes > RELEASED_BYTES_MAX) {
-        cache_collections_free(cache_sm_take_released_collections(m));
+    struct cache_collections *all = &m->collections;
+    uint64_t bytes = what.data != NULL    ? COLLECTION_COST + what.data->bytes
+                     : what.table != NULL ? what.table->bytes
+                                          : 0;
+    uint64_t added = minus_or_zero(all->table->bytes + all->released_bytes, all->bytes_before_entry);
+    struct released_collections *r = memcpy(xmalloc(sizeof what), &what, sizeof what);
+    if (bytes > 0 && bytes <= 2 * added) {
+        cache_collections_free(r);
+        return;
     }
-    uint64_t bytes = what.data != NULL ? what.data->bytes : what.table != NULL ? what.table->bytes : 0;
-    m->collections.released_bytes += m->collections.defers_freeing ? 0 : COLLECTION_COST + bytes;
-    what.next = m->collections.released;
-    m->collections.released = memcpy(xmalloc(sizeof what), &what, sizeof what);
+    r->next = all->released;
+    all->released = r;
+    all->released_bytes += bytes;
 }
 
 static void collection_free(struct stored_collection *s)
@@ -141,14 +149,14 @@ void sm_collections_init(struct cache_sm *m)
 void sm_collections_clear(struct cache_sm *m)
 {
     if (m->collections.table != m->collections.snapshot.table) {
-        free_later(m, (struct released_collections){.table = m->collections.table});
+        release(m, (struct released_collections){.table = m->collections.table});
     }
     sm_collections_init(m);
 }
 
 void sm_collections_fini(struct cache_sm *m)
 {
-    free_later(m, (struct released_collections){.table = m->collections.table});
+    release(m, (struct released_collections){.table = m->collections.table});
     cache_collections_free(cache_sm_take_released_collections(m));
 }
 
@@ -320,7 +328,7 @@ void sm_collection_release(struct cache_sm *m, slice_t value)
     if (s->data->bytes <= FREE_AT_ONCE_BYTES && !m->collections.defers_freeing) {
         indexed_free(s->data);
     } else {
-        free_later(m, (struct released_collections){.data = s->data});
+        release(m, (struct released_collections){.data = s->data});
     }
     s->data = NULL;
     recount(t, s);
@@ -466,7 +474,7 @@ static void finish_current(struct cache_sm *m)
     snapshot->next = in_snapshot(snapshot, s->link.next);
     snapshot->position = 0;
     if (s->frozen != NULL && s->frozen->elements.count > BTREE_LEAF_ELEMENTS) {
-        free_later(m, (struct released_collections){.tree = s->frozen->elements});
+        release(m, (struct released_collections){.tree = s->frozen->elements});
     } else if (s->frozen != NULL) {
         btree_free(&s->frozen->elements);
     }
@@ -482,7 +490,7 @@ void sm_collections_snapshot_end(struct cache_sm *m)
 {
     struct collections_snapshot *snapshot = &m->collections.snapshot;
     if (snapshot->table != NULL && snapshot->table != m->collections.table) {
-        free_later(m, (struct released_collections){.table = snapshot->table});
+        release(m, (struct released_collections){.table = snapshot->table});
         snapshot->next = NULL;
     }
     while (snapshot->next != NULL) {

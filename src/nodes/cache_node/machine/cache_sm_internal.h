@@ -260,6 +260,7 @@ struct cache_collections {
     uint64_t last_id;
     struct released_collections *released;
     uint64_t released_bytes;
+    uint64_t bytes_before_entry; /* the size of all collections when the current entry began */
     bool defers_freeing; /* A database is being cleared, and another thread frees all its collections. */
     struct collections_snapshot snapshot;
     struct collections_restore restore;

@@ -11,6 +11,7 @@ void cache_sm_begin(struct cache_sm *m, uint64_t index, uint64_t now_ms)
     syn_assert(index >= m->index && now_ms + m->downtime_ms >= m->now_ms);
     m->index = index;
     m->now_ms = now_ms + m->downtime_ms;
+    m->collections.bytes_before_entry = sm_collections_bytes(m);
     sm_stale_step(m);
 }
 
