@@ -8,6 +8,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/archive_source.h"
 #include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/link_flow.h"
 #include "nodes/base_node/peers/peer_condition.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/replica/successor.h"
@@ -314,6 +315,7 @@ static void node_turn_end(struct node *n)
     }
     cluster_meta_turn(n);
     services_flush(n);
+    link_flow_turn(n);
     links_flush(n);
     doors_flush(n);
     doors_resume_throttled(n);

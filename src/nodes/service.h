@@ -298,6 +298,9 @@ struct service {
      * UINT64_MAX. */
     uint64_t (*leader_wake_ms)(const struct node *n, const struct node_group *g);
 
+    /* Works like leader_wake_ms, but is called on every replica that has its state. */
+    uint64_t (*replica_wake_ms)(const struct node_group *g);
+
     /* Returns how long the group may go without an entry. An idle leader's log time advances only in its memory, so it
      * writes an empty entry after this long, and a new leader adds up to this much of the gap since the last entry to
      * log time (docs/internals/time.md). With 0, such an entry is written about every second, and none of the gap is

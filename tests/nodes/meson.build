@@ -26,6 +26,7 @@ foreach t : [
   'overload',
   'parked_call',
   'relay',
+  'reply_turns',
   'retire_replica',
   'script_table',
   'script_work',

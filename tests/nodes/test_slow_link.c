@@ -2,6 +2,7 @@
 #include "one_node.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>
@@ -171,6 +172,59 @@ static void a_burst_of_reads_is_paced(void **state)
     assert_in_range(longest_queue, MIB / 2, 2 * MIB);
 }
 
+/* Lets all clients but the first wait for one message, each in a consumer group of its own, and publishes it. */
+static void wake_consumers(void)
+{
+    one_send(&remote, 1, "QUEUE.CREATE t PARTITIONS 1\r\n");
+    assert_int_equal(await_reply(1), '+');
+    for (conn_id_t conn = 2; conn <= CLIENTS; conn++) {
+        buf_printf(&remote.conns[conn].in, "QUEUE.CONSUME t GROUP g%d CONSUMER c SHARED BLOCK 60000", (int)conn);
+        one_send(&remote, conn, "\r\n");
+    }
+    for (int i = 0; i < 50; i++) {
+        step();
+    }
+    buf_printf(&remote.conns[1].in, "*3\r\n$13\r\nQUEUE.PUBLISH\r\n$1\r\nt\r\n$%d\r\n%*s", VALUE_BYTES, VALUE_BYTES,
+               "");
+    one_send(&remote, 1, "\r\n");
+    assert_int_equal(await_reply(1), '$');
+}
+
+static void a_message_for_many_consumers_is_paced_and_lets_reads_pass(void **state)
+{
+    (void)state;
+    wake_consumers();
+    uint64_t began_ms = remote.now_ms;
+    one_send(&remote, 1, "GET k\r\n");
+    assert_int_equal(await_reply(1), '$');
+    assert_in_range(remote.now_ms - began_ms, 0, 2000); /* All messages take ten seconds. */
+    for (conn_id_t conn = 2; conn <= CLIENTS; conn++) {
+        while (remote.conns[conn].out.len == 0) {
+            step();
+        }
+        assert_true(remote.conns[conn].out.len > VALUE_BYTES);
+    }
+    assert_in_range(longest_queue, MIB / 2, 2 * MIB);
+}
+
+static void a_leader_waits_for_the_readers_of_a_gateway(void **state)
+{
+    (void)state;
+    bytes_per_s = (size_t)100 * MIB;
+    remote.node->opt.client_memory_bytes = (uint64_t)6 * MIB;
+    remote.unread = true;
+    wake_consumers();
+    for (int i = 0; i < 900 / STEP_MS; i++) {
+        step();
+    }
+    assert_true(doors_are_crowded(remote.node));
+    assert_int_equal(remote.node->counters.total[COUNTER_EVICTED_CLIENTS], 0);
+    for (int i = 0; i < 1000 / STEP_MS; i++) {
+        step();
+    }
+    assert_true(remote.node->counters.total[COUNTER_EVICTED_CLIENTS] > 0);
+}
+
 static void a_write_does_not_overtake_a_paced_read(void **state)
 {
     (void)state;
@@ -257,6 +311,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_burst_of_reads_is_paced, start, stop),
+        cmocka_unit_test_setup_teardown(a_message_for_many_consumers_is_paced_and_lets_reads_pass, start, stop),
+        cmocka_unit_test_setup_teardown(a_leader_waits_for_the_readers_of_a_gateway, start, stop),
         cmocka_unit_test_setup_teardown(a_write_does_not_overtake_a_paced_read, start, stop),
         cmocka_unit_test_setup_teardown(a_burst_of_writes_is_only_slow, start, stop),
         cmocka_unit_test_setup_teardown(a_followers_misses_and_writes_are_only_slow, start_follower, stop),

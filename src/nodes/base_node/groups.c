@@ -527,6 +527,8 @@ uint64_t group_deadline(const struct node *n, const struct node_group *g)
     services_each(s) {
         uint64_t wake = g->leads && g->ready && (*s)->leader_wake_ms != NULL ? (*s)->leader_wake_ms(n, g) : UINT64_MAX;
         at = wake < at ? wake : at;
+        wake = g->hosted && !g->state_released && (*s)->replica_wake_ms != NULL ? (*s)->replica_wake_ms(g) : UINT64_MAX;
+        at = wake < at ? wake : at;
     }
     uint64_t tick = g->leads && g->ready ? group_clock_wake_ms(n, g) : UINT64_MAX;
     return tick < at ? tick : at;

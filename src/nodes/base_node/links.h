@@ -30,10 +30,18 @@ static inline bool link_is_relayed(link_id_t id)
     return id >= RELAYED_LINK_MIN;
 }
 
+/* The kinds of reply that share a link's window. */
+enum flow_class { FLOW_READS, FLOW_SMALL_MESSAGES, FLOW_LARGE_MESSAGES, FLOW_CLASSES };
+
 /* The flow control of a peer's current link (peers/link_flow.h). */
 struct link_flow {
-    uint64_t paced, echoed; /* The bytes of all replies to reads, and how many of them the peer has received. */
-    uint64_t unmarked;      /* The bytes that have been sent since the last mark. */
+    uint64_t paced, echoed; /* The bytes of all paced replies, and how many of them the peer has taken. */
+    /* For each class, `paced` after its last reply, and its bytes since the peer had last taken all its replies. */
+    struct {
+        uint64_t end, bytes;
+    } classes[FLOW_CLASSES];
+    uint64_t withheld; /* The position of the peer's last mark, if its echo waits for this node's clients, or 0. */
+    uint64_t unmarked; /* The bytes that have been sent since the last mark. */
     uint64_t marked_ms, pinged_ms, reported_ms; /* When the last mark, ping and report of a partial frame left. */
     uint64_t backlog_began_ms, backlog_seen_ms; /* When the latest backlog was first and last noticed. */
     bool awaits_pong;

@@ -4,6 +4,7 @@
 #include "nodes/replicated/access/absent_commands.h"
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/auth/audit.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/doors/connections/client_pause.h"
 #include "nodes/doors/stats/command_stats.h"
 #include "nodes/doors/service_api.h"
@@ -280,7 +281,8 @@ bool command_resolve(struct call *c)
 
 static bool has_turn(struct call *c)
 {
-    return pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c));
+    return pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c)) &&
+           (c->cmd->expansion == NULL || throttle_admit_expansion(c));
 }
 
 static bool takes_turn_itself(const struct call *c)

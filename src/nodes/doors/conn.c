@@ -482,6 +482,9 @@ void doors_closed(struct node *n, conn_id_t id)
     if (c == NULL) {
         return;
     }
+    if (c->long_bytes >= n->doors->large_min) {
+        gathers_abandon_reads(n, id);
+    }
     blocked_end_all(n, c, UNBLOCK_CLOSED);
     for (uint64_t i = c->first_slot; i < c->next_slot; i++) {
         struct door_slot *s = conn_slot(c, i);
@@ -525,7 +528,7 @@ bool doors_drained(struct node *n, conn_id_t id)
     if (c->closing) {
         conn_touch(n, c);
     }
-    return c->closing || c->kind != DOOR_RESP || !list_empty(&n->doors->ready);
+    return c->closing || c->kind != DOOR_RESP || !list_empty(&n->doors->ready) || n->doors->crowded_ms != 0;
 }
 
 /* The first time the driver lets what was sent leave and the client close; a second time, CLOSE_MS later, it does not wait. */

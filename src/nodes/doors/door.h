@@ -54,6 +54,12 @@ struct doors {
     uint64_t large_unit_bytes;   /* large commands and transactions that wait for their replies */
     conn_id_t long_reply_conn;   /* the last client that was sent a long reply, and when */
     uint64_t long_reply_ms;
+    uint64_t unflushed_bytes;    /* the replies of this turn, which are not part of owed_bytes yet */
+    uint64_t fetched_bytes;      /* what this turn has built for clients that could have waited */
+    uint64_t refused_turn;       /* the last turn in which client_memory_admit_reply() closed a client */
+    /* While replies keep the clients above half of CLIENT_MEMORY, these say when that began or their memory last fell to
+     * a new low, and how much they held then. Otherwise crowded_ms is 0. */
+    uint64_t crowded_ms, crowded_bytes;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
     void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */

@@ -89,6 +89,22 @@ uint64_t doors_deadline(const struct node *n);
  * second after each such reply. */
 bool doors_have_room_for_long_reply(const struct node *n);
 
+/* Returns true while replies have filled half of CLIENT_MEMORY, and their clients are given time to read them. That
+ * ends after a second without progress, so that clients which do not read cannot hold up the others. */
+bool doors_are_crowded(const struct node *n);
+
+/* Returns true if a reply that could also be built later may be built now. */
+bool doors_have_room_for_reply(const struct node *n, bool is_large);
+
+/* Counts such a reply, or a part of one, against the room of this turn. */
+void doors_count_fetched(struct node *n, size_t bytes);
+
+/* Counts a reply of `bytes` and returns true if there is room for it. Otherwise it stores that size in *awaited. */
+bool doors_take_room(struct node *n, size_t bytes, size_t *awaited);
+
+/* Returns the limit for a reply that this node assembles: `bytes`, or less if CLIENT_MEMORY could not hold so much. */
+uint64_t client_memory_reply_limit(const struct node *n, uint64_t bytes);
+
 /* Called after the node has learned the cluster version or the layout of services, from its disk or from a peer. */
 void doors_version_changed(struct node *n);
 

@@ -64,6 +64,19 @@ bool gather_hold(struct node *n, struct gather *g, conn_id_t conn, uint64_t byte
     return c != NULL && !c->evicted;
 }
 
+void gathers_abandon_reads(struct node *n, conn_id_t holder)
+{
+    for (struct node_group *group = n->groups; group < n->groups + n->opt.groups; group++) {
+        list_each (it, &group->pending[false]) {
+            struct request *r = CONTAINER_OF(it, struct request, in_group);
+            if (r->done == gather_done && r->kind == REQUEST_READ &&
+                ((struct gather *)(uintptr_t)r->arg)->holder == holder) {
+                request_expire(n, r);
+            }
+        }
+    }
+}
+
 void gather_reply(struct node *n, struct gather *g, slice_t reply)
 {
     if (g->held_bytes > 0) {

@@ -71,6 +71,8 @@ void gather_fail(struct gather *g, slice_t error);
 /* Counts `bytes`, instead of the previous amount, as the CLIENT_MEMORY of a connection until the gather replies.
  * Returns false if that connection has gone or is being closed for lack of memory. */
 bool gather_hold(struct node *n, struct gather *g, conn_id_t conn, uint64_t bytes);
+/* Fails the reads of the gathers whose memory counted for a connection that has closed, so that they free it. */
+void gathers_abandon_reads(struct node *n, conn_id_t holder);
 /* Sends the reply at once. Results that arrive later are dropped. */
 void gather_reply(struct node *n, struct gather *g, slice_t reply);
 /* Makes the caller responsible for replying to the client; the gather sends nothing. Later results are dropped. */

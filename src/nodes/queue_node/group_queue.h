@@ -31,6 +31,10 @@ struct queue_machine {
     bool filling;               /* chunks come before the state that needs them */
 };
 
+/* The size that a reply with messages may reach. A large one has BOUND_LARGE_BYTES or more, and a long one may exceed
+ * FILL_BYTES_MAX by any amount. */
+enum reply_size { REPLY_EMPTY, REPLY_SMALL, REPLY_LARGE, REPLY_LONG, REPLY_SIZES };
+
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
     struct leader_entry due, topics_due; /* TICK */
@@ -55,9 +59,9 @@ struct group_queue {
     struct stream_readers *readers; /* owned, or NULL: finds the replies to blocked XREADs */
     struct list idle_readers;     /* those that wait only for a change of their key */
     struct list captured;         /* those that replies_capture has filled, oldest first */
-    uint64_t captured_bytes;
+    uint64_t captured_bytes;      /* their total size */
     uint32_t n_waiting_replies;
-    uint32_t n_long_replies;      /* those that are being built, and may exceed FILL_BYTES_MAX by any amount */
+    uint32_t n_replies[REPLY_SIZES]; /* those that are being built, by the size that they may reach */
     uint64_t replies_at_ms;       /* when the first of those that wait has waited enough */
     struct list chunk_reads;      /* for other replicas (queue_state_transfer.c) */
     struct queue_sm_stats past; /* counted by replicas that have ended here: what a node counts never falls */

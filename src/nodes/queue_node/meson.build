@@ -130,6 +130,7 @@ service_files += files(
   'group_log.c',
   'group_queue.c',
   'message_replies.c',
+  'reply_admission.c',
   'stream_readers.c',
   'queries.c',
   'queue_compaction.c',

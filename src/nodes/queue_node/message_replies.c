@@ -23,8 +23,6 @@
 #include "utils/version_limits.h"
 
 enum { TRAVEL_DELIVERIES_MAX = 64, MISSED_MAX = 1000 };
-/* A group builds so many long replies at a time. The others check again at this interval. */
-enum { LONG_REPLIES_MAX = 2, LONG_RETRY_MS = 5 };
 
 void reply_put_message(struct buf *out, uint64_t offset, const struct queue_message *m)
 {
@@ -42,7 +40,8 @@ bool reply_get_message(struct reader *r, struct queue_message *m)
 static void reply_free(struct group_queue *q, struct message_reply *f)
 {
     q->n_waiting_replies -= f->waiting;
-    q->n_long_replies -= f->length == LONG_ADMITTED;
+    q->captured_bytes -= f->is_captured ? f->out.len : 0;
+    reply_end_admission(q, f);
     list_remove(&f->link);
     if (f->key.len > 0) {
         reader_remove(q, f);
@@ -84,25 +83,16 @@ enum queue_log_got queue_read_message(struct node_group *g, struct message_reade
     return got;
 }
 
-/* Reads the next message of a reply. A reply that turns out to be long first waits for its turn, and for its node to
- * take earlier ones. Otherwise a large entry would be copied for all of its readers at once. */
+/* Reads the next message of a reply. If the reply may not grow by it yet, the result is QUEUE_LOG_LOADING. */
 static enum queue_log_got read_next(struct node_group *g, struct message_reply *f, uint32_t partition, uint64_t offset, struct queue_message *m)
 {
-    if (f->length == SHORT_SO_FAR && f->out.len <= FILL_BYTES_MAX) {
+    if (f->size != REPLY_LONG && f->out.len <= FILL_BYTES_MAX) {
         enum queue_log_got got = queue_read_message(g, NULL, f->topic, partition, offset, m);
         if (got != QUEUE_LOG_OK || !(m->flags & MESSAGE_CONTINUES)) {
-            return got;
+            return got != QUEUE_LOG_OK || reply_admit(g, f, reply_size_of(g, f->out.len + m->body.len)) ? got : QUEUE_LOG_LOADING;
         }
     }
-    if (f->length != LONG_ADMITTED) {
-        if (group_queue(g)->n_long_replies >= LONG_REPLIES_MAX || !reply_transfers_have_room(queue_machine(g)->n, f->from)) {
-            f->length = LONG_WAITING;
-            return QUEUE_LOG_LOADING;
-        }
-        f->length = LONG_ADMITTED;
-        group_queue(g)->n_long_replies++;
-    }
-    return queue_read_message(g, &f->reader, f->topic, partition, offset, m);
+    return reply_admit(g, f, REPLY_LONG) ? queue_read_message(g, &f->reader, f->topic, partition, offset, m) : QUEUE_LOG_LOADING;
 }
 
 /* Returns true if the message must be left for the next reply, because this one would not fit into a frame with it. */
@@ -218,8 +208,7 @@ static void range_leap(struct node_group *g, struct message_reply *f)
 
 static void range_end_read(struct node_group *g, struct message_reply *f)
 {
-    group_queue(g)->n_long_replies -= f->length == LONG_ADMITTED; /* It may wait again, if its message was deleted. */
-    f->length = SHORT_SO_FAR;
+    reply_end_admission(group_queue(g), f); /* It may wait again, if its message was deleted. */
     buf_fini(&f->reader.body);
     f->reader.fragments = 0;
 }
@@ -403,19 +392,26 @@ void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms)
 /* Returns true if the reply is finished with, and must be freed. */
 static bool reply_step(struct node *n, struct node_group *g, struct message_reply *f)
 {
+    if (f->awaited_size != REPLY_EMPTY && !reply_admit(g, f, f->awaited_size)) {
+        return !reply_await_turn(g, f);
+    }
     if (!f->is_captured && !(f->is_query ? reply_step_query(g, f) : step_deliveries(g, f))) {
-        if (f->length == LONG_WAITING && f->is_query && f->from != 0 && !reply_transfers_have_room(n, f->from)) {
-            reads_redirect(n, f->seq, f->from); /* That node then knows why it waits, and does not time out. */
-            return true;
+        if (f->awaited_size != REPLY_EMPTY) {
+            return !reply_await_turn(g, f);
         }
-        uint64_t at_ms = f->length == LONG_WAITING ? n->now_ms + LONG_RETRY_MS : f->remind_ms != 0 ? f->remind_ms : f->until_ms;
+        uint64_t at_ms = f->remind_ms != 0 ? f->remind_ms : f->until_ms;
+        f->delayed_ms = 0;
         if (f->found_nothing && f->key.len > 0) {
             reader_set_idle(group_queue(g), f, at_ms);
-        } else if (f->length == LONG_WAITING || f->until_ms != 0) {
+        } else if (f->until_ms != 0) {
             reply_wake(group_queue(g), f, at_ms);
         }
         return false;
     }
+    if (!reply_may_leave(g, f)) {
+        return !reply_await_turn(g, f);
+    }
+    reply_count_sent(g, f);
     if (f->is_query) {
         settled_reply_read(n, g, g->settled.barrier, f->seq, f->from, reply_result(buf_slice(&f->out)));
     } else {
@@ -465,6 +461,7 @@ void reply_with_deliveries(struct node *n, struct node_group *g, const struct qu
     f->kind = r->kind;
     f->gives_back = r->kind == QUEUE_OP_CLAIM && !r->sized;
     f->topic = r->topic;
+    f->is_perishable = is_stream(g, r->topic);
     buf_append_slice(&f->in, reply);
     struct reader rd = reader_of(buf_slice(&f->in));
     buf_put_u8(&f->out, reader_u8(&rd));
@@ -527,14 +524,14 @@ void replies_go_on(struct node *n, struct node_group *g)
 {
     readers_wake_due(group_queue(g), n->now_ms);
     group_queue(g)->replies_at_ms = UINT64_MAX;
-    group_queue(g)->captured_bytes = 0;
     list_each_safe(it, &group_queue(g)->captured) { /* A reader of several streams takes the first reply. */
-        reply_step(n, g, CONTAINER_OF(it, struct message_reply, link));
-        reply_free(group_queue(g), CONTAINER_OF(it, struct message_reply, link));
+        if (reply_step(n, g, CONTAINER_OF(it, struct message_reply, link))) {
+            reply_free(group_queue(g), CONTAINER_OF(it, struct message_reply, link));
+        }
     }
     list_each_safe(it, &group_queue(g)->message_replies) {
         struct message_reply *f = CONTAINER_OF(it, struct message_reply, link);
-        if (f->remind_ms != 0 && n->now_ms >= f->remind_ms) {
+        if (f->remind_ms != 0 && n->now_ms >= f->remind_ms && f->awaited_size == REPLY_EMPTY) {
             f->remind_ms = 0;
             reads_report_waiting(n, f->seq, f->from);
         }

@@ -1,11 +1,13 @@
-/* A reply with messages that is being built. Only message_replies.c and stream_readers.c use it. */
+/* A reply with messages that is being built. Only message_replies.c, reply_admission.c and stream_readers.c use it.
+ */
 #ifndef SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
 #define SYN_NODES_QUEUE_NODE_MESSAGE_REPLY_H
 
 #include "nodes/queue_node/group_queue.h"
 #include "utils/name_index.h"
 
-enum reply_length { SHORT_SO_FAR, LONG_WAITING, LONG_ADMITTED };
+/* While a group holds this much in captured replies, further readers get only the entries that remain at their turn. */
+enum { CAPTURED_BYTES_MAX = 16 * 1024 * 1024 };
 
 struct message_reply {
     struct list link; /* in message_replies, idle_readers or captured of its group_queue */
@@ -29,14 +31,17 @@ struct message_reply {
     struct name_entry of_key;
     struct timer timer; /* is armed while the reply is in idle_readers */
     bool found_nothing; /* Its last step showed that only a change of its key can give it entries. */
-    bool is_captured;
+    bool is_perishable; /* Its stream entries could be deleted, so it may be built before its receiver has room. */
+    bool is_captured;   /* It is complete, and counts in group_queue.captured_bytes until it is sent. */
     struct buf out;
     size_t count_at;
     uint32_t count;
     struct buf rest; /* SETTLE items of deliveries that did not fit */
     uint32_t n_rest;
-    enum reply_length length;
-    bool gives_back; /* deliveries: those that do not fit go into `rest` */
+    enum reply_size size;         /* what it may reach */
+    enum reply_size awaited_size; /* the larger size for which it is waiting, or REPLY_EMPTY */
+    uint64_t delayed_ms;          /* when it first had to wait for that, or 0 */
+    bool gives_back;              /* deliveries: those that do not fit go into `rest` */
     struct message_reader reader;
 };
 
@@ -51,6 +56,24 @@ bool reply_step_query(struct node_group *g, struct message_reply *f);
 
 /* Makes replies_go_on() continue the reply at this time, or earlier. */
 void reply_wake(struct group_queue *q, struct message_reply *f, uint64_t at_ms);
+
+/* Returns REPLY_SMALL or REPLY_LARGE. */
+enum reply_size reply_size_of(const struct node_group *g, size_t bytes);
+
+/* Returns true if the reply may grow to this size. Otherwise it must await its turn. */
+bool reply_admit(struct node_group *g, struct message_reply *f, enum reply_size size);
+
+/* Returns true if a complete reply may be sent now. Otherwise it is captured, and must await its turn. */
+bool reply_may_leave(struct node_group *g, struct message_reply *f);
+
+/* Makes replies_go_on() continue the reply soon. Returns false instead if it is no longer needed and must be freed. */
+bool reply_await_turn(struct node_group *g, struct message_reply *f);
+
+/* Lets other replies take the turn of one that is complete or abandoned. */
+void reply_end_admission(struct group_queue *q, struct message_reply *f);
+
+/* Counts a complete reply against the room of its receiver, before it is sent. */
+void reply_count_sent(struct node_group *g, const struct message_reply *f);
 
 /* Add a reply that has a key to group_queue.readers, and remove it. */
 void reader_add(struct node_group *g, struct message_reply *f);

@@ -181,9 +181,6 @@ static void cron(struct node *n, struct node_group *g)
     queue_memory_duty(n, g);
     limit_survey_duty(n, g);
     queue_claims_serve(n, g);
-    if (n->now_ms >= replies_deadline(group_queue(g))) { /* Only a leader has a timer for this. */
-        replies_go_on(n, g);
-    }
     if (n->now_ms >= group_queue(g)->tidy_ms) {
         group_queue(g)->tidy_ms = n->now_ms + TIDY_MS;
         compaction_tick(n, g);
@@ -232,10 +229,14 @@ uint64_t topics_tick_due_ms(const struct node *n, const struct node_group *g)
 static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct group_queue *q = group_queue(g);
-    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_tick_due_ms(n, g)), replies_ms = replies_deadline(q);
+    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_tick_due_ms(n, g));
     uint64_t topics = leader_entry_wake_ms(n, g, &q->topics_due, topics_tick_due_ms(n, g));
-    at = topics < at ? topics : at;
-    return replies_ms < at ? replies_ms : at;
+    return topics < at ? topics : at;
+}
+
+static uint64_t replica_wake_ms(const struct node_group *g)
+{
+    return replies_deadline(group_queue(g));
 }
 
 uint64_t queue_unwritten_bytes(const struct node_group *g)
@@ -391,6 +392,7 @@ const struct service QUEUE_SERVICE = {
     .propose_due = queue_propose_due,
     .next_due_ms = queue_next_due_ms,
     .leader_wake_ms = leader_wake_ms,
+    .replica_wake_ms = replica_wake_ms,
     .idle_limit_ms = idle_limit_ms,
     .inspect = queue_inspect,
     .reseed = queue_reseed,

@@ -5,9 +5,6 @@
 
 #include "utils/alloc.h"
 
-/* Readers beyond CAPTURED_BYTES_MAX get only the entries that remain after the log entry. */
-enum { CAPTURED_BYTES_MAX = 16 * 1024 * 1024 };
-
 void reader_add(struct node_group *g, struct message_reply *f)
 {
     struct group_queue *q = group_queue(g);
@@ -81,7 +78,9 @@ void replies_capture(struct node_group *g, slice_t keys)
                 continue;
             }
             f->query.count += count == 0; /* Its node would come too late to fetch the first entry. */
+            f->is_perishable = true;
             f->is_captured = reply_step_query(g, f);
+            f->is_perishable = false;
             f->query.count = count;
             if (f->is_captured) {
                 list_remove(&f->link);

@@ -150,7 +150,7 @@ enum {
     FEATURE_SERVED_NOTICE = 12, /* PBFT peers understand SERVED (foreign_waiters.h). */
     /* A message that is given back counts as overtaken even if its claim had messages with keys, or skipped some. */
     FEATURE_ORDERED_RETURNS = 12,
-    /* An entry's memory is measured against one limit, which follows SCRIPT_MEMORY (docs/internals/memory.md). */
+    /* The memory for a group's pop records follows SCRIPT_MEMORY (request_memory.h). */
     FEATURE_COUNTED_MEMORY = 13,
     FEATURE_LEADER_ROOM = 13,   /* A busy leader tells senders how many bytes it can take (backoff.h). */
     FEATURE_GROWTH_LIMITS = 13, /* A group records how much its commands may add to the disk (struct growth_limit). */

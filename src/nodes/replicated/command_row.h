@@ -191,6 +191,9 @@ struct command {
     uint32_t traits; /* a combination of enum command_traits */
     /* The subcommands that are checked together with the arity, before MULTI queues the command; or NULL. */
     const struct subcommand_spec *subcommands;
+    /* Returns at most how many bytes the handler adds to the command by copying its arguments, which have not been
+     * validated yet. The command counts as if the client had sent them. NULL means none. */
+    uint64_t (*expansion)(const slice_t *argv, uint32_t argc);
 };
 
 /* Returns true if the command's handler hands it to the engine, which keeps such commands of a pipeline in order. */

@@ -4,11 +4,13 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 
 enum {
     MARK_BYTES = 64 * 1024,
     WINDOW_BYTES = 1024 * 1024,
+    CLASS_BYTES = WINDOW_BYTES / 4, /* Each class may send this much beyond a full window, so that none starves. */
     /* Beyond this memory for waiting reads, they are answered, and the bounds on a link's output apply. */
     HELD_BYTES_MAX = 8 * 1024 * 1024,
     HELD_READ_BYTES = 512,
@@ -37,6 +39,11 @@ static void send_message(struct node *n, struct node_peer *to, enum flow_type ty
 static bool is_full(const struct link_flow *f)
 {
     return f->paced - f->echoed >= WINDOW_BYTES;
+}
+
+static bool has_room(const struct link_flow *f, enum flow_class class)
+{
+    return !is_full(f) || f->classes[class].end <= f->echoed || f->classes[class].bytes < CLASS_BYTES;
 }
 
 bool link_flow_on_send(struct node *n, struct node_peer *p, size_t bytes)
@@ -105,7 +112,7 @@ void link_flow_on_partial_frame(struct node *n, struct node_peer *p)
 static void on_echo(struct node *n, struct link_flow *f, uint64_t position)
 {
     f->echoed = position > f->echoed ? position : f->echoed;
-    if (!f->holds_reads || is_full(f)) {
+    if (!f->holds_reads || !has_room(f, FLOW_READS)) {
         return;
     }
     f->holds_reads = false;
@@ -133,38 +140,67 @@ bool link_flow_receive(struct node *n, struct node_peer *p, struct reader *r)
         on_echo(n, &p->flow, position);
         on_progress(n, p, false);
     } else {
-        send_message(n, p, FLOW_ECHO, position);
+        p->flow.withheld = gateway_of(p) == NULL && doors_are_crowded(n) ? position : 0;
+        send_message(n, p, FLOW_ECHO, position - p->flow.withheld); /* An echo of 0 only shows progress. */
         on_progress(n, p, type == FLOW_LATE_MARK);
     }
     return true;
 }
 
-/* Returns NULL if the read is not paced. A confirmation of the users is not, because its lease runs while it waits. */
-static struct link_flow *flow_of(struct node *n, const struct pending_read *rd)
+void link_flow_turn(struct node *n)
 {
-    struct node_peer *p = rd->from != 0 ? requester_by_id(n, rd->from) : NULL;
-    bool is_paced = p != NULL && peer_linked(p) && has_flow_control(n, p) && rd->query.ptr[0] != SERVICE_ACCESS;
-    return is_paced ? &p->flow : NULL;
+    for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
+        if (p->flow.withheld != 0 && peer_linked(p) && !doors_are_crowded(n)) {
+            send_message(n, p, FLOW_ECHO, p->flow.withheld);
+            p->flow.withheld = 0;
+        }
+    }
+}
+
+/* Returns NULL if replies to the node `to` are not paced. */
+static struct link_flow *flow_of(struct node *n, node_id_t to)
+{
+    struct node_peer *p = to != 0 ? requester_by_id(n, to) : NULL;
+    return p != NULL && peer_linked(p) && has_flow_control(n, p) ? &p->flow : NULL;
+}
+
+bool link_flow_has_room(struct node *n, node_id_t to, enum flow_class class)
+{
+    const struct link_flow *f = flow_of(n, to);
+    return f == NULL || has_room(f, class);
+}
+
+void link_flow_count(struct node *n, node_id_t to, enum flow_class class, size_t bytes, uint64_t delayed_ms)
+{
+    struct link_flow *f = flow_of(n, to);
+    /* A longer reply is pulled by its receiver (routing/reply_transfer.h). */
+    if (f != NULL && bytes < bound_of(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES)) {
+        f->classes[class].bytes = bytes + (f->classes[class].end > f->echoed ? f->classes[class].bytes : 0);
+        f->classes[class].end = f->paced += bytes;
+        f->is_late |= delayed_ms != 0 && n->now_ms - delayed_ms >= BUSY_PAUSE_MS;
+    }
+}
+
+/* A confirmation of the users is not paced, because its lease runs while it waits. */
+static bool is_paced(const struct pending_read *rd)
+{
+    return rd->from != 0 && rd->query.ptr[0] != SERVICE_ACCESS;
 }
 
 bool link_flow_holds(struct node *n, struct pending_read *rd, size_t *held_bytes)
 {
-    struct link_flow *f = flow_of(n, rd);
-    if (f == NULL || !is_full(f) || *held_bytes >= HELD_BYTES_MAX) {
+    if (!is_paced(rd) || link_flow_has_room(n, rd->from, FLOW_READS) || *held_bytes >= HELD_BYTES_MAX) {
         return false;
     }
     *held_bytes += HELD_READ_BYTES + rd->query.len;
     rd->held_ms = rd->held_ms != 0 ? rd->held_ms : n->now_ms;
-    f->holds_reads = true;
+    flow_of(n, rd->from)->holds_reads = true;
     return true;
 }
 
 void link_flow_on_reply(struct node *n, const struct pending_read *rd, size_t bytes)
 {
-    struct link_flow *f = flow_of(n, rd);
-    /* A longer reply is pulled by its receiver (routing/reply_transfer.h). */
-    if (f != NULL && bytes < bound_of(n->opt.bounds, BOUND_WHOLE_REPLY_BYTES)) {
-        f->paced += bytes;
-        f->is_late |= rd->held_ms != 0 && n->now_ms - rd->held_ms >= BUSY_PAUSE_MS;
+    if (is_paced(rd)) {
+        link_flow_count(n, rd->from, FLOW_READS, bytes, rd->held_ms);
     }
 }

@@ -1,8 +1,9 @@
 /* Keeps a burst on a slow link from looking like a missing leader (docs/internals/wire.md, "Slow links").
  *
- * A sender puts marks between its messages, and the receiver echoes them. The echoes pace a leader's replies to reads.
- * Marks and echoes also show that data is moving. If a ping is overdue meanwhile, the link has a backlog, and timeouts
- * stop as they do for a busy leader (clocks/busy.h). Under PBFT, nodes forward no requests and send none of this. */
+ * A sender puts marks between its messages, and the receiver echoes them once its clients have room. The echoes pace a
+ * leader's replies to reads and to consumers. Marks and echoes also show that data is moving. If a ping is overdue
+ * meanwhile, the link has a backlog, and timeouts stop as they do for a busy leader (clocks/busy.h). Under PBFT, nodes
+ * forward no requests and send none of this. */
 #ifndef SYN_NODES_BASE_NODE_PEERS_LINK_FLOW_H
 #define SYN_NODES_BASE_NODE_PEERS_LINK_FLOW_H
 
@@ -29,5 +30,14 @@ bool link_flow_holds(struct node *n, struct pending_read *rd, size_t *held_bytes
 
 /* Counts the reply to a read, before it is sent. */
 void link_flow_on_reply(struct node *n, const struct pending_read *rd, size_t bytes);
+
+/* Returns true if the link to the node `to` has room for a reply of this class. */
+bool link_flow_has_room(struct node *n, node_id_t to, enum flow_class class);
+
+/* Counts a reply before it is sent. `delayed_ms` is when it began to wait for room, or 0. */
+void link_flow_count(struct node *n, node_id_t to, enum flow_class class, size_t bytes, uint64_t delayed_ms);
+
+/* Sends the echoes that were withheld, if this node's clients have room again. It is called in every turn. */
+void link_flow_turn(struct node *n);
 
 #endif

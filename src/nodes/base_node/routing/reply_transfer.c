@@ -13,7 +13,6 @@ enum {
     PIECES_IN_FLIGHT = 4,
     POLL_MS = 5,
     ABANDONED_MS = 60 * 1000,
-    BACKLOG_BYTES = LIMIT_UNIT_BYTES / 4, /* A peer that has this much left to pull has no room. */
 };
 
 struct transfer {
@@ -126,16 +125,16 @@ static void on_pull(struct node *n, struct node_peer *from, struct transfer_mess
 
 bool reply_transfers_have_room(const struct node *n, node_id_t to)
 {
-    uint64_t backlog = 0, of_gateways = 0;
+    uint64_t backlog = 0, of_gateways = 0, backlog_max = client_memory_reply_limit(n, LIMIT_UNIT_BYTES) / 4;
     list_each (it, &n->transfers.outgoing) {
         backlog += transfer_of(it)->peer == to ? transfer_of(it)->bytes.len : 0;
         of_gateways += id_is_gateway(transfer_of(it)->peer) ? transfer_of(it)->bytes.len : 0;
     }
     /* Beyond their common budget, gateways get one long reply at a time. Those that have none pending do not wait. */
-    if (id_is_gateway(to) && of_gateways >= BACKLOG_BYTES) {
+    if (id_is_gateway(to) && of_gateways >= backlog_max) {
         return backlog == 0;
     }
-    return to == 0 ? doors_have_room_for_long_reply(n) : backlog < BACKLOG_BYTES;
+    return to == 0 ? doors_have_room_for_long_reply(n) : backlog < backlog_max;
 }
 
 /* --- The receiver */

@@ -11,6 +11,7 @@
 #include "nodes/cache_node/doors/gateway_tracking.h"
 
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/doors/doors.h"
 #include "utils/alloc.h"
 #include "utils/hash.h"
 
@@ -145,7 +146,7 @@ static void on_held(struct node *n, struct right_wait *w, const struct right_hel
     bool again = false;
     list_each_safe(it, &w->callers) {
         struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
-        if (l->fresh) {
+        if (l->fresh || (h->has_stale && h->age_ms <= l->stale_ms && !doors_take_room(n, 1 + h->value.len, &w->awaited_bytes))) {
             again = true;
         } else if (h->has_stale && h->age_ms <= l->stale_ms) {
             right_answer_stale(n, l, h);
@@ -285,7 +286,14 @@ void right_timers(struct node *n)
     list_each_safe(it, &d->rights) {
         struct right_wait *w = CONTAINER_OF(it, struct right_wait, all);
         switch (w->state) {
-        case RIGHT_DUE: round_begin(n, w); break;
+        case RIGHT_DUE:
+            if (w->awaited_bytes > 0 && !doors_have_room_for_reply(n, w->awaited_bytes >= n->doors->large_min)) {
+                wake_at(n, n->now_ms + 1);
+            } else {
+                w->awaited_bytes = 0;
+                round_begin(n, w);
+            }
+            break;
         case RIGHT_ABSENT: round_ask(n, w); break;
         case RIGHT_PARKED: parked_look(n, w); break;
         case RIGHT_READING:

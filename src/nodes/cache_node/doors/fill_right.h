@@ -26,6 +26,7 @@ struct right_wait {
     bool only_polls;              /* READING: if the key is still absent, the callers wait without asking for the right */
     bool skips_line;              /* This round reads at the leader, so that the fill need not wait for this node. */
     bool needs_line;              /* Such a read has found a value. Its version and tracking need a line. */
+    size_t awaited_bytes;         /* The last round has left callers for lack of room for a reply of this size, or 0. */
     uint8_t key[];
 };
 static inline slice_t right_key(const struct right_wait *w) { return slice_of(w->key, w->key_len); }

@@ -3,6 +3,7 @@
  * Not here: when they are (fill_right.c). */
 #include "communication/resp_fields.h"
 #include "nodes/cache_node/doors/fill_right.h"
+#include "nodes/doors/doors.h"
 
 static void put_result(struct buf *b, const char *result, uint32_t fields)
 {
@@ -35,7 +36,7 @@ void right_answer_hit(struct node *n, struct right_wait *w, slice_t reply)
     list_each_safe(it, &w->callers) {
         struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         struct conn *reader = l->tracks ? conn_find(n, l->call.conn) : NULL;
-        if (l->fresh) {
+        if (l->fresh || !doors_take_room(n, reply.len, &w->awaited_bytes)) {
             continue;
         }
         const uint64_t slot = l->call.slot;

@@ -4,7 +4,6 @@
  * at most CLIENT_MEMORY. */
 #include "nodes/doors/connections/overload.h"
 
-#include "nodes/doors/doors.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
@@ -16,7 +15,8 @@ enum {
     HEADROOM_SHARE = 16,
     IDLE_SHARE = 8, /* Each kind of unused buffer may take 1/IDLE_SHARE of the bound in addition. */
     IDLE_BYTES_MIN = 1024,
-    LONG_REPLY_WAIT_MS = 1000,
+    READER_WAIT_MS = 1000,  /* Further replies wait this long for clients to read theirs. */
+    WAITERS_TURN_TIMES = 8, /* One turn may build so many times BOUND_TURN_BYTES of replies that could wait. */
 };
 
 /* Returns a connection's priority for eviction; the highest is closed first. Unauthenticated connections weigh more, or
@@ -86,12 +86,71 @@ uint64_t client_memory_reply_limit(const struct node *n, uint64_t bytes)
 bool doors_have_room_for_long_reply(const struct node *n)
 {
     const struct doors *d = n->doors;
-    if (n->now_ms - d->long_reply_ms >= LONG_REPLY_WAIT_MS || n->opt.client_memory_bytes == 0 ||
+    if (n->now_ms - d->long_reply_ms >= READER_WAIT_MS || n->opt.client_memory_bytes == 0 ||
         client_memory_used(n) <= n->opt.client_memory_bytes / 4) {
         return true;
     }
     const struct conn *c = conn_find(n, d->long_reply_conn);
     return c == NULL || c->unsent_bytes == 0;
+}
+
+bool client_memory_is_half_used(const struct node *n)
+{
+    return n->opt.client_memory_bytes != 0 && client_memory_used(n) > n->opt.client_memory_bytes / 2;
+}
+
+bool doors_are_crowded(const struct node *n)
+{
+    const struct doors *d = n->doors;
+    return d->crowded_ms != 0 && n->now_ms < d->crowded_ms + READER_WAIT_MS && client_memory_is_half_used(n);
+}
+
+bool doors_have_room_for_reply(const struct node *n, bool is_large)
+{
+    uint64_t bound = n->opt.client_memory_bytes, built = n->doors->fetched_bytes;
+    return built < WAITERS_TURN_TIMES * n->doors->turn_max && (bound == 0 || built <= bound / 4) &&
+           !(is_large && doors_are_crowded(n));
+}
+
+void doors_count_fetched(struct node *n, size_t bytes)
+{
+    n->doors->fetched_bytes += bytes;
+}
+
+bool doors_take_room(struct node *n, size_t bytes, size_t *awaited)
+{
+    bool has_room = doors_have_room_for_reply(n, bytes >= n->doors->large_min);
+    doors_count_fetched(n, has_room ? bytes : 0);
+    *awaited = has_room ? *awaited : bytes;
+    return has_room;
+}
+
+bool client_memory_admit_reply(struct node *n, struct conn *c)
+{
+    if (!c->evicted && !c->no_evict && n->doors->unflushed_bytes / 2 > client_memory_reply_limit(n, UINT64_MAX)) {
+        if (n->doors->refused_turn != n->turn_no) {
+            node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
+                     "closing client %s, and possibly others: the replies that are due exceed CLIENT_MEMORY",
+                     c->remote);
+        }
+        n->doors->refused_turn = n->turn_no;
+        evict(n, c);
+    }
+    return !c->evicted;
+}
+
+void client_memory_end_turn(struct node *n)
+{
+    struct doors *d = n->doors;
+    if (!client_memory_is_half_used(n)) {
+        d->crowded_ms = 0;
+    } else if (d->crowded_ms == 0 ? d->unflushed_bytes >= d->large_min
+                                  : doors_are_crowded(n) && client_memory_used(n) + d->large_min <= d->crowded_bytes) {
+        d->crowded_ms = n->now_ms;
+        d->crowded_bytes = client_memory_used(n);
+    }
+    d->unflushed_bytes = d->fetched_bytes = 0;
+    client_memory_enforce(n);
 }
 
 void client_memory_enforce(struct node *n)

@@ -474,5 +474,5 @@ void doors_flush(struct node *n)
         list_remove(&c->dirty);
         conn_flush(n, c);
     }
-    client_memory_enforce(n);
+    client_memory_end_turn(n);
 }

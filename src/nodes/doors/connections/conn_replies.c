@@ -239,6 +239,11 @@ static uint64_t reply_cost_bytes(const struct conn *c, uint64_t slot, slice_t re
 
 void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
+    if (resp3.len > KEEP_BYTES && !client_memory_admit_reply(n, c)) {
+        conn_slot(c, slot)->silent = true;
+        resp3 = SLICE_LIT("_\r\n");
+    }
+    n->doors->unflushed_bytes += resp3.len;
     struct door_slot *s = slot_complete(n, c, slot, reply_cost_bytes(c, slot, resp3));
     command_stats_record(n, s, resp3);
     if (slot != c->first_slot || s->held) {
@@ -283,6 +288,7 @@ void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from)
 {
     syn_assert(slot == c->first_slot && from <= c->out.len);
+    n->doors->unflushed_bytes += c->out.len - from;
     const struct door_slot *s = slot_complete(n, c, slot, c->out.len - from);
     command_stats_record(n, s, SLICE_NONE);
     if (s->silent) {

@@ -4,6 +4,7 @@
 #define SYN_NODES_DOORS_CONNECTIONS_OVERLOAD_H
 
 #include "nodes/doors/door.h"
+#include "nodes/doors/doors.h"
 
 /* Sets the limits of a connection's parser and output, which depend on its authentication and the cluster version. */
 void conn_set_limits(const struct node *n, struct conn *c);
@@ -59,6 +60,15 @@ static inline void throttle_charge_output(struct node *n, struct conn *c, size_t
     }
 }
 
+/* Returns the bytes by which a command grows when it is executed (command.expansion). */
+static inline uint64_t call_expansion(const struct call *c)
+{
+    return c->cmd->expansion != NULL ? c->cmd->expansion(c->argv, c->argc) : 0;
+}
+
+/* Returns true if a command that grows may begin. Otherwise it runs again once the node has capacity. */
+bool throttle_admit_expansion(struct call *c);
+
 /* Takes the connection out of the queue of throttled connections, if it is in it, without resuming it. */
 void throttle_remove(struct node *n, struct conn *c);
 
@@ -79,12 +89,19 @@ void input_gate_leave(struct node *n, struct conn *c);
  * enforce that limit. */
 uint64_t client_memory_used(const struct node *n);
 
+/* Returns true if the clients hold more than half of CLIENT_MEMORY. */
+bool client_memory_is_half_used(const struct node *n);
+
 /* Returns the memory that one command or transaction may take. A larger one is refused, because CLIENT_MEMORY would
  * close its connection. */
 uint64_t client_memory_per_request(const struct node *n);
 
-/* Returns the limit for a reply that this node assembles: `bytes`, or less if CLIENT_MEMORY could not hold so much. */
-uint64_t client_memory_reply_limit(const struct node *n, uint64_t bytes);
+/* Returns true if a reply may be added to the connection's output. CLIENT_MEMORY is enforced at the end of a turn, but
+ * one event can answer every client. Once a turn's replies take twice that limit, this closes the connection. */
+bool client_memory_admit_reply(struct node *n, struct conn *c);
+
+/* Ends a turn whose replies have been flushed, and enforces CLIENT_MEMORY. */
+void client_memory_end_turn(struct node *n);
 
 /* If clients hold more than CLIENT_MEMORY, closes those that hold the most until the rest fits. The connections stay
  * allocated until the driver reports them closed. */

@@ -37,6 +37,19 @@ void throttle_enqueue(struct node *n, struct conn *c, uint64_t work)
     conn_pause(n, c);
 }
 
+/* An idle connection or the head of the queue may begin a command although the node is at capacity. A command that
+ * grows must wait all the same, because a few kilobytes can become many megabytes. */
+bool throttle_admit_expansion(struct call *c)
+{
+    uint64_t work = call_expansion(c) / WORK_UNIT_BYTES;
+    if (work > SHARE_MIN && c->conn->kind == DOOR_RESP &&
+        c->n->pending_work >= 2 * bound_of(c->n->opt.bounds, BOUND_PENDING_WORK)) {
+        throttle_enqueue(c->n, c->conn, work + c->argc);
+        c->again = true;
+    }
+    return !c->again;
+}
+
 void throttle_remove(struct node *n, struct conn *c)
 {
     n->doors->throttle.queued -= conn_is_throttled(c);
@@ -74,6 +87,7 @@ static void throttle_turn(struct node *n)
     for (uint64_t granted = 0; granted < room && t->queued > 0;) {
         struct conn *c = CONTAINER_OF(t->waiting.next, struct conn, throttled);
         throttle_remove(n, c);
+        c->retry = false;
         c->credit = credit_for(c, share);
         granted += c->credit;
         t->turn_credit += c->credit;

@@ -23,6 +23,9 @@ enum { FIRST_CAPACITY_BYTES = 512 };
 /* What a queued command or a watched key counts beyond its arguments, because EXEC needs memory for each. */
 enum { STEP_MEMORY_BYTES = 64 };
 
+/* What each argument of a lock or queue command counts in addition, because it may become a message or a request. */
+enum { ITEM_MEMORY_BYTES = 256 };
+
 /* How long the reply to a queued command may wait for this node's replica. */
 enum { CATCH_UP_MS = 20 };
 
@@ -52,7 +55,7 @@ void multi_state_reset(struct node *n, struct conn *c)
 /* Updates the connection's memory accounting after its transaction state has grown. */
 static void update_multi_bytes(struct node *n, struct conn *c)
 {
-    size_t bytes = c->multi_state->commands.len + c->multi_state->watched.len;
+    size_t bytes = c->multi_state->commands.len + c->multi_state->added_bytes + c->multi_state->watched.len;
     n->doors->owed_bytes += bytes - c->multi_bytes;
     c->multi_bytes = bytes;
 }
@@ -133,6 +136,13 @@ uint64_t multi_count_watched(const struct node *n, const struct conn *c)
     return m->watched_keys;
 }
 
+/* Returns the memory that EXEC needs for a command, beyond its arguments. */
+static uint64_t added_bytes_of(const struct call *c)
+{
+    bool uses_service = c->cmd->flags & (CMD_READ | CMD_WRITE) && !command_uses_engine(c->cmd);
+    return STEP_MEMORY_BYTES + call_expansion(c) + (uses_service ? (c->argc - 1ULL) * ITEM_MEMORY_BYTES : 0);
+}
+
 /* Returns true, with an error in c->reply, if the transaction has no room for a command with `bytes` of arguments. */
 static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
 {
@@ -147,7 +157,7 @@ static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
     } else if (m->args_bytes + bytes > limits->unit_bytes) {
         call_error(c, "LIMIT", "the arguments of a transaction may have at most %u MiB: nothing will be done",
                    limits->unit_bytes >> 20);
-    } else if (queued + m->watched.len + (size_t)m->n * STEP_MEMORY_BYTES > client_memory_per_request(c->n)) {
+    } else if (queued + m->watched.len + m->added_bytes + added_bytes_of(c) > client_memory_per_request(c->n)) {
         call_error(c, "LIMIT",
                    "the transaction needs more memory than one client may use (CLIENT_MEMORY): nothing will be done");
     } else {
@@ -203,6 +213,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     }
     m->n++;
     m->args_bytes += bytes;
+    m->added_bytes += added_bytes_of(c);
     m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     /* XREAD and XREADGROUP cannot block in a transaction, so the engine always executes them. */
     bool reads_streams = c->cmd->traits & TRAIT_TAKES_TURN && c->cmd->names[0].kind == NAME_STREAM;

@@ -16,15 +16,16 @@ struct multi_state {
     struct buf commands;
     /* The number of queued commands. */
     uint32_t n;
-    uint64_t args_bytes; /* the sum of their arguments */
-    uint32_t max_argc;   /* the largest argument count among them */
-    bool pipelined;      /* with STRICT_REDIS, the client did not wait for each QUEUED */
-    bool runs_alone;     /* a command does not use the engine, so EXEC may not overlap with other commands */
-    bool has_waited;     /* the reply to a queued command has waited for this node's replica */
-    bool selects;        /* a valid SELECT is queued */
-    uint8_t database;    /* the argument of the last one */
-    uint64_t exec_ms;    /* when the current attempt of EXEC began, or 0 */
-    uint64_t until_ms;   /* the deadline for retries; 0 until all handlers have run once */
+    uint64_t args_bytes;  /* the sum of their arguments */
+    uint64_t added_bytes; /* the memory that EXEC will need beyond the queued commands themselves */
+    uint32_t max_argc;    /* the largest argument count among them */
+    bool pipelined;       /* with STRICT_REDIS, the client did not wait for each QUEUED */
+    bool runs_alone;      /* a command does not use the engine, so EXEC may not overlap with other commands */
+    bool has_waited;      /* the reply to a queued command has waited for this node's replica */
+    bool selects;         /* a valid SELECT is queued */
+    uint8_t database;     /* the argument of the last one */
+    uint64_t exec_ms;     /* when the current attempt of EXEC began, or 0 */
+    uint64_t until_ms;    /* the deadline for retries; 0 until all handlers have run once */
     /* The checks that WATCH added, which precede the commands in the transaction. Each holds the arguments of
      * multi_watch() from `group` on. */
     struct buf watched;

@@ -130,10 +130,12 @@ static void confirm(struct node *n, const struct delivery *d)
 
 void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt)
 {
+    /* A connection that is being closed for lack of memory is not sent the reply. */
+    uint64_t end_bytes = c->evicted ? UINT64_MAX : c->written_bytes + c->unsent_bytes + c->out.len;
     struct delivery *d = xmalloc(sizeof *d);
     *d = (struct delivery){.receipt = *receipt,
                            .conn = c->id,
-                           .end_bytes = c->written_bytes + c->unsent_bytes + c->out.len,
+                           .end_bytes = end_bytes,
                            .commands = c->commands - (c->next_slot - c->first_slot),
                            .at_ms = n->now_ms,
                            .lease_ms = handover_lease_ms(c->unsent_bytes + c->out.len),

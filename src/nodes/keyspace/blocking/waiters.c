@@ -13,6 +13,7 @@
 #include "nodes/replicated/commands/blocking/attached_pops.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "nodes/replicated/engine/admission_rule.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/service_calls.h"
 #include "utils/errors.h"
 #include "utils/mutant.h"
@@ -305,7 +306,7 @@ static void serve_in_order(struct waiters *all, struct waited_key *first, struct
 static void serve_key(struct node *n, struct waited_key *key)
 {
     const struct node_group *g = &n->groups[key->group];
-    if (!group_leads(g) || !g->ready || handover_table_is_full(&engine_machine(g)->handovers, g->cluster_version)) {
+    if (!group_leads(g) || !g->ready || pop_records_are_full(engine_machine(g), g->cluster_version)) {
         waiters_recheck(n);
         return;
     }

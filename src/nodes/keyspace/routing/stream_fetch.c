@@ -173,7 +173,7 @@ static void advance(struct node *n, struct gather *g, struct buf *unused)
     struct stream_fetch *f = (struct stream_fetch *)g;
     (void)unused;
     /* A unit without a client is one stream of an XREAD, which counts the entries itself. */
-    if (f->out.len > FILL_BYTES_MAX && has_ask(&f->of.unit->route) &&
+    if (f->out.len >= n->doors->large_min && has_ask(&f->of.unit->route) &&
         !gather_hold(n, g, f->of.unit->queue->conn, f->out.len)) {
         fail(f, "LIMIT", "the reply does not fit into CLIENT_MEMORY: ask with COUNT");
     }

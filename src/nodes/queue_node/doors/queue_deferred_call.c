@@ -67,7 +67,7 @@ void deferred_call_retry_later(struct node *n, struct deferred_call *take_k)
 void call_defer(struct call *c, struct topic_ref *t)
 {
     struct deferred_call *k = deferred_call_new(c);
-    size_t bytes = 0;
+    size_t bytes = call_expansion(c);
     for (uint32_t i = 0; i < c->argc; i++) {
         bytes += c->argv[i].len;
     }

@@ -191,6 +191,8 @@ struct gather *publish_array_new(struct call *c, uint32_t n);
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at);
 /* Returns false, with an error in c->reply, if a copy of the headers for each message would take too much memory. */
 bool publish_headers_fit(struct call *c, const slice_t *names_values, uint32_t n_headers, uint64_t messages);
+/* Implements command.expansion for QUEUE.PUBLISHBATCH. */
+uint64_t publishbatch_expansion(const slice_t *argv, uint32_t argc);
 
 /* local_members.c */
 struct local_member_part {

@@ -6,7 +6,9 @@
 #include "nodes/queue_node/machine/reply_rows.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"
+#include "utils/compare.h"
 #include "utils/hash.h"
+#include "utils/number.h"
 #include "utils/prefetch.h"
 
 enum { BATCH_BYTES_MAX = 512 * 1024, BATCH_WRITES_MAX = 8192 };
@@ -273,6 +275,19 @@ void write_batches_submit(struct node *n, struct call *c)
 }
 
 /* --- Queues */
+
+/* Each message gets a copy of the options. A command whose copies exceed LIMIT_ELEMENT_BYTES makes none. */
+uint64_t publishbatch_expansion(const slice_t *argv, uint32_t argc)
+{
+    uint64_t count = 0, option_bytes = 0;
+    if (!digits_u64(argv[2], &count) || count > LIMIT_BATCH_MESSAGES) {
+        return 0;
+    }
+    for (uint64_t i = 3 + count; i < argc; i++) {
+        option_bytes += argv[i].len;
+    }
+    return min_u64(count * option_bytes, LIMIT_ELEMENT_BYTES);
+}
 
 void write_queue_add(struct call *c, struct queued_write *take_w)
 {

@@ -9,6 +9,7 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 #include "nodes/doors/connections/blocked_command.h"
+#include "nodes/doors/connections/overload.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/client_queue.h"
 #include "utils/alloc.h"
@@ -260,7 +261,7 @@ static void count_entries(struct node *n, struct xread_stream *s, uint32_t count
     x->found += s->found == 0;
     s->found += count;
     x->bytes += bytes;
-    x->full |= x->bytes >= FILL_BYTES_MAX && !gather_hold(n, &x->g, x->g.conn, stream_read_memory(&x->o) + x->bytes);
+    x->full |= !gather_hold(n, &x->g, x->g.conn, stream_read_memory(&x->o) + x->bytes);
 }
 
 /* --- Results */
@@ -349,7 +350,9 @@ static void take_page(struct node *n, struct xread *x, uint32_t i, enum stream_r
     } else if (head.count > 0 && accepts_entries(x, i, page.len)) {
         take_entries(n, x, i, kind, page);
     }
-    if (kind != FETCH && x->found > 0 && x->more == 0) {
+    /* Many readers that each await further pages could together exceed CLIENT_MEMORY, and none would finish. */
+    bool is_enough = x->bytes >= n->doors->large_min && client_memory_is_half_used(n);
+    if (x->found > 0 && ((kind != FETCH && x->more == 0) || is_enough)) {
         reply_now(n, x);
     } else if (kind != FETCH && x->streams[i].waits == 0) {
         await_entries(n, x, i);

@@ -16,6 +16,13 @@ uint64_t request_size_limit(const struct engine_machine *m)
     return half > REQUEST_BYTES_MIN ? half : REQUEST_BYTES_MIN;
 }
 
+bool pop_records_are_full(const struct engine_machine *m, uint32_t cluster_version)
+{
+    uint64_t fixed = version_limits(cluster_version)->handover_bytes;
+    uint64_t limit = cluster_version >= FEATURE_COUNTED_MEMORY ? request_size_limit(m) : fixed;
+    return handover_table_is_full(&m->handovers, limit < fixed ? limit : fixed);
+}
+
 uint64_t request_reply_limit(const struct execution *x, uint64_t bytes)
 {
     uint64_t limit = is_bounded(x) ? request_size_limit(x->env.engine) : bytes;

@@ -15,6 +15,9 @@ enum { REQUEST_BYTES_MIN = 32 * 1024 * 1024 };
 /* Returns the size that a request or a reply may have in a group. This ignores the cluster version. */
 uint64_t request_size_limit(const struct engine_machine *m);
 
+/* Returns true if a group serves no blocked client until some of its pop records have ended. */
+bool pop_records_are_full(const struct engine_machine *m, uint32_t cluster_version);
+
 /* Returns `bytes`, which is a fixed limit for replies, or the group's limit if that applies and is lower. */
 uint64_t request_reply_limit(const struct execution *x, uint64_t bytes);
 

@@ -57,9 +57,9 @@ struct handover *handover_table_find(const struct handover_table *t, struct requ
     return node != NULL ? CONTAINER_OF(node, struct handover, by_id) : NULL;
 }
 
-bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version)
+bool handover_table_is_full(const struct handover_table *t, uint64_t max_bytes)
 {
-    return t->by_id.count >= HANDOVERS_MAX || t->bytes >= version_limits(cluster_version)->handover_bytes;
+    return t->by_id.count >= HANDOVERS_MAX || t->bytes >= max_bytes;
 }
 
 uint64_t handover_lease_ms(size_t reply_bytes)

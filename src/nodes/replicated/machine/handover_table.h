@@ -46,8 +46,8 @@ void handover_table_fini(struct handover_table *t);
 /* Returns the handover with this ID, or NULL. */
 struct handover *handover_table_find(const struct handover_table *t, struct request_id id);
 
-/* Returns true if no further handover may be added. */
-bool handover_table_is_full(const struct handover_table *t, uint32_t cluster_version);
+/* Returns true if no further handover may be added, because they are too many or have `max_bytes` together. */
+bool handover_table_is_full(const struct handover_table *t, uint64_t max_bytes);
 
 /* Returns the duration of the lease for a reply of this size. A long reply needs time to reach its client. */
 uint64_t handover_lease_ms(size_t reply_bytes);

@@ -9,6 +9,7 @@
 #include "nodes/cache_node/machine/write_cause.h"
 #include "nodes/replicated/commands/blocking/blocking_commands.h"
 #include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/machine/engine_machine.h"
 #include "utils/database.h"
 #include "utils/mutant.h"
@@ -185,7 +186,7 @@ static void serve_successors(struct pop_context *p, struct request_id id, const 
             buf_append_slice(out, existing->reply);
         } else if (has_popped && existing == NULL &&
                    (p->pop.destination == NULL || !expired_moves_contain(&m->expired_moves, id)) &&
-                   !handover_table_is_full(&m->handovers, x->env.version) && run_pop(p) == POP_TAKEN) {
+                   !pop_records_are_full(m, x->env.version) && run_pop(p) == POP_TAKEN) {
             buf_append_slice(out, p->handover.reply);
         } else {
             return;
@@ -218,7 +219,7 @@ static bool execute_pop(struct execution *x, struct reader *r, struct buf *out)
         result.reply = SLICE_LIT("-UNCERTAIN an element was moved, but its reply did not reach this node in time: look "
                                  "at the destination\r\n");
     } else if (current && (p.takes_nothing ? x->env.version >= FEATURE_POP_CHECKS
-                                           : !handover_table_is_full(table, x->env.version))) {
+                                           : !pop_records_are_full(x->env.engine, x->env.version))) {
         p.handover = (struct handover){.id = id, .index = result.index, .flags = handover_flags_of(&p.pop, flags)};
         x->current.cause = write_cause(id, 0);
         result.outcome = run_pop(&p);
