@@ -38,7 +38,8 @@ static const struct {
     {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
     {12, "A job runs alone only after a timeout, and not after a failure in another worker."},
-    {13, "All memory that one command, script or transaction allocates counts against SCRIPT_MEMORY."},
+    {13, "SCRIPT_MEMORY also bounds the popped elements that blocked clients have yet to take."},
+    {13, "A command that would store more than its share of the remaining disk, such as a large COPY, gets FULL."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)
