@@ -4,6 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/base_node/routing/full_disk.h"
 #include "nodes/cache_node/command_writes.h"
 #include "nodes/cache_node/group_cache.h"
@@ -103,6 +104,12 @@ static bool was_applied(const struct node_group *g, struct request_id req)
     return dedup_find(dedup, req) != NULL || dedup_too_old(dedup, req);
 }
 
+static bool pauses_growth(const struct node_group *g)
+{
+    const struct level_machine *m = g->machine[SERVICE_LEVELS];
+    return growth_is_paused(m->limit, m->built_bytes);
+}
+
 static bool has_scripts(const struct batch *b)
 {
     struct reader units = reader_of(b->units);
@@ -172,7 +179,7 @@ bool batch_admission_intercept_write(struct node *n, struct node_group *g, const
     bool waits = lacks_upload || !reply_transfers_have_room(n, a->from) ||
                  (version < FEATURE_OVERLAPPING_BATCHES && needs_overlap(&b)) ||
                  (b.flags & BATCH_SCRIPTS && ceiling_vote_is_due(n, g)) ||
-                 (b.flags & BATCH_AWAITS_BUDGET && cache_sm_scripts_must_wait(cache_machine(g)));
+                 (b.flags & BATCH_AWAITS_BUDGET && (cache_sm_scripts_must_wait(cache_machine(g)) || pauses_growth(g)));
     waits = waits || lacks_disk_space(n, g, &b, st);
     /* A script may append messages too, so it must not outrun the disk either. */
     if (!waits && node_memory_above(n, 4) && (has_scripts(&b) || find_appends(n, g, &b, false))) {

@@ -183,7 +183,7 @@ static void limit_growth(struct node *n, const struct forecast *f)
     uint64_t parts = 1, reserve = f->budget.reserve;
     for (struct node_group *g = n->groups; g < n->groups + n->opt.groups; g++) {
         const struct level_machine *m = g->hosted && !g->state_released ? g->machine[SERVICE_LEVELS] : NULL;
-        g->space.metered_bytes = m != NULL ? cache_sm_usage(cache_machine(g)).bytes + m->built_bytes : 0;
+        g->space.metered_bytes = m != NULL ? m->built_bytes : 0;
         parts += m != NULL && g->space.state_bytes + g->space.file_bytes + space_growth_bytes(g) >= UNIT_BYTES_MIN;
     }
     uint64_t room = MAX(minus_or_zero(n->disk.slack, reserve / OVERSHOOT_DIVISOR), reserve / 4);

@@ -46,6 +46,11 @@ struct growth_limit {
     uint64_t unit_bytes;  /* What a first write may add. It is odd if a snapshot is due, which may show more room. */
 };
 
+static inline bool growth_is_paused(struct growth_limit limit, uint64_t metered_bytes)
+{
+    return limit.unit_bytes != 0 && metered_bytes > limit.pause_bytes;
+}
+
 /* One resource on one node. A database may grow while total < limit + reserve * (1 - its use / largest). */
 struct tenant_budget {
     uint64_t limit; /* 0 means that only quotas apply */

@@ -132,7 +132,7 @@ static enum store_status read_raw(struct store *s, uint32_t group, uint64_t inde
 static enum store_status write_raw(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
                                    slice_t piece, bool last)
 {
-    return snapshot_write_raw(upkeep_of(s), group, index, term, offset, piece, last);
+    return snapshot_write_raw(upkeep_for_write(s, piece.len), group, index, term, offset, piece, last);
 }
 
 static enum store_status read_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,

@@ -17,8 +17,7 @@ struct level_machine {
     struct tenant_levels votes[CONSENSUS_MEMBERS_MAX];
     uint32_t n_votes;
     struct growth_limit limit, limit_votes[CONSENSUS_MEMBERS_MAX];
-    /* The messages and stream entries that scripts and COPY have built while there was a limit. A group's metered size
-     * is this plus the memory of its keys. */
+    /* The group's metered size: what its units have stored beyond their own size while there was a limit. */
     uint64_t built_bytes;
     struct buf snapshot; /* the votes that are being saved or restored */
 };

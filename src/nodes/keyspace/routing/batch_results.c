@@ -344,8 +344,8 @@ static void complete_unit(struct node *n, struct pending_unit *u, const struct u
         split_script_continue(n, u, result, index);
     } else if (result->status == UNIT_AWAITS_BUDGET && busy_waited_ms(n, q->progress_ms) >= n->opt.request_timeout_ms) {
         send_error(n, u,
-                   reply_from_resp(
-                       SLICE_LIT("-BUSY long scripts or evictions keep the group busy: nothing was done, retry\r\n")));
+                   reply_from_resp(SLICE_LIT("-BUSY long scripts, evictions or a nearly full disk keep the group busy: "
+                                             "nothing was done, retry\r\n")));
         finish_unit(u);
     } else {
         u->handed_back = result->status == UNIT_HANDED_BACK;

@@ -3,6 +3,7 @@
 
 #include "nodes/replicated/engine/space_need.h"
 #include "nodes/queue_node/machine/queue_budget.h"
+#include "utils/compare.h"
 
 static const char *const OPTIONAL_STORES[] = {"SORT", "GEORADIUS", "GEORADIUSBYMEMBER", NULL};
 
@@ -59,14 +60,21 @@ bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out)
 
 /* --- The growth limit */
 
-static uint64_t metered_bytes(const struct execution *x)
-{
-    return cache_sm_usage(x->env.keys).bytes + *writer_of(x)->built_bytes;
-}
-
 bool disk_pauses_growth(const struct execution *x)
 {
-    return in_entry(x) && writer_of(x)->growth.unit_bytes != 0 && metered_bytes(x) > writer_of(x)->growth.pause_bytes;
+    return in_entry(x) && growth_is_paused(writer_of(x)->growth, *writer_of(x)->built_bytes);
+}
+
+uint64_t disk_begin_unit(const struct execution *x)
+{
+    return in_entry(x) && writer_of(x)->growth.unit_bytes != 0 ? cache_sm_usage(x->env.keys).bytes : UINT64_MAX;
+}
+
+void disk_end_unit(struct execution *x, uint64_t key_bytes, size_t unit_bytes)
+{
+    if (key_bytes != UINT64_MAX) {
+        *writer_of(x)->built_bytes += minus_or_zero(cache_sm_usage(x->env.keys).bytes, key_bytes + unit_bytes);
+    }
 }
 
 bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes)
@@ -74,8 +82,8 @@ bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes)
     enum { ARGUMENT_FACTOR = 8 }; /* Storing its own arguments refuses no command, even as many tiny elements. */
     struct unit_state *u = &c->run->current;
     struct growth_limit limit = writer_of(c->run)->growth;
-    /* Stopping a unit that has written would leave it half done. The value of a large argument has been stored and
-     * metered already, and a blocking pop only moves data. */
+    /* Stopping a unit that has written would leave it half done. The value of a large argument has been stored
+     * already, and a blocking pop only moves data. */
     if (u->changed || c->large_arg != 0 || u->unit->steps.ptr[0] == STEP_HANDOVER) {
         return true;
     }

@@ -27,6 +27,11 @@ bool disk_refuse(const struct execution *x, uint32_t db, struct buf *out);
 /* Returns true if the entry's writes that may grow must wait until the group has recorded a new growth limit. */
 bool disk_pauses_growth(const struct execution *x);
 
+/* These surround a unit of `unit_bytes`, and meter what it adds to the keys beyond that size. The second takes the
+ * result of the first. */
+uint64_t disk_begin_unit(const struct execution *x);
+void disk_end_unit(struct execution *x, uint64_t key_bytes, size_t unit_bytes);
+
 /* Implements disk_has_room() for an entry of a group that has a growth limit. */
 bool disk_check_growth(struct command_context *c, slice_t name, uint64_t bytes);
 

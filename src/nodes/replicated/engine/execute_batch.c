@@ -108,7 +108,8 @@ static enum unit_status admit_unit(const struct execution *x, const struct batch
         return UNIT_REFUSED;
     }
     /* A script or transaction cannot wait once it has written. Other units wait when they are about to grow. */
-    if (u->flags & (UNIT_SCRIPTS | UNIT_TRANSACTION) && !(b->flags & BATCH_UPLOADED) && disk_pauses_growth(x)) {
+    if (u->flags & (UNIT_SCRIPTS | UNIT_TRANSACTION) && !(b->flags & (BATCH_UPLOADED | BATCH_FREES)) &&
+        disk_pauses_growth(x)) {
         return UNIT_AWAITS_BUDGET;
     }
     bool needs_budget = u->flags & UNIT_SCRIPTS && !(b->flags & BATCH_UPLOADED);
@@ -131,7 +132,9 @@ static enum unit_status run_admitted(struct execution *x, const struct batch *b,
                                      struct buf *results)
 {
     size_t at = results->len;
+    uint64_t key_bytes = disk_begin_unit(x);
     enum unit_status status = execute_unit(x, b, results);
+    disk_end_unit(x, key_bytes, x->current.unit->steps.len);
     if (budget->must_fit_frame && at > budget->start && results->len - budget->start > UNIT_REPLY_BYTES &&
         status < UNIT_DEFERRED) {
         results->len = at;
