@@ -92,7 +92,8 @@ bool reply_await_turn(struct node_group *g, struct message_reply *f)
             return false;
         }
         /* The reply is on its way, so its request must not time out. One that was made to expire still does. */
-        if (timer_armed(&r->timer) && r->paused_ms != UINT64_MAX && r->timer.at_ms < n->now_ms + EXTEND_BEFORE_MS) {
+        if (group_leader_hint(n, g) != 0 && timer_armed(&r->timer) && r->paused_ms != UINT64_MAX &&
+            r->timer.at_ms < n->now_ms + EXTEND_BEFORE_MS) {
             request_set_timeout(n, r, n->opt.request_timeout_ms);
         }
     } else if (receiver_builds_its_own(g, f)) {

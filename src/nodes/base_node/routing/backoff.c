@@ -41,7 +41,7 @@ static struct room add_room(const struct node *n, const struct node_group *g, st
                          from.memory + (node_memory_above(n, 4) ? 0 : smaller(memory, OFFER_BYTES_MAX))};
 }
 
-/* A leader whose memory is full refuses only writes that may append messages, so that consumers can go on. */
+/* A leader's memory holds back only publishes and the engine's batches, which may append messages. */
 static bool fits(struct room end, uint64_t start, slice_t payload)
 {
     bool may_append = payload.ptr[0] == SERVICE_ENGINE || services_write_chain(payload) == CHAIN_PUBLISH;
@@ -118,8 +118,9 @@ enum forward_status backoff_admit(struct node *n, struct request *r, node_id_t t
     if (can_ask && n->now_ms < r->retry_ms) {
         return FORWARD_NOT_READY;
     }
-    /* A write that may have taken effect, or that cleans up, must get through in the end. */
-    uint64_t cost = can_ask && refusals(r) >= 2 && r->uncertain == 0 && !r->is_cleanup ? payload.len : 0;
+    /* A write that may have taken effect, cleans up or may wait for long must get through in the end. */
+    bool must_arrive = r->uncertain > 0 || r->is_cleanup || r->waits || r->timeout_extensions > 0;
+    uint64_t cost = can_ask && refusals(r) >= 2 && !must_arrive ? payload.len : 0;
     if (has_room && cost <= b->spare_bytes) {
         b->spare_bytes -= cost;
         b->sent_bytes += payload.len;

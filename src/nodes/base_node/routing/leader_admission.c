@@ -101,6 +101,8 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
                 return;
             }
             m.u.forward_reply.status = FORWARD_NOT_READY;
+        } else if (p->version_max < FEATURE_LEADER_ROOM && disk_is_overloaded(n)) {
+            m.u.forward_reply.status = FORWARD_NOT_READY; /* After BUSY, that release would fail a blocking request. */
         } else if (write_order_refuses(n, p, f)) {
             m.u.forward_reply.status = backoff_is_busy(n, g, f->payload) ? FORWARD_BUSY : FORWARD_NOT_READY;
         } else {
