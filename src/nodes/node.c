@@ -315,7 +315,9 @@ static void node_turn_end(struct node *n)
     }
     cluster_meta_turn(n);
     services_flush(n);
-    link_flow_turn(n);
+    if (!doors_are_crowded(n)) {
+        link_flow_send_echoes(n);
+    }
     links_flush(n);
     doors_flush(n);
     doors_resume_throttled(n);

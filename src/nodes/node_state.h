@@ -183,6 +183,7 @@ struct node {
     /* The estimated cost of the requests that wait for the cluster and can time out. While it is too high, clients are
      * throttled (doors/connections/throttle.c). */
     uint64_t pending_work;
+    bool clients_are_crowded; /* This is doors_are_crowded() at the end of the last turn. */
     /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
     struct reply_transfers transfers;

@@ -4,7 +4,6 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 
 enum {
@@ -140,17 +139,17 @@ bool link_flow_receive(struct node *n, struct node_peer *p, struct reader *r)
         on_echo(n, &p->flow, position);
         on_progress(n, p, false);
     } else {
-        p->flow.withheld = gateway_of(p) == NULL && doors_are_crowded(n) ? position : 0;
+        p->flow.withheld = gateway_of(p) == NULL && n->clients_are_crowded ? position : 0;
         send_message(n, p, FLOW_ECHO, position - p->flow.withheld); /* An echo of 0 only shows progress. */
         on_progress(n, p, type == FLOW_LATE_MARK);
     }
     return true;
 }
 
-void link_flow_turn(struct node *n)
+void link_flow_send_echoes(struct node *n)
 {
     for (struct node_peer *p = n->peers; p < n->peers + n->n_peers; p++) {
-        if (p->flow.withheld != 0 && peer_linked(p) && !doors_are_crowded(n)) {
+        if (p->flow.withheld != 0 && peer_linked(p)) {
             send_message(n, p, FLOW_ECHO, p->flow.withheld);
             p->flow.withheld = 0;
         }

@@ -37,7 +37,7 @@ bool link_flow_has_room(struct node *n, node_id_t to, enum flow_class class);
 /* Counts a reply before it is sent. `delayed_ms` is when it began to wait for room, or 0. */
 void link_flow_count(struct node *n, node_id_t to, enum flow_class class, size_t bytes, uint64_t delayed_ms);
 
-/* Sends the echoes that were withheld, if this node's clients have room again. It is called in every turn. */
-void link_flow_turn(struct node *n);
+/* Sends the echoes that were withheld while this node's clients had no room. */
+void link_flow_send_echoes(struct node *n);
 
 #endif

@@ -150,6 +150,7 @@ void client_memory_end_turn(struct node *n)
         d->crowded_bytes = client_memory_used(n);
     }
     d->unflushed_bytes = d->fetched_bytes = 0;
+    n->clients_are_crowded = doors_are_crowded(n);
     client_memory_enforce(n);
 }
 
