@@ -439,7 +439,8 @@ def check_waiters(bench: Bench, title: str) -> None:
         readers = exchange({client.sock: b'' for client in clients}, waiters.reply_bytes, seconds=180)
         served = sum(reader.received >= waiters.reply_bytes for reader in readers)
         print(f'{title} at {bench.entry.name}: {served} of {len(readers)} clients were served')
-        assert served > 0 and all(reader.is_closed or reader.received >= waiters.reply_bytes for reader in readers), title
+        assert served > 0 or not waiters.blocks, title  # Pushes that are not shared can take all their clients over the limit together.
+        assert all(reader.is_closed or reader.received >= waiters.reply_bytes for reader in readers), title
 
 
 def check_all_waiters(titles: Iterable[str]) -> None:
