@@ -14,6 +14,7 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/doors/doors.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/machine/queue_claim_size.h"
 #include "nodes/queue_node/machine/reply_rows.h"
@@ -380,6 +381,10 @@ static enum propose_result parked_propose(struct node *n, struct node_group *g, 
     buf_append(&payload, op.p, reader_left(&op));
     if (claim_needs_max_bytes(queue_machine(g)->sm, &p->claim)) { /* It is the operation's last field. */
         buf_put_u32(&payload, (uint32_t)bound_of(n->opt.bounds, BOUND_CLAIM_BYTES));
+    }
+    uint64_t most = client_memory_reply_limit(n, UINT64_C(2) * LIMIT_UNIT_BYTES) / 2;
+    if (p->claim.max_bytes > most) { /* This node builds the reply, and may have far less memory than a gateway. */
+        le32_put(payload.ptr + payload.len - sizeof(uint32_t), (uint32_t)most);
     }
     enum propose_result r = group_propose(n, g, buf_slice(&payload), &index);
     p->proposed = r == PROPOSE_OK;

@@ -113,7 +113,7 @@ class Bench:
     """A cluster of small nodes, a gateway, and the measurement of their peaks."""
 
     def __init__(self, cluster: GatewayCluster):
-        self.members = cluster.all
+        self.cluster, self.members = cluster, cluster.all
         self.nodes = [*self.members, *cluster.gateways]
         self.entry = self.nodes[0]  # the node that receives the requests
 
@@ -208,6 +208,29 @@ def test_a_pipeline_of_batches_is_expanded_one_at_a_time() -> None:
     with small_cluster(1) as bench:
         replies = replies_to(bench, 'batches for a new topic', [BATCH] * 6)
         assert [sum(isinstance(message_id, bytes) for message_id in reply) for reply in replies] == [1024] * 6
+
+
+@traits(tier='extended')
+def test_a_leader_bounds_what_a_larger_gateway_asks_for() -> None:
+    needs_raft('there are no gateways')
+    with small_cluster(1) as bench:
+        bench.run('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM')
+        for _ in range(40):
+            bench.run('XADD', 's', '*', 'f', LARGE)
+        with bench.cluster.gateway(CLIENT_MEMORY='512mb').client(proto=3, timeout=120) as client:
+            counts = []
+            while reply := client.cmd('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>'):
+                counts.append(len(reply['s']))
+        assert sum(counts) == 40 and max(counts) * len(LARGE) <= 16 * MIB, counts
+
+
+@traits(tier='extended')
+def test_a_small_gateway_refuses_a_transaction_that_it_could_not_expand() -> None:
+    needs_raft('there are no gateways')
+    with small_cluster(1) as bench:
+        bench.entry = bench.cluster.gateway(CLIENT_MEMORY='256mb', SCRIPT_MEMORY='64mb')  # These are its defaults with 512 MiB.
+        _, *queued, result = replies_to(bench, 'batches', [('MULTI',), *[BATCH] * 3, ('EXEC',)])
+        assert 'SCRIPT_MEMORY at this gateway' in queued[0].text and result.word == 'EXECABORT', (queued, result)
 
 
 # --- Every row of the command table

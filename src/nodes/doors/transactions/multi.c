@@ -9,8 +9,10 @@
 #include "nodes/doors/after_commit.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/parked_call.h"
+#include "nodes/replicated/engine/request_memory.h"
 #include "nodes/service_calls.h"
 #include "utils/alloc.h"
+#include "utils/compare.h"
 #include "utils/database.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -148,13 +150,22 @@ static bool is_full(struct call *c, const struct multi_state *m, size_t bytes)
 {
     const struct version_limits *limits = doors_limits(c->n);
     size_t queued = m->commands.len + bytes + (1 + (size_t)c->argc) * sizeof(uint32_t);
+    uint64_t args_bytes = m->args_bytes + bytes + call_expansion(c);
+    /* EXEC makes several copies, and a gateway may spend half of its memory on clients. */
+    uint64_t own_limit =
+        c->n->opt.script_memory_bytes != 0 ? max_u64(c->n->opt.script_memory_bytes / 2, REQUEST_BYTES_MIN) : UINT64_MAX;
     if (!limits->runs_to_end) {
         if (m->n < limits->unit_commands && queued <= limits->unit_bytes) {
             return false;
         }
         call_error(c, "LIMIT", "a transaction may have at most %u commands and %u MiB: split it into smaller ones",
                    limits->unit_commands, limits->unit_bytes >> 20);
-    } else if (m->args_bytes + bytes > limits->unit_bytes) {
+    } else if (c->n->opt.is_gateway && args_bytes > own_limit && own_limit < limits->unit_bytes) {
+        call_error(c, "LIMIT",
+                   "the transaction has more than %u MiB: nothing will be done, split it or raise SCRIPT_MEMORY at "
+                   "this gateway",
+                   (unsigned)(own_limit >> 20));
+    } else if (args_bytes > limits->unit_bytes) {
         call_error(c, "LIMIT", "the arguments of a transaction may have at most %u MiB: nothing will be done",
                    limits->unit_bytes >> 20);
     } else if (queued + m->watched.len + m->added_bytes + added_bytes_of(c) > client_memory_per_request(c->n)) {
@@ -212,7 +223,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
         m->database = (uint8_t)database;
     }
     m->n++;
-    m->args_bytes += bytes;
+    m->args_bytes += bytes + call_expansion(c);
     m->added_bytes += added_bytes_of(c);
     m->max_argc = c->argc > m->max_argc ? c->argc : m->max_argc;
     /* XREAD and XREADGROUP cannot block in a transaction, so the engine always executes them. */

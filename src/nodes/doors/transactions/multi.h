@@ -16,7 +16,7 @@ struct multi_state {
     struct buf commands;
     /* The number of queued commands. */
     uint32_t n;
-    uint64_t args_bytes;  /* the sum of their arguments */
+    uint64_t args_bytes;  /* the sum of their arguments and expansions */
     uint64_t added_bytes; /* the memory that EXEC will need beyond the queued commands themselves */
     uint32_t max_argc;    /* the largest argument count among them */
     bool pipelined;       /* with STRICT_REDIS, the client did not wait for each QUEUED */
