@@ -6,7 +6,6 @@
 #include "nodes/replicated/engine/execution.h"
 
 #include "nodes/replicated/engine/ceiling.h"
-#include "nodes/replicated/engine/disk_admission.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/request_memory.h"
 #include "nodes/replicated/engine/string_value.h"
