@@ -154,6 +154,13 @@ enum {
     FEATURE_COUNTED_MEMORY = 13,
     FEATURE_LEADER_ROOM = 13,   /* A busy leader tells senders how many bytes it can take (backoff.h). */
     FEATURE_GROWTH_LIMITS = 13, /* A group records how much its commands may add to the disk (struct growth_limit). */
+    FEATURE_REVOKED_PASSWORDS = 13,  /* A password that an operator removes stays removed, whatever the settings say. */
+    FEATURE_PBFT_IDENTITY = 13,      /* A PBFT cluster has an identity that a reinstalled cluster does not share. */
+    FEATURE_POPS_UNTIL_CLOSE = 13,   /* A popped element returns only after its client's connection is closed. */
+    FEATURE_EXACT_SUBSCRIBERS = 13,  /* PUBLISH in a script counts the subscribers of any number of channels. */
+    FEATURE_FENCE_CHECKS_LOCK = 13,  /* SET with FENCE checks the lock itself if the key's Raft group has it. */
+    FEATURE_ORDERED_WRITES = 13,     /* A library's write is refused after a later write of the same client. */
+    FEATURE_COMMAND_WORK_LIMIT = 13, /* The work limit fails one command of a transaction, and the others run. */
     CLUSTER_VERSION_NEWEST = 13,
 };
 
