@@ -41,7 +41,7 @@ x-settings: &settings
   SYNAXIS_CLUSTER_NODES: n1:7380,n2:7380,n3:7380
   SYNAXIS_REQUIREPASS_FILE: /secrets/password
   SYNAXIS_PEER_SECRET_FILE: /secrets/peer-secret
-  SYNAXIS_STRICT_REDIS: ${SYNAXIS_STRICT_REDIS:-yes}
+  SYNAXIS_STRICT_REDIS:
   # Sentinel drivers on the host are given the published ports, and those in containers the names n1 to n3.
   SYNAXIS_SENTINEL_PORT: "7378"
   SYNAXIS_ANNOUNCE_TO: outside

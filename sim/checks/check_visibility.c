@@ -76,7 +76,7 @@ void visibility_write(const struct sim_op *o, struct buf *out)
         buf_append_str(out, o->mode == VISIBILITY_EXEC ? "MULTI\r\n" : "");
         buf_printf(out, "SETBIT " KEY_A " %u 1\r\nSETBIT " KEY_B " %u 1\r\n", mark, mark);
         buf_printf(out, "LOCK.ACQUIRE " LOCK " SHARED OWNER " OWNER "%u TTL %d\r\n", mark, LOCK_MS);
-        buf_append_str(out, o->mode == VISIBILITY_EXEC ? "EXEC\r\n" : "");
+        buf_append_str(out, o->mode == VISIBILITY_EXEC ? "exec\r\n" : "");
         break;
     case VISIBILITY_SCRIPT:
         buf_printf(out, "EVAL \"for i = 1, 2 do redis.call('SETBIT', KEYS[i], %u, 1) end ", mark);

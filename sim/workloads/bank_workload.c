@@ -78,7 +78,7 @@ static void bank_write_all(struct buf *out, const struct sim_op *o)
                 o->mode == FORM_MOVE ? &t.amount : &to_balance);
         command(out, "INCR", "{bank}transfers", NULL);
     }
-    command(out, "EXEC", NULL, NULL);
+    command(out, "exec", NULL, NULL);
 }
 
 static void write_transfer_script(struct buf *out, const struct transfer *t)

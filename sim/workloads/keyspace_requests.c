@@ -238,7 +238,7 @@ void keyspace_ask_write(const struct sim *s, const struct sim_op *o, struct buf 
     } else {
         buf_append_str(out, q->form == REQUEST_TRANSACTION ? "MULTI\r\n" : "");
         put_commands(q, out);
-        buf_append_str(out, q->form == REQUEST_TRANSACTION ? "EXEC\r\n" : "");
+        buf_append_str(out, q->form == REQUEST_TRANSACTION ? "exec\r\n" : "");
     }
 }
 

@@ -111,7 +111,7 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc);
 bool resp_worth_retrying(slice_t reply);
 /* Returns true for the error with which a node refuses a connection beyond MAXCLIENTS. */
 bool resp_is_at_maxclients(slice_t reply);
-/* Returns true for NOQUORUM, and for NOREPLICAS, which replaces it under STRICT_REDIS. */
+/* Returns true for NOQUORUM, and for NOREPLICAS, which replaces it for Redis' commands. */
 bool resp_lacks_quorum(slice_t reply);
 
 /* Applies resp_worth_retrying() to the last reply to `c`. A persistent client also tries again, at the next address, if a node has no room for its connection. */

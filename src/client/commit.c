@@ -17,7 +17,7 @@ struct commit {
     bool ended;        /* The server has ended the attempt's transaction. */
 };
 
-/* With STRICT_REDIS, the reply to EXEC in a full database begins like this. */
+/* The reply to EXEC in a full database begins like this. */
 static const char ABORTED_FOR_ROOM[] = "EXECABORT Transaction discarded because of: OOM ";
 /* No waiting can cure a refusal that says this. */
 static const char OVERSIZED[] = "; the transaction is larger than that whole limit";

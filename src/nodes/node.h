@@ -247,7 +247,6 @@ struct node_options {
     struct address_settings addresses;
     char sentinel_master[64];         /* SENTINEL_MASTER; empty selects the default. */
     char unix_socket[108];            /* UNIX_SOCKET, or empty. */
-    bool strict_redis;                /* STRICT_REDIS */
     const struct node_acl_file *acl_file; /* NULL: none. Outlives the node */
     void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see lua/scripts.h; NULL: malloc is searched */

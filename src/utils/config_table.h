@@ -81,11 +81,9 @@
     X(HEARTBEAT_INTERVAL, MS, "50", 1, 30000, "",                                                                      \
       "The interval between a leader's heartbeats. It must be less than ELECTION_TIMEOUT_MIN.")                        \
     X(REQUEST_TIMEOUT, MS, "3000", 10, 600000, "",                                                                     \
-      "How long a request waits for a leader before it fails with LOADING or NOQUORUM.")                               \
-    X(STRICT_REDIS, CHOICE, "no", 0, 0, "no|yes",                                                                      \
-      "With yes, Redis' commands fail in the ways that Redis' drivers expect: with NOREPLICAS instead of NOQUORUM, "   \
-      "and CLUSTER INFO is an error. PHP applications and JuiceFS need it. Give every node the same value. A "         \
-      "gateway's default is yes.")                                                                                     \
+      "How long a request waits for a leader before it fails with LOADING, NOQUORUM or NOREPLICAS.")                   \
+    X(STRICT_REDIS, CHOICE, "yes", 0, 0, "yes",                                                                        \
+      "This setting has no effect, because Redis' commands always fail in the ways that Redis' drivers expect.")       \
     X(MAX_RETRIES, NUMBER, "3", 0, 100, "",                                                                            \
       "This setting is accepted but has no effect. A node retries a request until REQUEST_TIMEOUT has passed.")        \
     X(REPLICATION_FACTOR, NUMBER, "3", 1, 15, "",                                                                      \

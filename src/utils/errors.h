@@ -39,7 +39,7 @@
       "The node cannot reach a majority of the Raft group's replicas. The command was not executed.",                  \
       "Retry later, and check the cluster's health.")                                                                  \
     X(NOREPLICAS, 503,                                                                                                 \
-      "With STRICT_REDIS=yes, Redis' commands get this error instead of NOQUORUM. The command was not executed.",      \
+      "Redis' commands get this error instead of NOQUORUM, as drivers expect. The command was not executed.",          \
       "Retry later, and check the cluster's health.")                                                                  \
     X(BUSY, 503,                                                                                                       \
       "The node is overloaded, another node did not release a cached key in time, or the storage for messages is "     \

@@ -109,12 +109,12 @@ static int poll_at_a_node_that_is_cut_off(struct four *f)
     return reader;
 }
 
-static void expect_from_all_polls(struct four *f, int reader, const char *text)
+static void expect_from_all_polls(struct four *f, int reader, const char *of_redis, const char *of_queue)
 {
     int wrong = 0;
     for (int i = 0; i < N_POLLS; i++) {
         const char *reply = four_take(f, reader, i);
-        if (strstr(reply, text) == NULL) {
+        if (strstr(reply, POLLS[i][0] == 'X' ? of_redis : of_queue) == NULL) {
             print_error("%s: %s\n", POLLS[i], reply);
             wrong++;
         }
@@ -128,7 +128,7 @@ static void test_a_poll_that_reaches_no_leader_fails(void **state)
     struct four *f = four_start_raft();
     int reader = poll_at_a_node_that_is_cut_off(f);
     four_run(f, four_node(f, reader)->opt.request_timeout_ms);
-    expect_from_all_polls(f, reader, "-NOQUORUM ");
+    expect_from_all_polls(f, reader, "-NOREPLICAS ", "-NOQUORUM ");
     four_stop(f);
 }
 
@@ -139,7 +139,7 @@ static void test_a_poll_that_expires_in_a_short_outage_gets_its_message(void **s
     int reader = poll_at_a_node_that_is_cut_off(f);
     four_cut(f, reader, false);
     four_run(f, 3000);
-    expect_from_all_polls(f, reader, "job");
+    expect_from_all_polls(f, reader, "job", "job");
     four_stop(f);
 }
 

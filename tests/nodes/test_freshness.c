@@ -38,8 +38,8 @@ static void test_a_revocation_holds_within_the_lease(void **state)
     four_send(f, 3, 0, "ACL WHOAMI");
     four_send(f, 3, 1, "AUTH eve x");
     four_run(f, REQUEST_TIMEOUT_MS + 100);
-    assert_memory_equal(four_take(f, 3, 0), "-NOQUORUM", 9);
-    assert_memory_equal(four_take(f, 3, 1), "-NOQUORUM", 9);
+    assert_memory_equal(four_take(f, 3, 0), "-NOREPLICAS", 11);
+    assert_memory_equal(four_take(f, 3, 1), "-NOREPLICAS", 11);
     assert_true(freshness_has_lapsed(four_node(f, 3)));
     four_stop(f);
 }
@@ -114,7 +114,7 @@ static void test_an_unconfirmed_node_answers_only_status_commands(void **state)
     one_run(o, o->options.request_timeout_ms); /* The whole pipeline waits only once. */
     const char *replies = one_take(o, 1);
     for (int i = 0; i < 4; i++) {
-        assert_memory_equal(replies, "-NOQUORUM", 9);
+        assert_memory_equal(replies, "-NOREPLICAS", 11);
         replies = strchr(replies, '\n') + 1;
     }
     assert_false(o->stopped);
@@ -172,7 +172,7 @@ static void test_the_refusal_of_a_large_value_waits_too(void **state)
         four_run(f, REQUEST_TIMEOUT_MS - 100);
         assert_string_equal(four_take(f, 3, 0), "");
         four_run(f, 200);
-        assert_memory_equal(four_take(f, 3, 0), "-NOQUORUM", 9);
+        assert_memory_equal(four_take(f, 3, 0), "-NOREPLICAS", 11);
     }
     buf_fini(&command);
     four_stop(f);

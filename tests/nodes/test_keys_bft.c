@@ -209,7 +209,7 @@ static void test_requests_before_bootstrap(void **state)
     (void)state;
     one_start_on(&o, 4, 1, one_bft_protocol());
     one_open(&o, 1, DOOR_RESP);
-    assert_has(one_ask(&o, 1, "SET k v"), "-NOQUORUM ");
+    assert_has(one_ask(&o, 1, "SET k v"), "-NOREPLICAS ");
     assert_has(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"), "-NOQUORUM ");
     one_stop(&o);
 }

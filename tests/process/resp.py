@@ -25,6 +25,8 @@ class ProtocolError(Exception):
 
 def encode(*args):
     """One command as an array of bulk strings."""
+    if args == ('EXEC',):  # In capitals, a node could take the client for phpredis, and repeat an error for each command.
+        args = ('exec',)
     out = [b'*%d\r\n' % len(args)]
     for arg in args:
         raw = arg if isinstance(arg, bytes) else str(arg).encode()

@@ -13,7 +13,7 @@ LEASE = 1000
 SHORT = {'CACHE_LEASE': str(LEASE), 'REQUEST_TIMEOUT': '1500'}
 SOON = {**SHORT, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '200'}
 NEVER = {**SHORT, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '600000'}
-NOTHING_DONE = ('LOADING', 'NOQUORUM', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
+NOTHING_DONE = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
 
 
 def goes_on(load, what, by=1500):
@@ -106,7 +106,7 @@ def test_cache_a_paused_node_serves_nothing_stale():
             with paused.client(timeout=30) as reader:
                 paused.signal(signal.SIGSTOP)
                 for key in keys:
-                    retry(other.cmd, 'SET', key, f'new {turn}', words=('LOADING', 'NOQUORUM', 'UNCERTAIN'))
+                    retry(other.cmd, 'SET', key, f'new {turn}', words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN'))
                 reader.send(b''.join(encode('GET', key) for key in keys))
                 paused.signal(signal.SIGCONT)
                 seen = [first_word(reader.read(30 * SLOW)) for _ in keys]

@@ -175,7 +175,7 @@ def test_what_takes_a_copy_tells_of_it():
         assert reader.read_push(10 * SLOW) == ['invalidate', ['short']]
         assert reader.cmd('GET', 'a') == '1'
         other.cmd('FLUSHALL')
-        assert ['invalidate', ['a']] in [reader.read_push(5 * SLOW)]
+        assert reader.read_push(5 * SLOW) in (['invalidate', None], ['invalidate', ['a']])  # An older node names the key.
 
 
 def test_noloop_optin_optout():
@@ -267,7 +267,7 @@ def test_a_hit_of_a_lease_is_a_read():
 
 def test_what_tracking_refuses():
     with Cluster(1) as cluster, cluster.nodes[0].client(proto=3) as three, cluster.nodes[0].client() as two:
-        assert 'RESP3' in error_of(two, 'CLIENT', 'TRACKING', 'ON')
+        assert two.cmd('CLIENT', 'TRACKING', 'ON') == 'OK'
         assert 'both OPTIN mode and OPTOUT' in error_of(three, 'CLIENT', 'TRACKING', 'ON', 'OPTIN', 'OPTOUT')
         assert 'syntax error' in error_of(three, 'CLIENT', 'TRACKING', 'MAYBE')
         assert 'in tracking mode' in error_of(three, 'CLIENT', 'CACHING', 'YES')

@@ -186,7 +186,7 @@ def test_a_cluster_without_majority_is_named():
         wait_for('the last node to lead nothing', lambda: all(group['role'] != 'LEADER' for group in cluster.nodes[0].raft()['groups']))
         for words in (('lock', 'acquire', 'x'), ('queue', 'publish', 'topic', 'message'), ('cache', 'set', 'key', 'value')):
             done = synaxis(cluster, *words)
-            assert done.returncode == 3 and re.search('NOQUORUM|LOADING', done.stderr) and 'silent' not in done.stderr, done
+            assert done.returncode == 3 and re.search('NOQUORUM|NOREPLICAS|LOADING', done.stderr) and 'silent' not in done.stderr, done
 
 
 def test_a_consumer_goes_through_a_rolling_restart():

@@ -153,7 +153,7 @@ def test_a_minority_refuses_and_never_grants():
         try:
             reply = client.cmd('LOCK.ACQUIRE', 'm', 'EXCLUSIVE', 'OWNER', 'a')
         except RespError as error:
-            assert error.word in ('LOADING', 'NOQUORUM', 'UNCERTAIN', 'CLUSTERDOWN'), error.text
+            assert error.word in ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'CLUSTERDOWN'), error.text
         else:
             raise AssertionError(f'a minority granted {as_map(reply)}')
 

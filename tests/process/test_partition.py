@@ -10,7 +10,7 @@ from harness import CALM, Cluster, Skip, acquire, expect_error, needs_namespaces
 from history import Load
 from proxy import ProxiedCluster
 
-MINORITY_WORDS = 'LOADING NOQUORUM UNCERTAIN CLUSTERDOWN'
+MINORITY_WORDS = 'LOADING NOQUORUM NOREPLICAS UNCERTAIN CLUSTERDOWN'
 
 
 def goes_on(load, what, by=100):

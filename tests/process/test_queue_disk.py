@@ -32,7 +32,7 @@ def fill(client, topic, first, count, window=64):
             try:
                 ids.append(client.cmd_reply(20 * SLOW))
             except RespError as error:
-                if error.word not in ('BUSY', 'LOADING', 'NOQUORUM'):
+                if error.word not in ('BUSY', 'LOADING', 'NOQUORUM', 'NOREPLICAS'):
                     raise
                 time.sleep(0.05)
                 ids.append(None)

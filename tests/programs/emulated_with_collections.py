@@ -186,7 +186,7 @@ def error_of(call, *arguments):
     try:
         return call(*arguments)
     except ResponseError as error:
-        if str(error).startswith(('NOQUORUM', 'UNCERTAIN', 'BUSY')):
+        if str(error).startswith(('NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'BUSY')):
             raise
         return str(error)
 

@@ -53,7 +53,7 @@ const CLASS_OF_CODE = new Map([
 const TOO_OLD = /^ERR (unknown command 'QUEUE\.(LIMIT|STATE|SCAN)'|'FORCE' is not a message ID)/;
 const UPGRADE_ADVICE = 'ERR this call needs cluster version 11: upgrade the cluster. The server said: ';
 
-// With STRICT_REDIS, EXEC wraps its refusal like this.
+// EXEC wraps its refusal like this.
 const ABORTED_FOR_ROOM = /EXECABORT Transaction discarded because of: OOM /;
 // No waiting can cure a refusal that says this.
 const OVERSIZED = '; the transaction is larger than that whole limit';

@@ -84,7 +84,7 @@ _CLASS_OF_CODE: dict[str, type[Error]] = {
 TRANSIENT = (UnavailableError, UnknownOutcomeError)
 # A worker or a schedule also continues after these errors. Its next request creates what has been deleted.
 _PASSING_CODES = ('STALERECEIPT', 'UNBLOCKED', 'NOTOPIC', 'NOGROUP')
-_ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC with STRICT_REDIS
+_ABORTED_FOR_ROOM = 'EXECABORT Transaction discarded because of: OOM '  # the reply to EXEC
 _OVERSIZED = '; the transaction is larger than that whole limit'  # No waiting can cure this refusal.
 # A node from before cluster version 11 replies like this to limit(), state(), scan(), call() and a forced cancel().
 _TOO_OLD = ("ERR unknown command 'QUEUE.LIMIT'", "ERR unknown command 'QUEUE.STATE'", "ERR unknown command 'QUEUE.SCAN'",

@@ -104,7 +104,7 @@ static void check_write(void *owner, slice_t reply)
         return;
     }
     import_describe_error(&c->im->target, error, reason);
-    if (slice_ieq(word, "OOM") || slice_ieq(word, "FULL")) {
+    if (slice_ieq(word, "OOM") || slice_ieq(word, "FULL") || strstr(reason, "discarded because of: OOM ") != NULL) {
         memcpy(c->im->target_full, reason, sizeof reason);
     }
     bool lost_staging = c->im->batch == NULL && slice_eq(error, SLICE_LIT("-ERR no such key\r\n"));

@@ -80,7 +80,6 @@ static void set_redis_options(const struct config *c, struct node_options *o)
     snprintf(a->announce_host, sizeof a->announce_host, "%s", config_text(c, SETTING_ANNOUNCE_HOST));
     snprintf(o->sentinel_master, sizeof o->sentinel_master, "%s", config_text(c, SETTING_SENTINEL_MASTER));
     snprintf(o->unix_socket, sizeof o->unix_socket, "%s", config_text(c, SETTING_UNIX_SOCKET));
-    o->strict_redis = strcmp(config_text(c, SETTING_STRICT_REDIS), "yes") == 0;
 }
 
 /* Gateways get the descriptors that clients, files and members do not need, and a few of the reserve in any case. */

@@ -310,15 +310,7 @@ static void handle_cluster_rebalance(struct call *c)
 
 static void handle_cluster(struct call *c)
 {
-    if (c->n->opt.strict_redis) {
-        call_error(c, "ERR", "This instance has cluster support disabled");
-    } else if (slice_ieq(c->argv[1], "INFO") && c->argc == 2) {
-        resp_verbatim(c->reply, "txt", SLICE_LIT("cluster_enabled:0\r\ncluster_state:ok\r\n"));
-    } else if (slice_ieq(c->argv[1], "KEYSLOT") && c->argc == 3) {
-        resp_int(c->reply, hash_slot(c->argv[2]));
-    } else {
-        call_error(c, "ERR", "This instance has cluster support disabled: any node takes any command. See CLUSTER.NODES and CLUSTER.GROUPS");
-    }
+    call_error(c, "ERR", "This instance has cluster support disabled");
 }
 
 static const struct command ROWS[] = {

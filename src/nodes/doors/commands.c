@@ -317,9 +317,7 @@ bool command_execute(struct call *c)
     c->slot = conn_alloc_slot(conn);
     n->doors->total_commands++;
     conn->commands++;
-    if (n->opt.strict_redis) {
-        strict_redis_note_command(c);
-    }
+    strict_redis_note_command(c);
     if ((conn->is_spare && spare_refuses_command(c)) || !command_resolve(c)) {
         conn->multi_refused = true;
     } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && !client_pause_holds(c) && (takes_turn_itself(c) || has_turn(c))) {

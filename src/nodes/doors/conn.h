@@ -83,7 +83,7 @@ struct door_slot {
      * instead of the client. */
     struct gather *part_of;
     uint32_t part;          /* the number under which part_of receives the reply */
-    uint32_t exec_commands; /* with STRICT_REDIS, if not 0, an error is sent as so many results (strict_redis.c) */
+    uint32_t exec_commands; /* if not 0, an error is sent as so many results (strict_redis.c) */
     /* These fields record the keys, topics or lock resources that the command reads and writes, so that later commands
      * of the pipeline can be ordered after it. name_hash is the hash of the one name, unless writes_many or reads_many
      * says that there are several. */
@@ -103,7 +103,7 @@ struct door_slot {
     /* If true, the request may have to be resent even without a failure, because its session may not be registered with
      * the group yet. A later call could then overtake it, so CMD_SELF_ORDERED does not apply. */
     bool may_retry;
-    bool own_errors; /* STRICT_REDIS does not apply to the command */
+    bool own_errors; /* the command is not one of Redis' (strict_redis.h) */
     bool big_reply;  /* the reply may be large, and counts in conn.n_big_replies */
     bool http_close; /* HTTP: the response says "Connection: close" */
     bool http_head;  /* HTTP: the method was HEAD, so the body is not sent */

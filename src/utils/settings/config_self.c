@@ -282,13 +282,6 @@ bool config_set_up_gateway(struct loading *l)
     memcpy(c->gateway.name, name.ptr, name.len);
     c->values[SETTING_PEER_PORT].number = 0;
     c->values[SETTING_GROUPS].number = 1; /* This lasts until a seed has described the cluster. */
-    if (!config_is_set(c, SETTING_STRICT_REDIS)) {
-        struct setting_value *strict = &c->values[SETTING_STRICT_REDIS];
-        setting_parse(&setting_table[SETTING_STRICT_REDIS], SLICE_LIT("yes"), strict);
-        buf_clear(&strict->text);
-        buf_append(&strict->text, "yes", sizeof "yes");
-        strict->text.len--;
-    }
     if (!config_is_set(c, SETTING_CLUSTER_NODES)) {
         buf_append_str(l->error, "a gateway needs CLUSTER_NODES: list the peer addresses of some members, as in "
                                  "CLUSTER_NODES=n1:7380,n2:7380,n3:7380");

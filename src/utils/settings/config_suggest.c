@@ -102,6 +102,8 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
     struct buf value = {0};
     if (info->type != SETTING_TYPE_SECRET && config_has_placeholder(given)) {
         buf_append_str(error, "; variables in a value are not expanded");
+    } else if (s == SETTING_STRICT_REDIS) {
+        buf_append_str(error, "; remove this setting, because Redis' commands now always fail as its drivers expect");
     } else if (info->type == SETTING_TYPE_CHOICE) {
         buf_append_slice(&value, mistyped_choice(info, given));
     } else if (info->type == SETTING_TYPE_MS || info->type == SETTING_TYPE_BYTES ||

@@ -174,7 +174,7 @@ def check_waits_for_replicas(new):
     for client, write in zip(clients, writes):
         client.send(encode(*write))
     for client in clients:
-        assert 'just restored' in expect_error('NOQUORUM', client.cmd_reply)
+        assert 'just restored' in expect_error('NOQUORUM NOREPLICAS', client.cmd_reply)
     new.nodes[1].start()
     new.wait_ready(new.nodes[:2])
     assert speaker(first)('SET', 'key', 'new', 'GET') == 'old'

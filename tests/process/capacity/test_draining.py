@@ -79,8 +79,8 @@ def test_only_scripts_that_store_nothing_run_without_an_overdraft() -> None:
 
 
 @traits(tier='default')
-def test_strict_redis_waits_for_the_acknowledgement() -> None:
-    with database(1, STRICT_REDIS='yes') as db:
+def test_a_queued_write_is_not_refused_before_the_acknowledgement() -> None:
+    with database(1) as db:
         db.client.cmd('QUEUE.PUBLISH', 'in', 'job')
         db.lower('maxmemory-db3')
         receipt = consume(db.client, 'in', block=30000)[0]['receipt']

@@ -13,6 +13,12 @@ GROW = "return redis.call('SETRANGE', KEYS[1], ARGV[1], 'x')"
 STORE = "return redis.call('RPUSH', 'results', 'r')"
 
 
+def is_aborted_for_memory(client, commands):
+    """Sends a transaction. The error OOM is the reply to a queued command, or part of the reply to EXEC."""
+    replies = pipeline(client, [('MULTI',), *commands, ('EXEC',)])
+    return str(replies[-1]).startswith('EXECABORT') and any('OOM ' in str(reply) for reply in replies)
+
+
 def prepare(cluster):
     needs_one_program('older nodes stop a script at the memory limit')
     wait_raised(cluster)
@@ -58,7 +64,7 @@ def test_scripts_are_refused_as_in_redis():
             for each in reference, client:
                 expect_error('OOM', each.cmd, 'EVAL', "redis.call('RPOPLPUSH', 'jobs', 'active') " + STORE, 0)
             for commands in ([('DEL', 'jobs'), ('SET', 'new', 1)], [('EVAL', STORE, 0), ('DEL', 'jobs')]):
-                assert transaction(client, commands).startswith('OOM')
+                assert is_aborted_for_memory(client, commands)
             assert transaction(client, [('DEL', 'jobs'), ('DEL', 'ballast')]) == [1, 1]
 
 
@@ -81,7 +87,7 @@ def test_a_transaction_that_has_written_runs_to_its_end():
         prepare(cluster)
         wait_for_bound(client)
         grow = ('SETRANGE', 'big', 30 * MIB, 'x')
-        assert transaction(client, [grow, ('INCR', 'counter')]).startswith('OOM')
+        assert is_aborted_for_memory(client, [grow, ('INCR', 'counter')])
         assert transaction(client, [('INCR', 'counter'), grow, ('SADD', 'set', 1)]) == [101, 30 * MIB + 1, 1]
 
 
@@ -93,8 +99,8 @@ def test_the_overdraft_bounds_the_sum_of_scripts():
         client.cmd('EVAL', ALLOW_OOM + GROW, 1, 0, 10 * MIB)
         for text in ALLOW_OOM + STORE, "redis.call('DEL', 'counter') " + STORE:
             expect_error('OOM', client.cmd, 'EVAL', text, 0)
-        assert transaction(client, [('DEL', 'counter'), ('EVAL', STORE, 0)]).startswith('OOM')
-        assert transaction(client, [('DEL', 'counter'), ('XADD', 'new', '*', 'a', 1)]).startswith('OOM')
+        assert is_aborted_for_memory(client, [('DEL', 'counter'), ('EVAL', STORE, 0)])
+        assert is_aborted_for_memory(client, [('DEL', 'counter'), ('XADD', 'new', '*', 'a', 1)])
         assert client.cmd('EVAL', "return redis.call('GET', 'counter')", 0) == '100'
         client.cmd('DEL', 0)
         assert client.cmd('EVAL', ALLOW_OOM + STORE, 0) == 1

@@ -12,6 +12,7 @@ from support.compat_data import make_snapshots, speaker
 from support.database_usage import is_full, usage_of
 from support.layouts import typed
 from support.memory import connect
+from support.transactions import pipeline
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -32,7 +33,7 @@ def succeeds(client: Any, *command: object) -> bool:
     try:
         retry(client.cmd, *command)
     except RespError as error:
-        assert error.word == 'OOM', error.text
+        assert error.word == ('EXECABORT' if command == ('EXEC',) else 'OOM') and 'OOM ' in error.text, error.text
         return False
     return True
 
@@ -82,9 +83,8 @@ def test_a_quota_holds_on_every_path() -> None:
                          ('MSET', 'b', 'v', '{db#3}k', 'v'), ('SUNIONSTORE', '{db#3}k', 'set'),
                          *(('COPY', key, 'k', 'DB', 3) for key in ('a', 'set', 'stream'))):
             assert '(database 3, keys)' in expect_error('OOM', other.cmd, *crossing), crossing
-        for step in (('MULTI',), ('SET', 'b', 'v'), ('SET', '{db#3}k', 'v')):
-            other.cmd(*step)
-        assert '(database 3, keys)' in expect_error('OOM', other.cmd, 'EXEC')
+        replies = pipeline(other, [('MULTI',), ('SET', 'b', 'v'), ('SET', '{db#3}k', 'v'), ('EXEC',)])
+        assert replies[-1].word == 'EXECABORT' and any('(database 3, keys)' in str(reply) for reply in replies), replies
         assert (other.cmd('DBSIZE'), full.cmd('DBSIZE')) == (3, 5)
         assert full.cmd('EVAL', "redis.call('DEL', '10000:0') return redis.call('INCR', 'done')", 0) == 1
         assert full.cmd('MOVE', 'done', 0) == 1

@@ -111,7 +111,7 @@ def test_only_workers_may_begin_to_store() -> None:
               ('RPOPLPUSH', 'jobs', 'active'), ('BRPOPLPUSH', 'jobs', 'active', 1), ('XADD', 'stream', '*', 'f', 1),
               ('EVAL', "return redis.call('SADD', 'set', 3)", 0), ('EVAL', "#!lua\nreturn redis.call('SADD', 'set', 4)", 0)]
     for quota in ('maxmemory-db3', 'disk-db3'):
-        with database(STRICT_REDIS='yes') as db:
+        with database() as db:
             db.lower(quota)
             for write in writes:
                 assert is_refused(db.producer, *write) and not is_refused(db.worker, *write), (quota, write)

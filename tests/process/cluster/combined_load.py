@@ -20,7 +20,7 @@ from resp import Client, RespError, as_map, encode, text
 
 DONE, GUARDED, FORBIDDEN, LOCK = 'app:done', 'app:guarded', 'app:forbidden', 'app:lock'
 # These errors promise that nothing was done.
-REFUSALS = {'LOADING', 'NOQUORUM', 'BUSY', 'EXECABORT', 'FENCED', 'STALE', 'STALERECEIPT', 'TIMEOUT', 'UNBLOCKED',
+REFUSALS = {'LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'EXECABORT', 'FENCED', 'STALE', 'STALERECEIPT', 'TIMEOUT', 'UNBLOCKED',
             'NOAUTH', 'NOPERM'}
 # This text is sent once, to one node. After that all clients use its SHA.
 LOADED = '-- loaded once' + RUN_COMMANDS
@@ -132,7 +132,7 @@ def administrator(node):
     """Yields a function that sends a command as user admin, and repeats it while the cluster is unavailable."""
     with node.client(timeout=30) as client:
         def say(*command):
-            return retry(client.cmd, *command, words=('LOADING', 'NOQUORUM', 'BUSY', 'UNCERTAIN'), timeout=60)
+            return retry(client.cmd, *command, words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'UNCERTAIN'), timeout=60)
 
         say('AUTH', 'admin', 'secret')
         yield say
@@ -177,7 +177,7 @@ class CombinedLoad:
 
     def _set_up(self):
         def say(*command):
-            retry(client.cmd, *command, words=('LOADING', 'NOQUORUM', 'BUSY', 'UNCERTAIN'), timeout=60)
+            retry(client.cmd, *command, words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'UNCERTAIN'), timeout=60)
 
         with self.nodes[0].client(timeout=30) as client:
             if self.stage == ENGINE:

@@ -9,7 +9,7 @@ from proxy import ProxiedCluster
 from resp import RespError, as_map, encode
 
 ENV = {'GROUPS': '1', 'REQUEST_TIMEOUT': '500'}
-REFUSALS = ('LOADING', 'NOQUORUM', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
+REFUSALS = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
 
 
 def hits(client):

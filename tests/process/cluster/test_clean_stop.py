@@ -200,7 +200,7 @@ def test_a_write_without_a_quorum_gets_an_error():
             node.signal(signal.SIGTERM)
             for other in others:
                 other.kill()
-            expect_error('UNCERTAIN NOQUORUM LOADING', writer.cmd_reply)
+            expect_error('UNCERTAIN NOQUORUM NOREPLICAS LOADING', writer.cmd_reply)
         assert node.wait(30) == 0
 
 

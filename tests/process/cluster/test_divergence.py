@@ -25,7 +25,7 @@ def test_a_leader_that_differs_stops_until_it_has_an_empty_directory():
         diverge(cluster, odd)
         wait_for('the leader to stop serving', lambda: odd.metric('synaxis_replica_diverged') == 1)
         assert not odd.ready() and 'state differs' in odd.request('GET', '/readyz?verbose')[1]
-        assert 'state differs' in expect_error('NOQUORUM', odd.client().cmd, 'GET', '{a}to')
+        assert 'state differs' in expect_error('NOREPLICAS', odd.client().cmd, 'GET', '{a}to')
         assert 'move its data directory away' in odd.log()
         assert retry(others[0].client().cmd, 'GET', '{a}to') == VALUE
         wait_compared(others)

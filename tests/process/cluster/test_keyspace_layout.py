@@ -223,7 +223,7 @@ def test_an_earlier_release_never_serves_in_a_single_cluster():
         node.start(old)
         wait_for('the reason in a log', lambda: any('its KEYSPACE differs' in each.log() for each in cluster.nodes))
         with node.client() as client:
-            expect_error('NOQUORUM LOADING', client.cmd, 'GET', NAMES[0])
+            expect_error('NOQUORUM NOREPLICAS LOADING', client.cmd, 'GET', NAMES[0])
         node.kill()
         cluster.start()
         check_written(node)

@@ -55,7 +55,7 @@ def test_a_replaced_disk_does_not_vote():
         # Otherwise the second node may restart with the third as a learner, and never ask for its vote.
         wait_for('all replicas to store the promotions', lambda: logs_are_replicated(cluster))
         second.kill()
-        retry(first.client(timeout=20).cmd, 'SET', 'key', 'new', words=('LOADING', 'NOQUORUM', 'UNCERTAIN'))
+        retry(first.client(timeout=20).cmd, 'SET', 'key', 'new', words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN'))
         first.kill()
         put_back(third, third.data + '.volume')
         second.start()

@@ -199,7 +199,7 @@ def test_without_a_quorum_nothing_is_done():
         for node in cluster.all[2:]:
             node.kill()
         with cluster.all[0].client() as client:
-            wait_for('a refusal', lambda: 'needs 3' in expect_error('NOQUORUM', client.cmd, 'SET', 'k', 2))
+            wait_for('a refusal', lambda: 'needs 3' in expect_error('NOQUORUM NOREPLICAS', client.cmd, 'SET', 'k', 2))
         cluster.start()
         with cluster.all[1].client() as client:
             assert retry(client.cmd, 'GET', 'k') == '1'
@@ -233,7 +233,7 @@ def test_a_replica_that_timed_out_alone_votes_again():
                 node.signal(signal.SIGSTOP)
             client.send(b'SET a 2\r\n')
             wait_for('it to be unready', lambda: not alone.ready())
-            expect_error('UNCERTAIN NOQUORUM LOADING', client.cmd_reply)  # This takes longer than the view change timeout.
+            expect_error('UNCERTAIN NOQUORUM NOREPLICAS LOADING', client.cmd_reply)  # This takes longer than the view change timeout.
             for node in (first, *others):
                 node.signal(signal.SIGCONT)
         cluster.wait_ready()

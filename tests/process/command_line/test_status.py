@@ -65,7 +65,7 @@ def test_a_node_is_cut_off():
         alone = cluster.all[0] if PBFT else cluster.leader()  # The first node is the primary of view 0.
         other = next(node for node in cluster.all if node is not alone)
         cluster.proxy.isolate(alone.name)
-        retry(other.client(timeout=30).cmd, 'SET', 'k', 'v', words=('LOADING', 'NOQUORUM', 'UNCERTAIN'), timeout=60)
+        retry(other.client(timeout=30).cmd, 'SET', 'k', 'v', words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN'), timeout=60)
         for asked in (alone, other):
             shown = wait_verdict([asked], f'DEGRADED: {NODES - 1} of {NODES} nodes up, .*; {alone.name} is cut off')
             assert re.search(rf'^{alone.name} +cut off +127.0.0.1:{alone.resp} +0 ', shown, re.MULTILINE), shown
@@ -129,7 +129,7 @@ def test_a_user_cannot_log_in_without_a_majority():
         wait_for('a good cluster', lambda: check([first], *login)[0] == 'OK')
         for node in others:
             node.kill()
-        wait_for('the refusal', lambda: 'NOQUORUM' in run([first], 'status', *login).stderr, 60)
+        wait_for('the refusal', lambda: re.search('NOQUORUM|NOREPLICAS', run([first], 'status', *login).stderr), 60)
         assert run(cluster.all, 'status', *login).returncode == 3
         assert check([first], *login)[0] == 'CRITICAL'
 

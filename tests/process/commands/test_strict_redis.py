@@ -1,16 +1,16 @@
-"""STRICT_REDIS=yes: Redis' commands fail in the ways that Redis' drivers expect."""
+"""Redis' commands fail in the ways that Redis' drivers expect."""
 import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import BINARY, RETRY_WORDS, ROOT, SLOW, Cluster, expect_error, retry, wait_for, wait_raised
+from harness import BINARY, RETRY_WORDS, ROOT, SLOW, Cluster, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import encode
 from support.programs import leader_of_database_0, need_php
 from traits import traits
 
 TRAITS = traits(tier='full')
 
-STRICT = {'STRICT_REDIS': 'yes', 'REQUEST_TIMEOUT': '1000'}
+IMPATIENT = {'REQUEST_TIMEOUT': '1000'}
 
 
 def last_reply(node, *commands):
@@ -26,14 +26,40 @@ def wait_refused(node, word, *commands):
 
 
 @traits(tier='default')
-def test_cluster_info_is_an_error_only_on_request():
-    with Cluster(1, env=STRICT) as strict, Cluster(1) as default:
-        assert str(expect_error('ERR', strict.nodes[0].client().cmd, 'CLUSTER', 'INFO')) == 'ERR This instance has cluster support disabled'
-        assert 'cluster_enabled:0' in default.nodes[0].client().cmd('CLUSTER', 'INFO')
+def test_cluster_info_is_an_error():
+    needs_one_program('it may answer CLUSTER INFO')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        assert expect_error('ERR', client.cmd, 'CLUSTER', 'INFO') == 'ERR This instance has cluster support disabled'
 
 
+@traits(tier='default')
+def test_the_setting_accepts_only_yes():
+    def check(value):
+        return subprocess.run([BINARY, 'server', '--print-config'], env={'SYNAXIS_STRICT_REDIS': value},
+                              capture_output=True, text=True, timeout=30 * SLOW, check=False)
+    assert check('yes').returncode == 0
+    refused = check('no')
+    assert refused.returncode != 0 and 'STRICT_REDIS' in refused.stderr and 'remove this setting' in refused.stderr
+
+
+@traits(tier='default')
+def test_a_failed_exec_is_an_error_for_each_command_only_for_phpredis():
+    needs_one_program('it may reply with one error')
+    with Cluster(1, env={'KEYSPACE': 'sharded', 'GROUPS': '4'}) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        commands = [b'MULTI\r\n', *(b'SET %d v\r\n' % i for i in range(20)), b'EXEC\r\n']
+        for command in commands:
+            client.send(command)
+            reply = client.read()
+        assert [result.word for result in reply] == ['CROSSGROUP'] * 20
+        client.send(b''.join(commands))
+        assert [client.read() for _ in commands][-1].word == 'CROSSGROUP'
+
+
+@traits(tier='extended')
 def test_only_redis_commands_answer_noreplicas():
-    with Cluster(3, env=STRICT) as cluster:
+    needs_one_program('it may answer NOQUORUM')
+    with Cluster(3, env=IMPATIENT) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
         for other in cluster.all[1:]:
@@ -44,7 +70,7 @@ def test_only_redis_commands_answer_noreplicas():
         with ThreadPoolExecutor(len(strict + own)) as pool:
             list(pool.map(lambda case: wait_refused(node, 'NOQUORUM' if case in own else 'NOREPLICAS', *case.split(';')), strict + own))
         assert 'NOREPLICAS' not in str(node.request('GET', '/cache/k'))
-        with Cluster(1, env={'STRICT_REDIS': 'yes'}) as healthy:  # The command line moves on to the next address.
+        with Cluster(1) as healthy:  # The command line moves on to the next address.
             addresses = f'127.0.0.1:{node.resp},127.0.0.1:{healthy.nodes[0].resp}'
             subprocess.run([BINARY, 'cache', 'set', 'k', 'v', '--nodes', addresses, '--timeout', '60s'], check=True, capture_output=True)
             assert retry(healthy.nodes[0].client().cmd, 'GET', 'k') == 'v'
@@ -66,7 +92,7 @@ def laravel_errors(node, break_cluster):
 
 def test_laravel_raises_for_uncertain_and_refused_writes():
     need_php('Illuminate/Queue', 'php-illuminate-queue')
-    with Cluster(3, env=STRICT) as cluster:
+    with Cluster(3, env=IMPATIENT) as cluster:
         wait_raised(cluster)
         node = leader_of_database_0(cluster)
         others = [other for other in cluster.all if other is not node]

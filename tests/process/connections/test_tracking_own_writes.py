@@ -90,8 +90,8 @@ def test_noloop_hides_only_what_the_client_itself_has_changed():
                     assert drain(client) == K, 'a write that changed nothing must leave the key tracked'
 
 
-def test_strict_redis_makes_a_flush_one_invalidation_of_all_keys():
-    with calm_cluster(STRICT_REDIS='yes') as (cluster, other), tracking(cluster.nodes[1]) as client:
+def test_a_flush_is_one_invalidation_of_all_keys():
+    with calm_cluster() as (cluster, other), tracking(cluster.nodes[1]) as client:
         for connection in other, client:
             connection.cmd('SELECT', 3)
         for flusher in other, client:
@@ -125,8 +125,8 @@ def test_bcast_covers_streams_that_queue_commands_change():
             assert other.cmd('XLEN', 'k') != length
 
 
-def test_strict_redis_names_the_keys_of_a_prefix_in_one_invalidation():
-    with calm_cluster(STRICT_REDIS='yes') as (cluster, other):
+def test_one_invalidation_names_the_keys_of_a_prefix():
+    with calm_cluster() as (cluster, other):
         with tracking(cluster.nodes[1], 'BCAST', 'PREFIX', 'a', 'PREFIX', 'b') as client:
             for writer in other, client:
                 transaction(writer, ('MSET', 'a1', 1, 'b1', 1, 'c1', 1, 'a2', 1))

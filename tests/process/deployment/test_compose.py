@@ -54,7 +54,6 @@ def test_the_server_accepts_the_settings_only_with_the_secrets():
             env = {key: re.sub(r'\$\{\w+:-(.*?)\}', r'\1', value) for key, value in env.items()}
             done = check(env)
             assert done.returncode == 0 and 'STATE_STORE=embedded' in done.stdout and f'NODE_ID={name}' in done.stdout, done.stderr
-            assert 'STRICT_REDIS=yes' in done.stdout
         assert 'REQUIREPASS for clients' in check({**env, 'SYNAXIS_REQUIREPASS_FILE': ''}).stderr
 
 

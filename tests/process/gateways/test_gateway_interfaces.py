@@ -70,7 +70,7 @@ def answer_to(node: Node, call: Call) -> Any:
 
 def walk_commands() -> tuple[Answers, Answers]:
     with behind_gateways(0, members=1) as (cluster,), behind_gateways(0, members=1) as (twin,):
-        gateway = cluster.gateway(STRICT_REDIS='no')
+        gateway = cluster.gateway()
         with gateway.client() as client:
             calls = [call for call in all_calls(client) if call.name != 'shutdown']
         ours, theirs, refused = {}, {}, set()

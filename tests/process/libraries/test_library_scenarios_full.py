@@ -69,7 +69,7 @@ def test_a_commit_waits_for_room_beyond_its_time_limit_and_its_visibility_timeou
             commit = handler.commit(f'{stage.name}:done')
             waited = not happens(commit.results.qsize, duration + 1000)
             quota.lift()
-            if commit.status('OK OOM STALERECEIPT UNKNOWN') == 'OK' and waited and not handler.lost():
+            if commit.status('OK OOM EXECABORT STALERECEIPT UNKNOWN') == 'OK' and waited and not handler.lost():
                 break
         handler.end()
         worker.stop()
@@ -78,7 +78,7 @@ def test_a_commit_waits_for_room_beyond_its_time_limit_and_its_visibility_timeou
         assert warnings(stage, 'OOM')
 
 
-def test_a_commit_waits_for_room_under_strict_redis():
+def test_a_commit_waits_for_room_after_execabort():
     def scenario(stage):
         quota = Quota(stage)
         stage.create(LARGE, max_deliveries=1)
@@ -92,7 +92,7 @@ def test_a_commit_waits_for_room_under_strict_redis():
         handler.end()
         worker.stop()
 
-    with steady_node(STRICT_REDIS='yes') as (node, _):
+    with steady_node() as (node, _):
         play(scenario, node)
 
 
@@ -110,9 +110,8 @@ def fail_with_an_oversized_commit(stage):
 
 
 def test_a_commit_that_is_larger_than_the_whole_quota_fails_its_job():
-    for strict in 'no', 'yes':
-        with steady_node(STRICT_REDIS=strict) as (node, _):
-            play(fail_with_an_oversized_commit, node)
+    with steady_node() as (node, _):
+        play(fail_with_an_oversized_commit, node)
 
 
 def test_a_stop_returns_the_message_of_a_waiting_commit():
@@ -127,7 +126,7 @@ def test_a_stop_returns_the_message_of_a_waiting_commit():
             commit = handler.commit(f'{stage.name}:done')
             wait_for('the commit to be repeated', lambda attempts=attempts: len(stage.relay.sent('EXEC')) >= attempts + 2)
             worker.interrupt()
-            commit.status('OOM STOPPED')
+            commit.status('OOM EXECABORT STOPPED')
             handler.end(how, reason='the commit failed')
             worker.result()
             stage.wait_for_messages(ready=1, waiting=1)

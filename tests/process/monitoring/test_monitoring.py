@@ -162,7 +162,7 @@ def change_view(cluster):
     first = next(node for node in cluster.all if node.raft()['role'] == 'LEADER')
     first.kill()
     with next(node for node in cluster.all if node.alive()).client() as client:
-        retry(client.cmd, 'SET', 'after', 1, timeout=30, words=('LOADING', 'NOQUORUM', 'BUSY', 'UNCERTAIN'))
+        retry(client.cmd, 'SET', 'after', 1, timeout=30, words=('LOADING', 'NOQUORUM', 'NOREPLICAS', 'BUSY', 'UNCERTAIN'))
     first.start()
     cluster.wait_ready()
 

@@ -22,7 +22,7 @@ def counted(client):
 
 
 def test_commands_are_counted_as_in_redis():
-    with Redis() as redis, Cluster(1, env={'STRICT_REDIS': 'yes'}) as cluster:
+    with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)
         seen = []
         for port in redis.port, cluster.nodes[0].resp:
@@ -38,13 +38,6 @@ def test_commands_are_counted_as_in_redis():
         with cluster.nodes[0].client() as client:
             client.cmd('CONFIG', 'RESETSTAT')
             assert counted(client) == ({}, {}) and 'total_commands_processed:2\r' in client.cmd('INFO', 'stats')
-
-
-def test_subcommands_are_counted_with_their_command_by_default():
-    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
-        for line in 'CONFIG RESETSTAT', 'CLIENT ID', 'CLIENT GETNAME':
-            client.cmd(*line.split())
-        assert {name: row for name, row in counted(client)[0].items() if 'client' in name} == {'client': ('2', '0', '0')}
 
 
 def test_a_wait_counts_until_its_answer():

@@ -95,7 +95,7 @@ def test_unknown_outcomes_are_told_apart_from_failures():
                 client.command('INCR', 'count')
             relay.hold('GET').deliver(reply)
             assert client.cache.get('count') == b'%d' % count
-        for code in (b'LOADING', b'NOQUORUM', b'BUSY'):
+        for code in (b'LOADING', b'NOQUORUM', b'NOREPLICAS', b'BUSY'):
             relay.hold('ECHO').deliver(b'-%s not now\r\n' % code)
         assert client.command('ECHO', 'retried') == b'retried'
         relay.hold('QUEUE.PUBLISH').lose()

@@ -27,7 +27,7 @@ def test_full_memory_refuses_publishes_and_lets_consumers_drain():
             wait_for('the budget', lambda: refuses(client, 'EVAL', REMIND, 1, '{a}reminders'), 60)
             client.cmd('MULTI')
             client.cmd('QUEUE.PUBLISH', '{a}reminders', 'more', 'DELAY', 1)
-            expect_error('OOM', client.cmd, 'EXEC')
+            assert 'OOM' in expect_error('EXECABORT OOM', client.cmd, 'EXEC')
         for node in cluster.all:
             node.kill()
             node.env['QUEUE_MEMORY'] = '1mb'

@@ -263,8 +263,8 @@ def test_a_node_without_a_cluster():
         wait_for('it to listen', lambda: answers(node))
         with node.client() as client:
             for words in (('EVAL', 'return 1', 0), ('EVAL_RO', "return redis.call('GET', KEYS[1])", 1, 'k')):
-                refused('NOQUORUM', client.cmd, *words)
-            refused('NOQUORUM', client.cmd, 'SCRIPT', 'LOAD', 'return 1')  # The node does not know the users yet.
+                refused('NOREPLICAS', client.cmd, *words)
+            refused('NOREPLICAS', client.cmd, 'SCRIPT', 'LOAD', 'return 1')  # The node does not know the users yet.
             assert client.cmd('PING') == 'PONG'
 
 

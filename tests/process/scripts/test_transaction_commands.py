@@ -44,22 +44,18 @@ def test_server_commands_of_an_aborted_transaction_have_no_effect():
 
 def test_a_full_memory_aborts_a_transaction():
     needs_one_program('it cannot set maxmemory')
-    for strict, word in ('no', 'OOM'), ('yes', 'EXECABORT'):
-        with Cluster(1, env={'STRICT_REDIS': strict}) as cluster, cluster.nodes[0].client() as client:
-            wait_raised(cluster)
-            assert client.cmd('SET', 'k', 1) == 'OK'
-            assert client.cmd('MULTI') == 'OK' and client.cmd('SET', 'new', 1) == 'QUEUED'
-            with cluster.nodes[0].client() as admin:
-                admin.cmd('CONFIG', 'SET', 'maxmemory', 1)
-                wait_for('the limit', lambda admin=admin: is_refused(admin, b'RPUSH list x\r\n'))
-            assert 'OOM' in expect_error(word, client.cmd, 'EXEC')
-            assert together(client, ('GET', 'k'), ('DEL', 'new')) == ['1', 0]
-            client.cmd('MULTI')
-            if strict == 'yes':
-                wait_for('a refusal', lambda client=client: is_refused(client, b'SET new 1\r\n'))
-            else:
-                assert client.cmd('SET', 'new', 1) == 'QUEUED'
-            expect_error(word, client.cmd, 'EXEC')
+    with Cluster(1) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        assert client.cmd('SET', 'k', 1) == 'OK'
+        assert client.cmd('MULTI') == 'OK' and client.cmd('SET', 'new', 1) == 'QUEUED'
+        with cluster.nodes[0].client() as admin:
+            admin.cmd('CONFIG', 'SET', 'maxmemory', 1)
+            wait_for('the limit', lambda: is_refused(admin, b'RPUSH list x\r\n'))
+        assert 'OOM' in expect_error('EXECABORT', client.cmd, 'EXEC')
+        assert together(client, ('GET', 'k'), ('DEL', 'new')) == ['1', 0]
+        client.cmd('MULTI')
+        wait_for('a refusal', lambda: is_refused(client, b'SET new 1\r\n'))
+        expect_error('EXECABORT', client.cmd, 'EXEC')
 
 
 def is_refused(client, line):

@@ -7,7 +7,7 @@ import time
 from harness import MEMORY_SLACK, PBFT, SLOW, Cluster, acquire, cluster_version, expect_error, needs_one_program, retry, wait_for, wait_raised
 from resp import ProtocolError, RespError, as_map, encode, text
 from support.locks import hang_up, no_majority
-from support.transactions import together
+from support.transactions import pipeline, together
 from traits import traits
 
 TRAITS = traits(pbft=True, redis_store=True, tls=True, beside=True)
@@ -48,7 +48,7 @@ def test_monitor_shows_the_commands_of_a_transaction():
         together(client, ('SET', 'a', 1), ('PING',))
         cluster.nodes[0].request('POST', '/txn', {'commands': [['GET', 'a']]})
         seen = [watcher.read(10 * SLOW).split(b'] ')[1] for _ in range(5)]
-        assert seen == [b'"MULTI"', b'"SET" "a" "1"', b'"PING"', b'"EXEC"', b'"GET" "a"'], seen
+        assert seen == [b'"MULTI"', b'"SET" "a" "1"', b'"PING"', b'"exec"', b'"GET" "a"'], seen
 
 
 def test_an_error_of_one_command_does_not_abort_the_others():
@@ -168,8 +168,8 @@ def test_a_long_bitmap_needs_its_room_once():
             assert len(together(client, *[('SETBIT', key, 8000000 - i, 1) for i in range(200)])) == 200
         # As in Redis, a transaction that begins below the limit runs to its end, and the next one is refused.
         assert together(client, *[('SETBIT', f'{{a}}{i}', 8000000, 1) for i in range(3)]) == [0, 0, 0]
-        full = together(client, ('DEL', '{a}none'), ('SETBIT', '{a}3', 8000000, 1))
-        assert isinstance(full, RespError) and full.word == 'OOM', full
+        full = pipeline(client, [('MULTI',), ('DEL', '{a}none'), ('SETBIT', '{a}3', 8000000, 1), ('EXEC',)])
+        assert full[-1].word == 'EXECABORT' and any('OOM ' in str(reply) for reply in full), full
         assert client.cmd('EXISTS', '{a}3') == 0 and client.cmd('BITCOUNT', '{a}new') == 200
 
 

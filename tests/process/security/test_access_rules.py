@@ -87,7 +87,7 @@ def test_nothing_runs_after_a_handshake_that_was_refused():
         handshakes = (('SELECT', '1'), ('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
         clients = [wait_for('n1 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in range(4)]
         for client, handshake in zip(clients, (*handshakes, ('SELECT', '1'))):
-            expect_error('LOADING NOQUORUM', client.cmd, *handshake)
+            expect_error('LOADING NOQUORUM NOREPLICAS', client.cmd, *handshake)
         assert node.request('GET', '/cache/k')[0] == 503
         cluster.start()
         wait_raised(cluster)
@@ -103,7 +103,7 @@ def is_refused(node, user):
         with Client(node.resp, host=node.host, timeout=60) as client:
             client.cmd('AUTH', user, 'pw')
     except RespError as error:
-        return error.word in ('LOADING', 'NOQUORUM', 'WRONGPASS')
+        return error.word in ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'WRONGPASS')
     return False
 
 
@@ -127,7 +127,7 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
         run(leader, 'ACL', 'DELUSER', 'eve')
         for node, client in zip(cut, clients):
             wait_for(f'{node.name} to refuse eve', lambda node=node: is_refused(node, 'eve'))
-            expect_error('LOADING NOQUORUM', client.cmd, 'PING')
+            expect_error('LOADING NOQUORUM NOREPLICAS', client.cmd, 'PING')
             wait_for('the reason', lambda node=node: 'cannot confirm its ACL rules' in node.request('GET', '/readyz?verbose')[1])
             assert not node.ready() and 'redis_version' in run(node, 'INFO', 'server')
         nodes = ','.join(f'{node.host}:{node.resp}' for node in (cut[0], leader))

@@ -104,7 +104,7 @@ def test_a_node_that_is_cut_off_closes_its_subscribers():
         with subscribe(node.client(), 'c') as early, node.client() as late:
             cluster.proxy.isolate(node.name)
             assert early.closed_by_server(20 * SLOW)
-            expect_error('NOQUORUM LOADING', late.cmd, 'SUBSCRIBE', 'c')
+            expect_error('NOQUORUM NOREPLICAS LOADING', late.cmd, 'SUBSCRIBE', 'c')
             assert late.closed_by_server(20 * SLOW)
         cluster.proxy.heal()
         cluster.wait_ready()

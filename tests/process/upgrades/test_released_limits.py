@@ -52,7 +52,7 @@ def test_a_long_bitmap_needs_its_room_once():
         for key in ('{a}new', '{a}new', '{a}other'):
             assert len(together(client, *[('SETBIT', key, 8000000 - i, 1) for i in range(200)])) == 200
         full = together(client, *[('SETBIT', f'{{a}}{i}', 8000000, 1) for i in range(3)])
-        assert isinstance(full, RespError) and full.word == 'OOM', full
+        assert isinstance(full, RespError) and 'OOM ' in full.text, full
         assert client.cmd('EXISTS', '{a}0', '{a}1', '{a}2') == 0 and client.cmd('BITCOUNT', '{a}new') == 200
 
 

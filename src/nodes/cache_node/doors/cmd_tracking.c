@@ -99,7 +99,7 @@ static bool prefixes_fit(struct call *c, const struct tracking *t)
 }
 
 /* What does not go together, with each other or with what is on already; NULL: all does. */
-static const char *conflict(const struct cache_conn *k, const struct tracking *t, bool back, bool strict)
+static const char *conflict(const struct cache_conn *k, const struct tracking *t, bool back)
 {
     if (!t->bcast && t->n_prefixes > 0) {
         return "PREFIX option requires BCAST mode to be enabled";
@@ -118,9 +118,6 @@ static const char *conflict(const struct cache_conn *k, const struct tracking *t
     }
     if (t->bcast && back) {
         return "BCAST needs CACHE_WRITE_POLICY through: with back a node writes what it owns without telling anybody. Without BCAST, what was read is tracked";
-    }
-    if (t->redirect == 0 && k->conn->proto < 3 && !strict) {
-        return "CLIENT TRACKING needs RESP3, or REDIRECT to a connection that has it or has sent SUBSCRIBE " TRACK_CHANNEL;
     }
     bool fit = t->n_prefixes + k->n_prefixes <= LIMIT_TRACKING_PREFIXES && t->prefixes.len + k->prefixes.len <= LIMIT_TRACKING_PREFIX_BYTES;
     return fit ? NULL : "too many prefixes: the most is 10000, with 2 MiB in total";
@@ -162,7 +159,7 @@ static bool is_refused(struct call *c)
 static void tracking_on(struct call *c, const struct tracking *t)
 {
     struct cache_conn *k = cache_conn(c->conn);
-    const char *why = conflict(k, t, c->n->opt.cache_back, c->n->opt.strict_redis);
+    const char *why = conflict(k, t, c->n->opt.cache_back);
     if (why != NULL) {
         call_error(c, "ERR", "%s", why);
         return;

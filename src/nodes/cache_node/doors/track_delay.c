@@ -115,7 +115,7 @@ static void send_due(struct node *n, struct delayed_invalidations *d, bool may_w
             break;
         }
         bool is_due = may_wait || sent >= d->hurried_bytes;
-        if (is_due && has_key && n->opt.strict_redis && cache_conn(c)->track_bcast) {
+        if (is_due && has_key && cache_conn(c)->track_bcast) {
             buf_put_bytes(&combined, key);
         } else if (is_due) {
             track_push(n, c, has_key ? &key : NULL);

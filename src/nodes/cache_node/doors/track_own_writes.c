@@ -19,12 +19,6 @@ struct held_invalidations {
     struct buf keys; /* each with a length prefix */
 };
 
-/* Redis names all of a prefix's keys in one message. By default, as in earlier releases, each has its own. */
-static bool combines_keys(const struct node *n, const struct conn *c)
-{
-    return n->opt.strict_redis && cache_conn(c)->track_bcast;
-}
-
 void track_forget_held(struct node *n, struct conn *c)
 {
     struct held_invalidations *h = cache_conn(c)->held;
@@ -46,7 +40,7 @@ static void release(struct node *n, struct conn *c)
     }
     if (h->all_keys) {
         track_push(n, c, NULL);
-    } else if (combines_keys(n, c)) {
+    } else if (cache_conn(c)->track_bcast) {
         bcast_push_by_prefix(n, c, buf_slice(&h->keys));
     } else {
         for (struct reader r = reader_of(buf_slice(&h->keys)); reader_left(&r) > 0;) {
@@ -93,12 +87,12 @@ bool track_notify(struct node *n, struct conn *c, slice_t key)
     }
     uint64_t cause = here->cause != 0 && slice_eq(key, here->cause_key) ? here->cause : 0;
     bool own = k->write_cause != 0 && k->write_cause == (cause & ~(uint64_t)CAUSE_FLAGS);
-    bool all_keys = cause & CAUSE_FLUSH && n->opt.strict_redis && !k->track_bcast;
+    bool all_keys = cause & CAUSE_FLUSH && !k->track_bcast;
     bool awaits_reply = own && k->track_redirect == 0;
     if (own && k->track_noloop && !(cause & CAUSE_FLAGS)) {
         return false;
     }
-    if (!awaits_reply && !combines_keys(n, c)) {
+    if (!awaits_reply && !k->track_bcast) { /* Under BCAST, one message names all keys of a prefix, as in Redis. */
         track_push(n, c, all_keys ? NULL : &key);
         return all_keys;
     }

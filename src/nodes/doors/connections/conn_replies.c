@@ -118,7 +118,7 @@ static void reply_error(struct node *n, struct conn *c, uint64_t slot, slice_t e
 {
     struct buf explained = {0}, translated = {0}, reply = {0};
     error = queue_explain_refusal(n, c, error, &explained);
-    if (n->opt.strict_redis && c->kind == DOOR_RESP) {
+    if (c->kind == DOOR_RESP) {
         error = strict_redis_error(conn_slot(c, slot), error, &translated);
     }
     count_refusal(n, error);

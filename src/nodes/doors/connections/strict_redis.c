@@ -39,7 +39,7 @@ void strict_redis_note_command(const struct call *c)
     /* The commands that Redis lacks have a dot in their names. A real Sentinel answers NOQUORUM too. */
     s->own_errors = (name.len > 0 && memchr(name.ptr, '.', name.len) != NULL) || slice_ieq(name, "SENTINEL");
     if (conn->kind == DOOR_RESP && conn->multi && m != NULL) {
-        m->pipelined |= conn->out.len > 0 || c->slot > conn->first_slot;
+        m->pipelined |= c->more_input || conn->out.len > 0 || c->slot > conn->first_slot;
         s->exec_commands = is_exec_of_phpredis(c, m) ? m->n : 0;
     }
 }

@@ -1,5 +1,5 @@
-/* STRICT_REDIS=yes, under which Redis' commands fail in the ways that Redis' drivers expect. Errors are translated as
- * they leave for the client, so replicas and the rest of the node never see a difference. */
+/* Makes Redis' commands fail in the ways that Redis' drivers expect. Errors are translated as they leave for the
+ * client, so replicas and the rest of the node never see a difference. */
 #ifndef SYN_NODES_DOORS_CONNECTIONS_STRICT_REDIS_H
 #define SYN_NODES_DOORS_CONNECTIONS_STRICT_REDIS_H
 

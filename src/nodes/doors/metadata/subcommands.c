@@ -42,7 +42,6 @@ static const struct {
     {"client|trackinginfo", "", "Shows the connection's tracking options."},
     {"client|unblock", "client-id [TIMEOUT | ERROR]", "Ends the wait of a blocked client."},
     {"client|unpause", "", "Ends a pause."},
-    {"cluster|keyslot", "name", "Returns the slot of a name."},
     {"command|count", "", "Returns the number of commands."},
     {"command|docs", "[command-name ...]", "Shows the summaries and arguments of commands."},
     {"command|getkeys", "command [argument ...]", "Returns the keys of a call."},

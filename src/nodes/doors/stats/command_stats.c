@@ -158,34 +158,10 @@ static void put_calls(const struct doors *d, const char *name, const struct comm
                (unsigned long long)s->failed);
 }
 
-static void put_whole_commands(const struct doors *d, struct buf *b)
-{
-    for (uint32_t i = 0; i <= d->table_mask; i++) {
-        struct command_stats sum = d->stats[i];
-        for (uint8_t k = 0; k < sum.n_subs; k++) {
-            sum.calls += sum.subs[k].calls;
-            sum.failed += sum.subs[k].failed;
-            sum.rejected += sum.subs[k].rejected;
-            sum.ms += sum.subs[k].ms;
-        }
-        if (sum.entry != NULL && sum.calls + sum.rejected > 0) {
-            char name[ENTRY_NAME_MAX];
-            access_entry_name(sum.entry, name);
-            put_calls(d, name, &sum, b);
-        }
-    }
-}
-
-/* Redis has a line for each subcommand. Earlier releases have one for each command, which stays the default. With both
- * kinds of line, dashboards would count each call twice. */
 void info_commandstats(struct node *n, struct buf *b)
 {
     buf_append_str(b, "# Commandstats\r\n");
-    if (n->opt.strict_redis) {
-        put_used_commands(n->doors, put_calls, b);
-    } else {
-        put_whole_commands(n->doors, b);
-    }
+    put_used_commands(n->doors, put_calls, b);
 }
 
 static uint64_t percentile_ms(const uint64_t *histogram, double percent)

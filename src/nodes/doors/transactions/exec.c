@@ -277,13 +277,13 @@ static slice_t explain_oversize(const struct conn *c, const struct transaction *
     return buf_slice(out);
 }
 
-/* Redis reports a full memory as EXECABORT. Earlier releases replied OOM, which therefore stays the default. */
+/* Redis reports a full memory as EXECABORT. */
 static void reply_refused(struct node *n, struct conn *c, const struct transaction *t, slice_t error)
 {
     struct buf explained = {0}, aborted = {0};
     enum error_word word;
     error = explain_oversize(c, t, error, &explained);
-    if (n->opt.strict_redis && c->kind == DOOR_RESP && error_find(error, &word) && word == ERROR_OOM) {
+    if (c->kind == DOOR_RESP && error_find(error, &word) && word == ERROR_OOM) {
         buf_append_str(&aborted, "-EXECABORT Transaction discarded because of: ");
         buf_append(&aborted, error.ptr + 1, error.len - 1);
         error = buf_slice(&aborted);

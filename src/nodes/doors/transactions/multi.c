@@ -232,15 +232,14 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     return true;
 }
 
-/* With STRICT_REDIS, a full memory refuses a command when it is queued. This node's replica must then be up to date, so
- * the reply waits briefly for it, once in a transaction. In any doubt the command is queued, because EXEC checks again.
- */
+/* A full memory refuses a command when it is queued, as in Redis. This node's replica must then be up to date, so the
+ * reply waits briefly for it, once in a transaction. In any doubt the command is queued, because EXEC checks again. */
 static void reply_queued(struct call *c, struct parked_call *parked)
 {
     static const struct parked_kind kind = {.size = sizeof(struct parked_call), .run = reply_queued};
     struct conn *conn = c->conn;
     bool is_behind = false;
-    bool full = c->n->opt.strict_redis && c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
+    bool full = c->slot == conn->first_slot && !c->large && conn->multi_state != NULL &&
                 predict_out_of_memory(c, &is_behind);
     if (full && !is_behind) {
         call_error(c, "OOM", "command not allowed when used memory > 'maxmemory'.");

@@ -19,7 +19,7 @@ struct multi_state {
     uint64_t args_bytes;  /* the sum of their arguments and expansions */
     uint64_t added_bytes; /* the memory that EXEC will need beyond the queued commands themselves */
     uint32_t max_argc;    /* the largest argument count among them */
-    bool pipelined;       /* with STRICT_REDIS, the client did not wait for each QUEUED */
+    bool pipelined;       /* the client did not wait for each QUEUED */
     bool runs_alone;      /* a command does not use the engine, so EXEC may not overlap with other commands */
     bool has_waited;      /* the reply to a queued command has waited for this node's replica */
     bool selects;         /* a valid SELECT is queued */

@@ -9,6 +9,7 @@
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/keyspace/host/engine_state.h"
 #include "nodes/keyspace/host/node_execution.h"
+#include "nodes/queue_node/queue_usage.h"
 #include "nodes/replicated/engine/admission_rule.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/scripting.h"
@@ -36,8 +37,10 @@ static bool may_drain(const struct call *c)
 {
     uint32_t database = memory_charged_database(c->cmd, c->argv, c->argc, c->conn->db);
     uint32_t version = c->n->cluster_version;
+    struct queue_usage usage[DATABASES];
+    queue_node_usage(c->n, usage); /* The periodic measurement may not include a new topic yet. */
     return version >= FEATURE_TENANTS &&
-           (c->n->tenants.of[RESOURCE_QUEUES][database].used > 0 || access_is_worker(c->conn) ||
+           (usage[database].memory > 0 || access_is_worker(c->conn) ||
             (version < FEATURE_OVERDRAFT && allowances_may_admit(c->cmd, c->argv, c->argc, true)));
 }
 
