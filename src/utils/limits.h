@@ -80,7 +80,8 @@ enum {
     LIMIT_REASON_BYTES = 256,                      /* FORCE ... REASON, for the audit line */
     LIMIT_SESSION_NAME_BYTES = 128,
     LIMIT_SESSION_TTL_MS_MIN = 100,
-    LIMIT_WAITGRAPH_EDGES = 10000,                 /* from each Raft group; LOCK.WAITGRAPH omits the rest */
+    LIMIT_WAITGRAPH_EDGES = 10000,                 /* of one database in each Raft group */
+    LIMIT_LISTED_SESSIONS = 10000,                 /* in one reply of SESSION.LIST */
     LIMIT_IDEM_BYTES = 128,                        /* a UUID with a prefix */
     LIMIT_ACQUIREALL_NAMES = 64,                   /* one entry; 64 names of 1 KiB are 64 KiB of log */
     LIMIT_WAITERS_PER_RESOURCE = 65536,            /* beyond, the wait is longer than any deadline; refused with LIMIT */

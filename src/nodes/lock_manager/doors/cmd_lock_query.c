@@ -110,8 +110,15 @@ static void handle_lock_waitgraph(struct call *c)
 
 static void handle_session_list(struct call *c)
 {
-    struct lock_query q = {.kind = LOCK_Q_SESSIONS, .count = 10000};
-    ask(c, 0, &q);
+    struct lock_query q = {.kind = LOCK_Q_SESSIONS, .count = LIMIT_LISTED_SESSIONS};
+    if (c->argc == 1) {
+        ask(c, 0, &q);
+    } else if (c->argc != 3 || !slice_ieq(c->argv[1], "AFTER")) {
+        call_error(c, "ERR", "syntax error: SESSION.LIST [AFTER session]");
+    } else if (arg_u64(c, c->argv[2], "AFTER", 0, UINT64_MAX - 1, &q.cursor) && arg_needs_version(c, "AFTER", FEATURE_SESSION_PAGES)) {
+        q.cursor++;
+        ask(c, 0, &q);
+    }
 }
 
 static void handle_lock_watch(struct call *c)
@@ -150,6 +157,6 @@ static const struct command ROWS[] = {
     {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",
      "Subscribes to the events of a resource, as RESP3 pushes: granted, released, expired, forced, contended and converted. After the event moved, some may be missing: watch again, at another node if this one refuses, and then read LOCK.INFO.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Cancels LOCK.WATCH.", "resource", "0.1.0", FEATURE_ENGINE, PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", FEATURE_ENGINE, NO_NAMES},
+    {"SESSION.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists all sessions, or with AFTER the next page of those with a higher ID.", "[AFTER session]", "0.1.0", FEATURE_ENGINE, NO_NAMES},
 };
 const struct command_table cmd_lock_query_rows = COMMAND_TABLE(ROWS);

@@ -27,7 +27,7 @@ static void walk_fini(struct gather *g)
 static void walk_ask(struct node *n, struct walk *w)
 {
     struct request *r = gather_ask(n, &w->g, w->group, 0);
-    w->q.count = w->q.kind == LOCK_Q_LIST ? w->want - w->rows : 0;
+    w->q.count = w->q.kind == LOCK_Q_LIST ? w->want - w->rows : w->db + 1u;
     w->q.match = buf_slice(&w->match);
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_query_encode(&r->payload, &w->q);
@@ -126,7 +126,9 @@ static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t
     (void)number;
     struct walk *w = (struct walk *)g;
     struct reader r = reader_of(result);
-    if (!(w->q.kind == LOCK_Q_LIST ? take_rows(w, &r) : w->q.kind == LOCK_Q_DOT ? take_dot(w, &r) : take_edges(w, &r))) {
+    if (result.len > 0 && result.ptr[0] == '-') {
+        gather_fail(g, result);
+    } else if (!(w->q.kind == LOCK_Q_LIST ? take_rows(w, &r) : w->q.kind == LOCK_Q_DOT ? take_dot(w, &r) : take_edges(w, &r))) {
         struct buf error = {0};
         resp_error(&error, "ERR", "the answer of group %u cannot be read: do the nodes run different versions? CLUSTER.NODES shows them", w->group);
         gather_fail(g, buf_slice(&error));

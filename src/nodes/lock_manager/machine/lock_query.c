@@ -5,6 +5,7 @@
 #include "communication/resp_fields.h"
 #include "nodes/lock_manager/machine/deadlock_query.h"
 #include "utils/array.h"
+#include "utils/database.h"
 #include "utils/glob.h"
 #include "utils/number.h"
 
@@ -296,7 +297,7 @@ static int compare_serials(const void *a, const void *b)
 }
 
 /* Starts from the waiters, so that locks for which nobody waits cost nothing. */
-static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, struct buf *b)
+static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, uint32_t only, struct buf *b)
 {
     struct buf edges = {0};
     const struct resource **awaited = NULL;
@@ -304,7 +305,7 @@ static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, st
     list_each(it, (struct list *)&sm->waiters_all) {
         const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
         for (const struct place *p = w->places; p < w->places + w->n; p++) {
-            if (p->resource->places.next == &p->in_resource) {
+            if (p->resource->places.next == &p->in_resource && (only == 0 || database_of(resource_name(p->resource)) == only - 1)) {
                 *array_push(awaited, n_awaited, cap) = p->resource;
             }
         }
@@ -312,11 +313,14 @@ static void query_waitgraph(const struct lock_sm *sm, uint64_t now, bool dot, st
     if (n_awaited > 1) {
         qsort((void *)awaited, n_awaited, sizeof *awaited, compare_serials);
     }
-    for (uint32_t i = 0; i < n_awaited && n < LIMIT_WAITGRAPH_EDGES; i++) {
-        n += put_edges(awaited[i], now, dot, LIMIT_WAITGRAPH_EDGES - n, &edges);
+    for (uint32_t i = 0; i < n_awaited && n <= LIMIT_WAITGRAPH_EDGES; i++) {
+        n += put_edges(awaited[i], now, dot, LIMIT_WAITGRAPH_EDGES + 1 - n, &edges);
     }
     free((void *)awaited);
-    if (dot) {
+    if (n > LIMIT_WAITGRAPH_EDGES) {
+        resp_error(b, "LIMIT", "the graph has more than %d edges in Raft group %u: LOCK.LIST counts the waiters of each lock, and LOCK.INFO shows them",
+                   LIMIT_WAITGRAPH_EDGES, sm->opt.group);
+    } else if (dot) {
         struct buf text = {0};
         buf_append_str(&text, "digraph waits {\n");
         buf_append_slice(&text, buf_slice(&edges));
@@ -336,6 +340,14 @@ static void query_sessions(const struct lock_sm *sm, uint64_t now, const struct 
     struct buf rows = {0};
     list_each(it, (struct list *)&sm->sessions_all) {
         const struct session *s = CONTAINER_OF(it, struct session, all);
+        if (s->id < q->cursor) {
+            continue;
+        }
+        if (n == max && q->cursor == 0) {
+            resp_error(b, "LIMIT", "there are more than %u sessions: list them in pages, beginning with SESSION.LIST AFTER 0", max);
+            buf_fini(&rows);
+            return;
+        }
         if (n++ == max) {
             n--;
             break;
@@ -410,8 +422,8 @@ void lock_sm_query(const struct lock_sm *sm, uint64_t now, const struct lock_que
     case LOCK_Q_VERIFY: query_verify(sm, now, q, b); break;
     case LOCK_Q_EXCLUSIVE_HOLDER: lock_query_exclusive_holder(sm, q->resource, b); break;
     case LOCK_Q_LIST: query_list(sm, q, b); break;
-    case LOCK_Q_WAITGRAPH: query_waitgraph(sm, now, false, b); break;
-    case LOCK_Q_DOT: query_waitgraph(sm, now, true, b); break;
+    case LOCK_Q_WAITGRAPH: query_waitgraph(sm, now, false, q->count, b); break;
+    case LOCK_Q_DOT: query_waitgraph(sm, now, true, q->count, b); break;
     case LOCK_Q_SESSIONS: query_sessions(sm, now, q, b); break;
     case LOCK_Q_STATS: query_stats(sm, b); break;
     case LOCK_Q_WAITS: deadlock_query_waits(sm, q, b); break;

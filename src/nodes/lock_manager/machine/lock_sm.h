@@ -182,9 +182,9 @@ enum lock_query_kind {
     LOCK_Q_INFO = 1,   /* resource: map (state, mode, token, holders[], waiters[], queue_length) */
     LOCK_Q_CHECK,      /* resource, token: :1 while it is held under that token or nothing newer was granted, or [0, newest] */
     LOCK_Q_LIST,       /* match (glob without backtracking), cursor, count: [next_cursor, [map...]] in the order of creation; 0: the end */
-    LOCK_Q_WAITGRAPH,  /* array of edges {waiter, resource, holder, mode, waited_ms} */
+    LOCK_Q_WAITGRAPH,  /* array of edges {waiter, resource, holder, mode, waited_ms}; `count` is 1 plus their database, or 0 for all */
     LOCK_Q_DOT,        /* the same as Graphviz text */
-    LOCK_Q_SESSIONS,   /* array of maps (id, name, ttl_ms, locks, ...) */
+    LOCK_Q_SESSIONS,   /* array of maps (id, name, ttl_ms, locks, ...); a `cursor` other than 0 is the lowest ID of a page */
     LOCK_Q_STATS,      /* map of counters: locks by mode, waiters, sessions, resources, grants, timeouts, deadlocks, expirations */
     LOCK_Q_WAITS,      /* between nodes, as the next: token (a hash key), cursor; who waits for whom (lock_manager/machine/deadlock_query.h) */
     LOCK_Q_WAIT_STEP,  /* match, token: does this request still wait for that one? */
