@@ -45,7 +45,10 @@ struct synaxis {
     struct routes routes;
     struct write_mark marks[ROUTE_GROUPS_MAX];
     uint64_t watches_until_ms[2]; /* Until then SET and DEL, respectively, use WATCH because SINCE was refused. */
-    uint64_t unnumbered_until_ms; /* Until then, writes name no writer because that was refused. */
+    uint64_t omits_until_ms;      /* Until then, SINCE lacks the parts that the cluster has refused. */
+    int omitted_parts;            /* 1 if that is the client's name, and 2 if it is the writer's name too */
+    char name[17];                /* the name under which it writes keys; empty before the first write */
+    uint64_t epoch;               /* the number of such writes whose outcome has stayed unknown */
     struct list fill_calls;       /* the running calls of synaxis_cache_get_or_fill() */
     uint64_t fill_calls_begun;    /* This numbers those calls. */
     uint64_t fill_probe_at_ms;    /* when a call with `fallback` next tries the cluster; 0 unless that is unavailable */

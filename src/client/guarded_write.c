@@ -2,8 +2,9 @@
  *
  * A node that was cut off may still execute an abandoned attempt, and so undo a later write. With the option SINCE, an
  * attempt has no effect once any other write has changed the key, so it can also be resent. The server recognises a
- * resend by the write's number (docs/internals/libraries.md, "Writing a key"). Where SINCE is refused, the write is a
- * transaction that watches the key, and is not resent. */
+ * resend by the write's number. A write that other writers could starve gets an overriding mark, which only a later
+ * epoch of this client invalidates (docs/internals/libraries.md, "Writing a key"). Where SINCE is refused, the write is
+ * a transaction that watches the key, and is not resent. */
 #include "client/client.h"
 
 #include <inttypes.h>
@@ -12,7 +13,7 @@
 /* A transaction needs copies of its value, here and in the server. */
 enum { GUARDED_BYTES_MAX = 16 * 1024 * 1024 };
 
-/* The client tries SINCE or a write's number again this long after a refusal, in case the cluster has been upgraded. */
+/* The client tries SINCE or a part of it again this long after a refusal, in case the cluster has been upgraded. */
 enum { UNSUPPORTED_MS = 60000 };
 
 /* After this many conflicts, the key has other writers, which could starve a conditional write. */
@@ -101,7 +102,9 @@ static enum synaxis_status write_watched(struct connection *c, const struct word
 /* The state of a write that is sent with SINCE. */
 struct marked_write {
     struct write_mark mark;
-    bool is_numbered, done;
+    char overriding_mark[40]; /* It is empty unless the latest refusal has offered one. */
+    int omitted_parts;        /* as in struct synaxis */
+    bool overrides, done;
     uint64_t remembered_ms; /* After a conflict, the server knows that the write was not done within this period. */
 };
 
@@ -109,12 +112,16 @@ struct marked_write {
 static enum synaxis_status write_since(struct connection *c, struct words w, uint64_t deadline_ms,
                                        struct marked_write *m)
 {
-    char since[sizeof m->mark + sizeof "/18446744073709551615/" + sizeof c->writer];
-    const char *mark = m->mark.text[0] != '\0' ? m->mark.text : "0";
+    struct synaxis *client = c->client;
+    char since[sizeof m->overriding_mark + 2 * (sizeof "/18446744073709551615/" + sizeof c->writer)];
+    const char *mark = m->overrides ? m->overriding_mark : m->mark.text[0] != '\0' ? m->mark.text : "0";
     slice_t reply;
-    snprintf(since, sizeof since, "%s/%" PRIu64 "/%s", mark, c->writes, c->writer);
+    pthread_mutex_lock(&client->mutex);
+    int len = m->omitted_parts == 0 ? snprintf(since, sizeof since, "%s:%" PRIu64 ":", client->name, client->epoch) : 0;
+    pthread_mutex_unlock(&client->mutex);
+    snprintf(since + len, sizeof since - (size_t)len, "%s/%" PRIu64 "/%s", mark, c->writes, c->writer);
     w.v[0] = w.n == 2 ? SLICE_LIT("DELEX") : w.v[0];
-    words_text_option(&w, "SINCE", m->is_numbered ? since : mark);
+    words_text_option(&w, "SINCE", m->omitted_parts < 2 ? since : mark);
     enum synaxis_status status = connection_request(c, REQUEST_IDEMPOTENT, time_until(deadline_ms), w.v, w.n, &reply);
     if (status != SYNAXIS_OK) {
         return status;
@@ -129,6 +136,9 @@ static enum synaxis_status write_since(struct connection *c, struct words w, uin
     m->mark.text[text.str.len] = '\0';
     m->done = outcome.num != 0;
     m->remembered_ms = resp_next(&r, &period) && period.type == RT_INT && period.num > 0 ? (uint64_t)period.num : 0;
+    bool offers = resp_next(&r, &text) && text.type == RT_BULK && text.str.len < sizeof m->overriding_mark;
+    snprintf(m->overriding_mark, sizeof m->overriding_mark, "%.*s", offers ? (int)text.str.len : 0,
+             offers ? (const char *)text.str.ptr : "");
     return SYNAXIS_OK;
 }
 
@@ -141,11 +151,15 @@ static enum synaxis_status write_marked(struct connection *c, const struct words
     if (c->writes++ == 0) {
         random_id(c->writer);
     }
-    for (int conflicts = 0; conflicts < CONFLICTS_MAX && !m->done;) {
+    for (int conflicts = 0; !m->done && (conflicts < CONFLICTS_MAX || m->overriding_mark[0] != '\0');) {
+        if (m->overrides && time_until(deadline_ms) == 0) {
+            return client_fail(SYNAXIS_UNAVAILABLE, "the write was refused until its time ran out");
+        }
+        m->overrides = conflicts >= CONFLICTS_MAX;
         enum synaxis_status status = write_since(c, *w, deadline_ms, m);
         in_doubt |= c->resp.maybe_executed;
-        if (status != SYNAXIS_OK && m->is_numbered && strstr(synaxis_error(), "ERR the mark of SINCE") != NULL) {
-            m->is_numbered = false;
+        if (status != SYNAXIS_OK && m->omitted_parts < 2 && strstr(synaxis_error(), "ERR the mark of SINCE") != NULL) {
+            m->omitted_parts++;
         } else if (status != SYNAXIS_OK) {
             return in_doubt && status != SYNAXIS_UNKNOWN ? client_partly_done() : status;
         } else if (!m->done && in_doubt && now_ms() - began_ms >= m->remembered_ms) {
@@ -168,8 +182,12 @@ static enum synaxis_status write_key(struct connection *c, const struct words *w
     route_of_command(w->v, w->n, &c->route);
     pthread_mutex_lock(&client->mutex);
     struct write_mark *shared = &client->marks[routes_group(&client->routes, c->route)];
-    bool watches = now < client->watches_until_ms[deletes], numbers = now >= client->unnumbered_until_ms;
-    struct marked_write m = {.mark = *shared, .is_numbered = numbers};
+    bool watches = now < client->watches_until_ms[deletes];
+    int omitted_parts = now < client->omits_until_ms ? client->omitted_parts : 0;
+    struct marked_write m = {.mark = *shared, .omitted_parts = omitted_parts};
+    if (client->name[0] == '\0') {
+        random_id(client->name);
+    }
     pthread_mutex_unlock(&client->mutex);
     if (watches) {
         return write_watched(c, w, deadline_ms);
@@ -178,8 +196,10 @@ static enum synaxis_status write_key(struct connection *c, const struct words *w
     watches = (status == SYNAXIS_REFUSED && strstr(synaxis_error(), "ERR syntax error") != NULL) ||
               (status == SYNAXIS_DENIED && deletes && client_failed_with("NOPERM"));
     pthread_mutex_lock(&client->mutex);
-    if (numbers && !m.is_numbered) {
-        client->unnumbered_until_ms = now_ms() + UNSUPPORTED_MS;
+    client->epoch += status == SYNAXIS_UNKNOWN;
+    if (m.omitted_parts > omitted_parts) {
+        client->omitted_parts = m.omitted_parts;
+        client->omits_until_ms = now_ms() + UNSUPPORTED_MS;
     }
     if (watches) {
         client->watches_until_ms[deletes] = now_ms() + UNSUPPORTED_MS;

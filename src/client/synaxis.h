@@ -182,7 +182,7 @@ enum synaxis_status synaxis_election_observe(struct synaxis *client, const char 
 
 struct synaxis_set_options {
     uint64_t ttl_ms;            /* default: the key does not expire */
-    struct synaxis_lock *fence; /* Refuses the write if this lock is lost, or a later holder has written the key. */
+    struct synaxis_lock *fence; /* Refuses the write if this lock is lost, or has passed to a later holder. */
     uint64_t reserved[8];
 };
 

@@ -192,11 +192,73 @@ static void test_version_11_refuses_numbers(void **state)
     four_stop(f);
 }
 
+/* Sends a write of the client c, and returns whether it was done. A refusal's overriding mark is stored in `mark`. */
+static bool write_in_epoch(struct four *f, const char *write, int epoch, char mark[32], const char *writer)
+{
+    char command[TEXT_BYTES];
+    int done;
+    snprintf(command, sizeof command, "%s SINCE c:%d:%s/1/%s", write, epoch, mark, writer);
+    const char *reply = four_ask(f, epoch % FOUR, 0, command);
+    int fields = sscanf(reply, "*%*d :%d $%*d %*s :%*u $%*d %31s", &done, mark);
+    if (fields < 1 || fields != 2 - done) {
+        fail_msg("%s: %s", command, reply);
+    }
+    return done;
+}
+
+static void check_epochs(struct four *f)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_set_disk(f, n, FOUR_DISK_WORKS);
+    }
+    four_run(f, SETTLE_MS);
+    char delayed[32] = "0", mark[32] = "0";
+    four_ask(f, 0, 0, "SET k rival");
+    assert_false(write_in_epoch(f, "SET k late", 0, delayed, "w1"));
+    assert_false(write_in_epoch(f, "SET k later", 1, mark, "w2"));
+    four_ask(f, 0, 0, "SET k rival");
+    assert_true(write_in_epoch(f, "SET k later", 1, mark, "w2"));
+
+    /* The delayed attempt is refused for its epoch, and for its mark once other writers have displaced the client. */
+    for (int i = 0; i <= 2 * REMEMBERED; i++) {
+        assert_false(write_in_epoch(f, "SET k late", 0, strcpy(mark, delayed), "w1"));
+        char command[TEXT_BYTES];
+        snprintf(command, sizeof command, "SET new%d 1 SINCE 0/1/y%d", i, i);
+        assert_non_null(strstr(four_ask(f, 0, 0, command), ":1\r\n"));
+    }
+    four_run(f, 2 * WINDOW_MS);
+    assert_false(write_in_epoch(f, "SET k late", 0, strcpy(mark, delayed), "w1"));
+    assert_string_equal(four_ask(f, 0, 0, "GET k"), "$5\r\nlater\r\n");
+
+    /* Deleting an absent key counts as a change, but only for a client that has abandoned a write. */
+    assert_true(write_in_epoch(f, "DELEX a", 0, strcpy(mark, "0"), "w3"));
+    assert_true(write_in_epoch(f, "SET a 1", 0, mark, "w4"));
+    assert_true(write_in_epoch(f, "DELEX b", 1, mark, "w5"));
+    four_run(f, 2 * WINDOW_MS);
+    assert_false(write_in_epoch(f, "SET b late", 0, mark, "w6"));
+
+    const char *const malformed[] = {"c:0:0", ":0:0/1/w", "c::0/1/w", "c:0:/1/w", "c:0:t/1/w", "t1@0/1/w", "c:0/1/w"};
+    for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++) {
+        char command[TEXT_BYTES];
+        snprintf(command, sizeof command, "SET k v SINCE %s", malformed[i]);
+        assert_non_null(strstr(four_ask(f, 0, 0, command), "-ERR the mark of SINCE"));
+    }
+    four_stop(f);
+}
+
+static void test_epochs(void **state)
+{
+    (void)state;
+    check_epochs(four_start_raft_with(configure));
+    check_epochs(four_start_with(configure));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_raft),
         cmocka_unit_test(test_pbft),
+        cmocka_unit_test(test_epochs),
         cmocka_unit_test(test_version_11_refuses_numbers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 
 from ._channel import Channel, Kind, Lane, request
 from ._cluster import Cluster
-from ._errors import DeniedError, RefusedError, UnknownOutcomeError
+from ._errors import DeniedError, Error, RefusedError, UnavailableError, UnknownOutcomeError
 from ._fill import FillCall, Fills
 from ._lock import BaseLock, fence_option
 from ._process import Process, this_process
@@ -14,7 +14,7 @@ from ._protocol import Command, Value, encode, random_id
 from ._time import Duration, milliseconds, now, seconds
 
 CONFLICTS_MAX = 2  # After these, the key has other writers, which could starve a conditional write.
-UNSUPPORTED_TIME = 60  # how long SINCE, or a write's number, is not tried again after the cluster has refused it
+UNSUPPORTED_TIME = 60  # how long SINCE, or a part of it, is not tried again after the cluster has refused it
 
 
 def _ttl_option(ttl: Duration | None) -> Command:
@@ -27,6 +27,15 @@ def _new_writer() -> Iterator[bytes]:
     return (b'/%d/%b' % (number, name) for number in itertools.count(1))
 
 
+class _Sender:
+    """The identity under which one process of a client writes keys."""
+
+    def __init__(self) -> None:
+        self.name = random_id().encode()
+        self.epoch = 0  # This counts the writes that were given up while an attempt could still arrive.
+        self.idle_writers: list[Iterator[bytes]] = []
+
+
 class Cache:
     """The keys of a cluster, which Client.cache provides."""
 
@@ -35,8 +44,8 @@ class Cache:
         self._fills: dict[Process, Fills] = {}  # The child of a fork must not wait for the loads of its parent.
         self._marks: dict[int | None, bytes] = {}  # This has the log position that each Raft group last reported.
         self._watch_until: dict[Value, float] = {}  # by command
-        self._unnumbered_until = -math.inf
-        self._idle_writers: dict[Process, list[Iterator[bytes]]] = {}  # The child of a fork needs its own.
+        self._unnamed_until = self._unnumbered_until = -math.inf
+        self._senders: dict[Process, _Sender] = {}  # The child of a fork needs its own.
 
     async def get(self, key: str) -> bytes | None:
         """Returns the value of `key`, or None if it does not exist."""
@@ -46,9 +55,9 @@ class Cache:
     async def set(self, key: str, value: Value, *, ttl: Duration | None = None, fence: BaseLock | None = None) -> None:
         """Stores `value` for `ttl`, by default without limit.
 
-        With `fence`, it raises LockLostError if that lock is lost, or if a later holder has written the key.
+        With `fence`, it raises LockLostError if that lock is lost, or has passed to a later holder.
         The write takes effect at most once, and is resent after a lost reply. It raises UnknownOutcomeError if the
-        cluster cannot tell in time whether it was done.
+        cluster cannot tell in time whether it was done. Even then, it cannot overwrite a later write of this client.
         """
         await self._write(b'SET', b'SET', [encode(key), encode(value), *_ttl_option(ttl), *fence_option(fence)])
 
@@ -73,18 +82,26 @@ class Cache:
         cluster = self._cluster
         cluster.check_open()
         deadline = now() + cluster.timeout
-        writers = self._idle_writers.get(process := this_process()) or self._idle_writers.setdefault(process, [])
+        sender = self._senders.get(process := this_process()) or self._senders.setdefault(process, _Sender())
         try:
-            writer = writers.pop()
+            writer = sender.idle_writers.pop()
         except IndexError:
             writer = _new_writer()
         with contextlib.closing(Channel(cluster, Lane.ORDINARY)) as channel:
-            if kind := await self._write_since(channel, [conditional, *arguments], next(writer), deadline):
+            try:
+                kind = await self._write_since(channel, [conditional, *arguments], sender, next(writer), deadline)
+            except BaseException as error:  # A call that is cancelled or interrupted leaves its attempt behind too.
+                if isinstance(error, UnknownOutcomeError) or not isinstance(error, Error):
+                    with process.mutex:
+                        sender.epoch += 1
+                raise
+            if kind:
                 await channel.request(kind, [plain, *arguments], timeout=deadline - now())
-        writers.append(writer)
+        sender.idle_writers.append(writer)
         await cluster.runtime.wait_to_resume()
 
-    async def _write_since(self, channel: Channel, command: Command, suffix: bytes, deadline: float) -> Kind | None:
+    async def _write_since(self, channel: Channel, command: Command, sender: _Sender, suffix: bytes,
+                           deadline: float) -> Kind | None:
         """Tries a write with the option SINCE. Returns None if it is done, or else how to send it without."""
         began, conflicts = now(), 0
         if began < self._watch_until.get(command[0], -math.inf):
@@ -93,11 +110,16 @@ class Cache:
             suffix = b''
         group = self._cluster.group('keys', command[1])
         mark = self._marks.get(group, self._marks.get(None, b'0'))
-        while conflicts < CONFLICTS_MAX:
+        is_named = bool(suffix) and began >= self._unnamed_until
+        while conflicts <= CONFLICTS_MAX or now() < deadline:
+            prefix = b'%b:%d:' % (sender.name, sender.epoch) if is_named else b''
             try:
-                reply = await channel.request(Kind.MARKED, [*command, b'SINCE', mark + suffix],
+                reply = await channel.request(Kind.MARKED, [*command, b'SINCE', prefix + mark + suffix],
                                               timeout=deadline - now())
             except (DeniedError, RefusedError, UnknownOutcomeError) as error:
+                if is_named and 'ERR the mark of SINCE' in str(error):
+                    is_named, self._unnamed_until = False, now() + UNSUPPORTED_TIME
+                    continue
                 if suffix and 'ERR the mark of SINCE' in str(error):
                     suffix, self._unnumbered_until = b'', now() + UNSUPPORTED_TIME
                     continue
@@ -115,4 +137,8 @@ class Cache:
                     'the request may or may not have been executed: its reply was lost, and the key has changed')
             conflicts += not channel.in_doubt
             channel.in_doubt = False
-        return Kind.ONCE
+            if conflicts >= CONFLICTS_MAX:
+                if not is_named:
+                    return Kind.ONCE
+                mark = reply[3]  # This mark overrides the writes of other clients.
+        raise UnavailableError('the write was refused until its time ran out')

@@ -1,4 +1,6 @@
 """set() and delete() of all four client APIs succeed, exactly once, when their requests and replies are lost."""
+import contextlib
+import itertools
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -176,6 +178,57 @@ def test_deletions_of_other_keys_do_not_fail_a_write() -> None:
             play(scenario, node, apis=[api])
 
 
+def abandon(stage: Stage, function: str, conflicts: int, **options: Any) -> Held | None:
+    """Lets a write meet this many conflicts, delays its next attempt, and refuses the others until the library gives
+    up. Returns the delayed attempt, or None if the library gave up before it, as it may on a stalled machine."""
+    name, command = {'set': ('SET', 'SET'), 'delete': ('DELEX', 'DEL')}[function]
+    sent, held = itertools.count(), []
+
+    def before_request(sending: str) -> None:
+        if sending == name and next(sent) < conflicts:
+            stage.raw.cmd('SET', stage.name, 'rival')
+        elif sending == name and not held:
+            held.append(stage.relay.hold_request(command))
+        elif sending == name and len(held) == 1:
+            held.append(outage.enter_context(stage.relay.refusing(name, 'LOADING the node is not ready')))
+
+    with contextlib.ExitStack() as outage:
+        stage.relay.before_request = before_request
+        stage.begin(function, key=stage.name, **options).status('UNKNOWN UNAVAILABLE')
+        stage.relay.before_request = lambda _: None
+    return held[0] if held else None
+
+
+def test_an_abandoned_write_cannot_undo_a_later_one() -> None:
+    needs_one_program('epochs need cluster version 13', since=13)
+    cases = [('set', 2, 'set'), ('set', 2, 'delete'), ('delete', 2, 'set'), ('set', 0, 'delete')]
+
+    @on_version_12
+    def scenario(stage: Stage) -> None:
+        for first, conflicts, second in cases:
+            for timeout in stage.attempts('a delayed write'):
+                stage.connect(addresses(stage.relay), timeout=timeout)
+                if late := abandon(stage, first, conflicts, **{'value': 'late'} if first == 'set' else {}):
+                    break
+            call_until_done(stage, second, **{'value': 'later'} if second == 'set' else {})
+            late.deliver()
+            assert stage.raw.cmd('GET', stage.name) == ('later' if second == 'set' else None), (first, conflicts, second)
+
+
+def call_until_done(stage: Stage, function: str, **options: Any) -> None:
+    wait_for('the later write', lambda: stage.begin(function, key=stage.name, **options).status('OK UNKNOWN UNAVAILABLE') == 'OK')
+
+
+def test_a_write_of_a_busy_key_survives_lost_replies() -> None:
+    needs_one_program('epochs need cluster version 13', since=13)
+
+    @on_version_12
+    def scenario(stage: Stage) -> None:
+        stage.relay.before_request = lambda name: name == 'SET' and stage.raw.cmd('APPEND', stage.name, '+')
+        lose_replies(stage, 'set', value='mine')
+        assert stage.raw.cmd('GET', stage.name) == 'mine+'  # The resend has not been executed.
+
+
 def test_writes_are_resent_at_cluster_version_11() -> None:
     needs_raft('the test starts a single node')
 
@@ -186,7 +239,7 @@ def test_writes_are_resent_at_cluster_version_11() -> None:
         request.deliver()
         lose_replies(stage, 'set', meanwhile=lambda: stage.raw.cmd('DEL', stage.name), status='UNKNOWN', value='again')
         assert not stage.raw.cmd('EXISTS', stage.name)
-        assert ['/' in arguments[-1] for arguments in stage.relay.sent('SET')] == [True] * 2 + [False] * 4
+        assert ['/' in arguments[-1] for arguments in stage.relay.sent('SET')] == [True] * 3 + [False] * 4
 
     with Cluster(1, env=CALM, start=False) as cluster:
         node = cluster.nodes[0].start(released('5c298e9'))

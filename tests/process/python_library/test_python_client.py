@@ -10,7 +10,7 @@ from pathlib import Path
 from queue import SimpleQueue
 from unittest import mock
 
-from harness import Cluster, blocked, free_port, needs_one_program, wait_for, wait_raised
+from harness import Cluster, blocked, cluster_version, free_port, needs_one_program, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import encode
 from support.pki import Pki
@@ -133,7 +133,8 @@ def test_other_writers_cannot_starve_a_write():
         first.deliver()
         write.result(PATIENCE)
         assert admin.cache.get('key') == b'mine'
-        assert [b'SINCE' in command for command in relay.commands if command[0] == b'SET'] == [True, True, False]
+        if cluster_version(node) >= 13:  # The last attempt has an overriding mark.
+            assert [b':t' in command[-1] for command in relay.commands if command[0] == b'SET'] == [False, False, True]
 
 
 def test_a_write_that_cannot_be_guarded_is_sent_once():

@@ -160,7 +160,7 @@ class Driver:
         return self.begin(function, **options).result()
 
     def connect(self, nodes, **options):
-        self.call('connect', nodes=nodes, timeout=int(min(30_000 * SLOW, 100_000)), **options)
+        self.call('connect', nodes=nodes, **{'timeout': int(min(30_000 * SLOW, 100_000)), **options})
 
     def kill(self):
         self._process.kill()

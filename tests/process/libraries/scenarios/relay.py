@@ -9,7 +9,7 @@ from libraries.scenarios.drivers import PATIENCE
 from resp import encode, text
 from support.pausing_relay import start
 
-ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1', b'*2\r\n:0\r\n$', b'*3\r\n:0\r\n$')  # The last two are refusals by SINCE.
+ERROR_OR_EMPTY = (b'-', b'_', b'*0', b'*-1', *(b'*%d\r\n:0\r\n$' % n for n in (2, 3, 4)))  # The last are refusals by SINCE.
 
 
 def read_line(stream):

@@ -11,12 +11,15 @@ bool since_is_at(const struct command_context *c, uint32_t i);
 /* The argument of SINCE. */
 struct since {
     uint64_t index, group;
+    bool overrides;    /* The mark is an overriding one, whose `index` is the log time at which it was issued. */
+    slice_t client;    /* the client's name with the colon after it, or empty if the argument names no client */
+    uint64_t epoch;    /* the number of writes that this client has abandoned */
     uint64_t number;   /* the write's number among those of its writer, or 0 if the argument names no writer */
     uint8_t digest[8]; /* of the write's other arguments */
     slice_t writer;    /* its name, with the slash before it */
 };
 
-/* Parses argv[mark_arg] into *s. Returns true if the key argv[1] has not changed after the mark, and the write is not a
+/* Parses argv[mark_arg] into *s. Returns true if the mark admits a write of the key argv[1], and the write is not a
  * repeat. Otherwise it completes the command's reply. */
 bool since_holds(struct command_context *c, uint32_t mark_arg, struct since *s);
 
