@@ -131,7 +131,7 @@
       "(allkeys-lru), to some (1:allkeys-lru,2:volatile-ttl), or to all with exceptions (allkeys-lru,0:noeviction). "  \
       "Give every node the same value, because the cluster uses that of one leader.")                                  \
     X(WORK_CEILING, MS, "5000", 10, LIMIT_WORK_CEILING_MS, "",                                                         \
-      "A script, command or transaction is stopped once it has done more work than Redis does in this time. Its "      \
+      "A script or other command is stopped once it has done more work than Redis does in this time. Its "             \
       "earlier writes remain. Work is counted instead of timed, so the node may pause for a few times as long. "       \
       "Give every node the same value, because a Raft group uses that of its leader.")                                 \
     X(SCRIPT_MEMORY, BYTES, "2gb", 16777216, LIMIT_SCRIPT_MEMORY_MIB * 1048576LL, "",                                  \

@@ -79,6 +79,7 @@ service_files += files(
   'engine/execute.c',
   'engine/execute_batch.c',
   'engine/execute_release.c',
+  'engine/fenced_write.c',
   'engine/key_access.c',
   'engine/key_types.c',
   'engine/memory_admission.c',

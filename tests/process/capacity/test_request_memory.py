@@ -19,6 +19,7 @@ ANSWERED = 'answered'
 WRITE = ('INCR', 'writes')
 ALL_ENTRIES = ('XRANGE', 's', '-', '+')
 VALUE = 'x' * MIB
+TOO_MANY_REPLIES = 'the reply would be too large|ceiling for replies'  # The second is that of cluster version 12.
 
 
 @dataclasses.dataclass
@@ -52,7 +53,8 @@ def outcome_of(client: Client, case: Case) -> str:
         replies = [client.read() for _ in case.commands]
     except (ConnectionError, EOFError):
         return CLOSED
-    return replies[-1].text if isinstance(replies[-1], RespError) else ANSWERED
+    last = replies[-1][-1] if case.commands[-1] == ('EXEC',) and isinstance(replies[-1], list) else replies[-1]
+    return last.text if isinstance(last, RespError) else ANSWERED
 
 
 def store(node: Node, data: Iterable[Command]) -> None:
@@ -106,7 +108,7 @@ GETS = [('GET', 'value')] * 600
 AMPLIFIERS = {
     'replies below the limit': transaction(ANSWERED, WRITE, *GETS[:20]),
     'replies before a write': transaction('more than 32 MiB: nothing was done', *GETS, WRITE),
-    'replies after a write': transaction('ceiling for replies', ('SADD', 'written', 1), *GETS),
+    'replies after a write': transaction(TOO_MANY_REPLIES, ('SADD', 'written', 1), *GETS),
     'a call before a write': script('LIMIT', "return redis.call('SRANDMEMBER', 'set', -600)"),
     'a call after a write': script('SCRIPT_MEMORY', "redis.call('INCR', 'writes') return redis.call('SRANDMEMBER', 'set', -600)"),
     'random fields': alone('LIMIT', 'HRANDFIELD', 'hash', -600, 'WITHVALUES'),
@@ -158,7 +160,7 @@ def test_a_long_stream() -> None:
     check([*backlog(300), ('XGROUP', 'CREATE', 's', 'g', 0)], {
         'a range': alone('LIMIT', *ALL_ENTRIES),
         'a range before a write': transaction('nothing was done', ALL_ENTRIES, ('XTRIM', 's', 'MAXLEN', 0)),
-        'a range after a write': transaction('ceiling for replies', ('SADD', 'written', 1), ALL_ENTRIES),
+        'a range after a write': transaction(TOO_MANY_REPLIES, ('SADD', 'written', 1), ALL_ENTRIES),
         'a range in a script': script('LIMIT', "return #redis.call('XRANGE', 's', '-', '+')"),
         'new entries in a transaction': transaction('LIMIT', ('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>')),
         'a read': alone(ANSWERED, 'XREAD', 'STREAMS', 's', 0),

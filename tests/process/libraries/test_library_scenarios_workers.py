@@ -1,5 +1,5 @@
 """Workers of all four client APIs, with handlers that are slow or hang, and processes that stop, pause or die."""
-from harness import needs_raft, retry, wait_for
+from harness import cluster_version, needs_raft, retry, wait_for
 from libraries.scenarios.drivers import LONG, PATIENCE
 from libraries.scenarios.stage import GROUP, SHORT, happens, on_every_api, play, steady_node
 from queue_help import spread
@@ -254,16 +254,22 @@ def test_a_job_that_fails_without_a_crash_does_not_pause_its_worker():
         worker.stop()
 
 
-def test_a_commit_that_stops_halfway_is_not_repeated() -> None:
+def test_a_commit_with_a_runaway_script_is_not_repeated() -> None:
     def scenario(stage):
-        stage.create('job')
+        [message] = stage.create('job')
         worker, key = stage.work(), f'{stage.name}:done'
         handler = worker.handler('job', 1)
         retry(stage.raw.cmd, 'EVAL', 'return 1', 0)  # A script waits until the ceiling is replicated.
-        handler.commit(key, script=f'while true do end -- {stage.api}').result('LIMIT')
-        handler.end('retry', delay=1, reason='again')
-        [letter] = wait_for('the dead letter', lambda: stage.raw.cmd('QUEUE.DLQ', stage.name, *GROUP))
-        assert 'earlier writes remain' in letter['reason'], letter
+        commit = handler.commit(key, script=f'while true do end -- {stage.api}')
+        if cluster_version(stage.node) >= 13:
+            commit.result()
+            assert stage.raw.cmd('QUEUE.STATE', stage.name, *GROUP, 'ID', message)[0]['state'] == 'finished'
+            handler.end()
+        else:  # The transaction stops before its acknowledgement.
+            commit.result('LIMIT')
+            handler.end('retry', delay=1, reason='again')
+            [letter] = wait_for('the dead letter', lambda: stage.raw.cmd('QUEUE.DLQ', stage.name, *GROUP))
+            assert 'earlier writes remain' in letter['reason'], letter
         worker.stop()
         assert stage.raw.cmd('HGETALL', key) == {'job': '1'}
 

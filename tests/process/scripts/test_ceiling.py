@@ -124,14 +124,18 @@ def test_ordinary_scripts_wait_for_a_long_one():
 
 @traits(tier='full')
 def test_a_transaction_says_whether_its_writes_remain():
+    needs_one_program('earlier releases skip the remaining commands', since=13)
     with cluster_with(1, WORK_CEILING='10') as cluster, connect(cluster) as client:
         client.cmd('SET', 'bits', 'x' * 1000000)
         for writes in (False, True):
             client.cmd('MULTI')
             for command in [('RPUSH', 'list', 'a')] * writes + [('BITCOUNT', 'bits')] * 1000:
                 client.cmd(*command)
-            assert ('writes remain' if writes else 'nothing was done') in expect_error('LIMIT', client.cmd, 'EXEC')
-        assert client.cmd('LLEN', 'list') == 1 and cluster.nodes[0].metric(REACHED) == 2
+            if writes:
+                assert 'writes remain' in client.cmd('EXEC')[-1].text
+            else:
+                assert 'nothing was done' in expect_error('LIMIT', client.cmd, 'EXEC')
+        assert client.cmd('LLEN', 'list') == 1 and cluster.nodes[0].metric(REACHED) >= 2
 
 
 @traits(tier='full')

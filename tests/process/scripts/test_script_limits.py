@@ -65,6 +65,6 @@ def test_endless_scripts_run_once_each_and_locks_go_on():
         acquire(cluster.nodes[1].client(timeout=60), 'report')
         for i, client in enumerate(clients):
             reply = client.read() if i % 2 else [client.read() for _ in range(3)][2]
-            reply = reply[0] if isinstance(reply, list) else reply  # Before cluster version 9, EXEC continues.
+            reply = reply[0] if isinstance(reply, list) else reply  # At cluster versions 9 to 12, EXEC fails instead.
             assert isinstance(reply, RespError) and ('wrote stays' in reply.text or 'writes remain' in reply.text), reply
             assert client.cmd('GET', f'k{i}') == '1'

@@ -145,8 +145,8 @@ def test_replies_may_exceed_a_frame():
             assert len(together(client, *[('GET', '{a}large')] * 3, *short)) == 1203
 
 
-def test_a_transaction_stops_at_the_ceiling():
-    needs_one_program('test_released_limits.py checks its limits')
+def test_the_ceiling_fails_only_the_command_that_is_too_long():
+    needs_one_program('earlier releases skip the remaining commands', since=13)
     with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
@@ -155,9 +155,48 @@ def test_a_transaction_stops_at_the_ceiling():
         got = together(client, *reads, ('DEL', '{a}1'))
         assert isinstance(got, RespError) and got.word == 'LIMIT' and 'nothing was done' in got.text, got
         got = together(client, ('INCR', '{a}n'), *reads, ('DEL', '{a}1'))
-        assert isinstance(got, RespError) and got.word == 'LIMIT' and 'earlier writes remain' in got.text, got
-        assert client.cmd('EXISTS', '{a}n', '{a}1') == 2
-        assert len(together(client, *reads[:10])) == 10
+        failed = [reply for reply in got if isinstance(reply, RespError)]
+        assert got[0] == got[-1] == 1 and failed and all(reply.word == 'LIMIT' for reply in failed), got[-3:]
+        assert client.cmd('EXISTS', '{a}n', '{a}1') == 1
+
+        # Runaway scripts leave every later command its share.
+        client.cmd('MSET', '{a}ann', 100, '{a}bob', 0)
+        loop, credit = 'while true do end', "return redis.call('INCRBY', KEYS[1], 25)"
+        got = together(client, ('DECRBY', '{a}ann', 50), ('EVAL', loop, 1, '{a}'), ('INCRBY', '{a}bob', 25),
+                       ('EVAL', loop + ' ', 1, '{a}'), ('EVAL', credit, 1, '{a}bob'), ('QUEUE.PUBLISH', '{a}events', 'paid'))
+        assert [isinstance(reply, RespError) for reply in got] == [False, True, False, True, False, False], got
+        assert client.cmd('MGET', '{a}ann', '{a}bob') == ['50', '50']
+
+
+def test_runaway_scripts_of_one_transaction_share_one_further_ceiling():
+    needs_one_program('earlier releases skip the remaining commands', since=13)
+    count = "while true do redis.call('INCR', KEYS[1]) for i = 1, 100 do end end"
+    with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
+        expect_error('ERR', client.cmd, 'EVAL', count + ' ', 1, '{a}alone')
+        got = together(client, *[('EVAL', count, 1, '{a}together')] * 20, ('SET', '{a}last', 1))
+        assert got[-1] == 'OK' and all(isinstance(reply, RespError) for reply in got[:-1]), got
+        alone, in_all = map(int, client.cmd('MGET', '{a}alone', '{a}together'))
+        assert alone < in_all <= 2 * alone, (alone, in_all)
+
+
+def test_a_transaction_with_too_many_replies_runs_to_its_end_and_pops_nothing_unseen():
+    needs_one_program('earlier releases skip the remaining commands', since=13)
+    with Cluster(1, env={'SCRIPT_MEMORY': '16mb'}) as cluster, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
+        value = 'x' * 1000000
+        for command in (('SET', '{a}s', value), ('RPUSH', '{a}l', value), ('SADD', '{a}e', value), ('ZADD', '{a}z', 1, value),
+                        ('HSET', '{a}h', 'f', value)):
+            client.cmd(*command)
+        takes = [('GETDEL', '{a}s'), ('GETSET', '{a}s', ''), ('LPOP', '{a}l'), ('SPOP', '{a}e'), ('ZPOPMIN', '{a}z'),
+                 ('LMPOP', 1, '{a}l', 'LEFT'), ('BLPOP', '{a}l', 1)]
+        got = together(client, ('INCR', '{a}n'), *[('GET', '{a}s')] * 40, *takes, ('INCR', '{a}n'))
+        assert got[1] == value and got[-1] == 2
+        refused = [isinstance(reply, RespError) and reply.word == 'LIMIT' for reply in got[-1 - len(takes):-1]]
+        assert all(refused), [str(reply)[:80] for reply in got[-1 - len(takes):]]
+        assert client.cmd('EXISTS', '{a}l', '{a}e', '{a}z') == 3 and client.cmd('GET', '{a}s') == value
 
 
 def test_a_long_bitmap_needs_its_room_once():
@@ -183,6 +222,7 @@ def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
         for commands in ([('INCRBYFLOAT', '{a}long', '1')] * 9000, [('SET', '{a}new', '1e4900')] + [('INCRBYFLOAT', '{a}new', '1')] * 9000,
                          [('INCRBYFLOAT', '{a}none', '1e4000')] * 9000):
             refused = together(client, *commands)
+            refused = refused[-1] if isinstance(refused, list) else refused  # At cluster version 12, EXEC itself fails.
             assert isinstance(refused, RespError) and refused.word == 'LIMIT', refused
             assert len(together(client, *commands[:9])) == 9
         assert together(client, *[('INCRBYFLOAT', '{a}small', '0.5')] * 9000)[-1] == '4500'

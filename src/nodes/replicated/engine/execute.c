@@ -10,6 +10,7 @@
 #include "nodes/replicated/engine/ceiling.h"
 #include "nodes/replicated/commands/blocking/handover.h"
 #include "nodes/replicated/engine/disk_admission.h"
+#include "nodes/replicated/engine/fenced_write.h"
 #include "nodes/replicated/engine/reply_limits.h"
 #include "nodes/replicated/engine/memory_admission.h"
 #include "nodes/replicated/engine/request_memory.h"
@@ -302,8 +303,22 @@ static enum unit_status refuse_exhausted(const struct execution *x, enum exhaust
     return UNIT_REFUSED;
 }
 
-/* Ends a transaction that has written and then reached the ceiling. Its later commands must not run, because they may
- * delete what the failed one was meant to read. */
+/* Lets the next command of a transaction that cannot be undone start afresh, whatever the earlier ones have used. It
+ * gets at least an equal share of the ceiling, and the work to store its arguments. A command that has begun to change
+ * a collection may overspend, so the sum of these grants is limited too. */
+static void guarantee_work(struct execution *x, const struct step *s, uint32_t steps)
+{
+    struct unit_state *u = &x->current;
+    int64_t ceiling = ceiling_of(x->env.engine).work, share = ceiling / steps + (int64_t)s->bytes.len / 4;
+    if (u->work_left < share && u->granted_work < 2 * (uint64_t)ceiling + u->unit->steps.len / 4) {
+        u->granted_work += (uint64_t)(share - u->work_left);
+        u->work_left = share;
+    }
+    u->exhausted = EXHAUSTED_NOTHING;
+    u->lacks_memory = false;
+}
+
+/* Below cluster version 13, this ends a transaction that has written and then reached the ceiling. */
 static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, struct buf *out)
 {
     report_ceiling(x, x->current.exhausted == EXHAUSTED_REPLY ? "the ceiling for replies" : ceiling_setting_name(x),
@@ -315,7 +330,7 @@ static enum unit_status stop_at_ceiling(struct execution *x, uint32_t command, s
     return UNIT_REFUSED;
 }
 
-/* Returns true if the command has the option "FENCE resource token", and its key has seen a newer token. */
+/* Returns true if the command has the option "FENCE resource token", and its key or lock has a newer token. */
 static bool is_fenced(const struct execution *x, const struct command *cmd, const struct step *s)
 {
     struct step_arguments args;
@@ -323,9 +338,10 @@ static bool is_fenced(const struct execution *x, const struct command *cmd, cons
     bool fenced = false;
     step_arguments_init(&args, s);
     while (!fenced && command_next_names(cmd, args.argv, s->argc, &range)) {
-        uint64_t token;
+        uint64_t token, newest;
         if (range.no_db_prefix && range.at + 1 < s->argc && digits_u64(args.argv[range.at + 1], &token)) {
-            fenced = cache_sm_is_fenced(x->env.keys, args.argv[1], args.argv[range.at], token);
+            fenced = cache_sm_is_fenced(x->env.keys, args.argv[1], args.argv[range.at], token) ||
+                     lock_has_passed_on(x, s->db, args.argv[range.at], token, &newest);
         }
     }
     step_arguments_fini(&args);
@@ -446,6 +462,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
     struct checked_steps steps;
     size_t start = out->len;
     enum unit_status status = check_transaction(x, b, &steps, out);
+    bool runs_every_command = x->env.version >= FEATURE_COMMAND_WORK_LIMIT;
     u->reversible = true;
     for (uint32_t i = 0, commands = 0; status == UNIT_DONE && i < steps.count; i++) {
         const struct checked_step *next = i < KEPT_STEPS ? &steps.kept[i] : decode_step(x, &steps.others, &steps, i);
@@ -453,6 +470,9 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         size_t at = out->len, body = at + sizeof(uint32_t);
         enum command_stop stop = STOP_NONE;
         u->replied_bytes = body - start;
+        if (runs_every_command && u->changed && !u->reversible) {
+            guarantee_work(x, s, steps.count);
+        }
         if (s->kind == STEP_SERVICE_OP) {
             run_service_op(x, s, true, out);
         } else if (s->kind == STEP_COMMAND) {
@@ -470,7 +490,7 @@ static enum unit_status run_transaction(struct execution *x, const struct batch 
         if (u->exhausted != EXHAUSTED_NOTHING && (u->reversible || !u->changed)) {
             out->len = start;
             status = refuse_exhausted(x, u->exhausted, out);
-        } else if (u->exhausted >= EXHAUSTED_WORK && x->env.limits->runs_to_end) {
+        } else if (u->exhausted >= EXHAUSTED_WORK && x->env.limits->runs_to_end && !runs_every_command) {
             out->len = start;
             undo_log_end(x, false);
             return stop_at_ceiling(x, commands, out);

@@ -154,7 +154,7 @@ static void charge_unit(struct execution *x, struct batch_budget *budget, enum u
     x->is_unfinished |= budget->client_waits || result_bytes >= LARGE_RESULT_BYTES;
     uint64_t taken = u->work_left < budget->unit_work ? (uint64_t)(budget->unit_work - u->work_left) : 0;
     budget->work += taken > u->refunded_work ? taken - u->refunded_work : 0;
-    budget->work += u->script_command_work;
+    budget->work += u->script_command_work + u->granted_work;
     budget->range_bytes += !in_entry(x) ? u->range_bytes : 0;
 }
 

@@ -42,6 +42,7 @@ struct unit_state {
     const struct unit *unit; /* NULL on a cached copy */
     int64_t work_left;
     uint64_t refunded_work;       /* what was left when it stopped to get an entry; its batch does not pay for this */
+    uint64_t granted_work;        /* what its transaction's commands were given beyond the ceiling */
     uint64_t script_command_work; /* what its scripts' commands have used of SCRIPT_COMMAND_WORK */
     enum exhausted exhausted;
     size_t reply_limit; /* the size beyond which the reply of the running command is of no use */

@@ -54,8 +54,8 @@ void transaction_limit_replies(struct execution *x, enum command_stop stop, stru
     }
     x->current.exhausted = EXHAUSTED_REPLY;
     out->len = body;
-    /* Only cluster version 8 continues the transaction, and so shows this reply. */
-    resp_error(out, "LIMIT", "%s the replies exceed 3 MiB", stop == STOP_NONE ? "executed, but" : "not executed:");
+    resp_error(out, "LIMIT", "%s the replies exceed %zu MiB", stop == STOP_NONE ? "executed, but" : "not executed:",
+               x->env.limits->runs_to_end ? unit_reply_limit(x) >> 20 : UNIT_REPLY_BYTES >> 20);
 }
 
 /* The frame also holds the results of earlier units, and the keys that a tracked unit has read. */

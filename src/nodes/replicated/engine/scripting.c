@@ -393,8 +393,10 @@ static struct script_outcome run_stored(struct command_context *c, struct stored
                                         struct script_request request, const struct script_host *host)
 {
     struct execution *x = c->run;
-    /* The transaction's other commands keep the work that they need to store their own arguments. */
-    int64_t reserve = (int64_t)x->current.unit->steps.len / 4, budget = x->current.work_left - reserve;
+    /* The transaction's other commands keep the work that they need to store their own arguments, unless they
+     * are granted it one by one. */
+    int64_t reserve = x->current.granted_work == 0 ? (int64_t)x->current.unit->steps.len / 4 : 0,
+            budget = x->current.work_left - reserve;
     if (!in_entry(x) && !x->is_dry_run && budget > TENTATIVE_WORK) {
         budget = TENTATIVE_WORK;
     }
@@ -441,7 +443,7 @@ static void on_abort(struct command_context *c, const struct script_call *call, 
     if (why == SCRIPT_INTERRUPTED) {
         runaways_put_error(call->sha, c->reply);
     } else if (why != SCRIPT_PANICKED && x->env.limits->runs_to_end) {
-        x->current.exhausted = EXHAUSTED_WORK; /* This ends the script's transaction too. */
+        x->current.exhausted = EXHAUSTED_WORK; /* This refuses a transaction that has changed nothing. */
         runaways_add(state, call, x->env.now_ms);
         if (x->env.version >= FEATURE_BOUNDED_PAUSES) {
             runaways_allow_for_pause(state, x->env.now_ms);

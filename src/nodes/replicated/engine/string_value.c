@@ -127,11 +127,18 @@ bool string_reply_range(struct command_context *c, const struct key *key, uint64
     return true;
 }
 
+enum { BULK_FRAMING_BYTES = sizeof "$4294967295\r\n\r\n" };
+
 bool string_reply(struct command_context *c, const struct key *key)
 {
     if (key->type != KEY_STRING) {
         resp_null(c->reply);
         return true;
+    }
+    /* A transaction goes on after its replies have reached their limit, so GETDEL must not delete a value unseen. */
+    if (c->nested && !c->in_script && c->run->env.version >= FEATURE_COMMAND_WORK_LIMIT &&
+        !command_reply_fits(c, string_length(key) + BULK_FRAMING_BYTES)) {
+        return false;
     }
     return command_charge(c, key->value.len / COPY_BYTES_PER_WORK) && string_reply_range(c, key, 0, string_length(key));
 }

@@ -5,6 +5,7 @@
 #include "nodes/replicated/commands/keys/key_arguments.h"
 #include "nodes/replicated/commands/strings/since_option.h"
 #include "nodes/replicated/engine/execution.h"
+#include "nodes/replicated/engine/fenced_write.h"
 #include "nodes/replicated/engine/string_value.h"
 
 #include "utils/number.h"
@@ -127,11 +128,15 @@ static bool apply_fence(struct command_context *c, const struct set_options *o, 
     slice_t resource = c->argv[o->fence_arg + 1];
     key_load_guard(c, key, resource);
     bool same = slice_eq(resource, key->guard);
-    if (same && o->fence_token < key->token) {
+    /* A transaction has checked the lock before its first command, which may have released it. */
+    bool is_checked = c->nested && !c->in_script;
+    uint64_t newest = key->token;
+    if ((same && o->fence_token < key->token) ||
+        (!is_checked && lock_has_passed_on(c->run, c->db, resource, o->fence_token, &newest))) {
         return command_error(c, "FENCED", "token %llu of '%.*s' is old, %llu was seen: the lock was lost, stop",
                              (unsigned long long)o->fence_token,
                              resource.len < LIMIT_ERROR_ECHO_BYTES ? (int)resource.len : LIMIT_ERROR_ECHO_BYTES,
-                             (const char *)resource.ptr, (unsigned long long)key->token);
+                             (const char *)resource.ptr, (unsigned long long)newest);
     }
     *raised = !same || o->fence_token > key->token;
     key->guard = resource;
