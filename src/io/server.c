@@ -126,7 +126,6 @@ static int take_created(struct server *sv)
         return EXIT_IO;
     }
     slice_t created = cluster_meta_creation_settings(buf_slice(&known));
-    sv->has_users = cluster_meta_has_users(buf_slice(&known));
     if (groups > 0 && created.len == 0) { /* a directory of 3d04532 */
         buf_printf(&lines, "GROUPS=%u\n", (uint32_t)groups);
         config_typed_lines(&sv->config, &lines);
@@ -172,16 +171,11 @@ static int server_open_store(struct server *sv)
     return code;
 }
 
-/* A cluster that has its users goes on without the file; a new one would have none. */
 static int server_open_users(struct server *sv)
 {
     const char *path = config_text(&sv->config, SETTING_ACL_FILE);
     struct buf error = {0};
-    int code = 0;
-    if (path[0] != '\0' && !acl_file_open(&sv->acl_file, path, &error)) {
-        code = !sv->has_users && node_awaits_users(sv->shell->node) ? say(&error, EXIT_USAGE) : 0;
-        buf_printf(&sv->config.warnings, "%.*s; the cluster's users stay as they are\n", (int)error.len, (const char *)error.ptr);
-    }
+    int code = path[0] == '\0' || acl_file_open(&sv->acl_file, path, &error) ? 0 : say(&error, EXIT_USAGE);
     sv->acl_file.sole_guard = config_relies_on_users(&sv->config, sv->listen_host);
     buf_fini(&error);
     return code;
@@ -630,7 +624,7 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
         return say(&sv->config.unlisted, EXIT_USAGE);
     }
     if (code == 0 && sv->config.action == CONFIG_CHECK) {
-        code = start_probe(&sv->config, sv->listen_host, sv->has_users, faults);
+        code = start_probe(&sv->config, sv->listen_host, faults);
         say(faults, code);
     }
     return code;

@@ -171,6 +171,7 @@ struct peer_keys;
 struct node_acl_file {
     const char *path;
     struct buf text;                  /* as it was at the start: a cluster that has no users yet gets these */
+    struct buf fingerprint;           /* The result of access_text_fingerprint for that text. */
     bool sole_guard;                  /* other machines can reach the node, and only the users keep them out */
     bool (*read)(const char *path, struct buf *out, struct buf *why);
     bool (*write)(const char *path, slice_t text, struct buf *why); /* whole or not at all */
@@ -255,6 +256,8 @@ struct node_options {
     enum processor processor;         /* The simulator leaves it unknown, which turns off the checks of processors.h. */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
+    char metrics_password[256];       /* METRICS_PASSWORD, or empty. */
+    char http_hosts[1024];            /* HTTP_HOSTS, or empty. */
     char peer_secret[256];
     char peer_secret_old[256];        /* for links with nodes that have no other yet (base_node/peers/hello.c) */
     bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
@@ -302,8 +305,6 @@ struct node;
 slice_t cluster_meta_creation_settings(slice_t known);
 /* Like node_keyspace_setting, but from those bytes alone. Also returns nothing for a cluster version before 5. */
 slice_t cluster_meta_keyspace_setting(slice_t known);
-/* Returns true if those bytes say that the cluster has users. */
-bool cluster_meta_has_users(slice_t known);
 
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
 /* Returns the keyspace layout of the node's cluster as a NAME=value line, or nothing if it belongs to no cluster yet. */
@@ -348,7 +349,6 @@ void node_status_line(struct node *n, char *out, size_t size);
 
 /* Look-ins for drivers, checkers and tests; read only. */
 const struct consensus *node_consensus(const struct node *n, uint32_t group); /* NULL: not a replica of it */
-bool node_awaits_users(const struct node *n); /* the cluster may have none yet, as far as this node's disk knows: it would begin with those of acl_file */
 bool node_is_whole(const struct node *n); /* no replica here waits to join or rejoin its group (P8) */
 bool node_has_diverged(const struct node *n); /* a replica here differs from the majority (base_node/replica/divergence.h) */
 uint64_t node_applied(const struct node *n, uint32_t group);

@@ -21,6 +21,7 @@ enum setting_type {
     SETTING_TYPE_SECRET,
     SETTING_TYPE_NAME,
     SETTING_TYPE_ZONE,
+    SETTING_TYPE_HOSTS,
     SETTING_TYPE_MEMBERS,
     SETTING_TYPE_HOST,
     SETTING_TYPE_NUMBER,
@@ -166,5 +167,12 @@ void setting_accepts(const struct setting_info *s, struct buf *out);
 const char *setting_computed_default(const struct setting_info *s);
 /* Appends its flag: --resp-port for RESP_PORT. */
 void config_append_flag(const char *name, struct buf *out);
+
+/* Returns true if the value contains what a shell, Kubernetes or a template would have replaced. */
+bool config_has_placeholder(slice_t value);
+/* Returns true if the text has a URL with a login, or what looks like the assignment of a secret. */
+bool config_may_hold_secret(slice_t text);
+/* Overwrites and frees a buffer. */
+void config_wipe(struct buf *secret);
 
 #endif

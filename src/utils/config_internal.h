@@ -22,8 +22,7 @@ void config_suggest_number(const struct config *c, enum setting s, uint64_t valu
 /* The same with a value that is like the given one, and accepted; for a secret, how to make one. */
 void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error);
 
-/* config_warn.c. Returns true if the value contains what a shell, Kubernetes or a template would have replaced. */
-bool config_has_placeholder(slice_t value);
+/* config_warn.c. */
 /* Adds a warning that a value has replaced a different one from the same source. It shows neither value. */
 void config_warn_of_repeat(struct loading *l, const char *name, const char *where);
 /* Adds a warning if the accepted `value` probably means something else than intended. It never shows a secret. */
@@ -54,7 +53,6 @@ bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_s
 bool config_set_from_file(struct loading *l, enum setting s, slice_t path, enum setting_source source, const char *where);
 bool config_read_file(struct loading *l, slice_t path, const char *what, struct buf *out);
 bool config_has_path(const struct loading *l, slice_t path);
-void config_wipe(struct buf *secret);
 
 /* config_file.c, config_env.c: one source each. */
 void config_load_file(struct loading *l);

@@ -11,7 +11,7 @@
  *   PORT     min to max (min 0: 0 switches it off)                    MS      a duration, min to max milliseconds
  *   CHOICE   one of choices, separated by |                           ROLES   some of choices, separated by commas
  *   CAPACITY entries, or bytes when it has a unit                     BYTES  min to max bytes
- *   ZONE     the name of a zone or of the master
+ *   ZONE     the name of a zone or of the master                      HOSTS   names, separated by commas
  *   EVENTS   the letters of Redis' notify-keyspace-events
  *   POLICIES a list of eviction policies (eviction_policy.h) */
 #define CONFIG_TABLE(X)                                                                                                   \
@@ -197,9 +197,16 @@
       "needed.")                                                                                                       \
     X(REQUIREPASS_OLD, SECRET, "", 0, 255, "",                                                                         \
       "The previous REQUIREPASS, for use during a rotation. Clients may use either password while it is set.")         \
+    X(METRICS_PASSWORD, SECRET, "", 0, 255, "",                                                                        \
+      "The password of the user metrics, who may only request GET /metrics. The node checks it by itself, so "         \
+      "scraping also works while the cluster has no majority.")                                                        \
+    X(HTTP_HOSTS, HOSTS, "", 0, 1023, "",                                                                              \
+      "Further host names under which a node without a password serves HTTP, such as that of a proxy or a service. "   \
+      "It always serves IP addresses, localhost, and the names in NODE_HOST, ANNOUNCE_HOST and CLUSTER_NODES.")        \
     X(ACL_FILE, PATH, "", 0, 1023, "",                                                                                 \
       "A file of users and their permissions, in the format of Redis. A new cluster starts with these users. ACL "     \
-      "LOAD reads the file again, and ACL SAVE writes it.")                                                            \
+      "LOAD reads the file again, and ACL SAVE writes it. A node that starts with an edited file refuses clients "     \
+      "until one of the two is sent.")                                                                                 \
     X(PEER_SECRET, SECRET, "", 16, 255, "", "A secret that all nodes share and use to authenticate each other.")       \
     X(PEER_SECRET_OLD, SECRET, "", 16, 255, "",                                                                        \
       "The previous PEER_SECRET, for use during a rotation. Peers may use either secret while it is set.")             \

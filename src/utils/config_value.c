@@ -155,6 +155,15 @@ bool config_zone_ok(slice_t zone)
     return config_host_ok(zone) && zone.len <= 63;
 }
 
+static bool hosts_ok(slice_t list)
+{
+    bool ok = true;
+    for (slice_t host; ok && config_next(&list, ',', &host);) {
+        ok = names_node(host);
+    }
+    return ok;
+}
+
 static bool text_ok(const struct setting_info *s, slice_t text)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -174,6 +183,7 @@ bool setting_parse(const struct setting_info *s, slice_t text, struct setting_va
     case SETTING_TYPE_NAME: return names_node(text);
     case SETTING_TYPE_ZONE: return config_zone_ok(text);
     case SETTING_TYPE_HOST: return config_host_ok(text);
+    case SETTING_TYPE_HOSTS: return text_ok(s, text) && hosts_ok(text) && memchr(text.ptr, ' ', text.len) == NULL;
     case SETTING_TYPE_CHOICE: return parse_choice(s->choices, text, &v->number);
     case SETTING_TYPE_POLICIES: return policy_choices_parse(text, &(struct policy_choices){0});
     case SETTING_TYPE_ROLES: return parse_roles(s->choices, text, &v->number);
@@ -217,6 +227,7 @@ void setting_accepts(const struct setting_info *s, struct buf *out)
     case SETTING_TYPE_MEMBERS: buf_append_str(out, "id@host:port,... or host:port,..."); break;
     case SETTING_TYPE_ZONE: buf_append_str(out, "letters, digits, dots, colons, - and _, at most 63"); break;
     case SETTING_TYPE_HOST: buf_append_str(out, "a host name or address"); break;
+    case SETTING_TYPE_HOSTS: buf_append_str(out, "host names without ports, separated by commas and no spaces"); break;
     case SETTING_TYPE_NUMBER: buf_printf(out, "a number from %llu to %llu", min, max); break;
     case SETTING_TYPE_PORT: buf_printf(out, "a port from %llu to %llu", min, max); break;
     case SETTING_TYPE_MS: buf_printf(out, "milliseconds from %llu to %llu, seconds with a decimal point (5.0), or a number with ms, s, m, h, d or w", min, max); break;

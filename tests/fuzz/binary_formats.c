@@ -125,11 +125,11 @@ static void check_small_files(slice_t input)
 static void check_cluster_meta(slice_t input)
 {
     static struct node_options options;
-    bool has_members = cluster_meta_members(input, &options), has_users = cluster_meta_has_users(input);
+    bool has_members = cluster_meta_members(input, &options);
     slice_t keyspace = cluster_meta_keyspace_setting(input);
     struct node *n = fuzz_node_recover(input);
     if (!n->version_too_old && input.len > 0) {
-        syn_assert(has_members && has_users == (n->acl_version > 0));
+        syn_assert(has_members);
         syn_assert((keyspace.len > 0) == (n->cluster_version > FEATURE_BFT));
         syn_assert(n->opt.n_members > 0 && n->opt.n_members <= NODE_MEMBERS_MAX);
     }

@@ -95,7 +95,7 @@ static void test_http(void **state)
     struct one_node *o = *state;
     static const char body[] = "{\"resource_id\":\"web\",\"reason\":\"stuck\"}";
     char request[256];
-    snprintf(request, sizeof request, "POST /lock/force HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
+    snprintf(request, sizeof request, "POST /lock/force HTTP/1.1\r\nHost: localhost\r\nContent-Length: %zu\r\n\r\n%s",
              sizeof body - 1, body);
     one_send(o, 2, request);
     one_run(o, 100);

@@ -162,8 +162,8 @@ static void test_i14_guessing_is_slow_and_locks_nobody_out(void **state)
 static void test_i14_guessing_over_http(void **state)
 {
     struct one_node *o = *state;
-    static const char wrong[] = "GET /cluster HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer wrong\r\n\r\n";
-    static const char right[] = "GET /cluster HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer right\r\n\r\n";
+    static const char wrong[] = "GET /cluster HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer wrong\r\n\r\n";
+    static const char right[] = "GET /cluster HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer right\r\n\r\n";
     one_open(o, HTTP, DOOR_HTTP);
     for (int i = 0; i < 10; i++) {
         one_send(o, HTTP, wrong);
@@ -270,7 +270,7 @@ static void test_refusals_are_counted_by_reason(void **state)
     one_send(o, 2, "POST / HTTP/1.1\r\n");
     assert_int_equal(refused(o, REFUSED_CROSS_PROTOCOL), 1);
     one_open(o, HTTP, DOOR_HTTP);
-    one_send(o, HTTP, "POST /lock/acquire HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n[");
+    one_send(o, HTTP, "POST /lock/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n[");
     assert_int_equal(refused(o, REFUSED_JSON), 1);
     one_send(o, HTTP, "GET\r\n");
     assert_int_equal(refused(o, REFUSED_HTTP), 1);

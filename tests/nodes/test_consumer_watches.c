@@ -35,7 +35,7 @@ static uint64_t metric(const char *name)
 {
     char line[80];
     snprintf(line, sizeof line, "\n%s{", name);
-    one_send(&o, SCRAPER, "GET /metrics HTTP/1.1\r\nHost: n1\r\n\r\n");
+    one_send(&o, SCRAPER, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n");
     one_run(&o, 20);
     struct buf *out = &o.conns[SCRAPER].out;
     buf_put_u8(out, 0);

@@ -310,10 +310,10 @@ static void test_version(void **state)
     one_send(o, 1, "INFO server\r\n");
     assert_has(one_take(o, 1), "\r\nsynaxis_version:" SYNAXIS_VERSION "\r\n");
     one_open(o, 3, DOOR_HTTP);
-    one_send(o, 3, "GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n");
+    one_send(o, 3, "GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_has(one_take(o, 3), "\"version\": \"" SYNAXIS_VERSION "\"");
     one_open(o, 4, DOOR_HTTP);
-    one_send(o, 4, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
+    one_send(o, 4, "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert_has(one_take(o, 4), "\"version\":\"" SYNAXIS_VERSION "\"");
 }
 
@@ -345,7 +345,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     assert_has(one_take(o, 1), "-LOADING the cluster version is too old for databases 1 to 15");
     assert_string_equal(one_ask(o, 1, "SELECT 0"), "+OK\r\n");
     one_open(o, 5, DOOR_HTTP);
-    one_send(o, 5, "PUT /value/k HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n");
+    one_send(o, 5, "PUT /value/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n");
     one_run(o, 10);
     assert_has(one_take(o, 5), "HTTP/1.1 413 ");
     o->node->cluster_version = rules;

@@ -37,7 +37,7 @@ static int end(void **state)
 static void watch(const char *views)
 {
     char request[128];
-    snprintf(request, sizeof request, "GET /events?views=%s HTTP/1.1\r\nHost: x\r\n\r\n", views);
+    snprintf(request, sizeof request, "GET /events?views=%s HTTP/1.1\r\nHost: localhost\r\n\r\n", views);
     one_send(&o, WATCHER, request);
     one_run(&o, 200);
 }

@@ -313,7 +313,7 @@ static void test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing(void 
     assert_true(is_hosted());
     assert_int_equal(last_request(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER), 0);
     one_open(&o, 1, DOOR_HTTP);
-    one_send(&o, 1, "GET /readyz?verbose HTTP/1.1\r\nHost: n1\r\n\r\n");
+    one_send(&o, 1, "GET /readyz?verbose HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const char *output = one_take(&o, 1);
     assert_non_null(strstr(output, "disk: takes writes"));
     assert_null(strstr(output, line));

@@ -145,7 +145,7 @@ static void test_unauthenticated_clients_are_evicted_first(void **state)
 static void post(struct one_node *o, const char *path, const char *header, size_t bytes, size_t sent)
 {
     struct buf b = {0};
-    buf_printf(&b, "POST %s HTTP/1.1\r\nHost: x\r\n%sContent-Length: %zu\r\n\r\n", path, header, bytes);
+    buf_printf(&b, "POST %s HTTP/1.1\r\nHost: localhost\r\n%sContent-Length: %zu\r\n\r\n", path, header, bytes);
     for (size_t i = 0; i < sent; i++) {
         buf_put_u8(&b, ' ');
     }

@@ -71,10 +71,10 @@ def refused(node, raw, codes=(400,)):
 
 
 def post(headers, body='', path='/lock/acquire', version='1.1'):
-    return f'POST {path} HTTP/{version}\r\nHost: x\r\n{headers}\r\n{body}'
+    return f'POST {path} HTTP/{version}\r\nHost: localhost\r\n{headers}\r\n{body}'
 
 
-SMUGGLED = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'
+SMUGGLED = 'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n'
 
 
 def test_i20_both_length_and_chunked():
@@ -107,7 +107,7 @@ def test_i23_chunks_that_lie():
 def test_i24_headers_that_are_not_headers():
     with one_node() as node:
         for line in ('X: a\r\n folded\r\n', 'X : a\r\n', 'X: a\0b\r\n', 'X: a\rb\r\n', 'no colon\r\n', ': empty\r\n', 'Host: y\r\n'):
-            refused(node, f'GET /livez HTTP/1.1\r\nHost: x\r\n{line}\r\n')
+            refused(node, f'GET /livez HTTP/1.1\r\nHost: localhost\r\n{line}\r\n')
         refused(node, 'GET /livez HTTP/1.1\r\n\r\n')
 
 
@@ -144,10 +144,10 @@ def test_i26_slow_bodies():
 
 def test_i27_too_many_headers_and_long_lines():
     with one_node() as node:
-        refused(node, 'GET /livez HTTP/1.1\r\nHost: x\r\n' + 'X: a\r\n' * 10_000 + '\r\n', (431, 400))
-        refused(node, 'GET /' + 'a' * 1_000_000 + ' HTTP/1.1\r\nHost: x\r\n\r\n', (414, 431, 400))
+        refused(node, 'GET /livez HTTP/1.1\r\nHost: localhost\r\n' + 'X: a\r\n' * 10_000 + '\r\n', (431, 400))
+        refused(node, 'GET /' + 'a' * 1_000_000 + ' HTTP/1.1\r\nHost: localhost\r\n\r\n', (414, 431, 400))
         for path in ('/lock/%00', '/lock/%', '/lock/%zz', '/lock/%c0%af', '/lock/%ed%a0%80'):
-            refused(node, f'GET {path} HTTP/1.1\r\nHost: x\r\n\r\n')
+            refused(node, f'GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n')
 
 
 def test_i28_a_flood_of_pipelined_requests():
@@ -161,8 +161,8 @@ def test_i28_a_flood_of_pipelined_requests():
 
 def test_i28_pipelined_requests_are_answered_in_order():
     with one_node() as node:
-        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /nothing HTTP/1.1\r\nHost: x\r\n\r\n'
-                                   'GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
+        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\nGET /nothing HTTP/1.1\r\nHost: localhost\r\n\r\n'
+                                   'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
         codes = [int(part[:3]) for part in answer.decode('latin1').split('HTTP/1.1 ')[1:]]
         assert codes == [200, 404, 200], codes
 
@@ -172,21 +172,21 @@ def test_i29_expect_upgrade_connect_trace():
         answer, _ = exchange(node, post(f'Expect: 100-continue\r\n{JSON_HEADERS}', ACQUIRE), kept=True)
         assert status(answer) == 200, answer[:120]
         refused(node, post(f'Expect: 200-ok\r\n{JSON_HEADERS}', ACQUIRE), (417,))
-        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: x\r\nUpgrade: h2c\r\n'
+        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: localhost\r\nUpgrade: h2c\r\n'
                                    'Connection: Upgrade, HTTP2-Settings\r\nHTTP2-Settings: AA\r\n\r\n', kept=True)
         assert status(answer) == 200, answer[:120]
         for method in ('CONNECT', 'TRACE', 'PROPFIND'):
-            refused(node, f'{method} /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n', (405,))
+            refused(node, f'{method} /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n', (405,))
         for method, name in (('OPTIONS', 'OPTIONS'), ('PATCH', 'PATCH'), ('PROPFIND', 'this method')):
             code, body = node.request(method, '/livez')
             assert (code, body['error']) == (405, f'this path takes GET, HEAD, not {name}'), body
-        refused(node, 'BREW /livez HTTP/1.1\r\nHost: x\r\n\r\n')
+        refused(node, 'BREW /livez HTTP/1.1\r\nHost: localhost\r\n\r\n')
 
 
 def test_i30_compressed_bodies():
     with one_node() as node:
         refused(node, post(f'Content-Encoding: gzip\r\n{JSON_HEADERS}', ACQUIRE), (415,))
-        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: x\r\nRange: bytes=' + '0-,' * 1000 + '0-\r\n\r\n', kept=True)
+        answer, _ = exchange(node, 'GET /livez HTTP/1.1\r\nHost: localhost\r\nRange: bytes=' + '0-,' * 1000 + '0-\r\n\r\n', kept=True)
         assert status(answer) == 200, answer[:120]
 
 

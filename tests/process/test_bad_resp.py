@@ -228,7 +228,7 @@ def test_i19_patterns_that_backtrack():
 
 def test_i32_a_browser_that_posts_to_the_resp_port():
     with one_node() as node:
-        for line in (b'POST / HTTP/1.1\r\nHost: x\r\n\r\nLOCK.FORCE a REASON b\r\n', b'GET / HTTP/1.1\r\n\r\n'):
+        for line in (b'POST / HTTP/1.1\r\nHost: localhost\r\n\r\nLOCK.FORCE a REASON b\r\n', b'GET / HTTP/1.1\r\n\r\n'):
             with Client(node.resp) as client:
                 client.send(line)
                 assert client.closed_by_server(10 * SLOW), 'still open'

@@ -160,7 +160,7 @@ def test_a_first_request_for_a_topic_waits_in_its_turn_of_a_pipeline():
         retry(cluster.nodes[0].client().cmd, 'QUEUE.CREATE', 'p', 'PARTITIONS', 1)
         node = cluster.nodes[1]
         body = json.dumps({'topic': 'p', 'payload': 'x'})
-        raw = ''.join(f'POST /publish HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}GET /livez HTTP/1.1\r\nHost: x\r\n\r\n' for _ in range(8))
+        raw = ''.join(f'POST /publish HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n' for _ in range(8))
         door = node.http_connection()
         door.connect()
         door.sock.sendall(raw.encode())

@@ -34,12 +34,12 @@ static void test_the_service_has_a_route_and_a_metric(void **state)
     one_open(&o, 1, DOOR_RESP);
     one_open(&o, 2, DOOR_HTTP);
     one_ask(&o, 1, "TOY 12");
-    one_send(&o, 2, "GET /toy HTTP/1.1\r\nHost: a\r\n\r\n");
+    one_send(&o, 2, "GET /toy HTTP/1.1\r\nHost: localhost\r\n\r\n");
     one_run(&o, 100);
     const char *response = one_take(&o, 2);
     assert_non_null(strstr(response, "200 OK"));
     assert_string_equal(response + strlen(response) - 2, "12");
-    one_send(&o, 2, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n");
+    one_send(&o, 2, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n");
     one_run(&o, 100);
     assert_non_null(strstr(one_take(&o, 2), "\nsynaxis_toy_mark{node_id=\"n1\"} 12\n"));
     one_stop(&o);

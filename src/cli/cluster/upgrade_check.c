@@ -43,6 +43,7 @@ static const struct {
     {13, "SET with FENCE fails as soon as the lock has a new holder, if the lock is in the key's Raft group."},
     {13, "A library's write of unknown outcome cannot overwrite that client's later writes, even on a busy key."},
     {13, "A transaction that reaches a limit runs its remaining commands, as after any other error."},
+    {13, "A node that starts with an edited ACL_FILE refuses clients until it gets ACL LOAD or ACL SAVE."},
 };
 
 static void add_change(struct upgrade_check *k, uint64_t version, const char *text)

@@ -190,9 +190,6 @@ int cmd_user_password(struct cli *c)
     code = check_user(c, &client, true);
     code = code == CLI_OK ? begin_setuser(c, &command, c->opt.keep_old ? "" : "resetpass") : code;
     code = code == CLI_OK ? send_command(c, &client, &command) : code;
-    if (code == CLI_OK && !c->opt.keep_old && strcmp(c->argv[0], "default") == 0) {
-        fputs("synaxis: user password: on a node that has REQUIREPASS, that password also stays valid\n", c->err);
-    }
     resp_client_fini(&client);
     return code;
 }

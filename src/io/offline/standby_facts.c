@@ -85,7 +85,7 @@ bool standby_node_can_start(int n, char *const *settings, struct buf *error)
         buf_printf(error, "cannot listen on NODE_HOST: %s", why);
     }
     ok = ok && why == NULL && config_may_listen(c, sv->listen_host, error) && node_keys_load(c, &sv->keys, error) &&
-         certs_load(c, &sv->certs, error) && start_probe(c, sv->listen_host, true, error) == 0;
+         certs_load(c, &sv->certs, error) && start_probe(c, sv->listen_host, error) == 0;
     config_fini(c);
     node_keys_wipe(&sv->keys);
     certs_free(&sv->certs);

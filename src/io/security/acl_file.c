@@ -77,6 +77,8 @@ bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error)
     } else if (!access_text_check(buf_slice(&f->text), path, &why)) {
         buf_printf(error, "ACL_FILE: %.*s", (int)why.len, (const char *)why.ptr);
         ok = false;
+    } else {
+        access_text_fingerprint(buf_slice(&f->text), &f->fingerprint);
     }
     buf_fini(&why);
     return ok;
@@ -93,4 +95,5 @@ void acl_file_close(struct node_acl_file *f)
         sodium_memzero(f->text.ptr, f->text.len);
     }
     buf_fini(&f->text);
+    buf_fini(&f->fingerprint);
 }

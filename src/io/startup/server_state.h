@@ -16,7 +16,6 @@ struct server {
     uint64_t clients_max;
     bool confined;
     char listen_host[64]; /* the address that NODE_HOST means */
-    bool has_users;       /* The data directory says that the cluster has users. */
     struct config config;
     struct node_keys keys;
     struct certs certs;

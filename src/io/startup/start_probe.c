@@ -57,23 +57,16 @@ static int probe_redis(const struct config *c, struct buf *error)
     return ok ? 0 : EXIT_IO;
 }
 
-static int probe_acl_file(struct config *c, bool has_users, struct buf *error)
+static int probe_acl_file(struct config *c, struct buf *error)
 {
     const char *path = config_text(c, SETTING_ACL_FILE);
     if (path[0] == '\0') {
         return 0;
     }
     struct node_acl_file file;
-    struct buf why = {0};
-    bool ok = acl_file_open(&file, path, &why);
-    if (!ok && has_users) {
-        buf_printf(&c->warnings, "%.*s; the cluster's users stay as they are\n", (int)why.len, (const char *)why.ptr);
-    } else if (!ok) {
-        buf_append_slice(error, buf_slice(&why));
-    }
+    bool ok = acl_file_open(&file, path, error);
     acl_file_close(&file);
-    buf_fini(&why);
-    return ok || has_users ? 0 : EXIT_USAGE;
+    return ok ? 0 : EXIT_USAGE;
 }
 
 /* Returns 0 if the port can be bound, or else an errno. */
@@ -128,12 +121,12 @@ static int probe_unix_socket(struct config *c, bool node_runs, struct buf *error
     return may_change ? 0 : EXIT_UNAVAILABLE;
 }
 
-int start_probe(struct config *c, const char *host, bool has_users, struct buf *error)
+int start_probe(struct config *c, const char *host, struct buf *error)
 {
     bool node_runs = false;
     int code = store_backend_is_directory(c) ? probe_directory(config_text(c, SETTING_DATA_DIR), &node_runs, error)
                                              : probe_redis(c, error);
-    code = code != 0 ? code : probe_acl_file(c, has_users, error);
+    code = code != 0 ? code : probe_acl_file(c, error);
     code = code != 0 ? code : probe_unix_socket(c, node_runs, error);
     return code != 0 ? code : probe_ports(c, host, node_runs, error);
 }

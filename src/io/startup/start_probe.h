@@ -8,8 +8,8 @@
 struct config;
 
 /* Returns 0, or the exit code that a start would end with, and then appends the reason to `error`. `host` is the
- * numeric address to listen on. `has_users` says whether the cluster is known to have users already, so that it can
- * start without ACL_FILE. A port that is in use only adds a warning to the settings, because the node may hold it. */
-int start_probe(struct config *c, const char *host, bool has_users, struct buf *error);
+ * numeric address to listen on. A port that is in use only adds a warning to the settings, because the node may hold
+ * it. */
+int start_probe(struct config *c, const char *host, struct buf *error);
 
 #endif

@@ -241,9 +241,10 @@ static void on_seeded(struct node *n, struct acl_update *e, slice_t error)
                  "ACL_FILE could not be loaded into the cluster; clients are refused until a retry succeeds: %.*s",
                  (int)error.len - 2, (const char *)error.ptr);
     } else if (e->change.puts.n > 0) {
-        node_log(n, LOG_INFO, ABOUT(AUDIT), "initialized the cluster with %u users from ACL_FILE", e->change.puts.n);
+        node_log(n, LOG_INFO, ABOUT(AUDIT), "initialized the cluster with %u users from ACL_FILE",
+                 e->change.puts.n - e->change.records_files);
     }
-    access_node(n)->seed_retry_ms = n->now_ms + NEXT_TABLE_MS;
+    access_node(n)->seed_retry_ms = error.len > 0 ? n->now_ms + NEXT_TABLE_MS : 0;
     access_node(n)->seeding = false;
 }
 
@@ -256,6 +257,29 @@ static void seed_from_file(struct node *n)
     buf_append_str(&e->change.file, "ACL_FILE");
     buf_put_bytes(&e->change.args, buf_slice(&n->opt.acl_file->text));
     acl_update_start(n, e);
+}
+
+static void on_recorded(struct node *n, struct acl_update *e, slice_t error)
+{
+    (void)e;
+    if (error.len == 0) { /* Otherwise the record is still missing, so check_file() tries again. */
+        node_log(n, LOG_INFO, ABOUT(SETTINGS), "recorded ACL_FILE, so that later edits are noticed");
+    }
+    access_node(n)->seeding = false;
+}
+
+/* Reports an edited ACL_FILE. Older cluster versions kept no record of the file, so the upgrade takes it as it is. */
+static void check_file(struct node *n)
+{
+    struct access_node *state = access_node(n);
+    if (access_file_is_edited(n) && freshness_is_current(n)) {
+        state->seed_retry_ms = n->now_ms + NEXT_TABLE_MS;
+        node_log(n, LOG_ERROR, ABOUT(SETTINGS), "clients are refused: " ADMISSION_FILE_EDITED);
+    } else if (state->file_is_accepted && n->cluster_version >= FEATURE_REVOKED_PASSWORDS &&
+               access_file_record(n) == NULL) {
+        state->seeding = true;
+        acl_update_start(n, acl_update_for_saved_file(n, buf_slice(&n->opt.acl_file->text), on_recorded));
+    }
 }
 
 /* --- Calls from the node */
@@ -289,6 +313,8 @@ void access_cron(struct node *n)
     bool due = n->opt.acl_file != NULL && !state->seeding && n->now_ms >= state->seed_retry_ms;
     if (due && group_is_primary(g) && g->ready && access_table_of(n)->version == 0) {
         seed_from_file(n);
+    } else if (due) {
+        check_file(n);
     }
 }
 
@@ -300,6 +326,7 @@ void access_turn(struct node *n)
     if (freshness_turn(n)) {
         admission_rules_confirmed(n);
     }
+    state->file_is_accepted |= state->version > 0 && freshness_is_current(n) && !access_file_is_edited(n);
     if (freshness_take_lapse(n)) {
         admission_rules_lapsed(n);
     }

@@ -14,6 +14,7 @@
 #include "utils/mutant.h"
 
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 struct access_node *access_node(const struct node *n)
@@ -49,14 +50,29 @@ bool access_is_loaded(const struct node *n)
     return n->opt.acl_file == NULL || n->opt.requirepass[0] != '\0' || access_table_of(n)->version > 0;
 }
 
+const struct access_row *access_file_record(const struct node *n)
+{
+    char name[sizeof ACCESS_ROW_SAVED_BY + sizeof n->opt.members[0].name];
+    snprintf(name, sizeof name, ACCESS_ROW_SAVED_BY "%s", node_name_of(n, n->opt.self));
+    const struct access_row *own = access_table_find(access_table_of(n), slice_str(name));
+    return own != NULL ? own : access_table_find(access_table_of(n), SLICE_LIT(ACCESS_ROW_LOADED));
+}
+
+static bool records_own_file(const struct node *n, const struct access_row *row)
+{
+    return row != NULL && slice_eq(buf_slice(&row->line), buf_slice(&n->opt.acl_file->fingerprint));
+}
+
+bool access_file_is_edited(const struct node *n)
+{
+    return n->opt.acl_file != NULL && !access_node(n)->file_is_accepted && access_table_of(n)->version > 0 &&
+           n->cluster_version >= FEATURE_REVOKED_PASSWORDS && !records_own_file(n, access_file_record(n)) &&
+           !records_own_file(n, access_table_find(access_table_of(n), SLICE_LIT(ACCESS_ROW_SAVED)));
+}
+
 bool access_table_missing(const struct node *n)
 {
     return n->acl_version > 0 && access_node(n)->version == 0;
-}
-
-bool node_awaits_users(const struct node *n)
-{
-    return access_table_of(n)->version == 0 && (n->fresh || n->groups[0].hosted);
 }
 
 struct access_account *access_account(const struct node *n, slice_t name)
@@ -94,6 +110,10 @@ static void account_set(struct node *n, struct access_account *a, slice_t line)
     bool ok = access_user_parse(&u, line, NULL) == NULL;
     if (!slice_eq(buf_slice(&u.passwords), buf_slice(&a->passwords)) && !MUTANT("ACL_OLD_PASSWORD")) {
         sodium_memzero(a->verified, sizeof a->verified);
+    }
+    a->revoked = !u.on || !ok || (a->nopass && !u.nopass);
+    for (slice_t rest = buf_slice(&a->passwords), hash; (hash = access_next_token(&rest)).len > 0;) {
+        a->revoked |= u.passwords.len == 0 || memmem(u.passwords.ptr, u.passwords.len, hash.ptr, hash.len) == NULL;
     }
     account_clear(a);
     a->on = u.on && ok;
@@ -179,6 +199,7 @@ void access_refresh(struct node *n)
     doors_users_changed(n);
     list_each_safe (it, &state->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
+        a->revoked = false;
         if (a->deleted) {
             account_free(a);
         }

@@ -30,6 +30,7 @@ struct access_account {
     bool on, nopass, is_worker;
     struct buf passwords; /* #hash tokens, each followed by a space */
     struct access_rights rights;
+    bool revoked; /* It was just disabled, or has lost a password. */
     bool deleted; /* true while the connections of a deleted user are being closed */
     /* The keyed hashes (account_mac) of passwords that have passed the slow check, newest last. Unused slots are
      * zero. */
@@ -62,7 +63,8 @@ struct access_node {
         uint64_t req;
     } waiting[NODE_PEERS_MAX + LIMIT_GATEWAYS]; /* on the leader: the sender and ID of each waiting ACCESS_NEXT query */
     uint32_t n_waiting;
-    bool seeding;           /* true while ACL_FILE is being loaded into a new cluster */
+    bool file_is_accepted;  /* The node has found ACL_FILE unedited, or has loaded or saved it. */
+    bool seeding;           /* true while ACL_FILE is being loaded into a new cluster, or recorded after an upgrade */
     uint64_t seed_retry_ms; /* the earliest time of the next attempt to load it */
     struct list updates;    /* the updates in progress (acl_update.h) */
     uint64_t last_update_id;
@@ -82,6 +84,11 @@ bool access_receive_table(struct node *n, slice_t table);
 /* Returns false while the node has no rules at all, because it waits for the cluster to load ACL_FILE. Whether the
  * rules that it has are recent is a separate question: see freshness.h. */
 bool access_is_loaded(const struct node *n);
+/* Returns the row that records what this node's ACL_FILE should contain, or NULL if there is none. */
+const struct access_row *access_file_record(const struct node *n);
+/* Returns true if the node started with an ACL_FILE that was neither loaded nor saved, so that it may revoke something
+ * that is still in force. The node then refuses clients, because only an operator knows which of the two is right. */
+bool access_file_is_edited(const struct node *n);
 /* Returns true if the node knows that the cluster has users, but has no copy of them yet. */
 bool access_table_missing(const struct node *n);
 /* Returns the account of a user, or NULL if there is no such user. */

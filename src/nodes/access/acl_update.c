@@ -22,6 +22,15 @@ struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done)
     return update;
 }
 
+struct acl_update *acl_update_for_saved_file(struct node *n, slice_t text, acl_update_done_fn done)
+{
+    struct acl_update *update = acl_update_new(n, done);
+    update->change.kind = CHANGE_SAVED;
+    buf_put_bytes(&update->change.args, text);
+    buf_put_bytes(&update->change.args, slice_str(node_name_of(n, n->opt.self)));
+    return update;
+}
+
 static struct acl_update *find_update(const struct node *n, uint64_t id)
 {
     list_each (it, &access_node(n)->updates) {
@@ -151,6 +160,7 @@ static void discard(void *what)
 static void compute_change(struct node *n, struct acl_update *update)
 {
     update->change.marks_creations = n->cluster_version >= FEATURE_USER_CREATIONS;
+    update->change.records_files = n->cluster_version >= FEATURE_REVOKED_PASSWORDS;
     if (access_change_is_fast(&update->change)) {
         access_change_compute(&update->change);
         on_computed(n, update);
@@ -179,6 +189,12 @@ static void on_read(struct node *n, struct request *r, struct reply a)
             SLICE_LIT(
                 "cannot decode the leader's user table; check with CLUSTER.NODES that all nodes run the same version"));
     } else if (update->read_only) {
+        struct access_table *t = &update->change.table;
+        for (uint32_t i = t->n; i-- > 0;) {
+            if (access_has_blanks(buf_slice(&t->rows[i].name))) { /* The row records a file, and is no user. */
+                access_table_put(t, buf_slice(&t->rows[i].name), SLICE_NONE);
+            }
+        }
         finish(n, update, SLICE_NONE);
     } else {
         compute_change(n, update);

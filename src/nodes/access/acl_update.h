@@ -33,6 +33,8 @@ struct acl_update {
 
 /* Creates an update. The caller fills it in, and then calls acl_update_start. */
 struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done);
+/* Like acl_update_new, for an update that records `text` as the contents of this node's ACL_FILE. */
+struct acl_update *acl_update_for_saved_file(struct node *n, slice_t text, acl_update_done_fn done);
 /* Returns true if the connection is waiting for an update. */
 bool acl_update_pending_for(const struct node *n, conn_id_t conn);
 /* Starts an update. It may finish, and be freed, before this function returns. */

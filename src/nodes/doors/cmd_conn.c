@@ -20,6 +20,7 @@ static bool authenticate(struct call *c, slice_t user, slice_t password)
     case LOGIN_YES: return true;
     case LOGIN_LATER: c->again = true; return false;
     case LOGIN_UNKNOWN: call_error(c, "LOADING", "%s", admission_unconfirmed_text(c->n)); return false;
+    case LOGIN_SCRAPER:
     case LOGIN_NO: break;
     }
     c->later = conn_login_failed(c->n, c->conn, c->slot);

@@ -20,6 +20,7 @@
 #include "nodes/doors/connections/overload.h"
 
 #include "communication/http_auth.h"
+#include "communication/peer_auth.h"
 #include "nodes/doors/stats/slowlog.h"
 #include "utils/database.h"
 #include "utils/limits.h"
@@ -220,8 +221,13 @@ static enum login log_in(struct node *n, struct conn *c, const struct http_reque
     enum login l = LOGIN_YES;
     conn_log_in_default(n, c);
     bool named = req->authorization.len > 0 && !access_path_is_open(req), whole = named && take_credentials(n, req->authorization, &scratch, &user, &password);
-    enum admission admitted = admission_of_http(n, c, req, whole ? &user : NULL);
-    if (admitted != ADMISSION_YES) {
+    bool is_scraper = whole && access_path_is_metrics(req) && slice_eq(user, SLICE_LIT("metrics")) && password.len > 0 &&
+                      secret_equal(slice_str(n->opt.metrics_password), password);
+    enum admission admitted = is_scraper ? ADMISSION_YES : admission_of_http(n, c, req, whole ? &user : NULL);
+    if (is_scraper) {
+        l = LOGIN_SCRAPER;
+        conn_log_in(n, c, NULL);
+    } else if (admitted != ADMISSION_YES) {
         l = admitted == ADMISSION_LATER ? LOGIN_LATER : LOGIN_UNKNOWN;
         conn_log_in(n, c, NULL);
     } else if (named && !(c->authenticated && (!whole || access_account(n, user) == NULL))) {
@@ -240,12 +246,13 @@ static bool authorized(struct http_call *h, enum login l)
         }
         return false;
     }
-    bool may = h->conn->authenticated || access_path_is_open(h->req) || (h->req->authorization.len == 0 && access_path_has_public_part(h->req));
+    bool may = h->conn->authenticated || l == LOGIN_SCRAPER || access_path_is_open(h->req) || (h->req->authorization.len == 0 && access_path_has_public_part(h->req));
     if (!may && (l == LOGIN_UNKNOWN || !access_is_loaded(h->n))) {
         http_refuse(h, 503, "LOADING", NULL, "%s", admission_unconfirmed_text(h->n));
     } else if (!may) {
         metrics_refused(&h->n->metrics, REFUSED_NOAUTH);
-        http_refuse(h, 401, "NOAUTH", NULL, "the cluster has a password: send it as Authorization: Basic (user default) or Bearer");
+        http_refuse(h, 401, "NOAUTH", NULL, "the cluster has a password: send it as Authorization: Basic (user default) or Bearer%s",
+                    access_path_is_metrics(h->req) ? ", or set METRICS_PASSWORD and log in as user metrics" : "");
     }
     return may;
 }
@@ -280,7 +287,7 @@ static bool in_its_database(struct http_call *h, bool sound, bool there)
 /* Returns true, after replying, if the node is too far into its shutdown to begin the request. */
 static bool refused_by_drain(struct http_call *h)
 {
-    bool refused = h->n->shutdown.draining && !access_path_is_open(h->req) && !slice_eq(h->req->path, SLICE_LIT("/health"));
+    bool refused = h->n->shutdown.draining && !access_path_is_open(h->req) && !access_path_is_metrics(h->req) && !slice_eq(h->req->path, SLICE_LIT("/health"));
     if (refused) {
         http_refuse(h, 503, "LOADING", NULL, DRAINING_TEXT);
     }
@@ -301,7 +308,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     if (s->http_close && req->long_bytes == 0) {
         conn_close(n, c);
     }
-    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && authorized(&h, l) && !refused_by_drain(&h) && in_its_database(&h, sound, there)) {
+    if (!http_cors_answer_preflight(&h) && !from_another_site(&h) && !http_refuses_foreign_name(&h) && authorized(&h, l) && !refused_by_drain(&h) && in_its_database(&h, sound, there)) {
         http_route(&h);
     }
     if (req->long_bytes > 0 && c->resp.long_at == 0) { /* nobody takes it */

@@ -6,6 +6,7 @@
 #include "nodes/base_node/observability/usage_report.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/service_api.h"
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/connections/overload.h"
 #include "nodes/doors/connections/spare_connections.h"
@@ -167,6 +168,10 @@ void metrics_text(struct node *n, struct buf *out)
 
 static void http_metrics(struct http_call *h)
 {
+    if (h->conn->authenticated && !access_may_scrape(h->n, h->conn)) {
+        http_refuse(h, 403, "NOPERM", NULL, "this user may not read the metrics: it needs the ACL rules +info +queue.list alldbs");
+        return;
+    }
     struct http_answer a = {.n = h->n, .status = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
     metrics_text(h->n, &a.body);
     http_send(h, &a);

@@ -110,7 +110,7 @@ static uint32_t unready_reasons(struct node *n, bool needs_room, struct buf *b)
         }
     }
     const char *of_node[] = {outside(n),
-                             freshness_has_lapsed(n) ? ADMISSION_UNCONFIRMED : NULL,
+                             admission_problem(n),
                              n->space_low && needs_room ? "the disk is full: writes are refused" : NULL,
                              store_problem(n),
                              n->stopping ? "shutting down" : NULL};
@@ -158,9 +158,7 @@ void node_status_line(struct node *n, char *out, size_t size)
         }
         led += group_leader_hint(n, &n->groups[i]) != 0;
     }
-    if (reason == NULL && freshness_has_lapsed(n)) {
-        reason = ADMISSION_UNCONFIRMED;
-    }
+    reason = reason != NULL ? reason : admission_problem(n);
     if (reason != NULL) {
         snprintf(out, size, "not ready: %s", reason);
     } else {
@@ -194,8 +192,8 @@ static void write_verbose(struct node *n, struct buf *b)
     if (store_problem(n) != NULL) {
         buf_printf(b, "[-] %s\n", store_problem(n));
     }
-    if (freshness_has_lapsed(n)) {
-        buf_printf(b, "[-] %s\n", ADMISSION_UNCONFIRMED);
+    if (admission_problem(n) != NULL) {
+        buf_printf(b, "[-] %s\n", admission_problem(n));
     }
     if (!n->opt.is_gateway && (n->space_low || !disk_is_stalled(n))) {
         buf_append_str(b, n->space_low ? "[-] disk: full, writes are refused\n" : "[+] disk: takes writes\n");

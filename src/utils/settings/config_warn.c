@@ -35,6 +35,11 @@ bool config_has_placeholder(slice_t value)
            begins_with_variable(config_unquoted(value));
 }
 
+bool config_may_hold_secret(slice_t text)
+{
+    return has_pair(text, "://", '@') || has_pair(text, "PASS", '=') || has_pair(text, "SECRET", '=');
+}
+
 /* Returns true if a duration without a unit was probably meant as seconds. That is assumed for settings whose default
  * is at least a second, if the number is smaller and is no round count of milliseconds, such as 30 or 3600, or if it is
  * round only in seconds, such as 86400. */

@@ -69,7 +69,7 @@ def test_a_client_that_reads_nothing_holds_little():
         kinds = {'GET': encode('GET', 'v') * 50, 'behind writes': (encode('SET', 'w', '1') + encode('GET', 'v')) * 50,
                  'GETRANGE': encode('GETRANGE', 'v', 0, -1) * 50, 'MGET': encode('MGET', 'v', 'v') * 25,
                  'SET with GET': encode('SET', 'v', 'x', 'NX', 'GET') * 50,
-                 'HTTP': b'GET /cache/v HTTP/1.1\r\nHost: x\r\n\r\n' * 50}
+                 'HTTP': b'GET /cache/v HTTP/1.1\r\nHost: localhost\r\n\r\n' * 50}
         for kind, raw in kinds.items():
             retry(writer.cmd, 'SET', 'v', value)  # The write invalidates other nodes' cached copies.
             doors = [connect(reader, raw) for _ in range(20)]

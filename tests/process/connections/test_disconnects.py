@@ -25,7 +25,7 @@ def ask(port, raw, host='127.0.0.1'):
 
 
 def http(method, path, body=''):
-    return f'{method} {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
+    return f'{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
 
 
 def test_a_half_closed_client_gets_its_replies():
@@ -166,7 +166,7 @@ def test_an_upload_that_breaks_off_leaves_nothing():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]
         wait_raised(cluster)
-        head = b'PUT /value/k HTTP/1.1\r\nHost: x\r\nContent-Length: 5000000\r\n\r\n'
+        head = b'PUT /value/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000000\r\n\r\n'
         for size in (0, 1_500_000, 4_999_999):
             answer = ask(node.http, head + b'v' * size)
             assert answer.startswith(b'HTTP/1.1 400 ') and b'nothing was done' in answer, answer

@@ -76,16 +76,15 @@ def test_the_check_and_the_start_agree():
             assert GOOD in said if expected is None else said == log, f'{changed}: checked: {said}started: {log}'
 
 
-def test_the_check_accepts_a_missing_acl_file_only_where_the_start_does():
+def test_a_missing_acl_file_stops_a_node_whose_cluster_has_users():
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
         wait_raised(cluster)
         retry(node.client().cmd, 'ACL', 'SETUSER', 'app', 'on', '>secret', '+get')
-        env = {**node.env, 'ACL_FILE': os.path.join(cluster.base, 'missing')}
-        wait_for('the users to be recorded', lambda: run_server(env, '--check-config')[0] == 0)
         node.terminate()
-        assert 'users stay as they are' in run_server(env, '--check-config')[1]
-        assert run_server(env)[0] is None
+        env = {**node.env, 'ACL_FILE': os.path.join(cluster.base, 'missing')}
+        for code, said in run_server(env, '--check-config'), run_server(env):
+            assert code == 2 and 'cannot be read' in said, said
 
 
 @traits(tier='full')

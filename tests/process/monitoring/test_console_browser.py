@@ -106,7 +106,7 @@ def test_clients_may_leave_while_their_reads_wait():
     needs_one_program('it lacks these routes')
     commands = [['DBSIZE'], ['SCAN', 0], *([name, f'k{number}'] for number in range(40) for name in ('TYPE', 'LLEN'))]
     body = json.dumps({'commands': commands})
-    request = f'POST /read HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
+    request = f'POST /read HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
     with Cluster(3) as cluster:
         wait_raised(cluster)
         node, others = cluster.all[0], cluster.all[1:]

@@ -196,7 +196,7 @@ def test_a_reader_that_stops_reading():
     needs_one_program('it has no events')
     with Cluster(1, env=SMALL_QUARANTINE) as cluster:
         node = cluster.nodes[0]
-        stuck = [raw(node, b'GET /events HTTP/1.1\r\nHost: x\r\n\r\n') for _ in range(10)]
+        stuck = [raw(node, b'GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n') for _ in range(10)]
         for door in stuck:
             door.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         with Events(node, 'protocol') as seen, node.client() as client:
@@ -249,10 +249,10 @@ def test_the_stream_on_the_wire():
                     break
                 data += more
             return data
-        with raw(node, b'HEAD /events HTTP/1.1\r\nHost: x\r\n\r\n') as door:
+        with raw(node, b'HEAD /events HTTP/1.1\r\nHost: localhost\r\n\r\n') as door:
             head = read(door, lambda data: False)
             assert head.startswith(b'HTTP/1.1 200 OK\r\n') and b'text/event-stream' in head and head.endswith(b'\r\n\r\n') and b'event:' not in head, head
-        with raw(node, b''.join(b'GET ' + path + b' HTTP/1.1\r\nHost: x\r\n\r\n' for path in (b'/livez', b'/events?views=cluster', b'/livez'))) as door:
+        with raw(node, b''.join(b'GET ' + path + b' HTTP/1.1\r\nHost: localhost\r\n\r\n' for path in (b'/livez', b'/events?views=cluster', b'/livez'))) as door:
             both = read(door, lambda data: b'"ok":true' in data)
             assert both.count(b'HTTP/1.1 200') == 2 and b'event: cluster' in both, both
         old = raw(node, b'GET /events?views=cluster HTTP/1.0\r\n\r\n')

@@ -79,7 +79,7 @@ class InEachDatabase:
         def send(database, login=LOGIN):
             return self.node.request(method, f"{path}{'&' if '?' in path else '?'}db={database}", body, login, timeout=60)
         route = template or path.split('?')[0]
-        if route == '/sessions' or (method, route) == ('DELETE', '/session/{session}'):
+        if route in ('/sessions', '/metrics') or (method, route) == ('DELETE', '/session/{session}'):
             assert send(3)[0] == 403
             return send(3, None)
         if route not in (OPEN_ROUTES | NAMELESS_ROUTES | {'/openapi.json'}) - {'/locks', '/locks/graph', '/topics'}:

@@ -41,8 +41,8 @@ EXISTENCE = set('exists touch type strlen xlen llen scard sismember hexists hlen
 # The administrative commands of Redis keep the categories that Redis gives them.
 REDIS_ADMIN_CATEGORIES = {'admin', 'dangerous', 'slow', 'fast', 'connection'}
 
-OPEN_ROUTES = {'/livez', '/readyz', '/servez', '/metrics', '/health', '/', '/docs', '/docs/{page}', '/console/{file}'}
-NAMELESS_ROUTES = {'/consensus/state', '/raft/state', '/cluster', '/stats', '/events', '/locks', '/locks/graph',
+OPEN_ROUTES = {'/livez', '/readyz', '/servez', '/health', '/', '/docs', '/docs/{page}', '/console/{file}'}
+NAMELESS_ROUTES = {'/metrics', '/consensus/state', '/raft/state', '/cluster', '/stats', '/events', '/locks', '/locks/graph',
                    '/topics', '/session', '/sessions', '/session/{session}', '/connections', '/topics/counts'}
 CONSUMER_ROUTES = {'/consume', '/ack', '/nack', '/extend'}
 ADMIN_ROUTES = {'/lock/force', '/connections'}

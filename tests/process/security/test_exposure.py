@@ -67,7 +67,7 @@ def test_every_port_asks_for_the_password():
                     status, _ = node.request(method.upper(), path.replace('{', '').replace('}', ''), headers={'Authorization': ''})
                     # / and /health return a reduced response without a password.
                     assert status == 401 or path in ('/', '/health'), f'{method} {path} on {port}: {status}'
-        assert opened == {'/docs', '/docs/{page}', '/console/{file}', '/livez', '/readyz', '/servez', '/metrics'}, opened
+        assert opened == {'/docs', '/docs/{page}', '/console/{file}', '/livez', '/readyz', '/servez'}, opened
 
 
 @traits(tier='full')

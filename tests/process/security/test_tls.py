@@ -69,7 +69,7 @@ def test_a_mismatch_of_tls_and_plaintext_is_reported():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]
         assert plain(node.resp, b'PING\r\n').startswith('-ERR this port speaks TLS: use rediss://')
-        answer = plain(node.http, b'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n')
+        answer = plain(node.http, b'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n')
         assert answer.startswith('HTTP/1.1 400 ') and 'use https://' in answer, answer
         assert plain(node.peer, b'\x10\0\0\0 a frame') == ''
         assert node.refused('tls_or_plain') == 3 and 'speaks without TLS' in node.log()

@@ -201,7 +201,7 @@ def test_acl_files_as_people_save_them():
                 save(content)
                 assert client.cmd('ACL', 'LOAD') == 'OK' and client.cmd('ACL', 'LIST')[:2] == users, content
             for line, cause in (('user a on >my hunter2', 'word 5'), ('user a on ">hunter2"', 'without quotes'), ('user', 'missing'),
-                                ('user a #note', "begins with '# '"), ('user a +get\u00a0+set', r'+get\xc2\xa0+set'), ('+get', 'one line'),
+                                ('user a #note', "begins with '# '"), ('user a +get\u00a0+set', 'word 3'), ('+get', 'one line'),
                                 ('user a (~a +get', 'selector'), ('user a <hunter2', 'does not exist'), ('u\0s\0', 'UTF-8'),
                                 ('user\u00a0a', 'no-break space')):
                 save(f'\ufeff# first\r\n\r\n{line}\r\n'.encode())

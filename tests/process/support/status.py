@@ -62,7 +62,7 @@ def can_stop(cluster, name):
 def ask(port, request):
     """Returns the status and the body of the answer, after checking that its headers reveal nothing."""
     with socket.create_connection(('127.0.0.1', port), timeout=10 * SLOW) as sock:
-        sock.sendall(f'{request} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+        sock.sendall(f'{request} HTTP/1.1\r\nHost: localhost\r\n\r\n'.encode())
         head, body = sock.makefile('rb').read().decode().split('\r\n\r\n', 1)
     assert 'synaxis' not in head.lower(), head
     return int(head.split()[1]), body

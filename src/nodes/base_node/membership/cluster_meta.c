@@ -272,13 +272,6 @@ slice_t cluster_meta_keyspace_setting(slice_t meta)
     return reader_u32(&r) > FEATURE_BFT ? keyspace_layout_line(settings) : SLICE_NONE;
 }
 
-bool cluster_meta_has_users(slice_t meta)
-{
-    uint16_t format;
-    struct reader r = reader_at_flags(meta, &format);
-    return (reader_u8(&r) & FLAG_HAS_USERS) != 0;
-}
-
 enum processor cluster_meta_processor(slice_t meta)
 {
     uint16_t format;

@@ -27,12 +27,27 @@ uint64_t access_id_user(const struct call *c)
     return c->n->cluster_version >= FEATURE_SCOPED_IDS ? idem_user(access_user(c->conn)) : 0;
 }
 
+bool access_path_is_probe(const struct http_request *r)
+{
+    return slice_eq(r->path, SLICE_LIT("/readyz")) || slice_eq(r->path, SLICE_LIT("/livez")) ||
+           slice_eq(r->path, SLICE_LIT("/servez"));
+}
+
+bool access_path_is_metrics(const struct http_request *r)
+{
+    return slice_eq(r->path, SLICE_LIT("/metrics"));
+}
+
+bool access_may_scrape(const struct node *n, const struct conn *c)
+{
+    return access_may(n, c, "INFO", NULL) && access_may(n, c, "QUEUE.LIST", NULL) &&
+           access_databases(n, c, "QUEUE.LIST") == EVERY_DATABASE;
+}
+
 bool access_path_is_open(const struct http_request *r)
 {
     static const char manual[] = "/docs/", console[] = "/console/";
-    return slice_eq(r->path, SLICE_LIT("/readyz")) || slice_eq(r->path, SLICE_LIT("/livez")) ||
-           slice_eq(r->path, SLICE_LIT("/servez")) || slice_eq(r->path, SLICE_LIT("/metrics")) ||
-           slice_eq(r->path, SLICE_LIT("/docs")) ||
+    return access_path_is_probe(r) || slice_eq(r->path, SLICE_LIT("/docs")) ||
            (r->path.len >= sizeof manual - 1 && memcmp(r->path.ptr, manual, sizeof manual - 1) == 0) ||
            (r->path.len >= sizeof console && memcmp(r->path.ptr, console, sizeof console - 1) == 0);
 }

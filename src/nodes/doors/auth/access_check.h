@@ -19,8 +19,13 @@ struct access_account;
 /* Returns true if a new connection is logged in as user default without a password. */
 bool access_is_open(const struct node *n);
 
-/* Returns true if the path needs no authentication: the probes, the metrics, the manual and the console's files. */
+/* Returns true if the path needs no authentication: the probes, the manual and the console's files. */
 bool access_path_is_open(const struct http_request *r);
+bool access_path_is_probe(const struct http_request *r);
+bool access_path_is_metrics(const struct http_request *r);
+
+/* Returns true if the connection's user may see the metrics, which name the topics of all databases. */
+bool access_may_scrape(const struct node *n, const struct conn *c);
 
 /* Returns true if the path gives a short response without authentication, and a full one with it. */
 bool access_path_has_public_part(const struct http_request *r);
@@ -70,10 +75,15 @@ enum login {
     LOGIN_LATER,
     /* This node has not loaded the user table yet. */
     LOGIN_UNKNOWN,
+    /* The request is for /metrics and has METRICS_PASSWORD. The connection stays unauthenticated. */
+    LOGIN_SCRAPER,
 };
 
 /* Frees the password checks that have not started. Call it only when the node stops. */
 void logins_free(struct doors *d);
+
+/* Returns true if the password is REQUIREPASS or REQUIREPASS_OLD. The node must be a member that has a REQUIREPASS. */
+bool login_is_requirepass(const struct node *n, slice_t password);
 
 /* Checks a user name and password, and logs the connection in if they are correct. */
 enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t password);

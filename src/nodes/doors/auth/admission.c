@@ -144,8 +144,16 @@ static void release(struct node *n, struct conn *c)
     conn_resume(n, c);
 }
 
+const char *admission_problem(const struct node *n)
+{
+    return freshness_has_lapsed(n) ? ADMISSION_UNCONFIRMED : access_file_is_edited(n) ? ADMISSION_FILE_EDITED : NULL;
+}
+
 const char *admission_unconfirmed_text(const struct node *n)
 {
+    if (freshness_is_current(n) && access_file_is_edited(n)) {
+        return ADMISSION_FILE_EDITED;
+    }
     if (restored_is_dormant(n)) {
         return "this node waits for all members to be restored and started: nothing was done, retry";
     }
@@ -231,9 +239,16 @@ static bool version_admits_all(const struct node *n)
            (n->cluster_version >= FEATURE_DATABASES && n->legacy != NULL);
 }
 
+/* Returns true for the commands with which an operator resolves an edited ACL_FILE. */
+static bool resolves_edit(const struct call *c)
+{
+    static const char *const subcommands[] = {"LOAD", "SAVE", "LIST", NULL};
+    return c->cmd->flags & CMD_NO_AUTH || (is_command(c, "ACL") && c->argc > 1 && is_among(c->argv[1], subcommands));
+}
+
 bool admission_allows(struct call *c)
 {
-    bool current = freshness_use(c->n);
+    bool current = freshness_use(c->n) && (!access_file_is_edited(c->n) || resolves_edit(c));
     return (current && c->conn->admission.unmet == 0 && version_admits_all(c->n)) || decide(c, current);
 }
 
@@ -246,7 +261,7 @@ static bool is_status_path(const struct http_request *r)
 {
     return access_path_has_public_part(r) || slice_eq(r->path, SLICE_LIT("/cluster")) ||
            slice_eq(r->path, SLICE_LIT("/raft/state")) || slice_eq(r->path, SLICE_LIT("/consensus/state")) ||
-           slice_eq(r->path, SLICE_LIT("/openapi.json"));
+           slice_eq(r->path, SLICE_LIT("/openapi.json")) || access_path_is_metrics(r);
 }
 
 enum admission admission_of_http(struct node *n, struct conn *c, const struct http_request *r, const slice_t *user)
@@ -258,7 +273,7 @@ enum admission admission_of_http(struct node *n, struct conn *c, const struct ht
     if (user == NULL && (access_path_has_public_part(r) || n->opt.requirepass[0] != '\0')) {
         return access_table_missing(n) && n->opt.requirepass[0] == '\0' ? ADMISSION_NO : ADMISSION_YES;
     }
-    if (freshness_use(n) ||
+    if ((freshness_use(n) && !access_file_is_edited(n)) ||
         (is_status_path(r) && (user != NULL ? logs_in_locally(n, *user) : !access_table_missing(n)))) {
         return ADMISSION_YES;
     }
@@ -285,7 +300,7 @@ bool admission_delays_refusal(struct node *n, struct conn *c)
 
 bool admission_allows_push(struct node *n, struct conn *c)
 {
-    if (freshness_use(n) || !freshness_has_lapsed(n)) {
+    if ((freshness_use(n) || !freshness_has_lapsed(n)) && !access_file_is_edited(n)) {
         return true;
     }
     conn_close(n, c);

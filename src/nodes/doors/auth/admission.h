@@ -20,6 +20,14 @@ struct node;
 #define ADMISSION_UNCONFIRMED                                                                                          \
     "this node cannot confirm its ACL rules: it waits for the leader of group 0, or for ACL_FILE to be applied"
 
+/* The reason that they give while ACL_FILE has an edit that is not in force (access_file_is_edited). */
+#define ADMISSION_FILE_EDITED                                                                                          \
+    "this node's ACL_FILE is not the one that was last loaded or saved: send ACL LOAD to replace the cluster's users " \
+    "with the file's, or ACL SAVE to overwrite the file"
+
+/* Returns why the access rules make the node unready, or NULL if they do not. */
+const char *admission_problem(const struct node *n);
+
 /* Returns the text of the LOADING error for a request that is refused because the access rules are unconfirmed. */
 const char *admission_unconfirmed_text(const struct node *n);
 

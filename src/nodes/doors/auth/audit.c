@@ -10,6 +10,7 @@
 
 #include "nodes/doors/auth/access_check.h"
 #include "utils/alloc.h"
+#include "utils/config.h"
 
 #include <stdlib.h>
 
@@ -32,6 +33,7 @@ static void put_arg(struct buf *b, slice_t s)
 {
     static const char plain[] =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.,:;@/{}[]+*-_%~&#!<>()$|^";
+    s = config_may_hold_secret(s) ? SLICE_LIT("***") : s;
     size_t n = s.len < ARG_BYTES ? s.len : ARG_BYTES;
     bool quoted = n == 0 || s.ptr[n - 1] == ':';
     for (size_t i = 0; i < n && !quoted; i++) {
@@ -83,11 +85,10 @@ static bool is_public_setting(slice_t name)
     return found;
 }
 
-/* Returns true if an argument of CONFIG SET may be a password. A later name could be the second word of one. */
-static bool is_secret_setting(const struct call *c, uint32_t i)
+bool audit_is_secret_setting(const struct call *c, uint32_t i)
 {
-    bool is_first_name = i == 2 && c->argc > 3;
-    return strcmp(c->cmd->name, "CONFIG") == 0 && i >= 2 && !is_first_name && !is_public_setting(c->argv[i - i % 2]);
+    bool sets = c->cmd->names[0].kind == 0 && !command_uses_engine(c->cmd) && i >= 2 && slice_ieq(c->argv[1], "SET");
+    return sets && !is_public_setting(c->argv[i - i % 2]);
 }
 
 /* Returns true if the argument is an ACL rule that contains a secret: `>password`, `<password`, `#hash` or `!hash`. */
@@ -108,12 +109,25 @@ void audit_what(struct buf *b, const struct call *c)
         if (is_secret(c->cmd, c->argv[i])) {
             buf_put_u8(b, c->argv[i].ptr[0]);
             buf_append_str(b, "***");
-        } else if (is_secret_setting(c, i)) {
+        } else if (audit_is_secret_setting(c, i)) {
             buf_append_str(b, "***");
         } else {
             put_arg(b, c->argv[i]);
         }
     }
+}
+
+/* Returns the name of the command in `what` if it is one that takes passwords, and otherwise NULL. If such a command
+ * fails, any of its arguments may be a mistyped password, and its error may quote that. */
+static const char *name_if_sensitive(slice_t what)
+{
+    static const char *const names[] = {"ACL SETUSER", "ACL DELUSER", "ACL LOAD", "ACL", "CONFIG SET"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (what.len >= strlen(names[i]) && slice_ieq(slice_of(what.ptr, strlen(names[i])), names[i])) {
+            return names[i];
+        }
+    }
+    return NULL;
 }
 
 /* An error reply is logged as "refused", or as "unknown" if the command may have taken effect. That is so after
@@ -133,13 +147,14 @@ static void write_line(struct node *n, slice_t reply, slice_t who, slice_t what,
     struct buf line = {0};
     buf_append_str(&line, unknown ? "unknown" : failed ? "refused" : "done");
     buf_append_slice(&line, who);
+    const char *only_name = failed && !unknown ? name_if_sensitive(what) : NULL;
     if (failed) {
-        const uint8_t *end = memchr(reply.ptr, '\r', reply.len);
+        const uint8_t *end = memchr(reply.ptr, only_name != NULL ? ' ' : '\r', reply.len);
         buf_append_str(&line, " error=");
         put_arg(&line, slice_of(reply.ptr + 1, end != NULL ? (size_t)(end - reply.ptr) - 1 : reply.len - 1));
     }
     buf_append_str(&line, ": ");
-    buf_append_slice(&line, what);
+    only_name != NULL ? buf_printf(&line, "%s ***", only_name) : buf_append_slice(&line, what);
     if (suppressed > 0) {
         buf_printf(&line, " (earlier refusals not logged: %llu)", (unsigned long long)suppressed);
     }

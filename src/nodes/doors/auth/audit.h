@@ -42,4 +42,7 @@ void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what);
 /* Frees the records of unfinished requests without logging them. Call it only when the node stops. */
 void audit_free(struct doors *d);
 
+/* Returns true if argument `i` of a command such as CONFIG SET is not known to be a public setting or its value. */
+bool audit_is_secret_setting(const struct call *c, uint32_t i);
+
 #endif

@@ -82,8 +82,8 @@ static void parse_effective_user(const struct node *n, slice_t name, slice_t lin
     u->nopass = u->nopass && !(slice_eq(name, SLICE_LIT("default")) && n->opt.requirepass[0] != '\0');
 }
 
-/* The values of acl_update.what. The order matters: those up to SAVE_FILE do not change the user table. */
-enum { SHOW_USER, SHOW_USERS, SHOW_LIST, SAVE_FILE, SET_USER, DELETE_USERS, LOAD_FILE };
+/* The values of acl_update.what. The order matters: those up to RECORD_FILE do not change the users. */
+enum { SHOW_USER, SHOW_USERS, SHOW_LIST, SAVE_FILE, RECORD_FILE, SET_USER, DELETE_USERS, LOAD_FILE };
 
 static void put_file(const struct access_table *t, struct buf *out)
 {
@@ -198,8 +198,14 @@ static void file_done(struct node *n, void *what)
     } else if (!f->ok) {
         resp_error(&out, "ERR", "Error loading ACLs, opening file '%s': %.*s", f->file->path, (int)f->why.len,
                    (const char *)f->why.ptr);
-    } else if (f->writes) {
+    } else if (f->writes && n->cluster_version < FEATURE_REVOKED_PASSWORDS) {
         resp_simple(&out, "OK");
+    } else if (f->writes) {
+        struct acl_update *e = acl_update_for_saved_file(n, buf_slice(&f->text), update_done);
+        e->what = RECORD_FILE;
+        e->conn = f->conn;
+        e->slot = f->slot;
+        acl_update_start(n, e);
     } else {
         load_text(n, f);
     }
@@ -244,9 +250,10 @@ static void update_done(struct node *n, struct acl_update *e, slice_t error)
         return;
     }
     if (error.len == 0) {
+        access_node(n)->file_is_accepted |= e->what == RECORD_FILE || e->what == LOAD_FILE;
         put_reply(n, e, &out);
     }
-    if (e->what > SAVE_FILE) {
+    if (e->what > RECORD_FILE) {
         audit_write(n, buf_slice(&out), buf_slice(&e->audit_user), buf_slice(&e->audit_text));
     }
     reply(n, e, buf_slice(&out));
@@ -282,8 +289,26 @@ static void acl_list(struct call *c)
 {
     start_update(c, SHOW_LIST, CHANGE_SET);
 }
+
+/* Returns true if a rule of user default may be meant to revoke REQUIREPASS, which only the settings can do. */
+static bool revokes_requirepass(const struct node *n, slice_t rule)
+{
+    bool removes = rule.len > 0 && rule.ptr[0] == '<';
+    return slice_ieq(rule, "resetpass") || slice_ieq(rule, "reset") || (rule.len > 0 && rule.ptr[0] == '!') ||
+           (removes && login_is_requirepass(n, slice_of(rule.ptr + 1, rule.len - 1)));
+}
+
 static void acl_setuser(struct call *c)
 {
+    bool has_requirepass = c->n->opt.requirepass[0] != '\0' && slice_eq(c->argv[2], SLICE_LIT("default"));
+    for (uint32_t i = 3; i < c->argc && has_requirepass; i++) {
+        if (revokes_requirepass(c->n, c->argv[i])) {
+            call_error(c, "ERR",
+                       "REQUIREPASS would remain a password of user default, so nothing was changed: change that "
+                       "setting on all nodes, use the rule off, or remove another password with <password");
+            return;
+        }
+    }
     start_update(c, SET_USER, CHANGE_SET);
 }
 static void acl_deluser(struct call *c)

@@ -36,6 +36,20 @@ struct login_work {
     bool correct;
 };
 
+/* Ends an HTTP connection that has a stream, a blocked request or an upload in progress. Each HTTP request logs in
+ * anew, so only these could outlive a revoked password. */
+static void end_lasting_request(struct node *n, struct conn *c)
+{
+    bool lasts = c->watcher != NULL || c->resp.long_at > 0;
+    for (uint64_t slot = c->first_slot; slot < c->next_slot; slot++) {
+        lasts |= !conn_slot(c, slot)->done && slot_may_block(conn_slot(c, slot));
+    }
+    if (lasts && c->kind == DOOR_HTTP) {
+        watcher_end(n, c);
+        conn_end(n, c);
+    }
+}
+
 void doors_end_revoked_logins(struct node *n, bool was_open)
 {
     list_each_safe (it, &n->doors->all) {
@@ -43,16 +57,22 @@ void doors_end_revoked_logins(struct node *n, bool was_open)
         uint32_t tag = c->admission.password_tag;
         if (c->account == access_node(n)->default_account && (was_open || gateway_password_is_revoked(n, tag))) {
             conn_close(n, c);
+            end_lasting_request(n, c);
         }
     }
 }
 
-/* Returns true if the user needs no password, or is user default and the password is REQUIREPASS or its previous
- * value. */
-static bool passes_without_hash(const struct node *n, struct conn *c, const struct access_account *a, slice_t password)
+bool login_is_requirepass(const struct node *n, slice_t password)
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
-    if (a != access_node(n)->default_account || now.len == 0) {
+    bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
+    return is_now || is_old;
+}
+
+/* Returns true if the user needs no password, or is user default and the password is REQUIREPASS. */
+static bool passes_without_hash(const struct node *n, struct conn *c, const struct access_account *a, slice_t password)
+{
+    if (a != access_node(n)->default_account || n->opt.requirepass[0] == '\0') {
         return a->nopass && !(a == access_node(n)->default_account && access_node(n)->default_locked);
     }
     if (n->opt.is_gateway) {
@@ -60,8 +80,7 @@ static bool passes_without_hash(const struct node *n, struct conn *c, const stru
         c->admission.password_tag = tag != 0 ? tag : c->admission.password_tag;
         return tag != 0;
     }
-    bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
-    return is_now || is_old;
+    return login_is_requirepass(n, password);
 }
 
 static enum login accept_login(struct node *n, struct conn *c, struct access_account *a)
@@ -285,6 +304,7 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
     if (c->login.refused || n->cluster_version < FEATURE_ACCESS ||
         (a == access_node(n)->default_account && !has_slow_hash(a))) {
         c->login = (struct conn_login){0};
+        user = a != NULL ? user : SLICE_LIT("(unknown)"); /* A name that no user has may be a misplaced password. */
         acl_log_add(n, c, ACL_REASON_AUTH, user, c->kind == DOOR_HTTP ? SLICE_LIT("HTTP") : SLICE_LIT("AUTH"));
         return LOGIN_NO;
     }
@@ -321,6 +341,8 @@ void doors_users_changed(struct node *n)
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->account != NULL && c->account->deleted) {
             close_deleted_user(n, c);
+        } else if (c->account != NULL && c->account->revoked) {
+            end_lasting_request(n, c);
         } else if (!c->authenticated && !c->closing) {
             conn_log_in_default(n, c);
             login_users_changed(n, c);

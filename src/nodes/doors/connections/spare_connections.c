@@ -72,7 +72,7 @@ bool spare_refuses_request(struct node *n, struct conn *c, const struct http_req
 {
     static const char *const PATHS[] = {"/",       "/health",     "/cluster",        "/connections",
                                         "/events", "/raft/state", "/consensus/state"};
-    bool allowed = access_path_is_open(r);
+    bool allowed = access_path_is_open(r) || access_path_is_metrics(r);
     for (size_t i = 0; i < sizeof PATHS / sizeof *PATHS; i++) {
         allowed = allowed || slice_eq(r->path, slice_str(PATHS[i]));
     }

@@ -1,6 +1,7 @@
-/* Recognizes requests from the consoles of other members, and answers their preflights (see http_cors.h). */
+/* Decides which web pages may use this node, by the names in Host and Origin (see http_cors.h). */
 #include "nodes/doors/http/http_cors.h"
 
+#include "nodes/doors/auth/access_check.h"
 #include "nodes/node_state.h"
 
 #include <stdio.h>
@@ -74,5 +75,48 @@ bool http_cors_answer_preflight(struct http_call *h)
     }
     struct http_answer a = {.n = h->n, .status = 204, .extra = PREFLIGHT_HEADERS};
     http_send(h, &a);
+    return true;
+}
+
+/* Returns true if the host in `authority` is an IP address, or a name that the operator has chosen. */
+static bool is_own_name(const struct node *n, slice_t authority)
+{
+    const struct node_options *o = &n->opt;
+    char host[ORIGIN_MAX], wanted[ORIGIN_MAX + 2], names[sizeof o->http_hosts + 4 * ORIGIN_MAX];
+    slice_t name = host_of(authority);
+    snprintf(host, sizeof host, "%.*s", (int)name.len, (const char *)name.ptr);
+    snprintf(wanted, sizeof wanted, ",%s,", host);
+    snprintf(names, sizeof names, ",localhost,%s,%s,%s,%s,", o->bind, o->client_host, o->addresses.announce_host,
+             o->http_hosts);
+    bool is_address = strspn(host, "0123456789.") == name.len || strchr(host, ':') != NULL;
+    bool found = is_address || (strchr(host, ',') == NULL && strcasestr(names, wanted) != NULL);
+    for (uint32_t i = 0; i < o->n_members && !found; i++) {
+        found = slice_ieq(name, o->members[i].host);
+    }
+    return found;
+}
+
+bool http_refuses_foreign_name(struct http_call *h)
+{
+    slice_t name = h->req->host, origin = h->req->origin;
+    if (!access_is_open(h->n) || access_path_is_probe(h->req)) {
+        return false;
+    }
+    if (origin.len > 0 && is_own_name(h->n, name)) {
+        const uint8_t *slash = memrchr(origin.ptr, '/', origin.len);
+        name = slash != NULL ? slice_of(slash + 1, (size_t)(origin.ptr + origin.len - slash - 1)) : origin;
+    }
+    if (is_own_name(h->n, name)) {
+        return false;
+    }
+    if (slice_eq(h->req->path, SLICE_LIT("/health"))) {
+        conn_log_in(h->n, h->conn, NULL); /* Load balancers get the status, without the details. */
+        return false;
+    }
+    name = host_of(name);
+    metrics_refused(&h->n->metrics, REFUSED_CROSS_SITE);
+    http_refuse(h, 403, "NOPERM", NULL,
+                "a node without a password serves only its own names: add '%.*s' to HTTP_HOSTS, or set REQUIREPASS",
+                shown_length(name), (const char *)name.ptr);
     return true;
 }

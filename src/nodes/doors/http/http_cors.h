@@ -20,4 +20,9 @@ bool http_cors_allows(struct node *n, const struct http_request *req);
  * password, so this must be called before authentication is enforced. */
 bool http_cors_answer_preflight(struct http_call *h);
 
+/* Refuses the request and returns true if this node needs no password, and Host or Origin has a name that is not its
+ * own. Whoever controls a name can point it at this node, and so make a web page its origin (DNS rebinding). Probes are
+ * never refused. */
+bool http_refuses_foreign_name(struct http_call *h);
+
 #endif

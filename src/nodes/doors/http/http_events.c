@@ -327,6 +327,7 @@ static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
         views &= may_see(n, c, v) ? UINT32_MAX : ~(1u << i);
     }
+    views &= access_may_scrape(n, c) ? UINT32_MAX : ~bit_of(SLICE_LIT("metrics"));
     return views & (access_may(n, c, "INFO", NULL) && access_reads_all(c) ? UINT32_MAX : ~VIEW_PROTOCOL_BIT);
 }
 

@@ -3,6 +3,7 @@
  * passwords are omitted. */
 #include "nodes/doors/auth/access_check.h"
 #include "nodes/access/freshness.h"
+#include "nodes/doors/auth/audit.h"
 #include "nodes/doors/door.h"
 
 #include "utils/limits.h"
@@ -31,28 +32,13 @@ static void put_arg(struct buf *b, slice_t s)
     buf_put_u8(b, '"');
 }
 
-/* Tools send Redis' settings for credentials, such as requirepass and masterauth, although this server refuses them. */
-static bool names_credential(slice_t name)
-{
-    bool found = false;
-    for (size_t i = 0; i + 4 <= name.len && i < COMMAND_NAME_MAX && !found; i++) {
-        slice_t part = slice_of(name.ptr + i, 4);
-        found =
-            slice_ieq(part, "pass") || slice_ieq(part, "auth") || slice_ieq(part, "user") || slice_ieq(part, "secr");
-    }
-    return found;
-}
-
-/* An argument after KEY, or after the name of a credential, is hidden even in a malformed command. */
+/* An argument after KEY, or of a setting that is not public, is hidden even in a malformed command. */
 bool call_arg_is_secret(const struct call *c, uint32_t i)
 {
     if (i < 2 || c->cmd->flags & (CMD_NO_AUTH | CMD_SECRETS)) {
         return i >= (c->cmd->flags & CMD_NO_AUTH ? 1 : 2);
     }
-    if (c->cmd->names[0].kind == 0 && slice_ieq(c->argv[1], "SET") && !command_uses_engine(c->cmd)) {
-        return names_credential(c->argv[i - 1]);
-    }
-    return slice_ieq(c->argv[i - 1], "KEY") && strcmp(c->cmd->group, "lock") == 0;
+    return audit_is_secret_setting(c, i) || (slice_ieq(c->argv[i - 1], "KEY") && strcmp(c->cmd->group, "lock") == 0);
 }
 
 void monitors_feed(const struct call *c, uint32_t database)

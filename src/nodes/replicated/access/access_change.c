@@ -4,6 +4,7 @@
 
 #include "nodes/replicated/access/password.h"
 #include "nodes/replicated/access/rights.h"
+#include "utils/config.h"
 #include "utils/limits.h"
 #include "utils/text/text.h"
 
@@ -87,6 +88,9 @@ static const char *apply(struct access_change *x, struct access_user *u, const s
 {
     struct access_name_checker checker = access_name_checker_of(x->catalogue);
     bool password = token.len > 0 && (token.ptr[0] == '>' || token.ptr[0] == '<');
+    if (password && token.ptr[0] == '>' && config_has_placeholder(slice_of(token.ptr + 1, token.len - 1))) {
+        return "The password looks like a variable that was not expanded";
+    }
     const char *why = password ? apply_password(x, u, before, token, &checker) : access_user_apply(u, token, &checker);
     return why == NULL && has_too_many_passwords(u) ? "a user may have at most 16 passwords; remove one first" : why;
 }
@@ -204,7 +208,8 @@ static void delete_users(struct access_change *x)
             buf_append_str(&x->error, "The 'default' user cannot be removed");
             return;
         }
-        if (access_table_find(&x->table, name) != NULL && access_table_find(&x->drops, name) == NULL) {
+        if (name_is_valid(name) && access_table_find(&x->table, name) != NULL &&
+            access_table_find(&x->drops, name) == NULL) {
             access_table_put(&x->drops, name, SLICE_LIT("-"));
             x->dropped++;
         }
@@ -216,15 +221,6 @@ static void delete_users(struct access_change *x)
 static void put_place(struct access_change *x, uint32_t number)
 {
     buf_printf(&x->error, "%.*s:%u", (int)x->file.len, (const char *)x->file.ptr, number);
-}
-
-/* Appends a word of the file, shortened, and with every byte that is not printable ASCII as \xNN. */
-static void put_word(struct buf *out, slice_t word)
-{
-    for (size_t i = 0; i < word.len && i < LIMIT_ERROR_ECHO_BYTES; i++) {
-        uint8_t ch = word.ptr[i];
-        ch >= ' ' && ch <= '~' ? buf_put_u8(out, ch) : buf_printf(out, "\\x%02x", ch);
-    }
 }
 
 /* Returns advice, which begins with a space, for a rule that was refused. The advice may be empty. */
@@ -247,18 +243,12 @@ static const char *advice_for(slice_t rule, const char *why)
                                  "password cannot contain spaces here)";
 }
 
-/* Reports a refused rule, which is word `position` of its line. The error reaches the log, so a word that may be a
- * password, or part of one, is named only by its position. */
+/* Reports a refused rule, which is word `position` of its line. The error reaches the log, and any word may be a
+ * mistyped password, so the rule is not shown. */
 static void refuse_file_rule(struct access_change *x, uint32_t number, uint32_t position, slice_t rule, const char *why)
 {
     put_place(x, number);
-    if (memchr("+-~%&", rule.ptr[0], 5) != NULL) {
-        buf_append_str(&x->error, ": Error in applying operation '");
-        put_word(&x->error, rule);
-        buf_printf(&x->error, "': %s. ", why);
-    } else {
-        buf_printf(&x->error, ": %s, in word %u%s. ", why, position, advice_for(rule, why));
-    }
+    buf_printf(&x->error, ": %s, in word %u%s. ", why, position, advice_for(rule, why));
 }
 
 /* Applies the rules of one line. A # that stands alone begins a comment; followed by text, it is a password hash. */
@@ -334,9 +324,6 @@ static void parse_file(struct access_change *x)
     struct reader r = reader_of(buf_slice(&x->args));
     struct buf decoded = {0};
     struct access_table seen = {0};
-    if (x->initial && x->table.version != 0) {
-        return;
-    }
     decode_file(reader_bytes(&r), &decoded);
     slice_t text = buf_slice(&decoded);
     for (uint32_t number = 1; text.len > 0; number++) {
@@ -377,12 +364,46 @@ static void parse_file(struct access_change *x)
     }
 }
 
+/* Adds the rows that record a file that is loaded or was saved. */
+static void record_file(struct access_change *x)
+{
+    struct reader r = reader_of(buf_slice(&x->args));
+    struct buf fingerprint = {0}, name = {0};
+    access_text_fingerprint(reader_bytes(&r), &fingerprint);
+    if (x->kind == CHANGE_SAVED) {
+        buf_append_str(&name, ACCESS_ROW_SAVED_BY);
+        buf_append_slice(&name, reader_bytes(&r));
+        access_table_put(&x->puts, buf_slice(&name), buf_slice(&fingerprint));
+    }
+    access_table_put(&x->puts, slice_str(x->kind == CHANGE_SAVED ? ACCESS_ROW_SAVED : ACCESS_ROW_LOADED),
+                     buf_slice(&fingerprint));
+    buf_fini(&fingerprint);
+    buf_fini(&name);
+}
+
 /* --- Public functions */
+
+void access_text_fingerprint(slice_t file, struct buf *out)
+{
+    struct buf decoded = {0}, words = {0};
+    decode_file(file, &decoded);
+    buf_append_str(&words, "ACL_FILE");
+    for (slice_t text = buf_slice(&decoded); text.len > 0;) {
+        slice_t rest = next_line(&text), w = access_next_token(&rest);
+        for (bool is_rule = w.len > 0 && w.ptr[0] != '#'; is_rule && w.len > 0 && !slice_eq(w, SLICE_LIT("#"));) {
+            buf_put_bytes(&words, w);
+            w = access_next_token(&rest);
+        }
+    }
+    password_hash(buf_slice(&words), (const uint8_t[PASSWORD_SALT_BYTES]){0}, out);
+    config_wipe(&decoded);
+    config_wipe(&words);
+}
 
 bool access_change_is_fast(const struct access_change *x)
 {
     struct reader r = reader_of(buf_slice(&x->args));
-    bool fast = x->kind != CHANGE_ALL;
+    bool fast = x->kind == CHANGE_SET || x->kind == CHANGE_DELETE;
     reader_bytes(&r);
     while (fast && x->kind == CHANGE_SET && reader_left(&r) > 0) {
         slice_t token = reader_bytes(&r);
@@ -393,7 +414,16 @@ bool access_change_is_fast(const struct access_change *x)
 
 void access_change_compute(struct access_change *x)
 {
-    x->kind == CHANGE_SET ? set_user(x) : x->kind == CHANGE_DELETE ? delete_users(x) : parse_file(x);
+    if (x->kind == CHANGE_SET || x->kind == CHANGE_DELETE) {
+        x->kind == CHANGE_SET ? set_user(x) : delete_users(x);
+    } else if (!x->initial || x->table.version == 0) {
+        if (x->kind == CHANGE_ALL) {
+            parse_file(x);
+        }
+        if (x->records_files) {
+            record_file(x);
+        }
+    }
 }
 
 void access_change_reset(struct access_change *x)

@@ -10,8 +10,16 @@
 enum change_kind {
     CHANGE_SET,    /* ACL SETUSER: a user name, followed by rules */
     CHANGE_DELETE, /* ACL DELUSER: user names */
-    CHANGE_ALL     /* the text of an ACL file, which replaces all users */
+    CHANGE_ALL,    /* the text of an ACL file, which replaces all users */
+    CHANGE_SAVED   /* the text of an ACL file that a node has saved, followed by that node's name */
 };
+
+/* From FEATURE_REVOKED_PASSWORDS on, the table also has rows with the fingerprints of ACL files: of the one that was
+ * last loaded, of the one that was last saved, and of the one that each node has saved since the load. Their names
+ * contain a space, which those of users cannot. */
+#define ACCESS_ROW_LOADED "last loaded"
+#define ACCESS_ROW_SAVED "last saved"
+#define ACCESS_ROW_SAVED_BY "saved by "
 
 /* The input and the result of one computation. It owns its buffers and tables. */
 struct access_change {
@@ -24,6 +32,7 @@ struct access_change {
     bool initial;
     bool dry_run;         /* only validates the rules, and computes no slow hash */
     bool marks_creations; /* The cluster has FEATURE_USER_CREATIONS. */
+    bool records_files;   /* The cluster has FEATURE_REVOKED_PASSWORDS. */
     uint8_t entropy[32];  /* random bytes from which salts are derived */
     /* The number of salts that have been derived. */
     uint32_t salts;
@@ -56,6 +65,9 @@ bool access_text_check(slice_t text, const char *path, struct buf *why);
 /* Returns true if a valid ACL file lets clients run dangerous commands without a password. That includes a file that
  * does not mention user default, who then has all rights and no password. */
 bool access_text_leaves_default_open(slice_t text);
+
+/* Appends a hash of an ACL file without its comments and spacing. The hash is slow, because the file has passwords. */
+void access_text_fingerprint(slice_t file, struct buf *out);
 
 /* The rules of the default user until an administrator changes them. */
 extern const char access_default_line[];

@@ -1,0 +1,160 @@
+"""What an operator revokes stops working, or the attempt fails visibly."""
+import concurrent.futures
+import pathlib
+
+from harness import BINARY, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
+from security.test_acl import as_user, basic, set_user
+from security.test_user_commands import user
+from support.events import Events
+from support.gateways import behind_gateways
+from traits import traits
+
+TRAITS = traits(tier='extended', pbft=True)
+SECRET = {'GATEWAY_SECRET': 'sixteen bytes and more'}
+ROOT = 'user default off\nuser root on >secret ~* &* +@all\n'
+INTERN = 'user intern on >leaked ~* &* +@all\n'
+
+
+def test_no_rule_pretends_to_revoke_requirepass():
+    needs_one_program('it accepts these rules', since=13)
+    with Cluster(1, env={'REQUIREPASS': 'leaked'}) as cluster:
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        with as_user(node, 'default', 'leaked') as client:
+            client.cmd('ACL', 'SETUSER', 'default', '>leaked', '>other')
+            for rules in 'resetpass >fresh', 'reset on >fresh +@all', '<leaked', '!' + '0' * 64:
+                assert 'REQUIREPASS' in expect_error('ERR', client.cmd, 'ACL', 'SETUSER', 'default', *rules.split())
+            client.cmd('ACL', 'SETUSER', 'default', '<other')
+        for password in 'fresh', 'other':
+            expect_error('WRONGPASS', as_user, node, 'default', password)
+        done = user(cluster, 'password', 'default', stdin='fresh\n', SYNAXIS_PASSWORD='leaked')
+        assert done.returncode == 1 and 'REQUIREPASS' in done.stderr, done
+
+
+def test_streams_and_waiting_requests_end_with_their_password():
+    needs_one_program('it leaves them open', since=13)
+    with behind_gateways(0, members=1, env=SECRET) as (cluster,), concurrent.futures.ThreadPoolExecutor() as pool:
+        member, gateway, login = cluster.nodes[0], cluster.gateway(**SECRET), basic('ann', 'pw')
+        for number, rules in enumerate(('resetpass >next', '>next <pw', 'off')):
+            set_user(member, 'ann', 'reset', 'on', '>pw', '~*', '+@all')
+            with member.client() as admin, Events(member, 'nodes', login) as stream:
+                admin.cmd('LOCK.ACQUIRE', f'lock{number}', 'EXCLUSIVE', 'TTL', 600000)
+                wait_for('the user', lambda: gateway.request('GET', '/cluster', headers=login)[0] == 200)
+                wanted = {'resource_id': f'lock{number}', 'lock_type': 'exclusive', 'timeout': 60}
+                waiting = [pool.submit(node.request, 'POST', '/lock/acquire', wanted, login, 60) for node in (member, gateway)]
+                wait_for('the waiters', lambda: member.metric('synaxis_lock_waiters') == 2)
+                set_user(member, 'ann', '>added')
+                stream.views.clear()
+                set_user(member, 'ann', '-flushall')
+                wait_for('the stream to go on', lambda stream=stream: stream.views)
+                set_user(member, 'ann', *rules.split())
+                wait_for('the stream to end', stream.ended.is_set)
+                assert all(isinstance(request.exception(), ConnectionError) for request in waiting), rules
+                wait_for('the waiters to leave', lambda: member.metric('synaxis_lock_waiters') == 0)
+
+
+def test_a_gateway_ends_a_waiting_request_when_requirepass_changes():
+    needs_one_program('it leaves it open', since=13)
+    with behind_gateways(0, members=1, env={'REQUIREPASS': 'leaked', **SECRET}) as (cluster,), \
+            concurrent.futures.ThreadPoolExecutor() as pool:
+        member, gateway = cluster.nodes[0], cluster.gateway(**SECRET)
+        member.client().cmd('LOCK.ACQUIRE', 'lock', 'EXCLUSIVE', 'TTL', 600000)
+        wanted = {'resource_id': 'lock', 'lock_type': 'exclusive', 'timeout': 60}
+        waiting = pool.submit(gateway.request, 'POST', '/lock/acquire', wanted, basic('default', 'leaked'), 60)
+        wait_for('the waiter', lambda: member.metric('synaxis_lock_waiters') == 1)
+        restart(member, REQUIREPASS='fresh')
+        assert isinstance(waiting.exception(), ConnectionError), waiting.result()
+
+
+def restart(node, **env):
+    node.kill()
+    node.env.update(env)
+    node.start()
+
+
+def give_files(cluster, text):
+    """Gives each node an ACL_FILE of its own, and returns their paths."""
+    paths = [pathlib.Path(cluster.base, f'{node.name}.acl') for node in cluster.all]
+    for node, path in zip(cluster.all, paths):
+        path.write_text(text)
+        node.env['ACL_FILE'] = str(path)
+    return paths
+
+
+def check_refuses_clients(node):
+    wait_for('the reason', lambda: 'send ACL LOAD' in node.request('GET', '/readyz?verbose')[1])
+    with retry(as_user, node, 'root', 'secret') as client:
+        wait_for('the refusal', lambda: 'send ACL LOAD' in expect_error('LOADING', client.cmd, 'SET', 'k', 'v'))
+    assert node.request('GET', '/cache/k', headers=basic('root', 'secret'))[0] == 503 and not node.ready()
+    wait_for('the log line', lambda: 'send ACL LOAD' in node.log())
+
+
+def as_root(node, *words):
+    with retry(as_user, node, 'root', 'secret') as client:
+        return retry(client.cmd, *words)
+
+
+def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
+    needs_one_program('it ignores the edit', since=13)
+    with Cluster(1, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+        node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
+        cluster.start()
+        as_root(node, 'ACL', 'SETUSER', 'app', 'on')
+        paths[0].write_text(f'# Comments and spaces are no edit.\n{ROOT}\n  {INTERN}')
+        restart(node)
+        cluster.wait_ready()
+        assert as_root(node, 'ACL', 'USERS') == ['app', 'default', 'intern', 'root']
+        for edited in ROOT + INTERN.replace('leaked', 'fresh'), ROOT:
+            paths[0].write_text(edited)
+            restart(node)
+            check_refuses_clients(node)
+            assert as_root(node, 'ACL', 'LOAD') == 'OK' and node.ready()
+            expect_error('WRONGPASS', as_user, node, 'intern', 'leaked')
+        as_root(node, 'ACL', 'SETUSER', 'intern', 'on', '>leaked')
+        assert as_root(node, 'ACL', 'SAVE') == 'OK' and paths[0].read_text().count('\n') == 3
+        restart(node)
+        cluster.wait_ready()
+        paths[0].write_text(ROOT)  # This file was once loaded, but it now deletes a saved user.
+        restart(node)
+        check_refuses_clients(node)
+        assert as_root(node, 'ACL', 'SAVE') == 'OK' and node.ready()
+
+
+def test_one_load_serves_the_nodes_that_have_the_same_file():
+    needs_one_program('it ignores the edit', since=13)
+    with Cluster(3, env={'REQUEST_TIMEOUT': '500'}, start=False) as cluster:
+        paths = give_files(cluster, ROOT + INTERN)
+        cluster.start()
+        first, second, absent = cluster.nodes[:3]
+        as_root(first, 'SET', 'k', 'v')
+        absent.kill()
+        for path in paths[:2]:
+            path.write_text(ROOT)
+        assert as_root(first, 'ACL', 'LOAD') == 'OK'
+        absent.start()
+        check_refuses_clients(absent)
+        paths[2].write_text(ROOT)
+        for node in absent, second:
+            restart(node)
+            cluster.wait_ready([node])
+            expect_error('WRONGPASS', retry, as_user, node, 'intern', 'leaked')
+
+
+def test_an_upgrade_takes_the_acl_file_as_it_is():
+    needs_raft('one node suffices')
+    with Cluster(1, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+        node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
+        node.start(released('d033241'))
+        cluster.wait_ready()
+        as_root(node, 'ACL', 'SETUSER', 'app', 'on')
+        node.kill()
+        node.start(BINARY)
+        cluster.wait_ready()
+        as_root(node, 'CLUSTER.UPGRADE')
+        wait_for('the record', lambda: 'recorded ACL_FILE' in node.log())
+        restart(node)
+        cluster.wait_ready()
+        assert as_root(node, 'ACL', 'USERS') == ['app', 'default', 'intern', 'root']
+        paths[0].write_text(ROOT)
+        restart(node)
+        check_refuses_clients(node)
