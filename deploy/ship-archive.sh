@@ -63,6 +63,11 @@ files_between() {
     awk -v from="$1" -v to="$2" '{ split($1, part, /[-.]/) } part[2] + 0 >= from && part[2] + 0 < to { print $1 }' "$work/remote"
 }
 
+# Prints the ID of the cluster that wrote segment $1. It is in the first mark, which follows the header of 51 bytes.
+cluster_of() {
+    rclone cat --files-from <(echo "$1") --no-traverse --offset 64 --count 8 "$remote" | od -An -tx1
+}
+
 prune() {
     [[ $1 =~ ^(0|[1-9][0-9]{0,4})$ ]] || fail "'$1' is not a number of days"
     list_remote >"$work/remote"
@@ -80,6 +85,10 @@ prune() {
     files_between 0 "$first_kept" >"$work/old"
     [ -s "$work/old" ] || return 0
 
+    oldest=$(cluster_of "$(awk '/^log-.*segment / { print $1; exit }' "$work/remote")")
+    newest=$(cluster_of "$(awk '/^log-.*segment / { name = $1 } END { print name }' "$work/remote")")
+    [[ $oldest && $oldest = "$newest" ]] ||
+        fail "$remote has files of an earlier cluster, so nothing was deleted: move them away, or use a new directory"
     files_between "$first_kept" "$next_base" | rclone copy --files-from - "$remote" "$work/archive"
     # inspect also fails for a later gap, but the older files would not lead past that either.
     synaxis inspect "$work/archive" --json >"$work/report" || cat "$work/report" >&2

@@ -31,8 +31,8 @@ const struct cli_command CLI_COMMANDS[] = {
     {"cluster upgrade", cmd_cluster_upgrade, "", 0, 0, false, "wait check force quiet",
      "Raises the cluster version, which cannot be undone, and lists what that changes. It stops if a node runs an older release, or a database would be full.",
      "synaxis cluster upgrade --check   # changes nothing, and exits with 1 if the upgrade would stop\nsynaxis cluster upgrade --wait"},
-    {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace signal-group quiet",
-     "Holds and renews a lock while a command runs, and terminates the command if the lock is lost.",
+    {"lock run", cmd_lock_run, "NAME -- COMMAND [ARG...]", 2, MANY, true, "ttl wait mode permits owner lock-key once meta verify kill warn grace signal-group release-with-command quiet",
+     "Holds a lock until a command and all its descendants have exited. It terminates them if the lock is lost.",
      "synaxis lock run nightly -- ./backup.sh\nsynaxis lock run nightly --wait 0 -- ./backup.sh   # exits with 4 if the lock is held\nsynaxis lock run encoders --permits 3 -- ./encode.sh   # at most three at a time"},
     {"lock acquire", cmd_lock_acquire, "NAME", 1, 1, false, "ttl wait mode permits owner lock-key once meta verify", "Acquires a lock and prints its lock_id and fencing token.",
      "synaxis lock acquire orders --ttl 1m --wait 10s\nsynaxis lock acquire orders --mode shared --json"},
@@ -60,7 +60,8 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue create orders --partitions 6 --max-deliver 5 --visibility 30s\nsynaxis queue create audit --retention 1073741824"},
     {"queue alter", cmd_queue_alter, "TOPIC", 1, 1, false, TOPIC_SETTINGS, "Changes the given settings of a topic.",
      "synaxis queue alter orders --visibility 1m"},
-    {"queue delete", cmd_queue_delete, "TOPIC", 1, 1, false, "", "Deletes a topic and all its messages.", "synaxis queue delete orders"},
+    {"queue delete", cmd_queue_delete, "TOPIC", 1, 1, false, "yes", "Deletes a topic and all its messages, after asking.",
+     "synaxis queue delete orders\nsynaxis queue delete orders --yes   # in a script"},
     {"queue purge", cmd_queue_purge, "TOPIC", 1, 1, false, "yes",
      "Deletes all messages of a topic, after asking, and prints how many. Its settings and consumer groups remain.",
      "synaxis queue purge orders\nsynaxis queue purge orders --yes   # in a script"},
@@ -70,7 +71,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue publish orders 'one message' --key alice\nsynaxis queue publish orders --key-sep , <orders.csv\n"
      "synaxis queue publish orders -f orders.txt --id-prefix import7-   # safe to run again for 2 minutes\n"
      "synaxis queue publish mail 'reset password' --priority 3\nsynaxis queue publish mail 'renewal reminder' --delay 330d"},
-    {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit postpone no-isolate grace count block visibility quiet",
+    {"queue work", cmd_queue_work, "TOPIC -- COMMAND [ARG...]", 2, MANY, true, "group concurrency time-limit postpone no-isolate grace release-with-command count block visibility quiet",
      "Runs a command for each message, with the payload on standard input. Exit code 0 acknowledges the message, and any other has it retried.",
      "synaxis queue work orders -- ./bill   # in the shared consumer group 'workers'\n"
      "synaxis queue work mail --group senders --concurrency 8 --time-limit 5m -- ./send\n"
@@ -94,7 +95,7 @@ const struct cli_command CLI_COMMANDS[] = {
     {"queue info", cmd_queue_info, "TOPIC", 1, 1, false, "", "Shows a topic's settings and partitions.", "synaxis queue info orders"},
     {"queue peek", cmd_queue_peek, "TOPIC PARTITION OFFSET", 3, 3, false, "count", "Shows the messages at an offset without consuming them.",
      "synaxis queue peek orders 0 4711 --count 3"},
-    {"queue seek", cmd_queue_seek, "TOPIC OFFSET|UNIX_MS|BEGIN|END", 2, 2, false, "group", "Moves a consumer group to another offset or time.",
+    {"queue seek", cmd_queue_seek, "TOPIC OFFSET|UNIX_MS|BEGIN|END", 2, 2, false, "group yes", "Moves a consumer group to another offset or time. Except for BEGIN, it asks first.",
      "synaxis queue seek orders BEGIN --group billing"},
     {"queue dlq", cmd_queue_dlq, "TOPIC", 1, 1, false, "group count after", "Lists a consumer group's dead letters, with their reasons.",
      "synaxis queue dlq orders --group billing"},
@@ -114,8 +115,8 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis queue limit invoices --group billing --concurrency 4 --rate 100 --per 1m"},
     {"queue pause", cmd_queue_pause, "TOPIC", 1, 1, false, "group for", "Stops deliveries to a consumer group.", "synaxis queue pause orders --group billing --for 10m"},
     {"queue resume", cmd_queue_resume, "TOPIC", 1, 1, false, "group", "Resumes deliveries to a paused consumer group.", "synaxis queue resume orders --group billing"},
-    {"queue forget", cmd_queue_forget, "TOPIC", 1, 1, false, "group",
-     "Deletes a consumer group that has no members, with its position and the messages that were kept only for it.", "synaxis queue forget orders --group billing"},
+    {"queue forget", cmd_queue_forget, "TOPIC", 1, 1, false, "group yes",
+     "Deletes a consumer group that has no members, after asking, with its position and the messages that were kept only for it.", "synaxis queue forget orders --group billing"},
     {"cache get", cmd_cache_get, "KEY", 1, 1, false, "verify", "Prints a key's value, or exits with 6 if it does not exist. --json adds its version and the cached copy's state.",
      "synaxis cache get price:7\nsynaxis cache get logo >logo.png"},
     {"cache set", cmd_cache_set, "KEY VALUE|-", 2, 2, false, "ttl nx xx", "Sets a key to a value, or to all of standard input (-).",
@@ -155,17 +156,17 @@ const struct cli_command CLI_COMMANDS[] = {
     {"healthcheck", cmd_healthcheck, "", 0, 0, false, "http", "Exits with 0 if the node on this machine is ready.",
      "synaxis healthcheck"},
     {"import", cmd_import, "FILE...|DIR|-|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, MANY, false,
-     "follow until replace match delete check yes source-db source-cacert source-tls-name source-cert source-cert-key quiet",
-     "Copies the keys of RDB files, an append-only directory or a running server into the cluster, replacing keys of the same name. "
-     "With --follow, it replicates a Redis. From a backup or an archive, it replaces no key without --replace.",
+     "follow until replace partial match delete check yes source-db source-cacert source-tls-name source-cert source-cert-key quiet",
+     "Copies the keys of RDB files, an append-only directory or a running server into the cluster, or those of a backup or an archive. "
+     "It overwrites keys only with --replace or --delete. With --follow, it replicates a Redis.",
      "synaxis import redis://old-redis:6379 --nodes n1:7379,n2:7379,n3:7379\nsynaxis import redis://old-redis/2 --db 0 --match 'bull:*' --delete\n"
      "synaxis import dump.rdb\nsynaxis import master-*.rdb.gz\nsynaxis import /var/lib/redis/appendonlydir\n"
      "synaxis import /var/backups/synaxis/archive --until '10m ago' --source-db 2 --db 9\n"
      "synaxis import --follow redis://old-redis   # to cut over, stop the writers and press Ctrl-C\n"
      "SYNAXIS_SOURCE_PASSWORD=secret synaxis import rediss://reader:@old-redis:6380 --check"},
     {"export", cmd_export, "FILE.rdb[.gz]|-|redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]", 1, 1, false,
-     "match replace delete check yes target-cacert target-tls-name target-cert target-cert-key quiet",
-     "Copies the cluster's keys to an RDB file or a running Redis, and names the locks and topics that Redis cannot hold. Stop the writers first.",
+     "match replace partial delete check yes target-cacert target-tls-name target-cert target-cert-key quiet",
+     "Copies the cluster's keys to an RDB file or a running Redis. It needs --partial to leave out locks and topics. Stop the writers first.",
      "synaxis export dump.rdb\nsynaxis export redis://new-redis:6379 --nodes n1:7379,n2:7379,n3:7379\n"
      "SYNAXIS_TARGET_PASSWORD=secret synaxis export rediss://new-redis:6380/0 --db 2 --replace"},
     {"backup", cmd_backup, "FILE|-|--dir DIR|--follow DIR", 0, 1, false, "dir keep follow retain min-free max-size retire verify quiet",
@@ -173,7 +174,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis backup --dir /var/backups/synaxis --keep 7\nsynaxis backup --follow /var/backups/synaxis/archive --retain 3d\nsynaxis backup before-upgrade.backup\nsynaxis backup - | ssh vault 'cat >new.$$ && synaxis inspect new.$$ && mv new.$$ synaxis.backup'"},
     {"restore", cmd_restore, "FILE|DIR", 1, 1, false, "config data-dir node-id cluster-nodes cluster-time check lock-pause wait-for-replicas until follow http shards quiet",
      "Creates a node's data directory for a new cluster, from a backup or an archive. With --follow, it is a standby until it is promoted.",
-     "synaxis restore synaxis-2026-11-23 --check --config /etc/synaxis/synaxis.conf\nsynaxis restore synaxis-2026-11-23 --wait-for-replicas --lock-pause 30s --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},
+     "synaxis restore synaxis-2026-11-23 --check --config /etc/synaxis/synaxis.conf\nsynaxis restore synaxis-2026-11-23 --config /etc/synaxis/synaxis.conf\nsynaxis restore archive --until '10m ago' --config /etc/synaxis/synaxis.conf"},
     {"switch", cmd_switch, "[STANDBY_ID]", 0, 1, false, "abandon commit check force quiet",
      "Seals the cluster for a planned switch to a standby, so that it refuses all clients.",
      "synaxis switch --nodes old1,old2,old3\nsynaxis switch --abandon\nsynaxis switch --commit 4711"},
@@ -182,7 +183,7 @@ const struct cli_command CLI_COMMANDS[] = {
      "synaxis promote --nodes old1,old2,old3 --config /etc/synaxis/synaxis.conf\nsynaxis promote --old-cluster-stopped --config /etc/synaxis/synaxis.conf"},
     {"rescue", cmd_rescue, "OLD_DATA_DIR", 1, 1, false, "config data-dir node-id cluster-nodes lock-pause wait-for-replicas yes",
      "Creates a new cluster from one node's data when the majority's disks are lost. It first reports what may be missing.",
-     "mv -T /var/lib/synaxis /var/lib/synaxis.lost &&\nsynaxis rescue /var/lib/synaxis.lost --wait-for-replicas --lock-pause 30s --config /etc/synaxis/synaxis.conf"},
+     "mv -T /var/lib/synaxis /var/lib/synaxis.lost &&\nsynaxis rescue /var/lib/synaxis.lost --config /etc/synaxis/synaxis.conf"},
     {"inspect", cmd_inspect, "DATA_DIR|BACKUP|ARCHIVE", 1, 1, false, "",
      "Verifies and describes a stopped node's data directory, a backup or an archive, or shows a standby's lag. It changes nothing.",
      "synaxis inspect /var/lib/synaxis\nsynaxis inspect /var/lib/synaxis --json | jq .topics"},

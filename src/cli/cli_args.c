@@ -34,12 +34,13 @@ const struct cli_option CLI_OPTIONS[] = {
     {"changed", 0, OPT_NUMBER, AT(changed), 0, INT64_MAX, "TOKEN", "wait until the holder's token differs from this one; 0 stands for no holder"},
     {"owner", 0, OPT_TEXT, AT(owner), 0, 0, "ID", "owner of the lock (default: this process)"},
     {"lock-key", 0, OPT_TEXT, AT(lock_key), 0, 0, "SECRET", "the lock's KEY (prefer SYNAXIS_LOCK_KEY, which ps does not show)"},
-    {"once", 0, OPT_FLAG, AT(once), 0, 0, NULL, "fail if this --owner already holds the lock"},
+    {"once", 0, OPT_FLAG, AT(once), 0, 0, NULL, "fail at once if this --owner already holds the lock"},
     {"verify", 0, OPT_FLAG, AT(verify), 0, 0, NULL, "under PBFT: require f+1 matching replies; --nodes must list all nodes"},
     {"meta", 0, OPT_TEXT, AT(meta), 0, 0, "TEXT", "text kept with the lock for others to read"},
     {"kill", 0, OPT_FLAG, AT(kill), 0, 0, NULL, "if the lock is lost, send SIGTERM and then SIGKILL (default)"},
     {"warn", 0, OPT_FLAG, AT(warn), 0, 0, NULL, "if the lock is lost, print a warning and let the command continue"},
     {"signal-group", 0, OPT_FLAG, AT(signal_group), 0, 0, NULL, "forward signals to the command's whole process group, and SIGTERM to all its descendants"},
+    {"release-with-command", 0, OPT_FLAG, AT(release_with_command), 0, 0, NULL, "give up the lock or message when the command exits, and leave its descendants running"},
     {"grace", 0, OPT_DURATION, AT(grace_ms), 0, 3600000, "TIME", "the time between SIGTERM and SIGKILL (default 5s)"},
     {"quiet", 'q', OPT_FLAG, AT(quiet), 0, 0, NULL, "print only errors on standard error"},
     {"match", 0, OPT_LIST, AT(match), 0, CLI_LIST_MAX, "PATTERN", "only names that match, as in 'orders*'; repeat it to select more"},
@@ -124,10 +125,10 @@ const struct cli_option CLI_OPTIONS[] = {
     {"retire", 0, OPT_TEXT, AT(retire), 0, 0, "ID", "remove a stopped archive from status, metrics and alerts; its files stay"},
     {"retain", 0, OPT_DURATION, AT(retain_ms), 1000, UINT64_C(3660) * 86400000, "TIME", "with --follow: how far back the archive must reach (default 7d)"},
     {"until", 0, OPT_TEXT, AT(until), 0, 0, "WHEN", "restore an archive to this time, as in '2026-11-23 14:05:30' or '10m ago' (default: its end)"},
-    {"wait-for-replicas", 0, OPT_FLAG, AT(wait_for_replicas), 0, 0, NULL, "refuse writes until replicas have joined, as always after an archive"},
+    {"wait-for-replicas", 0, OPT_FLAG, AT(wait_for_replicas), 0, 0, NULL, "has no effect: the new cluster always refuses writes until its replicas have joined"},
     {"shards", 0, OPT_NUMBER, AT(shards), 1, 1024, "N", "divide the keys of database 0 among N Raft groups"},
     {"old-cluster-stopped", 0, OPT_FLAG, AT(old_cluster_stopped), 0, 0, NULL, "confirm that every node of the old cluster is stopped, and will stay so"},
-    {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "grant no new lock for this long at first (default LOCK_TTL; 0 after a backup or rescue)"},
+    {"lock-pause", 0, OPT_DURATION, AT(lock_pause_ms), 0, LIMIT_TTL_MS, "TIME", "grant no new lock for this long at first (default LOCK_TTL)"},
     {"force", 0, OPT_FLAG, AT(force), 0, 0, NULL, "go on even if a check fails"},
     {"abandon", 0, OPT_FLAG, AT(abandon), 0, 0, NULL, "cancel a switch that is not committed, so that the cluster serves clients again"},
     {"commit", 0, OPT_FLAG, AT(commit), 0, 0, NULL, "make the switch final, for a standby that cannot reach this cluster"},
@@ -137,7 +138,8 @@ const struct cli_option CLI_OPTIONS[] = {
     {"cluster-nodes", 0, OPT_TEXT, AT(cluster_nodes), 0, 0, "ID@HOST:PORT,...", "CLUSTER_NODES: the members of the new cluster"},
     {"yes", 0, OPT_FLAG, AT(yes), 0, 0, NULL, "do not ask for confirmation"},
     {"consumers", 0, OPT_NUMBER, AT(consumers), 1, 1000, "N", "consumers of one group (default 1)"},
-    {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; if the source is empty, this needs --yes"},
+    {"delete", 0, OPT_FLAG, AT(delete_extra), 0, 0, NULL, "delete the keys that exist only in the target; in a database that is empty in the source, this needs --yes"},
+    {"partial", 0, OPT_FLAG, AT(partial), 0, 0, NULL, "go on without the data that cannot be copied, such as functions, locks and topics"},
     {"check", 0, OPT_FLAG, AT(check), 0, 0, NULL, "status: one line and an exit code for Nagios; switch, promote, cluster upgrade: only run the checks; otherwise: only verify or compare, and change nothing"},
     {"target-cacert", 0, OPT_TEXT, AT(source_cacert), 0, 0, "FILE", "the CA of a rediss:// target (default: the system's)"},
     {"target-tls-name", 0, OPT_TEXT, AT(source_server_name), 0, 0, "NAME", "the name in the target's certificate (default: its host)"},
@@ -410,6 +412,5 @@ bool cli_parse(struct cli *c, int n, char **words)
     if (c->argc < n) {
         words[c->argc] = NULL; /* operands moved forward; what stood here is read */
     }
-    cli_review_options(c);
-    return count_operands(c);
+    return cli_review_options(c) && count_operands(c);
 }

@@ -25,6 +25,7 @@ struct cli_options {
     bool skip_overlap;
     bool signal_group; /* lock run */
     bool no_isolate;   /* queue work */
+    bool release_with_command; /* lock run, queue work */
     uint64_t every_ms, concurrency, time_limit_ms;
     uint64_t concurrency_limit, rate_limit, per_ms, burst, postpone_ms, for_ms;
     bool split, spread, colocate;
@@ -53,7 +54,7 @@ struct cli_options {
     bool until_done, timeout_given; /* cluster */
     const char *source_cacert, *source_cert, *source_cert_key, *source_server_name; /* for the URL of import or export */
     uint64_t source_database;
-    bool delete_extra, check;
+    bool delete_extra, check, partial;
     uint64_t keys, reads;
     const char *type; /* cache keys */
     const char *role, *new_password_file; /* user */

@@ -109,6 +109,9 @@ int status_check_failed(struct cli *c, const char *why);
 /* True when --group was given; otherwise says on c->err that it is needed. */
 bool queue_needs_group(struct cli *c);
 
+/* Returns true if --group was given, and the user confirms `action`, which the question continues with that group's name. */
+bool queue_confirm_for_group(struct cli *c, const char *action);
+
 /* Sends `command` with the topic, --group and any --count, and shows the reply. Returns an exit code. */
 int queue_ask_group(struct cli *c, const char *command);
 

@@ -21,7 +21,7 @@ struct run {
     struct lock_candidate lock;
     struct supervisor supervisor;
     int suspend_with; /* the signal that has asked this process to suspend itself, or 0 */
-    bool interrupted; /* A signal has asked the command to end. */
+    int stop_signal;  /* the last signal that has asked the command to end, or 0 */
     bool lost;        /* The command was stopped because the lock was lost. */
     bool at_terminal;
     bool got_ctrl_c;     /* The terminal has sent SIGINT. */
@@ -65,11 +65,13 @@ static void on_signal(struct run *r, const struct signalfd_siginfo *info)
         r->suspend_with = 0;
     } else if (!signal_is_ignored(number)) {
         asks_to_stop = number == SIGTERM || number == SIGINT || number == SIGQUIT || number == SIGHUP;
-        r->interrupted |= asks_to_stop;
+        r->stop_signal = asks_to_stop ? number : r->stop_signal;
         r->got_ctrl_c |= number == SIGINT && info->ssi_code == SI_KERNEL;
         r->suspend_with = signal_suspends(number) ? number : r->suspend_with;
     }
-    if (!is_own_write && !(number == SIGCONT && r->lost)) {
+    if (asks_to_stop && supervisor_awaits_descendants(&r->supervisor)) {
+        supervisor_stop(&r->supervisor);
+    } else if (!is_own_write && !(number == SIGCONT && r->lost)) {
         supervisor_signal(&r->supervisor, number);
     }
     /* A command that is suspended, or about to be, cannot act on the request. */
@@ -94,13 +96,29 @@ static void suspend(struct run *r)
     }
 }
 
+static bool has_ended(struct run *r)
+{
+    enum descendants fate = r->stop_signal != 0 || r->lost   ? DESCENDANTS_STOP
+                            : r->c->opt.release_with_command ? DESCENDANTS_LEAVE
+                                                             : DESCENDANTS_AWAIT;
+    bool ended = supervisor_has_ended(&r->supervisor, fate);
+    if (!ended && supervisor_awaits_descendants(&r->supervisor) && !r->c->opt.quiet) {
+        fprintf(r->c->err,
+                "synaxis: lock run: the command has exited; holding %s until its descendants have exited too, because "
+                "--release-with-command is not given\n",
+                r->lock.resource);
+    }
+    return ended;
+}
+
 /* Returns when the lock is no longer needed. */
 static void watch_command(struct run *r, int signals, struct lock_keeper *keeper)
 {
     struct pollfd fds[] = {{r->supervisor.fd, POLLIN, 0}, {lock_keeper_fd(keeper), POLLIN, 0}, {signals, POLLIN, 0}};
     do {
         /* Suspending this process ends the renewals, so it never does that while the command runs. */
-        if (r->suspend_with != 0 && supervisor_suspended_by(&r->supervisor) != 0) {
+        if (r->suspend_with != 0 &&
+            (supervisor_suspended_by(&r->supervisor) != 0 || supervisor_awaits_descendants(&r->supervisor))) {
             suspend(r);
         }
         TEMP_FAILURE_RETRY(poll(fds, 3, r->suspend_with != 0 ? SUSPEND_POLL_MS : -1));
@@ -111,7 +129,7 @@ static void watch_command(struct run *r, int signals, struct lock_keeper *keeper
         for (struct signalfd_siginfo info; read(signals, &info, sizeof info) > 0;) {
             on_signal(r, &info);
         }
-    } while (fds[0].revents == 0 || !supervisor_has_ended(&r->supervisor, r->interrupted));
+    } while (fds[0].revents == 0 || !has_ended(r));
 }
 
 static int block_signals(struct run *r)
@@ -149,7 +167,7 @@ static void release(const struct lock_candidate *l)
     }
 }
 
-static int exit_code(const struct run *r, struct supervisor_result result)
+static int exit_code(const struct run *r, struct supervisor_result result, bool awaited_descendants)
 {
     if (result.error != 0) {
         fprintf(r->c->err, "synaxis: lock run: %s: %s\n", r->c->argv[1], strerror(result.error));
@@ -157,6 +175,9 @@ static int exit_code(const struct run *r, struct supervisor_result result)
     }
     if (r->lost) {
         return CLI_LOCK_LOST;
+    }
+    if (awaited_descendants && r->stop_signal != 0 && !result.escaped) {
+        return 128 + r->stop_signal; /* The command's own exit code would hide that the work was cut short. */
     }
     if (result.stopped || result.escaped) {
         fputs("synaxis: lock run: the command was terminated, because its supervisor was killed\n", r->c->err);
@@ -215,13 +236,13 @@ static int run_command(struct run *r, int signals)
         return cannot_start(r, error);
     }
     watch_command(r, signals, keeper);
-    bool held = lock_keeper_stop(keeper, l->client);
+    bool held = lock_keeper_stop(keeper, l->client), awaited = supervisor_awaits_descendants(&r->supervisor);
     struct supervisor_result result = supervisor_finish(&r->supervisor);
     if (held && !result.escaped) {
         release(l);
     }
-    int code = exit_code(r, result);
-    r->died_of_ctrl_c = r->got_ctrl_c && code == 128 + SIGINT && WIFSIGNALED(result.status);
+    int code = exit_code(r, result, awaited);
+    r->died_of_ctrl_c = r->got_ctrl_c && code == 128 + SIGINT && (awaited || WIFSIGNALED(result.status));
     return code;
 }
 

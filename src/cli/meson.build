@@ -76,6 +76,7 @@ cli_files = files(
   'import/import_command.c',
   'import/key_reader.c',
   'import/keys.c',
+  'import/left_out.c',
   'import/report.c',
   'import/server.c',
   'import/setup.c',

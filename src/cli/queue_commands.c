@@ -63,7 +63,9 @@ int cmd_queue_alter(struct cli *c)
 
 int cmd_queue_delete(struct cli *c)
 {
-    return cli_send_operands(c, "QUEUE.DELETE");
+    char question[400];
+    snprintf(question, sizeof question, "Delete '%.200s', with all its messages and consumer groups?", c->argv[0]);
+    return prompt_confirm(c, question) ? cli_send_operands(c, "QUEUE.DELETE") : CLI_USAGE;
 }
 
 int cmd_queue_purge(struct cli *c)
@@ -165,6 +167,9 @@ int cmd_queue_seek(struct cli *c)
         fprintf(c->err, "synaxis: %s looks like a time in seconds, and as an offset it would skip every message: nothing was done, use %s000\n", c->argv[1], c->argv[1]);
         return CLI_USAGE;
     }
+    if (strcasecmp(c->argv[1], "BEGIN") != 0 && !queue_confirm_for_group(c, "Skip all messages before that position for")) {
+        return CLI_USAGE;
+    }
     return of_group(c, "QUEUE.SEEK", c->argv[1], QUEUE_CREATES_GROUP);
 }
 
@@ -180,5 +185,6 @@ int queue_ask_group(struct cli *c, const char *command)
 
 int cmd_queue_forget(struct cli *c)
 {
-    return of_group(c, "QUEUE.FORGET", NULL, QUEUE_CREATES_NOTHING);
+    bool confirmed = queue_confirm_for_group(c, "Delete the position, the waiting messages and the dead letters of");
+    return confirmed ? of_group(c, "QUEUE.FORGET", NULL, QUEUE_CREATES_NOTHING) : CLI_USAGE;
 }

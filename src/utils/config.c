@@ -104,7 +104,7 @@ bool config_has_path(const struct loading *l, slice_t path)
     return has;
 }
 
-/* ~/data and $HOME/data, where no shell has replaced them. One that is really named so stays: an earlier start has made it. Appends the path
+/* ~/data and $HOME/data, where no shell has replaced them. One that is really named so is refused: an earlier start has made it. Appends the path
  * and a zero that len does not count. */
 static bool resolve_home(struct loading *l, const char *what, slice_t path, struct buf *out)
 {
@@ -116,10 +116,10 @@ static bool resolve_home(struct loading *l, const char *what, slice_t path, stru
         cut = path.len >= n && memcmp(path.ptr, homes[i], n) == 0 && (path.len == n || path.ptr[n] == '/') ? n : cut;
     }
     if (cut > 0 && config_has_path(l, path)) {
-        buf_printf(&l->c->warnings, "%s=", what);
-        log_escape_text(&l->c->warnings, path);
-        buf_append_str(&l->c->warnings, " is there under just that name: it is used, and not one in the home directory\n");
-        cut = 0;
+        buf_printf(l->error, "%s=", what);
+        log_escape_text(l->error, path);
+        buf_append_str(l->error, " is ambiguous, because it exists under just that name: write the whole path, or put ./ before it");
+        return false;
     }
     if (cut > 0 && (home == NULL || home[0] == '\0')) {
         buf_printf(l->error, "%s begins with %.*s, but HOME is not set: write the whole path", what, (int)cut, (const char *)path.ptr);
@@ -137,7 +137,8 @@ bool config_set(struct loading *l, enum setting s, slice_t value, enum setting_s
     struct buf path = {0};
     bool is_path = setting_table[s].type == SETTING_TYPE_PATH && value.len > 0;
     bool ok = (!is_path || resolve_home(l, setting_table[s].name, value, &path)) &&
-              set_text(l, s, is_path ? buf_slice(&path) : value, source, where);
+              set_text(l, s, is_path ? buf_slice(&path) : value, source, where) &&
+              !config_refuse_ambiguous(l, s, is_path ? buf_slice(&path) : value, where);
     if (ok && setting_table[s].type == SETTING_TYPE_SECRET) {
         warn_of_unseen(l, s, value, where);
     }

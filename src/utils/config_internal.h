@@ -25,6 +25,8 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
 /* config_warn.c. */
 /* Adds a warning that a value has replaced a different one from the same source. It shows neither value. */
 void config_warn_of_repeat(struct loading *l, const char *name, const char *where);
+/* Returns true, with an error that says how to write it, if the valid `value` can be read in two ways. */
+bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where);
 /* Adds a warning if the accepted `value` probably means something else than intended. It never shows a secret. */
 void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where);
 

@@ -19,10 +19,9 @@ struct restore_options {
      * It needs a cluster_time by the time that the restore finishes. */
     bool every_node;
     uint64_t cluster_time; /* --cluster-time in Unix seconds, or 0 */
-    /* For this long after its start, the new cluster grants no lock. UINT64_MAX stands for the default. */
+    /* For this long after its start, the new cluster grants no lock. UINT64_MAX stands for LOCK_TTL. */
     uint64_t lock_pause_ms;
-    bool awaits_replicas; /* --wait-for-replicas */
-    bool check;           /* The data goes to temporary files, and the node's own store is never opened. */
+    bool check; /* The data goes to temporary files, and the node's own store is never opened. */
 };
 
 /* A standby's number is a multiple of this prime, so that a typing error is noticed before a switch is committed. */

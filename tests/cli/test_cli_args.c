@@ -38,7 +38,7 @@ static void options_stand_anywhere(void **state)
 {
     (void)state;
     struct cli c;
-    char *words[] = {"--ttl", "600", "orders", "--wait=10s", "--json", "-t2s"};
+    char *words[] = {"--ttl", "600ms", "orders", "--wait=10s", "--json", "-t2s"};
     assert_true(parse(&c, "lock acquire", 6, words));
     assert_int_equal(c.argc, 1);
     assert_string_equal(c.argv[0], "orders");
@@ -92,31 +92,28 @@ static void a_lone_run_is_refused(void **state)
     assert_false(parse(&c, "lock run", 1, name));
 }
 
-/* A number alone is milliseconds; one that is hardly meant so is read back with its unit. */
+/* A number alone is milliseconds, unless it looks like seconds. */
 static void durations(void **state)
 {
     (void)state;
-    static const struct { const char *text; uint64_t ms; bool told; } cases[] = {
-        {"90", 90, true}, {"90ms", 90, false}, {"90s", 90000, false}, {"6000", 6000, false}, {"30S", 30000, false}, {"1d", 86400000, false},
-        {"1w", 604800000, false}};
+    static const struct { const char *text; uint64_t ms; } cases[] = {
+        {"90ms", 90}, {"90s", 90000}, {"6000", 6000}, {"30S", 30000}, {"1d", 86400000}, {"1w", 604800000}};
     static const char *const bad[] = {"", "s", "-1", " 1", "1y", "1.0005s", "99999999999999999999", "18446744073709551615h"};
     struct cli c;
     for (uint32_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *words[] = {"x", "--ttl", (char *)(uintptr_t)cases[i].text};
         assert_true(parse(&c, "lock acquire", 3, words));
         assert_int_equal(c.opt.ttl_ms, cases[i].ms);
-        assert_int_equal(strstr(said, "--ttl 90 is 90 milliseconds; seconds are 90s") != NULL, cases[i].told);
+        assert_string_equal(said, "");
     }
     for (uint32_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         char *words[] = {"x", "--ttl", (char *)(uintptr_t)bad[i]};
         assert_false(parse(&c, "lock acquire", 3, words));
         assert_non_null(strstr(said, "a number alone is milliseconds"));
     }
-    char *bytes[] = {"t", "--retention", "64mb"}, *quiet[] = {"t", "--block", "5", "-q"};
+    char *bytes[] = {"t", "--retention", "64mb"};
     assert_true(parse(&c, "queue create", 3, bytes));
     assert_int_equal(c.opt.retention, 64 << 20);
-    assert_true(parse(&c, "queue consume", 4, quiet));
-    assert_string_equal(said, "");
 }
 
 /* Gives the option twice, the second time by its letter if it has one. */
@@ -163,7 +160,7 @@ static void no_option_drops_a_value_silently(void **state)
     }
 }
 
-static void every_duration_explains_a_capital_m(void **state)
+static void every_duration_refuses_a_capital_m(void **state)
 {
     (void)state;
     struct cli c;
@@ -171,12 +168,12 @@ static void every_duration_explains_a_capital_m(void **state)
         for (const struct cli_option *o = CLI_OPTIONS; o < CLI_OPTIONS + CLI_OPTION_COUNT; o++) {
             if (o->kind == OPT_DURATION && cli_uses(m, o)) {
                 parse_twice(&c, m->path, o, "1M", "1M");
-                assert_true(strstr(said, "1M means 1 minute, not months") != NULL || strstr(said, "ignores --interval") != NULL);
+                assert_true(strstr(said, "1M is ambiguous: write 1min") != NULL || strstr(said, "ignores --interval") != NULL);
             }
         }
     }
-    assert_true(parse(&c, "restore", 3, (char *[]){"dir", "--until", "1d 2.5 M ago"}));
-    assert_non_null(strstr(said, "--until 2.5M means 2.5 minutes"));
+    assert_false(parse(&c, "restore", 3, (char *[]){"dir", "--until", "1d 2.5 M ago"}));
+    assert_non_null(strstr(said, "write 2.5min"));
     char *clear[] = {"5 Mar 2026 2:05 PM", "10m ago", "10 Minutes ago", "500MS ago"};
     for (size_t i = 0; i < sizeof clear / sizeof *clear; i++) {
         assert_true(parse(&c, "restore", 3, (char *[]){"dir", "--until", clear[i]}));
@@ -184,30 +181,29 @@ static void every_duration_explains_a_capital_m(void **state)
     }
 }
 
-static void an_ambiguous_short_retention_becomes_the_default(void **state)
+/* Each row has an ambiguous value, and one of the ways to write it that the refusal names. */
+static void an_ambiguous_value_is_refused_with_the_way_to_write_it(void **state)
 {
     (void)state;
-    static const struct { char *text; uint64_t ms; bool warns; } cases[] = {
-        {"1M", 0, true}, {"1439M", 0, true}, {"2592000", 0, true}, {"30.0", 0, true}, {"1440M", 86400000, true},
-        {"86400000", 86400000, true}, {"1m", 60000, true}, {"2592000ms", 2592000, true}, {"4w", 2419200000, false},
-        {"59m", 3540000, true}, {"60m", 3600000, false}};
+    static const struct { char *path, *option, *text, *clear; } cases[] = {
+        {"queue alter", "--max-age", "3600", "3600s"}, {"queue alter", "--max-age", "5000000", "5000000ms"},
+        {"queue alter", "--max-age", "1M", "1min"}, {"queue alter", "--max-age", "7.5", "7.5d"},
+        {"queue alter", "--retention", "10", "10gb"}, {"queue alter", "--retention", "10", "10b"},
+        {"backup", "--retain", "6m", "6min"}, {"backup", "--retain", "6m", "180d"}, {"backup", "--retain", "1440M", "1440min"},
+        {"backup", "--retain", "2592000", "2592000s"}, {"backup", "--min-free", "999", "999gb"},
+        {"lock acquire", "--ttl", "90", "90s"}, {"lock acquire", "--ttl", "3600", "3600ms"}, {"queue consume", "--block", "5", "5s"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct cli c;
-        assert_true(parse(&c, "backup", 5, (char *[]){"--follow", "dir", "--retain", cases[i].text, "--quiet"}));
-        assert_int_equal(c.opt.retain_ms, cases[i].ms);
-        assert_int_equal(said[0] != '\0', cases[i].warns);
-        assert_int_equal(strstr(said, "uses its default") != NULL, cases[i].ms == 0);
+        assert_false(parse(&c, cases[i].path, 3, (char *[]){"x", cases[i].option, cases[i].text}));
+        assert_non_null(strstr(said, "is ambiguous"));
+        assert_non_null(strstr(said, cases[i].clear));
+        assert_true(parse(&c, cases[i].path, 3, (char *[]){"x", cases[i].option, cases[i].clear}));
+        assert_string_equal(said, "");
     }
-}
-
-static void a_floor_below_a_kilobyte_gets_a_warning(void **state)
-{
-    (void)state;
     struct cli c;
-    assert_true(parse(&c, "backup", 5, (char *[]){"--follow", "dir", "--min-free", "999", "--quiet"}));
-    assert_non_null(strstr(said, "--min-free is only 999 bytes"));
-    assert_true(parse(&c, "backup", 4, (char *[]){"--follow", "dir", "--min-free", "1000"}));
-    assert_string_equal(said, "");
+    assert_false(parse(&c, "backup", 4, (char *[]){"x", "--retain", "6m", "--quiet"}));
+    assert_true(parse(&c, "backup", 5, (char *[]){"x", "--retain", "60m", "--min-free", "1000"}));
+    assert_true(parse(&c, "queue alter", 5, (char *[]){"x", "--max-age", "0", "--retention", "0"}));
 }
 
 static void nearest_words(void **state)
@@ -312,9 +308,8 @@ int main(void)
         cmocka_unit_test(a_lone_run_is_refused),
         cmocka_unit_test(durations),
         cmocka_unit_test(no_option_drops_a_value_silently),
-        cmocka_unit_test(every_duration_explains_a_capital_m),
-        cmocka_unit_test(a_floor_below_a_kilobyte_gets_a_warning),
-        cmocka_unit_test(an_ambiguous_short_retention_becomes_the_default),
+        cmocka_unit_test(every_duration_refuses_a_capital_m),
+        cmocka_unit_test(an_ambiguous_value_is_refused_with_the_way_to_write_it),
         cmocka_unit_test(nearest_words),
         cmocka_unit_test(addresses),
         cmocka_unit_test(addresses_from_the_environment),

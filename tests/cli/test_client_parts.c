@@ -137,7 +137,7 @@ static enum fake_verdict lose_reply(void *arg, uint32_t argc, const slice_t *arg
 static void a_write_without_an_id_is_not_resent(void **state)
 {
     (void)state;
-    const char *commands[] = {"cache set k v", "cache del k", "queue delete t", "queue cancel t t:0:0"};
+    const char *commands[] = {"cache set k v", "cache del k", "queue delete t --yes", "queue cancel t t:0:0"};
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
         char line[100];
         snprintf(line, sizeof line, "%s --timeout 10m", commands[i]);

@@ -26,7 +26,7 @@ static void refusals_have_their_codes(void **state)
     for (uint32_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct fake_server *s = fake_server_start(refuse, (void *)(uintptr_t)cases[i].word);
         uint16_t ports[] = {fake_server_port(s), 0};
-        struct fake_output o = fake_run(ports, "lock acquire x --timeout 120");
+        struct fake_output o = fake_run(ports, "lock acquire x --timeout 120ms");
         assert_int_equal(o.code, cases[i].code);
         assert_non_null(strstr(o.err, cases[i].word));
         assert_string_equal(o.out, "");

@@ -118,7 +118,7 @@ static void a_stale_lock_ends_the_command(void **state)
 {
     (void)state;
     struct script s = {.stale = true};
-    struct fake_output o = run(&s, "lock run --ttl 900 job sleep 600");
+    struct fake_output o = run(&s, "lock run --ttl 900ms job sleep 600");
     assert_int_equal(o.code, CLI_LOCK_LOST);
     assert_non_null(strstr(o.err, "job"));
     assert_non_null(strstr(o.err, "STALE"));
@@ -131,7 +131,7 @@ static void a_command_that_ignores_term_is_killed(void **state)
 {
     (void)state;
     struct script s = {.stale = true};
-    struct fake_output o = run(&s, "lock run --ttl 100 --grace 10 job -- sh -c trap${IFS}''${IFS}TERM;sleep${IFS}600");
+    struct fake_output o = run(&s, "lock run --ttl 100ms --grace 10ms job -- sh -c trap${IFS}''${IFS}TERM;sleep${IFS}600");
     assert_int_equal(o.code, CLI_LOCK_LOST);
     fake_output_free(&o);
 }
@@ -140,7 +140,7 @@ static void a_cut_off_holder_stops_before_its_time(void **state)
 {
     (void)state;
     struct script s = {.silent_renewals = true};
-    struct fake_output o = run(&s, "lock run --ttl 300 --timeout 100 job sleep 600");
+    struct fake_output o = run(&s, "lock run --ttl 300ms --timeout 100ms job sleep 600");
     assert_int_equal(o.code, CLI_LOCK_LOST);
     assert_true(s.renews > 0);
     fake_output_free(&o);
@@ -151,7 +151,7 @@ static void warn_lets_it_go_on(void **state)
     (void)state;
     struct script s = {.stale = true};
     /* Ends by itself only after the loss was noticed: the warning is what we wait for. */
-    struct fake_output o = run(&s, "lock run --warn --ttl 50 job sleep 1");
+    struct fake_output o = run(&s, "lock run --warn --ttl 50ms job sleep 1");
     assert_int_equal(o.code, 0);
     assert_non_null(strstr(o.err, "unprotected"));
     fake_output_free(&o);

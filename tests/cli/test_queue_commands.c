@@ -504,7 +504,7 @@ static void questions_are_sent_as_they_are_meant(void **state)
          "QUEUE.CREATE t PARTITIONS 6 MAXDELIVER 5 VISIBILITY 30000 BACKOFF 1000 BACKOFFMAX 60000 ORDERED key"},
         {"queue create t --replicas 3 --retention 1000 --max-age 1h", "QUEUE.CREATE t REPLICAS 3 RETENTION 1000 MAXAGE 3600000"},
         {"queue alter t --max-deliver 0", "QUEUE.ALTER t MAXDELIVER 0"},
-        {"queue delete t", "QUEUE.DELETE t"},
+        {"queue delete t --yes", "QUEUE.DELETE t"},
         {"queue list", "QUEUE.LIST"},
         {"-g g --timeout 2s queue --count=5 dlq t", "QUEUE.DLQ t GROUP g COUNT 5"},
         {"queue groups t", "QUEUE.INFO t"}, /* It follows QUEUE.GROUPS. */
@@ -512,7 +512,7 @@ static void questions_are_sent_as_they_are_meant(void **state)
         {"queue seek t BEGIN -g g", "QUEUE.SEEK t GROUP g BEGIN"},
         {"queue dlq t -g g --count 5", "QUEUE.DLQ t GROUP g COUNT 5"},
         {"queue redrive t -g g", "QUEUE.REDRIVE t GROUP g"},
-        {"queue forget t -g g", "QUEUE.FORGET t GROUP g"}};
+        {"queue forget t -g g --yes", "QUEUE.FORGET t GROUP g"}};
     struct broker *b = broker();
     for (uint32_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         run(b, cases[i].words, CLI_OK);

@@ -4,11 +4,11 @@ from project import Project
 # The standard streams and gzip need a temporary file.
 EXPORT_AND_IMPORT = '''
 synaxis cache set exported kept
-synaxis export dump.rdb.gz
-synaxis export - >dump.rdb
+synaxis export dump.rdb.gz --partial
+synaxis export - --partial >dump.rdb
 for source in dump.rdb.gz -; do
     synaxis cache set exported changed
-    synaxis import "$source" <dump.rdb
+    synaxis import "$source" --replace <dump.rdb
     synaxis cache get exported | grep kept
 done
 rm dump.rdb dump.rdb.gz

@@ -125,6 +125,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     is_sharded = data[0] & TARGET_IS_SHARDED;
     struct import *im = import_new(&c);
     im->seed = 0;
+    memset(im->owns, true, sizeof im->owns); /* There is no target whose keys could be counted. */
     if (data[0] & ONE_DATABASE) {
         im->source_database = 0;
         im->target_database = 1;

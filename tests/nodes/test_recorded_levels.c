@@ -134,7 +134,7 @@ static void check_liar(int liar)
     for (int resource = 0; resource < RESOURCE_COUNT; resource++) {
         assert_write_despite_lies(f, liar, resource, NULL);
     }
-    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1"), NULL);
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1b"), NULL);
     four_run(f, 500);
     assert_write_despite_lies(f, liar, RESOURCE_DISK, "-FULL");
     assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 0"), NULL);
@@ -314,7 +314,7 @@ static void check_disk_levels(struct four *f, enum tenant_level after_half, enum
     if (has_worker) {
         log_in_worker(f);
     }
-    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1"), NULL);
+    assert_reply(four_ask(f, HONEST, 0, "CONFIG SET disk-db0 1b"), NULL);
     four_run(f, 500);
     const struct {
         uint64_t drawn;

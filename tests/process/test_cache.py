@@ -205,7 +205,7 @@ def test_lcs_as_redis_at_random():
 
 def test_object_idletime():
     """KNOWN idle: of each node by itself; looks do not count; leases may end meanwhile, a use begins it anew."""
-    with Cluster(3, env={'CACHE_LEASE': '100'}) as cluster, cluster.nodes[0].client() as one, cluster.nodes[1].client() as other:
+    with Cluster(3, env={'CACHE_LEASE': '100ms'}) as cluster, cluster.nodes[0].client() as one, cluster.nodes[1].client() as other:
         def idle(client):
             assert client.cmd('OBJECT', 'ENCODING', 'k') == 'embstr' and client.cmd('MEMORY', 'USAGE', 'k') > 1
             return client.cmd('OBJECT', 'IDLETIME', 'k')

@@ -77,7 +77,7 @@ def test_bcast_prefixes_noloop_and_what_changes_nothing():
 
 def test_bcast_when_a_home_dies():
     """Whoever listens hears that everything may be old, and then of every write again."""
-    with Cluster(3, env={'CACHE_LEASE': '500'}, sharded=True) as cluster, tracks(cluster.nodes[0]) as listener, cluster.nodes[1].client() as writer:
+    with Cluster(3, env={'CACHE_LEASE': '500ms'}, sharded=True) as cluster, tracks(cluster.nodes[0]) as listener, cluster.nodes[1].client() as writer:
         homes = {f'k{i}': as_map(writer.cmd('CACHE.STATE', f'k{i}'))['home'] for i in range(60)}
         wait_for('n3 to lead', lambda: 'n3' in (as_map(writer.cmd('CACHE.STATE', key))['home'] for key in homes))
         drain(listener)

@@ -68,7 +68,7 @@ def test_cache_written_at_one_node_is_read_at_all():
 
 
 def test_cache_written_back_at_one_node_is_read_at_all():
-    written_here_read_everywhere({'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '100'}, 3000)
+    written_here_read_everywhere({'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '100ms'}, 3000)
 
 
 def test_cache_written_with_few_lines_is_read_at_all():
@@ -111,7 +111,7 @@ def test_cache_read_while_written():
 
 
 def test_cache_read_while_written_back():
-    read_while_written({'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '50'})
+    read_while_written({'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '50ms'})
 
 
 def counted(env, operations=12000):

@@ -11,7 +11,7 @@ from test_cache_coherence import home, settled, states
 
 LEASE = 1000
 SHORT = {'CACHE_LEASE': str(LEASE), 'REQUEST_TIMEOUT': '1500'}
-SOON = {**SHORT, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '200'}
+SOON = {**SHORT, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '200ms'}
 NEVER = {**SHORT, 'CACHE_WRITE_POLICY': 'back', 'CACHE_FLUSH_INTERVAL': '600000'}
 NOTHING_DONE = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
 
@@ -79,7 +79,7 @@ def test_cache_pauses_under_load():
 
 def test_cache_short_pauses_under_load():
     """About as long as a lease, when its end here and its end at home are closest."""
-    with Cluster(3, env={**SHORT, 'CACHE_LEASE': '300'}) as cluster, Counters(cluster.nodes) as load:
+    with Cluster(3, env={**SHORT, 'CACHE_LEASE': '300ms'}) as cluster, Counters(cluster.nodes) as load:
         for turn in range(24):
             node = cluster.nodes[turn % 3]
             node.signal(signal.SIGSTOP)

@@ -5,7 +5,7 @@ from test_cache_coherence import clients_of, settled
 
 OOM = "OOM command not allowed when used memory > 'maxmemory'."
 GROUPS = 4
-SMALL = {**CALM, 'GROUPS': str(GROUPS), 'CACHE_MEMORY': '1mb', 'CACHE_LEASE': '500'}
+SMALL = {**CALM, 'GROUPS': str(GROUPS), 'CACHE_MEMORY': '1mb', 'CACHE_LEASE': '500ms'}
 VALUE = 'x' * 39000
 
 

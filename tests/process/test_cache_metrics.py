@@ -150,7 +150,7 @@ def test_cache_counters_never_fall():
 
 
 def test_cache_lines_of_an_ended_lease_are_not_counted_as_readable():
-    with Cluster(1, env={'CACHE_LEASE': '400'}) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'CACHE_LEASE': '400ms'}) as cluster, cluster.nodes[0].client() as client:
         for i in range(50):
             client.cmd('SET', f'k{i}', i)
         everything = [f'k{i}' for i in range(50)]

@@ -181,7 +181,7 @@ def test_what_a_cluster_is_made_with_stays():
     """What one grants all rely on: a node whose CACHE_LEASE, CACHE_WRITE_POLICY or ring is another does not begin with its old data."""
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
-        for name, value in (('CACHE_LEASE', '300'), ('CACHE_WRITE_POLICY', 'back'), ('VIRTUAL_NODES', '50')):
+        for name, value in (('CACHE_LEASE', '300ms'), ('CACHE_WRITE_POLICY', 'back'), ('VIRTUAL_NODES', '50')):
             before = dict(node.env)
             node.kill()
             node.env[name] = value

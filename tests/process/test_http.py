@@ -108,7 +108,7 @@ def test_shared_holders_are_listed():
 
 
 def test_no_quorum_is_503():
-    with Cluster(3, env={'REQUEST_TIMEOUT': '500'}) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '500ms'}) as cluster:
         for node in cluster.nodes[1:]:
             node.kill()
         wait_for('a refusal', lambda: take(cluster.nodes[0], 'x')[0] == 503, 20)

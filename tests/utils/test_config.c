@@ -205,8 +205,6 @@ static void secrets_are_what_they_were(void **state)
         {"REQUIREPASS=#b", "#b", NULL},
         {"REQUIREPASS=\"a #b\"", "a #b", NULL},
         {"REQUIREPASS='a # b' ", "a # b", NULL},
-        {"REQUIREPASS=a #b", "a #b", "REQUIREPASS (file, line 1): the # and what follows it belong to the secret"},
-        {"REQUIREPASS=\"a\" # b", "\"a\" # b", "belong to the secret"},
         {"REQUIREPASS=\xe2\x80\x9c" "a\xe2\x80\x9d", "\xe2\x80\x9c" "a\xe2\x80\x9d", "U+201C"},
         {"REQUIREPASS=a\xe2\x80\x8b", "a\xe2\x80\x8b", "U+200B"},
         {"REQUIREPASS=\xe9t\xe9", "\xe9t\xe9", NULL},
@@ -224,7 +222,18 @@ static void secrets_are_what_they_were(void **state)
     assert_string_equal(config_text(&c, SETTING_REQUIREPASS), "ab");
 }
 
-/* What an earlier start has made under the name as it stands is this node's data. */
+static void a_line_with_two_readings_is_refused(void **state)
+{
+    (void)state;
+    static const char *const lines[] = {"REQUIREPASS=hunter #b", "REQUIREPASS=\"hunter\" # b", "DATA_DIR=/var/data # 1", "DATA_DIR=~/old", "DATA_DIR=$HOMES/data"};
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        struct fake_file files[] = {{"f", lines[i], 0}, {"/var/data # 1", "", 0}, {"~/old", "", 0}, {NULL, NULL, 0}};
+        assert_false(load("--config f | HOME=/h/eve", files));
+        assert_non_null(strstr((char *)error.ptr, "is ambiguous"));
+        assert_null(strstr((char *)error.ptr, "hunter"));
+    }
+}
+
 static void paths_begin_at_home(void **state)
 {
     (void)state;
@@ -232,13 +241,9 @@ static void paths_begin_at_home(void **state)
     assert_string_equal(loaded("DATA_DIR=\"$HOME/data\" # here", SETTING_DATA_DIR), "/h/eve/data");
     assert_string_equal(loaded("DATA_DIR=${HOME}", SETTING_DATA_DIR), "/h/eve");
     assert_string_equal(loaded("DATA_DIR=~eve/data", SETTING_DATA_DIR), "~eve/data");
-    assert_string_equal(loaded("DATA_DIR=$HOMES/data", SETTING_DATA_DIR), "$HOMES/data");
-    assert_true(warns("is not expanded"));
-    assert_string_equal(loaded("DATA_DIR=~/old", SETTING_DATA_DIR), "~/old");
-    assert_true(warns("DATA_DIR=~/old is there under just that name"));
+    assert_string_equal(loaded("DATA_DIR=./~/old", SETTING_DATA_DIR), "./~/old");
     assert_string_equal(loaded("DATA_DIR=/var/data # 2", SETTING_DATA_DIR), "/var/data");
-    assert_string_equal(loaded("DATA_DIR=/var/data # 1", SETTING_DATA_DIR), "/var/data # 1");
-    assert_true(warns("DATA_DIR (file, line 1): the # and what follows it belong to the path"));
+    assert_string_equal(loaded("DATA_DIR='/var/data # 1'", SETTING_DATA_DIR), "/var/data # 1");
     struct fake_file files[] = {{"/h/eve/f", "REQUIREPASS_FILE=~/p # mine", 0}, {"/h/eve/p", "abc", 0}, {NULL, NULL, 0}};
     assert_true(load("--config=~/f --data-dir=~/d | HOME=/h/eve", files));
     assert_string_equal(config_text(&c, SETTING_REQUIREPASS), "abc");
@@ -461,6 +466,7 @@ int main(void)
         cmocka_unit_test(a_name_with_our_prefix_needs_no_other),
         cmocka_unit_test(files_are_read_as_people_write_them),
         cmocka_unit_test(secrets_are_what_they_were),
+        cmocka_unit_test(a_line_with_two_readings_is_refused),
         cmocka_unit_test(paths_begin_at_home),
         cmocka_unit_test(members_are_read),
         cmocka_unit_test(bad_members_are_refused),

@@ -319,15 +319,14 @@ static bool has_warning(const char *text)
     return c.warnings.len > 0 && memmem(c.warnings.ptr, c.warnings.len, text, strlen(text)) != NULL;
 }
 
-static void likely_mistakes_keep_their_meaning_and_get_a_warning(void **state)
+static void likely_mistakes_are_not_accepted_silently(void **state)
 {
     (void)state;
-    accepts("| LOCK_TTL=30 ACK_TIMEOUT=3600 TCP_KEEPALIVE=300 CACHE_SIZE=67108864");
-    assert_int_equal(config_number(&c, SETTING_LOCK_TTL), 30);
-    assert_true(has_warning("LOCK_TTL=30 (environment) means 30 milliseconds: write 30s"));
-    assert_true(has_warning("3600 milliseconds") && has_warning("300 milliseconds") && has_warning("67108864 entries"));
-    accepts("| LOCK_TTL=86400");
-    assert_true(has_warning("LOCK_TTL=86400 (environment) means 86400 milliseconds"));
+    refuses("| LOCK_TTL=30", "LOCK_TTL=30 (environment) is ambiguous: write 30s for seconds, or 30ms");
+    refuses("| ACK_TIMEOUT=3600", "write 3600s");
+    refuses("| TCP_KEEPALIVE=300", "write 300s");
+    refuses("| LOCK_TTL=86400", "write 86400s");
+    refuses("| CACHE_SIZE=67108864", "write 67108864b");
     accepts("| LOCK_TTL=30ms ACK_TIMEOUT=5000 TCP_KEEPALIVE=0 HEARTBEAT_INTERVAL=30 REQUIREPASS=pa$$word$X");
     assert_int_equal(c.warnings.len, 0);
     static const char *const placeholders[] = {"${HUNTER}", "$HUNTER", "$(HUNTER)", "{{HUNTER}}", "x${HUNTER:-y}"};
@@ -338,8 +337,7 @@ static void likely_mistakes_keep_their_meaning_and_get_a_warning(void **state)
         assert_string_equal(config_text(&c, SETTING_REQUIREPASS), placeholders[i]);
         assert_true(has_warning("is not expanded") && !has_warning("HUNTER"));
     }
-    accepts("| DATA_DIR=$STATE_DIRECTORY/data");
-    assert_true(has_warning("DATA_DIR (environment) looks like a reference"));
+    refuses("| DATA_DIR=$STATE_DIRECTORY/data", "DATA_DIR~not expanded");
     accepts("| HOME=/root DATA_DIR=$HOME/data");
     assert_int_equal(c.warnings.len, 0);
 }
@@ -403,14 +401,15 @@ static void only_a_conflict_within_one_source_gets_a_warning(void **state)
     assert_false(warns("more than once"));
 }
 
-static void every_duration_explains_a_capital_m(void **state)
+static void every_duration_refuses_a_capital_m(void **state)
 {
     (void)state;
     for (int i = 0; i < SETTING_COUNT; i++) {
         char settings[128];
         snprintf(settings, sizeof settings, "| %s=0.5M", setting_table[i].name);
         load(settings, NULL);
-        assert_int_equal(warns("0.5M means 0.5 minutes, not months"), setting_table[i].type == SETTING_TYPE_MS);
+        assert_int_equal(strstr((const char *)error.ptr, "write 0.5min") != NULL,
+                         setting_table[i].type == SETTING_TYPE_MS);
     }
 }
 
@@ -425,11 +424,11 @@ int main(void)
         cmocka_unit_test(all_faults_are_named_with_their_corrections),
         cmocka_unit_test(no_other_meaning_is_suggested),
         cmocka_unit_test(sizes_and_switches_are_read_as_people_write_them),
-        cmocka_unit_test(likely_mistakes_keep_their_meaning_and_get_a_warning),
+        cmocka_unit_test(likely_mistakes_are_not_accepted_silently),
         cmocka_unit_test(the_log_has_units),
         cmocka_unit_test(no_setting_drops_a_value_silently),
         cmocka_unit_test(only_a_conflict_within_one_source_gets_a_warning),
-        cmocka_unit_test(every_duration_explains_a_capital_m),
+        cmocka_unit_test(every_duration_refuses_a_capital_m),
     };
     return cmocka_run_group_tests(tests, NULL, finish);
 }

@@ -20,6 +20,8 @@
 /* Every name starts like this, where # stands for a digit. Names therefore sort by date. */
 static const char NAME_START[] = "synaxis-########T######Z";
 
+#define ENDING ".backup"
+
 enum { CLUSTER_ID_DIGITS = 16, NAME_RETRY_MS = 100 };
 
 static bool failed(struct backup_directory *d, const char *what, const char *name)
@@ -55,9 +57,9 @@ static bool try_name(struct backup_directory *d, int dir)
 
 bool backup_directory_open(struct backup_directory *d, const char *path, slice_t cluster_id)
 {
-    *d = (struct backup_directory){.path = path, .ending = ".backup"};
+    *d = (struct backup_directory){.path = path, .ending = ENDING};
     if (is_cluster_id(cluster_id)) {
-        snprintf(d->ending, sizeof d->ending, "-%.*s.backup", CLUSTER_ID_DIGITS, (const char *)cluster_id.ptr);
+        snprintf(d->ending, sizeof d->ending, "-%.*s" ENDING, CLUSTER_ID_DIGITS, (const char *)cluster_id.ptr);
     }
     if (mkdir(path, 0700) < 0 && errno != EEXIST) {
         return failed(d, "create the directory", "");
@@ -136,6 +138,13 @@ bool backup_directory_prune(struct backup_directory *d, uint64_t keep)
 {
     struct dirent **entries = NULL;
     syn_assert(keep > 0);
+    if (strcmp(d->ending, ENDING) == 0) {
+        snprintf(
+            d->why, sizeof d->why,
+            "the node knows no ID that tells this cluster's backups from another's. Under PBFT, that needs cluster "
+            "version 13: run synaxis cluster upgrade");
+        return false;
+    }
     int dir = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir >= 0) {
         flock(dir, LOCK_EX); /* Concurrent backups take turns, if the file system can lock a directory. */

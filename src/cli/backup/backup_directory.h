@@ -22,13 +22,14 @@ struct backup_directory {
 };
 
 /* Creates the directory if it is missing (but not its parents), and chooses an unused name for a new backup.
- * `cluster_id` is 16 hexadecimal digits. Any other value, such as the empty one of a PBFT cluster, gives a name without
- * an ID. Returns false and sets d->why on failure. */
+ * `cluster_id` is 16 hexadecimal digits. Any other value gives a name without an ID. Returns false and sets d->why on
+ * failure. */
 bool backup_directory_open(struct backup_directory *d, const char *path, slice_t cluster_id);
 
 /* Deletes this cluster's backups except the new one and the newest `keep` - 1 others, and also the partial files of
  * backups that were killed. The new backup must be complete, and `keep` at least 1. Only regular files that have a
- * backup's name and header are counted or deleted. Returns false and sets d->why if a file could not be deleted. */
+ * backup's name and header are counted or deleted. Returns false and sets d->why if a file could not be deleted, or if
+ * the cluster has no ID, in which case nothing is deleted. */
 bool backup_directory_prune(struct backup_directory *d, uint64_t keep);
 
 #endif

@@ -17,7 +17,6 @@ int cmd_rescue(struct cli *c)
     struct restore_options options = {.source = c->argv[0],
                                       .settings = argv,
                                       .n_settings = server_flags(c, argv),
-                                      .awaits_replicas = c->opt.wait_for_replicas,
                                       .lock_pause_ms = c->opt.lock_pause_ms};
     int code = c->offline->rescue(&options, false, &report, &error);
     output_lines(c->out, buf_slice(&report));

@@ -52,7 +52,6 @@ int cmd_restore(struct cli *c)
                                       .follow = c->opt.follow,
                                       .quiet = c->opt.quiet,
                                       .check = c->opt.check,
-                                      .awaits_replicas = c->opt.wait_for_replicas,
                                       .lock_pause_ms = c->opt.lock_pause_ms,
                                       .shards = (uint32_t)c->opt.shards,
                                       .every_node = c->opt.cluster_time != 0,

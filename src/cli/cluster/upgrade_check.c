@@ -39,6 +39,7 @@ static const struct {
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
     {12, "A job runs alone only after a timeout, and not after a failure in another worker."},
     {13, "SCRIPT_MEMORY also bounds the popped elements that blocked clients have yet to take."},
+    {13, "A PBFT cluster gets an ID for its backups, which synaxis backup --keep needs to delete old ones."},
     {13, "A command that would store more than its share of the remaining disk, such as a large COPY, gets FULL."},
     {13, "SET with FENCE fails as soon as the lock has a new holder, if the lock is in the key's Raft group."},
     {13, "A library's write of unknown outcome cannot overwrite that client's later writes, even on a busy key."},

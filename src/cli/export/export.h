@@ -8,15 +8,4 @@
 /* Writes the selected keys to an RDB file, and then checks that they have not changed (export_file.c). */
 void export_file(struct import *im, const char *path);
 
-/* Returns true if the command line selects a database of the cluster, and makes the next commands run in it. */
-static inline bool export_select(struct import *im, uint32_t database)
-{
-    if (import_stopped(&im->report) || import_target_database(im, database) == NOT_IMPORTED) {
-        return false;
-    }
-    import_select(&im->source, database);
-    im->report.database = database;
-    return true;
-}
-
 #endif

@@ -290,7 +290,7 @@ static void run_pass(struct file_export *e, const char *activity)
 {
     struct import *im = e->im;
     for (uint32_t database = 0; database < DATABASES; database++) {
-        if (export_select(im, database)) {
+        if (import_select_source(im, database)) {
             import_pass_begin(&im->report, activity, 0);
             import_scan(&im->source, &im->report.cli->opt.match, handle_page, e);
             import_pass_end(&im->report);

@@ -199,7 +199,8 @@ struct log_check {
     struct snapshot *snapshot;
     /* The offset after the latest command that has left no transaction open. */
     off_t complete;
-    bool in_transaction, has_swaps;
+    bool in_transaction, has_swaps, has_select;
+    bool is_named[MAPPED_DATABASES]; /* by SELECT or SWAPDB, or as the default */
     /* For each database, the number that its keys had before the first SWAPDB. */
     struct database_map origins;
 };
@@ -207,8 +208,16 @@ struct log_check {
 static bool note_command(void *arg, slice_t *argv, uint32_t argc, off_t end)
 {
     struct log_check *c = arg;
-    (void)argc;
-    c->has_swaps |= slice_ieq(argv[0], "SWAPDB");
+    bool swaps = slice_ieq(argv[0], "SWAPDB");
+    int64_t number;
+    for (uint32_t i = 1; i < argc && (swaps || slice_ieq(argv[0], "SELECT")); i++) {
+        if (number_parse(argv[i], &number) && number >= 0 && number < MAPPED_DATABASES) {
+            c->is_named[number] = true;
+        }
+    }
+    c->has_select |= slice_ieq(argv[0], "SELECT");
+    c->is_named[0] |= !c->has_select;
+    c->has_swaps |= swaps;
     c->in_transaction = slice_ieq(argv[0], "MULTI") || (c->in_transaction && !slice_ieq(argv[0], "EXEC"));
     if (!c->in_transaction) {
         c->complete = end;
@@ -261,7 +270,7 @@ static void classify(struct snapshot *s, struct input_file *file)
     bool is_part = !file->lacks_snapshot && snapshot_find_commands(s, file);
     if (!listed && (is_part || fnmatch("*.[0-9]*.base.*", name, 0) == 0 || strstr(name, ".incr.aof") != NULL)) {
         import_report_left_out(&s->im->report, NULL,
-                               "warning: %s is only a part of an append-only directory, and lacks the writes in its "
+                               "%s is only a part of an append-only directory, and lacks the writes in its "
                                "other files. To get all data, import the directory",
                                file->name);
     }
@@ -278,6 +287,12 @@ bool append_only_check(struct snapshot *s)
         classify(s, file);
         if (file->is_append_only) {
             check_commands(&c, file, i + 1 == s->files.n);
+        }
+    }
+    for (uint32_t i = 0; i < MAPPED_DATABASES; i++) {
+        uint64_t to = import_target_database(s->im, i); /* No swap is applied yet. */
+        if (c.is_named[i] && to < DATABASES) {
+            s->is_written[to] = true;
         }
     }
     for (uint32_t i = 0; i < MAPPED_DATABASES; i++) {

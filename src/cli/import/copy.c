@@ -602,7 +602,7 @@ static void attempt(struct import *im, struct copy *copies, uint32_t n)
 void import_copy(struct import *im, struct import_key **keys, uint32_t n)
 {
     struct copy *copies = xcalloc(n, sizeof *copies);
-    uint64_t deadline_ms = UINT64_MAX;
+    uint64_t began_ms = now_ms(), deadline_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n; i++) {
         copies[i] = (struct copy){.im = im, .key = keys[i]};
     }
@@ -613,6 +613,10 @@ void import_copy(struct import *im, struct import_key **keys, uint32_t n)
                 copies[i] = (struct copy){.im = im, .key = copies[i].key, .alone = true};
                 attempt(im, &copies[i], 1);
             }
+        }
+        /* An attempt whose reply was lost may have written the key until now, and its TTL cannot be repaired. */
+        if (im->keeps_existing && attempts > 1 && now_ms() - began_ms > im->slowest_write_ms) {
+            im->slowest_write_ms = now_ms() - began_ms;
         }
         deadline_ms = attempts == 1 ? now_ms() + import_patience_ms(&im->target) : deadline_ms;
         uint32_t left = 0;

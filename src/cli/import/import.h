@@ -43,6 +43,8 @@ struct import {
     struct write_batch *batch;
     struct held_ttls *held;
     struct doubted_keys *doubted;
+    /* The target's databases whose selected keys belong to the replay. It deletes and overwrites keys only there. */
+    bool owns[DATABASES];
     uint64_t doubted_batches; /* how many have committed without a reply */
     /* A random number for this run, which keys the digests and appears in the names of staging keys. */
     uint64_t seed;
@@ -106,8 +108,6 @@ void import_disconnect(struct import *im);
 void import_check_source_restart(struct import *im);
 /* Stops the import if the target has evicted keys since import_connect. */
 void import_check_evictions(struct import *im);
-/* Names what a copy cannot read from the source server. */
-void import_report_unreadable_data(struct import *im);
 /* Returns the rest of the next line of an INFO reply that begins with `prefix`, and advances *info past the prefix.
  * The result's pointer is NULL if there is no such line. */
 slice_t import_next_info_line(slice_t *info, const char *prefix);
@@ -120,6 +120,11 @@ void import_report_extra_databases(struct import *im);
 /* Asks the source once for its replication offset. Returns false if it does not answer in time, or if its replication
  * ID is not `id`. */
 bool import_source_offset(struct import *im, const char *id, uint64_t timeout_ms, uint64_t *offset);
+
+/* --- left_out.c */
+
+/* Names what a copy cannot read from the source server, and then calls import_check_left_out. */
+void import_report_unreadable_data(struct import *im);
 
 /* --- backup_source.c */
 
@@ -143,6 +148,8 @@ uint32_t import_source_database(const struct import *im, uint32_t to);
 bool import_writes_to(const struct import *im, uint32_t to);
 /* Returns true if the command line selects this key of a source's database. */
 bool import_selects(const struct import *im, uint64_t from, slice_t name);
+/* Returns true if the command line selects a database of the source server, and makes the next commands run in it. */
+bool import_select_source(struct import *im, uint32_t database);
 /* Returns true if the target can have a key of this name in a database, and otherwise writes the reason. */
 bool import_accepts_name(uint64_t to, slice_t name, char reason[IMPORT_REASON_BYTES]);
 bool import_is_staging_key(slice_t name);
@@ -154,8 +161,11 @@ int import_compare_hashes(const void *a, const void *b);
 /* Says what --delete is about to remove from a target's database that has `keys` keys: all selected ones, or only
  * those that the source lacks. */
 void import_announce_deletion(struct import *im, uint32_t database, uint64_t keys, bool all);
-/* Stops the import if --delete would replace the target's keys by an empty source, unless --yes allows that. */
-void import_check_empty_source(struct import *im, uint64_t source_keys, uint64_t target_keys);
+/* Stops the import if --delete would remove keys from a target's database for which the source has none, unless --yes
+ * allows that. */
+void import_check_empty_source(struct import *im, uint32_t database, uint64_t target_keys);
+/* Counts the keys that --match selects in the server's current database, except for staging keys. */
+uint64_t import_count_selected(const struct import *im, struct import_server *s);
 
 /* Converts a Unix time of the source to the clock of now_ms(). Only 0, which means no TTL, yields 0. */
 uint64_t import_deadline(const struct import *im, uint64_t unix_ms);
@@ -178,6 +188,9 @@ void import_read_source(struct import *im, struct import_key *const *keys, struc
 
 /* --- follow/follow.c */
 
+/* Lets a replay write to a database of the target. It stops the import if other clients have put selected keys there.
+ */
+void import_take_database(struct import *im, uint32_t database);
 /* Follows the source as its replica, until the cut-over is complete or the import stops. */
 void import_follow(struct import *im);
 /* Loads the snapshot of im->file, which append_only_check() has accepted, and replays its commands. */

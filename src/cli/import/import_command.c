@@ -344,14 +344,17 @@ void import_databases(struct import *im)
     struct database_import databases[DATABASES];
     bool all = im->source_database == ALL_DATABASES;
     uint32_t n = all ? DATABASES : 1;
-    uint64_t source_keys = 0, target_keys = 0;
+    uint64_t target_keys = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct database_import *d = &databases[i];
         *d = (struct database_import){
             .im = im, .from = all ? i : (uint32_t)im->source_database, .to = all ? i : (uint32_t)im->target_database};
         select_database(d);
-        source_keys += d->source_keys = im->file != NULL ? im->file->live_keys[d->to] : count_keys(d, &im->source);
+        d->source_keys = im->file != NULL ? im->file->live_keys[d->to] : count_keys(d, &im->source);
         target_keys += d->target_keys = count_keys(d, &im->target);
+        if (o->delete_extra && d->source_keys == 0 && d->target_keys > 0) {
+            import_check_empty_source(im, d->to, import_count_selected(im, &im->target));
+        }
     }
     for (uint32_t i = 0; i < n && !import_stopped(&im->report); i++) {
         if (o->delete_extra && !o->check && databases[i].target_keys > 0) {
@@ -364,7 +367,6 @@ void import_databases(struct import *im)
                     "same name, and --delete also deletes the others",
                     target_keys);
     }
-    import_check_empty_source(im, source_keys, target_keys);
     for (uint32_t i = 0; i < n && !import_stopped(&im->report); i++) {
         if (databases[i].source_keys > 0 || databases[i].target_keys > 0) {
             copy_database(&databases[i]);
@@ -411,14 +413,13 @@ int cmd_import(struct cli *c)
     struct import *im = import_new(c);
     int code = import_connect(im);
     if (code == CLI_OK) {
-        if (import_source_is_synaxis(im) && !c->opt.quiet) {
-            import_say(&im->report, "only keys are copied; for locks, topics and users, use synaxis backup");
-        }
         if (c->opt.follow) {
             import_follow(im);
         } else if (im->file != NULL && import_check_files(im) && im->file->has_commands) {
             import_replay_files(im);
         } else if (im->file == NULL || snapshot_check(im->file)) {
+            /* With --check, only a backup's differences are collisions, because its target is expected to be newer. */
+            im->keeps_existing = !c->opt.replace && !c->opt.delete_extra && (!c->opt.check || im->report.from_backup);
             import_report_unreadable_data(im);
             import_databases(im);
         }

@@ -59,6 +59,16 @@ bool import_selects(const struct import *im, uint64_t from, slice_t name)
     return import_target_database(im, from) != NOT_IMPORTED && match_selects(&im->report.cli->opt.match, name);
 }
 
+bool import_select_source(struct import *im, uint32_t database)
+{
+    if (import_stopped(&im->report) || import_target_database(im, database) == NOT_IMPORTED) {
+        return false;
+    }
+    import_select(&im->source, database);
+    im->report.database = database;
+    return true;
+}
+
 bool import_is_staging_key(slice_t name)
 {
     return name.len >= strlen(STAGING_PREFIX) && memcmp(name.ptr, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0;
@@ -116,14 +126,30 @@ void import_announce_deletion(struct import *im, uint32_t database, uint64_t key
     }
 }
 
-void import_check_empty_source(struct import *im, uint64_t source_keys, uint64_t target_keys)
+void import_check_empty_source(struct import *im, uint32_t database, uint64_t target_keys)
 {
     const struct cli_options *o = &im->report.cli->opt;
-    if (o->delete_extra && !o->check && !o->yes && source_keys == 0 && target_keys > 0) {
+    if (!o->check && !o->yes && target_keys > 0) {
         import_stop(&im->report, CLI_FAILED,
-                    "the source is empty, so --delete would only delete keys. Check the %s, or confirm with --yes",
-                    im->file != NULL ? "file" : "URL");
+                    "the source is empty for database %" PRIu32
+                    ", so --delete would only delete keys there. Check the %s, select one database, or confirm with "
+                    "--yes",
+                    database, im->file != NULL ? "file" : "URL");
     }
+}
+
+static void count_page(void *arg, struct import_key **keys, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        *(uint64_t *)arg += !import_is_staging_key(keys[i]->name);
+    }
+}
+
+uint64_t import_count_selected(const struct import *im, struct import_server *s)
+{
+    uint64_t keys = 0;
+    import_scan(s, &im->report.cli->opt.match, count_page, &keys);
+    return keys;
 }
 
 /* --- Time */

@@ -209,6 +209,13 @@ void import_report_left_out(struct import_report *r, const slice_t *key, const c
     }
 }
 
+void import_check_left_out(struct import_report *r)
+{
+    if (r->counts[OUTCOME_LEFT_OUT] > 0 && !r->cli->opt.partial && !r->cli->opt.check) {
+        import_stop(r, CLI_FAILED, "the data named above would be missing; add --partial to go on without it");
+    }
+}
+
 static void print_summary(struct import_report *r, bool ok)
 {
     FILE *f = r->cli->out;
@@ -257,7 +264,10 @@ int import_report_finish(struct import_report *r)
         import_say(r,
                    "some keys cannot be copied; change or delete them in the source, or leave them out with --match");
     }
-    if (r->counts[OUTCOME_COLLISION] > 0) {
+    if (r->counts[OUTCOME_COLLISION] > 0 && !r->from_backup) {
+        import_say(r, "the colliding keys keep their present values; if the source's are the right ones, import again "
+                      "with --replace");
+    } else if (r->counts[OUTCOME_COLLISION] > 0) {
         import_say(r, "the colliding keys keep their present values; import into an empty database with --source-db "
                       "and --db to get the old ones too. --replace would destroy their newer data, such as jobs");
     }
@@ -267,11 +277,11 @@ int import_report_finish(struct import_report *r)
         import_say(r, "either writers were active, or the target evicted keys (see evicted_keys in its INFO); "
                       "stop the writers or raise its maxmemory, and export again with --delete or --replace");
     } else if (r->counts[OUTCOME_DIFFERS] > 0) {
-        import_say(r,
-                   o->check ? "the target differs from the source"
-                   : r->exports
-                       ? "writers were active, so the result is not a single point in time; stop them, and export again"
-                       : "the target differs from the source; stop all writes to both, and import again");
+        import_say(
+            r, o->check ? "the target differs from the source"
+               : r->exports
+                   ? "writers were active, so the result is not a single point in time; stop them, and export again"
+                   : "the target differs from the source; stop all writes to both, and import again with --replace");
     }
     return ok ? CLI_OK : import_stopped(r) ? r->stop_code : CLI_FAILED;
 }

@@ -76,6 +76,8 @@ void import_report_key(struct import_report *r, enum import_outcome outcome, sli
 /* Counts and describes data that is not copied. `key` is the key that it belongs to, or NULL. */
 void import_report_left_out(struct import_report *r, const slice_t *key, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Stops the import if data has been reported as left out, unless --partial allows that or --check only compares. */
+void import_check_left_out(struct import_report *r);
 /* Prints the summary, and returns the command's exit code. */
 int import_report_finish(struct import_report *r);
 

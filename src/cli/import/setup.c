@@ -136,7 +136,6 @@ static bool prepare_files(struct import *im)
     im->file = xcalloc(1, sizeof *im->file);
     im->file->im = im;
     im->report.from_backup = c->argc == 1 && import_is_backup(c->argv[0]);
-    im->keeps_existing = im->report.from_backup && !c->opt.replace;
     for (char **path = c->argv; *path != NULL && !im->report.from_backup; path++) {
         if (strstr(*path, "://") != NULL || append_only_is_directory(*path)) {
             return c->argc == 1 ? append_only_open_directory(im->file, *path) : refuse_several_sources(im);
@@ -174,7 +173,7 @@ static bool check_options(struct import *im)
     if (o->until != NULL && !im->report.from_backup) {
         return import_stop(&im->report, CLI_USAGE, "--until needs the directory of an archive");
     }
-    if (o->delete_extra && im->keeps_existing) {
+    if (o->delete_extra && im->report.from_backup && !o->replace) {
         return import_stop(&im->report, CLI_USAGE, "--delete discards newer keys, so it also needs --replace");
     }
     if (o->source_database != CLI_UNSET) {
@@ -278,21 +277,6 @@ void import_report_extra_databases(struct import *im)
                        "databases 0 to %d. Import it by itself: end the URL with /%" PRIu64 ", and choose --db",
                        database, keys, DATABASES - 1, database);
         }
-    }
-}
-
-void import_report_unreadable_data(struct import *im)
-{
-    uint64_t libraries = info_number(&im->source_info, "number_of_libraries:");
-    if (libraries > 0) {
-        import_report_left_out(&im->report, NULL, "the source has %" PRIu64 " function libraries, which are not copied",
-                               libraries);
-    }
-    if (import_source_is_synaxis(im) && !im->source.has_xpending_all) {
-        import_say(&im->report,
-                   "below cluster version %d, the source cannot list the entries that QUEUE.NACK has returned to a "
-                   "stream, so they will not be pending; XAUTOCLAIM them first",
-                   XPENDING_ALL_VERSION);
     }
 }
 

@@ -8,7 +8,8 @@
 struct snapshot {
     struct import *im;
     struct input_files files;
-    bool has_commands; /* append-only files have commands to replay after the snapshot */
+    bool has_commands;          /* append-only files have commands to replay after the snapshot */
+    bool is_written[DATABASES]; /* Those commands use this database of the target. */
     /* How many keys go to each database of the target before --match is applied, and how many of them are unexpired. */
     uint64_t keys[DATABASES], live_keys[DATABASES];
     /* The database in which the replication stream continues. A source that is itself a replica sends no SELECT. */

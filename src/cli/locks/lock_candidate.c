@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { PAUSE_MS = 100, VERIFIED_PAUSE_MS = 3000, CONFIRMATIONS_MAX = 3, SLOW_REPLY_MS = 1000 };
+enum { PAUSE_MS = 100, OWNER_PAUSE_MS = 400, VERIFIED_PAUSE_MS = 3000, CONFIRMATIONS_MAX = 3, SLOW_REPLY_MS = 1000 };
 
 /* These are results of an attempt, besides the exit codes. */
 enum { ATTEMPT_REFUSED = -2, ATTEMPT_AGAIN = -3 };
@@ -27,6 +27,7 @@ struct attempt {
     bool is_first, is_last;
     bool is_waiting;    /* The lock was found to be held. */
     bool was_unblocked; /* An earlier attempt with this id got UNBLOCKED. */
+    bool awaits_owner;  /* If the same --owner has the lock, which ONCE refuses at once, the request is repeated. */
     uint64_t report_at_ms;
     struct buf refusal; /* the error reply, after ATTEMPT_REFUSED */
 };
@@ -139,48 +140,47 @@ static bool continues_after_refusal(struct lock_candidate *l, struct attempt *a)
         a->is_waiting = true;
         return true;
     }
+    if (slice_ieq(word, "LOCKED") && a->awaits_owner) {
+        sleep_ms(OWNER_PAUSE_MS);
+        begin_request(l, a);
+        return true;
+    }
     return withdrawn || slice_ieq(word, "STALE") || (slice_ieq(word, "TIMEOUT") && !l->c->opt.wait_given);
 }
 
-static bool is_nested(const struct lock_candidate *l)
+/* Sets *nested if an enclosing run holds the lock, for which this one would wait for ever. Returns an exit code. */
+static int check_nesting(const struct lock_candidate *l, bool *nested)
 {
-    struct buf entry = {0};
+    char entry[LIMIT_NAME_BYTES + 64], token[24];
     const char *held = getenv(HELD_LOCKS);
-    buf_printf(&entry, HELD_LOCK_FORMAT, l->token, l->resource);
-    bool found = held != NULL && memmem(held, strlen(held), entry.ptr, entry.len) != NULL;
-    buf_fini(&entry);
-    return found;
-}
-
-static void warn_if_reentered(const struct lock_candidate *l)
-{
-    const struct cli_options *o = &l->c->opt;
+    snprintf(entry, sizeof entry, " %s]", l->resource);
+    if (held == NULL || strstr(held, entry) == NULL) {
+        return CLI_OK;
+    }
+    /* A descendant can outlive its run, so only the token shows that the run still has the lock. */
     struct words w = WORDS("LOCK.INFO", l->resource);
     slice_t reply;
-    if (o->owner == NULL || o->once || is_nested(l) ||
-        resp_call(l->client, now_ms() + MIN(o->timeout_ms, o->ttl_ms / 4), w.v, w.n, &reply) != CALL_OK) {
-        return;
-    }
-    struct reader r = reader_of(resp_map_bytes(reply, "holders"));
+    int code = cli_ask(l->c, l->client, &w, 0, &reply);
+    struct reader r = reader_of(code == CLI_OK ? resp_map_bytes(reply, "holders") : SLICE_NONE);
     resp_take_array(&r);
-    for (slice_t holder; (holder = resp_take_value(&r)).len > 0;) {
-        if (resp_map_int(holder, "token") == strtoll(l->token, NULL, 10) && resp_map_int(holder, "count") > 1) {
-            fprintf(l->c->err,
-                    "synaxis: lock run: warning: the owner %s already holds %s, so this command may not run alone\n"
-                    "  Add --once to fail instead, or leave out --owner to wait for the lock.\n",
-                    l->owner, l->resource);
-        }
+    for (slice_t holder; (holder = resp_take_value(&r)).len > 0 && copy_id(holder, "token", token, sizeof token);) {
+        snprintf(entry, sizeof entry, HELD_LOCK_FORMAT, token, l->resource);
+        *nested |= strstr(held, entry) != NULL;
     }
+    return code;
 }
 
 int lock_candidate_acquire(struct lock_candidate *l)
 {
     struct cli *c = l->c;
-    int code = c->opt.verify ? lock_claim_open(c, l->client, l->mode, l->owner, &l->claim) : CLI_OK;
+    bool shares_owner = c->opt.owner != NULL && !c->opt.once, nested = false;
+    int code = shares_owner ? check_nesting(l, &nested) : CLI_OK;
+    struct attempt a = {.is_first = true, .awaits_owner = shares_owner && !nested};
+    c->opt.once |= a.awaits_owner;
+    code = code == CLI_OK && c->opt.verify ? lock_claim_open(c, l->client, l->mode, l->owner, &l->claim) : code;
     if (code != CLI_OK) {
         return code;
     }
-    struct attempt a = {.is_first = true};
     uint64_t now = now_ms(), until_ms = c->opt.wait_given ? now + c->opt.wait_ms : UINT64_MAX;
     begin_request(l, &a);
     for (;; now = now_ms(), a.is_first = false) {
@@ -201,8 +201,6 @@ int lock_candidate_acquire(struct lock_candidate *l)
     if (code == ATTEMPT_REFUSED) {
         code = cli_refused(c, buf_slice(&a.refusal));
         code = slice_ieq(resp_error_word(buf_slice(&a.refusal)), "STALE") ? CLI_LOCK_LOST : code;
-    } else if (code == CLI_OK) {
-        warn_if_reentered(l);
     }
     buf_fini(&a.refusal);
     return code;

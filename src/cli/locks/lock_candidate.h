@@ -15,7 +15,8 @@ struct lock_candidate {
     struct lock_claim claim; /* Its quorum is NULL without --verify. */
 };
 
-/* Acquires the lock, and warns if another run holds it too. Returns an exit code, after printing any failure. */
+/* Acquires the lock. It also waits for a holder with the same owner, unless that is an enclosing run. Returns an exit
+ * code, after printing any failure. */
 int lock_candidate_acquire(struct lock_candidate *l);
 
 /* Describes the lock in the environment of this process, for the command and for nested runs. */

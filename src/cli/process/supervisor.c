@@ -37,6 +37,7 @@ struct supervisor_shared {
     _Atomic pid_t command;      /* 0 once it has been reaped */
     pid_t target;               /* the command or its process group in the form of kill(2), or 0 once that is gone */
     bool sent_term;
+    _Atomic bool awaits_descendants; /* The command has exited, and its descendants continue its work. */
     struct supervisor_result result;
 };
 
@@ -101,7 +102,7 @@ static void begin_stop(struct supervisor_shared *s)
         return;
     }
     s->stopping_since_ms = now_ms();
-    s->result.stopped = s->command != 0;
+    s->result.stopped = s->command != 0 || s->awaits_descendants;
     if (!s->sent_term) { /* Many programs take a second SIGTERM as a request to skip their cleanup. */
         terminate(s);
     }
@@ -116,7 +117,7 @@ static bool reap(const struct helper *h)
 {
     struct supervisor_shared *s = h->shared;
     int status;
-    pid_t pid;
+    pid_t pid, command = s->command;
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED | __WALL)) > 0) {
         if (pid != s->command) {
             continue;
@@ -125,8 +126,10 @@ static bool reap(const struct helper *h)
         if (WIFEXITED(status) || WIFSIGNALED(status)) {
             s->result.status = status;
             s->command = 0;
-            send_message(h->socket, MESSAGE_EXITED);
         }
+    }
+    if (s->command != command && pid == 0) { /* Without descendants, this process exits instead. */
+        send_message(h->socket, MESSAGE_EXITED);
     }
     if (s->command == 0 && kill(s->target, 0) != 0) {
         s->target = 0;
@@ -458,18 +461,27 @@ void supervisor_stop(struct supervisor *s)
     send_message(s->fd, MESSAGE_STOP);
 }
 
-bool supervisor_has_ended(struct supervisor *s, bool interrupted)
+bool supervisor_has_ended(struct supervisor *s, enum descendants fate)
 {
     if (receive_message(s->fd) != MESSAGE_EXITED) {
         return true;
     }
-    send_message(s->fd, interrupted ? MESSAGE_STOP : MESSAGE_DETACH);
+    if (fate == DESCENDANTS_AWAIT && WIFEXITED(s->shared->result.status)) {
+        s->shared->awaits_descendants = true;
+    } else {
+        send_message(s->fd, fate == DESCENDANTS_LEAVE ? MESSAGE_DETACH : MESSAGE_STOP);
+    }
     return false;
+}
+
+bool supervisor_awaits_descendants(const struct supervisor *s)
+{
+    return s->shared->awaits_descendants;
 }
 
 struct supervisor_result supervisor_finish(struct supervisor *s)
 {
-    while (!supervisor_has_ended(s, true)) {
+    while (!supervisor_has_ended(s, DESCENDANTS_STOP)) {
     }
     TEMP_FAILURE_RETRY(waitpid(s->guard, NULL, 0));
     struct supervisor_result result = s->shared->result;

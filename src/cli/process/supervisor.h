@@ -26,7 +26,7 @@ struct supervisor_options {
 struct supervisor_result {
     int error;    /* an errno if the command could not be executed */
     int status;   /* the command's wait status */
-    bool stopped; /* The command did not end by itself or by a forwarded signal. */
+    bool stopped; /* The command or its awaited descendants did not end by themselves or by a forwarded signal. */
     bool escaped; /* Both helper processes were killed, so descendants may still be running. */
 };
 
@@ -73,9 +73,14 @@ int supervisor_suspended_by(const struct supervisor *s);
 /* Begins to stop the command and its descendants. */
 void supervisor_stop(struct supervisor *s);
 
-/* Returns true once the lock or message may be given up. Call it when s->fd is readable. The descendants of a command
- * that has exited are left running, unless it was `interrupted` or killed by a signal. */
-bool supervisor_has_ended(struct supervisor *s, bool interrupted);
+/* What happens to the descendants of a command that has exited. If a signal has killed it, they are always stopped. */
+enum descendants { DESCENDANTS_AWAIT, DESCENDANTS_LEAVE, DESCENDANTS_STOP };
+
+/* Returns true once the lock or message may be given up. Call it when s->fd is readable. */
+bool supervisor_has_ended(struct supervisor *s, enum descendants fate);
+
+/* Returns true once supervisor_has_ended has begun to wait for the descendants of a command that has exited. */
+bool supervisor_awaits_descendants(const struct supervisor *s);
 
 /* Waits for the end of a command that has ended or is being stopped, and frees the supervisor's resources. */
 struct supervisor_result supervisor_finish(struct supervisor *s);

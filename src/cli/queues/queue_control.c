@@ -140,6 +140,16 @@ int cmd_queue_redrive(struct cli *c)
     return queue_needs_group(c) ? send_for_letters(c, "QUEUE.REDRIVE", NULL) : CLI_USAGE;
 }
 
+bool queue_confirm_for_group(struct cli *c, const char *action)
+{
+    char question[512];
+    if (!queue_needs_group(c)) {
+        return false;
+    }
+    snprintf(question, sizeof question, "%s '%.200s' in '%.200s'?", action, c->opt.group, c->argv[0]);
+    return prompt_confirm(c, question);
+}
+
 int cmd_queue_discard(struct cli *c)
 {
     enum { QUESTION_BYTES = 512 };

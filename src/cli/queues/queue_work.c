@@ -145,6 +145,18 @@ static bool waits_for_terminal(const struct supervisor *s, struct synaxis_messag
     return m->reason[0] != '\0';
 }
 
+/* Prints one line, from any thread. */
+static void report(const struct cli *c, const char *subject, const char *text)
+{
+    flockfile(c->err);
+    fputs("synaxis: queue work: ", c->err);
+    output_text(c->err, slice_str(subject));
+    fputs(": ", c->err);
+    output_text(c->err, slice_str(text));
+    fputc('\n', c->err);
+    funlockfile(c->err);
+}
+
 /* Runs the command, and sets m->reason unless it has succeeded or *postpones is set. Returns an errno if it cannot be
  * started, or else 0. */
 static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpones)
@@ -159,7 +171,12 @@ static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpon
         bool readable = poll(&(struct pollfd){.fd = s.fd, .events = POLLIN}, 1, TICK_MS) > 0;
         supervisor_set_expiry(&s, expiry_of(m));
         if (readable) {
-            ended = supervisor_has_ended(&s, false);
+            ended = supervisor_has_ended(&s, c->opt.release_with_command ? DESCENDANTS_LEAVE : DESCENDANTS_AWAIT);
+            if (!ended && supervisor_awaits_descendants(&s) && !c->opt.quiet) {
+                report(c, m->id,
+                       "the command has exited; holding the message until its descendants have exited too, because "
+                       "--release-with-command is not given");
+            }
         } else if (m->reason[0] == '\0' && (must_stop(&c->opt, m, began_ms) || waits_for_terminal(&s, m))) {
             supervisor_stop(&s);
         }
@@ -178,18 +195,6 @@ static int run_job(const struct cli *c, struct synaxis_message *m, bool *postpon
         snprintf(m->reason, sizeof m->reason, "the command exited with %d", WEXITSTATUS(result.status));
     }
     return 0;
-}
-
-/* Prints one line, from any thread. */
-static void report(const struct cli *c, const char *subject, const char *text)
-{
-    flockfile(c->err);
-    fputs("synaxis: queue work: ", c->err);
-    output_text(c->err, slice_str(subject));
-    fputs(": ", c->err);
-    output_text(c->err, slice_str(text));
-    fputc('\n', c->err);
-    funlockfile(c->err);
 }
 
 static int cannot_start(const struct cli *c, int error)

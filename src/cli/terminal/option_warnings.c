@@ -1,12 +1,11 @@
-/* Implements the warnings about ignored and repeated options, and about ambiguous durations (option_warnings.h). */
+/* Refuses ambiguous values, and warns about ignored options (option_warnings.h). */
 #include "cli/terminal/option_warnings.h"
 
 #include "utils/settings/units.h"
 
-#include <inttypes.h>
 #include <string.h>
 
-enum { MINUTE_MS = 60 * 1000, HOUR_MS = 60 * MINUTE_MS, DAY_MS = 24 * HOUR_MS };
+enum { HOUR_MS = 60 * 60 * 1000 };
 
 static bool without_watch(const struct cli *c)
 {
@@ -103,15 +102,6 @@ static const struct ignored {
     {"bench queue", "fill", measures_no_backlog, "it applies only to consume"},
 };
 
-/* The durations after which data is deleted. Without a unit they always get a warning. */
-static const struct {
-    const char *commands, *option, *what;
-} DELETING[] = {
-    {"queue", "max-age", "Messages are deleted, even unread ones,"},
-    {"cache", "ttl", "The key is deleted"},
-    {"backup", "retain", "The archive's history is deleted"},
-};
-
 /* Returns true if an item of the list is `name`, or the first word of `name`. */
 static bool is_listed(const char *list, const char *separator, const char *name)
 {
@@ -142,96 +132,55 @@ bool cli_uses(const struct cli_command *command, const struct cli_option *option
     return cli_takes(command, option) && reason_to_ignore(command, option, NULL) == NULL;
 }
 
-/* Returns the start of a sentence about what the duration deletes, or NULL if it deletes nothing. */
-static const char *what_is_deleted(const struct cli *c, const struct cli_option *o)
+/* Returns true if the option is a duration after which messages, keys or an archive's history are deleted. */
+static bool deletes_data(const struct cli *c, const struct cli_option *o)
 {
-    for (size_t i = 0; i < sizeof DELETING / sizeof *DELETING; i++) {
-        if (is_listed(DELETING[i].commands, ",", c->command->path) && strcmp(DELETING[i].option, o->name) == 0) {
-            return DELETING[i].what;
-        }
-    }
-    return NULL;
+    return is_listed("max-age retain", " ", o->name) ||
+           (strcmp(o->name, "ttl") == 0 && is_listed("cache", ",", c->command->path));
 }
 
-static bool warn_about_capital_m(const struct cli *c, const struct cli_option *o, const char *text)
+/* Returns true, after saying how to write it, if the value can be read in two ways. */
+static bool is_ambiguous(const struct cli *c, const struct cli_option *o, const char *text)
 {
-    char warning[UNITS_WARNING_BYTES];
-    bool found = units_has_capital_m(slice_str(text), warning);
-    if (found) {
-        fprintf(c->err, "synaxis: --%s %s\n", o->name, warning);
+    char advice[UNITS_ADVICE_BYTES] = "";
+    bool is_time = o->kind == OPT_DURATION;
+    uint64_t value = is_time || o->kind == OPT_BYTES ? *(const uint64_t *)((const char *)&c->opt + o->offset) : 0;
+    int digits = (int)strspn(text, "0123456789.");
+    bool lacks_unit = value != 0 && text[digits] == '\0', is_integer = strchr(text, '.') == NULL;
+    if (is_time && lacks_unit && is_integer &&
+        (deletes_data(c, o) || value < 1000 || units_is_round_in_seconds(value))) {
+        snprintf(advice, sizeof advice, "write %ss for seconds, or %sms for milliseconds", text, text);
+    } else if (is_time && lacks_unit && deletes_data(c, o)) {
+        snprintf(advice, sizeof advice, "write %ss for seconds, or %sd for days", text, text);
+    } else if (!is_time && lacks_unit && value < UNITS_PLAIN_BYTES_MIN) {
+        snprintf(advice, sizeof advice, "write %sgb for gigabytes, or %sb for bytes", text, text);
+    } else if (strcmp(o->name, "retain") == 0 && value < HOUR_MS && text[strlen(text) - 1] == 'm') {
+        snprintf(advice, sizeof advice, UNITS_MINUTES_ADVICE, digits, text);
+    } else if (is_time || strcmp(o->name, "until") == 0) {
+        units_has_capital_m(slice_str(text), advice);
     }
-    return found;
+    if (advice[0] != '\0') {
+        fprintf(c->err, "synaxis: --%s %s is ambiguous: %s\n", o->name, text, advice);
+    }
+    return advice[0] != '\0';
 }
 
-static void warn_about_short_retention(const struct cli *c, const char *text)
-{
-    fprintf(
-        c->err,
-        "synaxis: --retain %s is %.15g minutes, so the archive keeps less than an hour of history. There is no unit "
-        "for months: six of them are 180d.\n",
-        text, (double)c->opt.retain_ms / MINUTE_MS);
-}
-
-static void review_duration(struct cli *c, const struct cli_option *o, const char *text)
-{
-    uint64_t *ms = (uint64_t *)(void *)((char *)&c->opt + o->offset);
-    const char *deleted = what_is_deleted(c, o);
-    bool lacks_unit = *ms != 0 && text[strspn(text, "0123456789.")] == '\0', is_integer = strchr(text, '.') == NULL;
-    if (lacks_unit && is_integer && (deleted != NULL || *ms < 1000 || units_is_round_in_seconds(*ms))) {
-        fprintf(c->err, "synaxis: --%s %s is %s milliseconds; seconds are %ss\n", o->name, text, text, text);
-    } else if (lacks_unit && deleted != NULL) {
-        fprintf(c->err, "synaxis: --%s %s is %s seconds; days are %sd\n", o->name, text, text, text);
-    } else if (!warn_about_capital_m(c, o, text)) {
-        if (ms == &c->opt.retain_ms && *ms != 0 && *ms < HOUR_MS) {
-            warn_about_short_retention(c, text);
-        }
-        return;
-    } else if (deleted == NULL || *ms == 0) {
-        return;
-    }
-    if (ms == &c->opt.retain_ms && *ms < DAY_MS && c->opt.follow) {
-        fprintf(c->err,
-                "  That is less than a day, so the archiver uses its default of 7d. If you mean it, write %" PRIu64
-                "ms.\n",
-                *ms);
-        *ms = 0;
-    } else if (deleted != NULL) {
-        fprintf(c->err, "  %s after %.15g s. If you mean that, write %" PRIu64 "ms.\n", deleted, (double)*ms / 1000,
-                *ms);
-    }
-}
-
-/* A size without its unit turns a floor of free space off, or keeps nothing. */
-static void review_size(const struct cli *c, const struct cli_option *o)
-{
-    uint64_t bytes = *(const uint64_t *)(const void *)((const char *)&c->opt + o->offset);
-    if (bytes != 0 && bytes < 1000) {
-        fprintf(c->err, "synaxis: --%s is only %" PRIu64 " bytes; gigabytes are %" PRIu64 "gb\n", o->name, bytes,
-                bytes);
-    }
-}
-
-void cli_review_options(struct cli *c)
+bool cli_review_options(const struct cli *c)
 {
     for (uint32_t i = 0; i < CLI_OPTION_COUNT && !c->opt.help; i++) {
         const struct cli_option *o = &CLI_OPTIONS[i];
         const char *text = c->given[i].text;
-        if (text == NULL || (c->opt.quiet && o->kind != OPT_BYTES && what_is_deleted(c, o) == NULL)) {
-            continue;
-        }
         if (c->given[i].dropped_value) {
             /* No value is shown, because even an address can contain a password. */
-            fprintf(c->err, "synaxis: --%s is given more than once: only the last value is used\n", o->name);
+            fprintf(c->err, "synaxis: --%s is given more than once, with different values: give only one\n", o->name);
+            return false;
         }
-        const char *reason = reason_to_ignore(c->command, o, c);
-        if (reason != NULL) {
+        const char *reason = text != NULL ? reason_to_ignore(c->command, o, c) : NULL;
+        if (reason != NULL && !c->opt.quiet) {
             fprintf(c->err, "synaxis: %s ignores --%s: %s\n", c->command->path, o->name, reason);
-        } else if (o->kind == OPT_DURATION) {
-            review_duration(c, o, text);
-        } else if (o->kind == OPT_BYTES) {
-            review_size(c, o);
-        } else if (strcmp(o->name, "until") == 0) {
-            warn_about_capital_m(c, o, text);
+        } else if (reason == NULL && text != NULL && is_ambiguous(c, o, text)) {
+            return false;
         }
     }
+    return true;
 }

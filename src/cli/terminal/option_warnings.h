@@ -1,5 +1,4 @@
-/* Warns about options that are valid, but probably do not do what the user intends. They are not refused, because
- * scripts that were written for earlier releases must keep working. */
+/* Reviews options that are valid, but may not do what the user intends. */
 #ifndef SYN_CLI_TERMINAL_OPTION_WARNINGS_H
 #define SYN_CLI_TERMINAL_OPTION_WARNINGS_H
 
@@ -8,10 +7,8 @@
 /* Returns true if the command takes the option, and the option can have an effect on it. */
 bool cli_uses(const struct cli_command *command, const struct cli_option *option);
 
-/* Prints a warning to c->err for each option that c->command ignores or whose earlier value is dropped, and for each
- * ambiguous duration: one with a capital M, or one without a unit that deletes data or was probably meant as seconds.
- * An ambiguous --retain of less than a day is reset, so that the default applies. --help suppresses all warnings, and
- * --quiet all but those about durations that delete data. */
-void cli_review_options(struct cli *c);
+/* Returns false, after saying why on c->err, if an option has two different values, or a value that can be read in two
+ * ways. Unless --quiet is given, it also warns about each option that c->command ignores. --help skips the review. */
+bool cli_review_options(const struct cli *c);
 
 #endif

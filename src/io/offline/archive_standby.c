@@ -227,7 +227,7 @@ static int prepare_after_disaster(struct archive_standby *s, const struct promot
     }
     r->newest_ms = p->reached_ms;
     r->opt.cluster_time = request->cluster_time;
-    r->opt.lock_pause_ms = request->lock_pause_ms != UINT64_MAX ? request->lock_pause_ms : r->node_options.lock_ttl_ms;
+    r->opt.lock_pause_ms = reseed_lock_pause_ms(&r->config, request->lock_pause_ms);
     r->opt.lock_pause_ms += r->opt.lock_pause_ms == 0; /* Any pause also marks the restored holders as unconfirmed. */
     return code == 0 && r->opt.every_node ? restore_check_cluster_time(r) : code;
 }

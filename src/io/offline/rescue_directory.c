@@ -55,11 +55,6 @@ static void describe_survivor(const struct offline_node *o, struct buf *out)
     }
 }
 
-static uint64_t lock_pause_ms(const struct restore_options *options)
-{
-    return options->lock_pause_ms == UINT64_MAX ? 0 : options->lock_pause_ms;
-}
-
 static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *staged,
                            const struct restore_options *options, struct buf *report, struct buf *error)
 {
@@ -68,8 +63,7 @@ static int write_new_store(struct offline_node *o, const struct offline_reseed *
                          .cluster_id = reseed->cluster_id,
                          .disk = staged->recovered.node_uuid,
                          .from = o->store,
-                         .awaits_replicas = options->awaits_replicas,
-                         .lock_pause_ms = lock_pause_ms(options),
+                         .lock_pause_ms = reseed_lock_pause_ms(reseed->config, options->lock_pause_ms),
                          .keeps_holders = true,
                          .salvage = true};
     st = st == STORE_OK ? node_reseed(o->node, &job, staged->store, error) : st;
@@ -138,9 +132,8 @@ int rescue_directory(const struct restore_options *options, bool execute, struct
     code = code == 0 ? rescue(options, &c, execute, report, error) : code;
     if (code == 0 && execute) {
         buf_printf(report, "%s starts a new cluster with this data\n", config_self(&c)->name);
-        reseed_print_lock_pause(lock_pause_ms(options), report);
+        reseed_print_lock_pause(reseed_lock_pause_ms(&c, options->lock_pause_ms), report);
         reseed_print_next_steps(&c, report);
-        reseed_warn_of_defaults(&c, options->awaits_replicas, options->lock_pause_ms == UINT64_MAX, report);
     }
     config_fini(&c);
     return code;

@@ -77,25 +77,14 @@ void reseed_print_next_steps(const struct config *c, struct buf *out)
     buf_append_str(out, "\n");
 }
 
+uint64_t reseed_lock_pause_ms(const struct config *c, uint64_t given_ms)
+{
+    return given_ms != UINT64_MAX ? given_ms : config_number(c, SETTING_LOCK_TTL);
+}
+
 void reseed_print_lock_pause(uint64_t pause_ms, struct buf *out)
 {
     if (pause_ms != 0) {
         buf_printf(out, "it grants no new lock for %g s after its start (--lock-pause)\n", (double)pause_ms / 1000);
-    }
-}
-
-void reseed_warn_of_defaults(const struct config *c, bool awaits_replicas, bool has_default_pause, struct buf *out)
-{
-    bool writes_alone = !awaits_replicas && c->n_members > 1;
-    if (writes_alone) {
-        buf_append_str(out, "warning: without --wait-for-replicas, this node acknowledges writes that are on its "
-                            "disk alone until the others have joined\n");
-    }
-    if (has_default_pause) {
-        buf_append_str(out, "warning: without --lock-pause, a lock that is held but missing from this data can be "
-                            "granted again; give the longest TTL of your locks, or 0 if none is held\n");
-    }
-    if (writes_alone || has_default_pause) {
-        buf_append_str(out, "to add an option, delete the new data and repeat the command before any start\n");
     }
 }

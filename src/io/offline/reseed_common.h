@@ -23,9 +23,9 @@ uint64_t reseed_new_cluster_id(void);
 int reseed_first_index(uint64_t now_ms, uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
 /* Appends a line that tells the operator which nodes to start next. */
 void reseed_print_next_steps(const struct config *c, struct buf *out);
+/* Returns the value of --lock-pause, or LOCK_TTL if that is UINT64_MAX. */
+uint64_t reseed_lock_pause_ms(const struct config *c, uint64_t given_ms);
 /* Appends a line about the pause of lock grants, if there is one. */
 void reseed_print_lock_pause(uint64_t pause_ms, struct buf *out);
-/* Names the protections that a rescue, or the restore of a backup file, lacks by default. */
-void reseed_warn_of_defaults(const struct config *c, bool awaits_replicas, bool has_default_pause, struct buf *out);
 
 #endif

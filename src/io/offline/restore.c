@@ -225,14 +225,10 @@ static uint64_t shared_cluster_id(const struct restore *r)
 
 int restore_finish(struct restore *r)
 {
-    bool has_default_pause = r->opt.lock_pause_ms == UINT64_MAX;
-    if (has_default_pause) {
-        r->opt.lock_pause_ms = r->from_archive ? r->node_options.lock_ttl_ms : 0;
-    }
+    r->opt.lock_pause_ms = reseed_lock_pause_ms(&r->config, r->opt.lock_pause_ms);
     bool has_share = r->opt.every_node && !is_pbft(r);
     struct reseed job = {.cluster_id = has_share ? shared_cluster_id(r) : reseed_new_cluster_id(),
                          .share = has_share ? &r->plan : NULL,
-                         .awaits_replicas = r->from_archive || r->opt.awaits_replicas,
                          .keeps_holders = !r->opt.follow,
                          .lock_pause_ms = r->opt.lock_pause_ms,
                          .backup_time_ms = r->newest_ms,
@@ -246,9 +242,6 @@ int restore_finish(struct restore *r)
     code = code == 0 ? store_exit(staged_store_finish(&r->staged, true, r->error)) : code;
     if (code == 0) {
         print_result(r);
-    }
-    if (code == 0 && !r->from_archive && !r->opt.check) {
-        reseed_warn_of_defaults(&r->config, r->opt.awaits_replicas || r->opt.every_node, has_default_pause, r->report);
     }
     return code;
 }

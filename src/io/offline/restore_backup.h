@@ -21,8 +21,8 @@ int dump_backup_keys(const struct restore_options *options, const struct key_sin
  * the exit code. */
 int inspect_backup(const char *file, struct buf *reply, struct buf *error);
 /* Creates a data directory from the directory of a surviving node, which is not changed. If `execute` is false,
- * it only reports what the node has and what may be missing. Of the options, it uses the source, the settings,
- * lock_pause_ms and awaits_replicas. The other parameters and the result are those of restore_backup. */
+ * it only reports what the node has and what may be missing. Of the options, it uses the source, the settings
+ * and lock_pause_ms. The other parameters and the result are those of restore_backup. */
 int rescue_directory(const struct restore_options *options, bool execute, struct buf *report, struct buf *error);
 
 #endif

@@ -65,6 +65,14 @@ void history_entry(struct history *h, const struct entry *e)
     h->logged_bytes += bytes;
 }
 
+void history_choose_identity(struct history *h)
+{
+    if (h->identity == 0) {
+        struct history_run run = open_run(h);
+        h->identity = le64_get(run.digest.b) | 1;
+    }
+}
+
 static uint32_t runs_since(const struct history *h, uint64_t index)
 {
     uint32_t at = history_run_after(h, index);
@@ -240,8 +248,8 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
     return runs;
 }
 
-/* Only the members' cluster versions are saved. Earlier runs and votes no longer matter once a quorum has agreed on
- * this snapshot, and a restarting node finds it agreed (base_node/state_transfer/checkpoint.c). */
+/* Only the members' cluster versions and the identity are saved. Earlier runs and votes no longer matter once a quorum
+ * has agreed on this snapshot, and a restarting node finds it agreed (base_node/state_transfer/checkpoint.c). */
 void history_save(const struct history *h, struct buf *out)
 {
     syn_assert(h->pending_index == h->last && h->open.len == 0);
@@ -249,6 +257,9 @@ void history_save(const struct history *h, struct buf *out)
     for (uint32_t i = 0; i < h->n_members; i++) {
         buf_put_u32(out, h->member[i].node);
         buf_put_u32(out, h->member[i].version);
+    }
+    if (h->identity != 0) {
+        buf_put_u64(out, h->identity);
     }
 }
 
@@ -272,5 +283,6 @@ bool history_load(struct history *h, uint64_t index, slice_t bytes)
         h->member[i] = m;
         h->n_members = i + 1;
     }
+    h->identity = reader_left(&r) > 0 ? reader_u64(&r) : 0;
     return ok && reader_done(&r);
 }

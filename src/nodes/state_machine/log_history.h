@@ -46,6 +46,7 @@ struct history_options {
 
 struct history {
     struct history_options o;
+    uint64_t identity; /* tells this cluster from a reinstalled one; 0 until history_choose_identity */
     /* The newest snapshot that a quorum has agreed on. Index 0 stands for the empty state before the first entry. */
     struct history_snapshot agreed;
     /* The index of the snapshot that is waiting for a quorum, or 0 if there is none. */
@@ -70,6 +71,9 @@ void history_fini(struct history *h);
 
 /* Adds an applied entry. Its index must be h->last + 1. */
 void history_entry(struct history *h, const struct entry *e);
+/* Derives the identity, unless there is one, from the newest entries, which have their requesters' Unix times. Call it
+ * after history_entry, and before history_mark. */
+void history_choose_identity(struct history *h);
 /* Reports that the last entry added was a checkpoint mark (ENTRY_CHECKPOINT), the only kind of entry at which a
  * snapshot can be taken. Returns true if the caller must take a snapshot of the state after that entry. */
 bool history_mark(struct history *h);

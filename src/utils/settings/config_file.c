@@ -1,8 +1,8 @@
 /* Reads settings from the file given with --config. It has lines of the form NAME=value, and accepts the syntax that
  * shells, systemd and Docker use for environment files.
  *
- * A secret must be parsed exactly as earlier releases parsed it, even where that was probably not the author's intent,
- * because nodes and clients share it and are upgraded one at a time. A likely mistake only produces a warning. */
+ * A secret never gets another value than earlier releases gave it, because nodes and clients share it and are upgraded
+ * one at a time. A line that can be read in two ways is refused. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -48,29 +48,21 @@ static slice_t before_comment(slice_t rest)
     return value;
 }
 
-/* Returns the value in `rest`, the text after the =, without quotes and without a trailing # comment. In two cases the
- * # and what follows it stay in the value, with a warning, because earlier releases read them that way: in a secret,
- * and in a path if a file exists with the # in its name. */
-static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t rest, const char *where)
+/* Sets *value to the text in `rest`, which follows the =, without quotes and without a trailing # comment. Returns
+ * false with an error if the # may belong to the value: in a secret, and in a path that exists with the # in its name.
+ */
+static bool value_of(struct loading *l, enum setting s, bool is_path, slice_t rest, const char *where, slice_t *value)
 {
-    slice_t whole = config_trim(rest), value = before_comment(rest);
-    if (value.len == whole.len) {
-        return config_unquoted(whole);
+    slice_t whole = config_trim(rest), before = before_comment(rest);
+    *value = config_unquoted(before);
+    if (before.len == whole.len ||
+        !(is_path ? config_has_path(l, config_unquoted(whole)) : setting_table[s].type == SETTING_TYPE_SECRET)) {
+        return true;
     }
-    if (!is_path && setting_table[s].type == SETTING_TYPE_SECRET) {
-        buf_printf(
-            &l->c->warnings,
-            "%s (%s): the # and what follows it belong to the secret. Move a comment to its own line, or quote the "
-            "secret if the # is part of it\n",
-            setting_table[s].name, where);
-        return config_unquoted(whole);
-    }
-    if (is_path && config_has_path(l, config_unquoted(whole))) {
-        buf_printf(&l->c->warnings, "%s (%s): the # and what follows it belong to the path, because that path exists\n",
-                   setting_table[s].name, where);
-        return config_unquoted(whole);
-    }
-    return config_unquoted(value);
+    buf_printf(l->error,
+               "%s (%s) is ambiguous: move a comment to its own line, or quote the value if the # is part of it",
+               setting_table[s].name, where);
+    return false;
 }
 
 /* Removes "export " and "SYNAXIS_" from the start of a line. Returns true if the line had the SYNAXIS_ prefix. */
@@ -110,7 +102,7 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
         return true;
     }
     bool prefixed = strip_prefix(&line);
-    slice_t rest = line, name;
+    slice_t rest = line, name, value;
     enum setting s;
     config_next(&rest, '=', &name);
     if (rest.ptr == NULL) {
@@ -119,12 +111,12 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
         return false;
     }
     if (setting_find(name, &s)) {
-        return config_set(l, s, value_of(l, s, setting_table[s].type == SETTING_TYPE_PATH, rest, where), FROM_FILE,
-                          where);
+        return value_of(l, s, setting_table[s].type == SETTING_TYPE_PATH, rest, where, &value) &&
+               config_set(l, s, value, FROM_FILE, where);
     }
     if (setting_find_file(name, &s)) {
-        slice_t path = value_of(l, s, true, rest, where);
-        return path.len == 0 || config_set_from_file(l, s, path, FROM_FILE, where);
+        return value_of(l, s, true, rest, where, &value) &&
+               (value.len == 0 || config_set_from_file(l, s, value, FROM_FILE, where));
     }
     return prefixed ? config_ignore_variable(l, line, where) : config_refuse_name(l, name, "", where);
 }

@@ -1,10 +1,11 @@
-/* Warns about values that are valid, but probably do not mean what their author intended. The values keep their
- * meaning, because earlier releases read them the same way. */
+/* Finds values that are valid, but may not mean what their author intended. */
 #include "utils/config_internal.h"
 
+#include "utils/log.h"
 #include "utils/settings/units.h"
 
 #include <ctype.h>
+#include <stdio.h>
 
 /* A cache of more entries than this needs many gigabytes, so such a number is probably a size in bytes. */
 enum { PLAUSIBLE_ENTRIES_MAX = 16 * 1000 * 1000 };
@@ -55,29 +56,39 @@ void config_warn_of_repeat(struct loading *l, const char *name, const char *wher
     buf_printf(&l->c->warnings, "%s (%s) is given more than once: only the last value is used\n", name, where);
 }
 
+bool config_refuse_ambiguous(struct loading *l, enum setting s, slice_t value, const char *where)
+{
+    const struct setting_info *info = &setting_table[s];
+    uint64_t parsed = 0;
+    bool bare = units_number(value, &parsed);
+    unsigned long long number = parsed;
+    char advice[UNITS_ADVICE_BYTES] = "";
+    if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
+        snprintf(advice, sizeof advice, "write %llus for seconds, or %llums for milliseconds", number, number);
+    } else if (info->type == SETTING_TYPE_MS) {
+        units_has_capital_m(value, advice);
+    } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
+        snprintf(advice, sizeof advice, "write %llub for bytes, or at most %d for entries", number,
+                 PLAUSIBLE_ENTRIES_MAX);
+    } else if (info->type != SETTING_TYPE_SECRET && config_has_placeholder(value)) {
+        snprintf(advice, sizeof advice, "variables in a value are not expanded, so write the value itself");
+    }
+    if (advice[0] != '\0') {
+        buf_printf(l->error, "%s=", info->name);
+        log_escape_text(l->error, value);
+        buf_printf(l->error, " (%s) is ambiguous: %s", where, advice);
+    }
+    return advice[0] != '\0';
+}
+
 void config_warn_of_value(struct loading *l, enum setting s, slice_t value, const char *where)
 {
     const struct setting_info *info = &setting_table[s];
     struct buf *out = &l->c->warnings;
-    uint64_t parsed = 0;
-    bool bare = units_number(value, &parsed);
-    unsigned long long number = parsed;
-    char warning[UNITS_WARNING_BYTES];
-    if (info->type == SETTING_TYPE_MS && units_has_capital_m(value, warning)) {
-        buf_printf(out, "%s (%s): %s\n", info->name, where, warning);
-    } else if (info->type == SETTING_TYPE_MS && bare && looks_like_seconds(info, parsed)) {
-        buf_printf(out, "%s=%llu (%s) means %llu milliseconds: write %llus for seconds, or %llums to confirm it\n",
-                   info->name, number, where, number, number, number);
-    } else if (info->type == SETTING_TYPE_CAPACITY && bare && parsed > PLAUSIBLE_ENTRIES_MAX) {
-        buf_printf(out, "%s=%llu (%s) means %llu entries: write %llub for bytes\n", info->name, number, where, number,
-                   number);
-    } else if (info->type == SETTING_TYPE_SECRET && config_has_placeholder(value)) {
+    if (info->type == SETTING_TYPE_SECRET && config_has_placeholder(value)) {
         buf_printf(out,
                    "%s (%s) looks like a reference to a variable, but is not expanded: the secret is that very text. "
                    "Write the secret itself, or use %s_FILE\n",
                    info->name, where, info->name);
-    } else if (config_has_placeholder(value)) {
-        buf_printf(out, "%s (%s) looks like a reference to a variable, but is not expanded: it is used as written\n",
-                   info->name, where);
     }
 }

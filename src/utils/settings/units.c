@@ -122,7 +122,7 @@ bool units_is_round_in_seconds(uint64_t number)
     return number % 60 == 0 && number % 500 != 0;
 }
 
-bool units_has_capital_m(slice_t text, char warning[static UNITS_WARNING_BYTES])
+bool units_has_capital_m(slice_t text, char advice[static UNITS_ADVICE_BYTES])
 {
     enum { SHOWN_DIGITS_MAX = 24 };
     const char *s = (const char *)text.ptr;
@@ -134,9 +134,7 @@ bool units_has_capital_m(slice_t text, char warning[static UNITS_WARNING_BYTES])
         if (end > start && unit < text.len && s[unit] == 'M' &&
             (unit + 1 == text.len || !isalpha(text.ptr[unit + 1]))) {
             int n = end - start < SHOWN_DIGITS_MAX ? (int)(end - start) : SHOWN_DIGITS_MAX;
-            snprintf(warning, UNITS_WARNING_BYTES,
-                     "%.*sM means %.*s minute%s, not months: write m for minutes, d for days or w for weeks", n,
-                     s + start, n, s + start, n == 1 && s[start] == '1' ? "" : "s");
+            snprintf(advice, UNITS_ADVICE_BYTES, UNITS_MINUTES_ADVICE, n, s + start);
             return true;
         }
     }

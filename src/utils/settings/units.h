@@ -16,10 +16,13 @@ bool units_ms(slice_t s, uint64_t *ms);
 /* Returns true if a duration that was written without a unit is a whole number of minutes when read as seconds, and no
  * round number of milliseconds, such as 3600 or 86400. Its author probably meant seconds. */
 bool units_is_round_in_seconds(uint64_t number);
-enum { UNITS_WARNING_BYTES = 192 };
+/* A smaller size needs a unit, because its author may have meant megabytes or gigabytes. */
+enum { UNITS_PLAIN_BYTES_MIN = 1000 };
+enum { UNITS_ADVICE_BYTES = 192 };
+#define UNITS_MINUTES_ADVICE "write %.*smin for minutes; for months, count the days, as in 180d"
 /* Returns true if a number in `text` has the unit M, which means minutes here, but months to systemd and rclone. It
- * then writes a sentence that says so to `warning`. The text may have several numbers, as in "1M 2d ago". */
-bool units_has_capital_m(slice_t text, char warning[static UNITS_WARNING_BYTES]);
+ * then says in `advice` what to write instead. The text may have several numbers, as in "1M 2d ago". */
+bool units_has_capital_m(slice_t text, char advice[static UNITS_ADVICE_BYTES]);
 /* Parses a size such as 1000, 1000b, 64k, 64mb, 1.5gb, 2Gi or "8 GiB", ignoring case. All units are powers of 1024, and
  * a fraction is rounded down to whole bytes. Returns false if the text is invalid or overflows. */
 bool units_bytes(slice_t s, uint64_t *bytes);

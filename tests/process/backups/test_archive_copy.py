@@ -83,6 +83,23 @@ def test_the_copy_is_encrypted_outlasts_local_losses_and_is_pruned_only_to_a_res
         check_restores(archiver, first='write', last='write')
 
 
+def test_the_copy_of_an_earlier_cluster_is_not_pruned() -> None:
+    need('rclone')
+    set_up = re.findall(r'```sh\n(.*?)```', Path(ROOT, 'docs/archive-copy.md').read_text('utf-8'), re.S)[0]
+    with tempfile.TemporaryDirectory() as folder:
+        operator = Operator(folder)
+        for _ in range(2):
+            with started(1) as cluster, Archiver(cluster) as archiver:
+                archiver.catch_up()
+                archiver.stop()
+                shutil.rmtree(f'{folder}/archive', ignore_errors=True)
+                shutil.copytree(archiver.path, f'{folder}/archive')
+            operator.run(set_up)
+        both = operator.stored()
+        assert 'an earlier cluster' in operator.run('ship-archive.sh prune 0 offsite:', 1)
+        assert operator.stored() == both
+
+
 def test_only_one_run_a_day_lists_the_copy() -> None:
     need('rclone')
     set_up = re.findall(r'```sh\n(.*?)```', Path(ROOT, 'docs/archive-copy.md').read_text('utf-8'), re.S)[0]

@@ -9,6 +9,8 @@ import time
 
 from harness import IN_REDIS, PBFT, Cluster, Skip, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from support.backups import back_up, restore, tool
+from support.compat_data import speaker
+from support.pbft import destroy
 from traits import traits
 
 TRAITS = traits(pbft=True)
@@ -128,8 +130,69 @@ def test_an_older_release_is_backed_up_with_a_warning():
         wait_raised(cluster)
         folder = os.path.join(cluster.base, 'backups')
         for _ in range(2):
-            assert 'a release before 0.6.0' in back_up_into(folder, cluster, '--keep', '1')
-        assert len(os.listdir(folder)) == 1
+            assert 'a release before 0.6.0' in back_up_into(folder, cluster, '--keep', '1', code=74)
+        assert len(os.listdir(folder)) == 2  # That release reports no ID, so the files may be another cluster's.
+
+
+@traits(tier='extended')
+def test_a_reinstalled_pbft_cluster_keeps_its_predecessors_backups():
+    needs_one_program('a PBFT cluster has an identity from cluster version 13 on')
+    with Cluster(4, pbft=True) as cluster:
+        folder = os.path.join(cluster.base, 'backups')
+
+        def back_up_through(node):
+            tool('backup', '--dir', folder, '--keep', '1', '--nodes', f'127.0.0.1:{node.resp}')
+            return set(os.listdir(folder))
+
+        wait_identity(cluster)
+        first = back_up_through(cluster.nodes[0])
+        rebuilt = cluster.nodes[3]  # It gets the identity with the snapshot that the backup has caused.
+        destroy([rebuilt])
+        rebuilt.start()
+        wait_identity(cluster)
+        old = back_up_through(rebuilt)
+        assert len(old) == 1 and old != first
+
+        destroy(cluster.nodes)
+        cluster.start()
+        wait_identity(cluster)
+        both = back_up_through(cluster.nodes[0])
+        assert len(both) == 2 and old < both
+
+
+@traits(tier='extended')
+def test_an_upgraded_pbft_cluster_deletes_no_backup_without_an_id():
+    needs_one_program('it upgrades the cluster itself')
+    with Cluster(4, pbft=True, start=False) as cluster:
+        folder = os.path.join(cluster.base, 'backups')
+        for node in cluster.nodes:
+            node.start(released('d033241'))
+        cluster.wait_ready()
+        wait_for('version 12', lambda: backup_settings(cluster.nodes[0])['version'] == 12)
+        for _ in range(2):
+            assert 'old files remain' in back_up_into(folder, cluster, '--keep', '1', code=74)
+        unnamed = set(os.listdir(folder))
+        for node in cluster.nodes:
+            node.terminate()
+            node.start()
+            cluster.wait_ready()
+        wait_identity(cluster)
+        for _ in range(2):
+            back_up_into(folder, cluster, '--keep', '1')
+        assert len(unnamed) == 2 and len(os.listdir(folder)) == 3 and unnamed < set(os.listdir(folder))
+
+
+def backup_settings(node):
+    return speaker(node)('CLUSTER.BACKUP', 'SETTINGS')
+
+
+def wait_identity(cluster):
+    """Waits until all nodes report the same ID for their backups."""
+    def agree():
+        ids = {backup_settings(node)['cluster_id'] for node in cluster.nodes}
+        return len(ids) == 1 and ids != {''}
+    cluster.wait_ready()
+    wait_for('the identity', agree, 60)
 
 
 def owners(folder):

@@ -5,7 +5,7 @@ import shutil
 
 from harness import Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
 from proxy import ProxiedCluster
-from support.backups import consume_all, files_of, fill, flip, rescue, tool
+from support.backups import consume_all, files_of, fill, flip, rescue, tool, tool
 from support.compat_data import data_sets, open_stored, speaker, tags_of
 from support.layouts import fill as fill_services, typed
 from traits import traits
@@ -61,7 +61,7 @@ def test_the_survivor_of_three_begins_a_cluster():
 def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
     needs_raft('one node alone proves nothing')
     needs_one_program('earlier releases lack --lock-pause')
-    with Cluster(3) as old, Cluster(3, start=False) as plain, Cluster(3, start=False) as paused:
+    with Cluster(3) as old, Cluster(3, start=False) as plain, Cluster(3, {'LOCK_TTL': '1h'}, start=False) as paused:
         say, survivor = speaker(old.nodes[0]), old.nodes[2]
         known = acquire(old.nodes[0].client(), 'known', 'TTL', 600000)
         wait_caught_up(old, survivor)
@@ -70,12 +70,11 @@ def test_a_lock_pause_protects_a_lock_that_the_survivor_missed() -> None:
         for node in old.nodes[:2]:
             node.kill()
 
-        told = rescue(survivor.data, plain, '--yes')
-        assert 'warning: without --lock-pause' in told and 'warning: without --wait-for-replicas' in told, told
+        rescue(survivor.data, plain, '--yes', '--wait-for-replicas')
         plain.start()
         acquire(plain.nodes[0].client(), 'missed', 'OWNER', 'bob')
 
-        told = rescue(survivor.data, paused, '--yes', '--wait-for-replicas', '--lock-pause', '1h')
+        told = tool('rescue', survivor.data, '--yes', env=paused.nodes[0].env)
         assert 'no new lock for 3600 s' in told and 'warning' not in told, told
         paused.start()
         assert 'was restored' in expect_error('LOCKED', acquire, paused.nodes[0].client(), 'missed', 'OWNER', 'bob')

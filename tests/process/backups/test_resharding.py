@@ -37,7 +37,7 @@ def backup_of(cluster):
 
 
 def reshard(path, node, shards, *options, code=0):
-    return tool('restore', path, '--shards', str(shards), *options, code=code, env=node.env)
+    return tool('restore', path, '--shards', str(shards), '--lock-pause', '0', *options, code=code, env=node.env)
 
 
 def schedule(say, topic, *arguments):

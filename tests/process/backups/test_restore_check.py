@@ -27,7 +27,7 @@ def test_a_check_beside_a_running_node_changes_nothing() -> None:
         scratch.mkdir()
         for data_dir in (node.data, f'{scratch}/absent'):
             said = tool('restore', path, '--check', '--data-dir', data_dir, env=env)
-            assert 'the check passed' in said and '--lock-pause' not in said, said
+            assert 'the check passed' in said and 'no new lock for 30 s' in said, said
         assert 'GROUPS' in tool('restore', path, '--check', env={**env, 'GROUPS': '37'}, code=2)
         assert 'promote' in tool('restore', cluster.base, '--check', '--follow', env=env, code=2)
         flip(path, 500)
@@ -35,18 +35,15 @@ def test_a_check_beside_a_running_node_changes_nothing() -> None:
         assert not list(scratch.iterdir()) and speaker(node)('GET', 'key7') == 'value7'
 
 
-def test_the_restore_of_a_backup_names_the_protections_that_it_lacks() -> None:
-    with source() as old, Cluster(3, start=False) as new:
+def test_a_restored_backup_does_not_grant_a_lock_that_was_taken_after_it() -> None:
+    with source() as old, Cluster(1, start=False, env={'LOCK_TTL': '1h'}) as new:
         path = f'{old.base}/backup'
         back_up(old, path)
-        for number, (cluster, options, missing) in enumerate((
-                (new, '', ['--wait-for-replicas', '--lock-pause']),
-                (new, '--lock-pause 0', ['--wait-for-replicas']),
-                (new, '--wait-for-replicas --lock-pause 30s', []),
-                (new, f'--cluster-time {int(time.time())}', ['--lock-pause']),
-                (old, '', ['--lock-pause']))):
-            said = tool('restore', path, '--data-dir', f'{new.base}/{number}', *options.split(), env=cluster.nodes[0].env)
-            assert re.findall(r'warning: without (\S+),', said) == missing, said
+        acquire(old.nodes[0].client(), 'payroll')
+        said = tool('restore', path, env=new.nodes[0].env)
+        assert 'no new lock for 3600 s' in said and 'warning' not in said, said
+        new.start()
+        assert 'was restored' in expect_error('LOCKED', acquire, new.nodes[0].client(), 'payroll')
 
 
 def test_a_restore_lists_its_flushes_and_delays_only_new_grants() -> None:

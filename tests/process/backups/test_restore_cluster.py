@@ -27,7 +27,7 @@ def backup_of(cluster, name='backup'):
 
 def restore_shares(path, nodes, cluster_time):
     for node in nodes:
-        assert 'restore the other nodes' in tool('restore', path, '--cluster-time', str(cluster_time), env=node.env)
+        assert 'restore the other nodes' in tool('restore', path, '--cluster-time', str(cluster_time), '--lock-pause', '0', env=node.env)
 
 
 def wipe(node):
@@ -189,8 +189,17 @@ def test_a_restored_archive_accepts_no_write_on_one_disk():
         check_waits_for_replicas(new)
 
 
-def test_a_restored_backup_can_wait_for_its_replicas():
+def test_a_restored_backup_accepts_no_write_on_one_disk():
     with Cluster(1) as old, Cluster(3, start=False) as new:
         speaker(old.nodes[0])('SET', 'key', 'old')
-        tool('restore', backup_of(old), '--wait-for-replicas', env=new.nodes[0].env)
+        tool('restore', backup_of(old), env=new.nodes[0].env)
+        check_waits_for_replicas(new)
+
+
+def test_a_rescued_cluster_accepts_no_write_on_one_disk():
+    needs_raft('one node alone proves nothing')
+    with Cluster(1) as old, Cluster(3, start=False) as new:
+        speaker(old.nodes[0])('SET', 'key', 'old')
+        old.nodes[0].kill()
+        tool('rescue', old.nodes[0].data, '--yes', env=new.nodes[0].env)
         check_waits_for_replicas(new)

@@ -74,7 +74,7 @@ def test_a_quota_holds_on_every_path() -> None:
         other.cmd('XADD', 'stream', '*', 'f', 'v')
         other.cmd('CONFIG', 'SET', 'maxmemory-db3', 55000)
         assert fill(full) == 5
-        other.cmd('CONFIG', 'SET', 'maxmemory-db3', 1)
+        other.cmd('CONFIG', 'SET', 'maxmemory-db3', '1b')
         for command in (('SET', 'k', 'v'), ('SET', 'k', VALUE * 200), ('APPEND', '10000:0', 'v'), ('SETRANGE', 'k', 1 << 22, 'v'),
                         ('RPUSH', 'k', 'v'), ('XADD', 'k', '*', 'f', 'v'), ('CACHE.LEASE', 'k'),
                         ('RESTORE', 'k', 0, dump), ('EVAL', "return redis.call('INCR', 'k')", 0)):
@@ -164,21 +164,12 @@ def test_a_quota_holds_with_write_back() -> None:
         wait_for('a refusal', lambda: not succeeds(client, 'APPEND', 'k', 'x' * 1000))
 
 
-def test_a_quota_below_a_kilobyte_gets_a_warning() -> None:
-    needs_one_program('it does not warn', since=12)
-    with running() as cluster:
-        node = cluster.nodes[0]
-        connect(node, 0).cmd('CONFIG', 'SET', 'maxmemory-db1', 0, 'maxmemory-db2', 1000, 'disk-db3', 999)
-        wait_for('the warning', lambda: 'disk-db3: the quota is 999 bytes' in node.log())
-        assert node.log().count('the quota is') == 1
-
-
 def test_only_administrators_set_quotas() -> None:
     with running() as cluster:
         admin, tenant = connect(cluster.nodes[0], 0), connect(cluster.nodes[0], 3)
         for value in ('-1', 'much', '', 1 << 63):
-            assert 'memory value' in expect_error('ERR', admin.cmd, 'CONFIG', 'SET', 'disk-db3', 1, 'disk-db4', value)
-        expect_error('ERR', admin.cmd, 'CONFIG', 'SET', 'disk-db16', 1)
+            assert 'memory value' in expect_error('ERR', admin.cmd, 'CONFIG', 'SET', 'disk-db3', '1b', 'disk-db4', value)
+        expect_error('ERR', admin.cmd, 'CONFIG', 'SET', 'disk-db16', '1b')
         admin.cmd('ACL', 'SETUSER', 'app', 'on', '>a-long-enough-password', '~*', '+@all', 'db=3')
         tenant.cmd('AUTH', 'app', 'a-long-enough-password')
         expect_error('NOPERM', tenant.cmd, 'CONFIG', 'SET', 'disk-db3', 0)
@@ -229,6 +220,6 @@ def test_a_quota_is_refused_for_nodes_that_do_not_store_it() -> None:
     with typed({'n1': 'lock_manager', 'n2': 'queue_node,cache_node'}) as cluster:
         wait_raised(cluster)
         client = connect(cluster.nodes[0], 3)
-        assert 'NODE_TYPE' in expect_error('ERR', client.cmd, 'CONFIG', 'SET', 'lock-memory-db3', 1)
-        retry(client.cmd, 'CONFIG', 'SET', 'maxmemory-db3', 1, 'queue-memory-db3', '1gb', 'disk-db3', '1gb')
+        assert 'NODE_TYPE' in expect_error('ERR', client.cmd, 'CONFIG', 'SET', 'lock-memory-db3', '1b')
+        retry(client.cmd, 'CONFIG', 'SET', 'maxmemory-db3', '1b', 'queue-memory-db3', '1gb', 'disk-db3', '1gb')
         assert not succeeds(client, 'SET', 'k', 'v')

@@ -42,7 +42,7 @@ def test_only_the_database_that_fills_the_memory_or_its_quota_is_refused():
             greedy.cmd('SESSION.END', session)
             retry(acquire, greedy, 'new', words=('OOM',))
 
-            quiet.cmd('CONFIG', 'SET', 'lock-memory-db3', 1)
+            quiet.cmd('CONFIG', 'SET', 'lock-memory-db3', '1b')
             brief = ('LOCK.ACQUIRE', 'brief', 'SHARED', 'TTL', 10)
             wait_for('the quota', lambda: '(database 3, locks)' in str(send_all(greedy, [brief])[0]))
             acquire(quiet, 'another')

@@ -53,7 +53,7 @@ def fill(client):
 def test_pipelines_back_up_during_an_outage():
     """Without a quorum the node holds a bounded number of the 100,000 reads. All are answered after the outage."""
     needs_one_program('an older node has no back-pressure')
-    with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '500'}) as cluster:
+    with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '500ms'}) as cluster:
         node, others = cluster.nodes[0], cluster.nodes[1:]
         with node.client(timeout=60) as probe, connections(node, 100) as sockets:
             for other in others:

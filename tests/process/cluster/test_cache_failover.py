@@ -8,7 +8,7 @@ from harness import SLOW, retry, wait_for, wait_raised
 from proxy import ProxiedCluster
 from resp import RespError, as_map, encode
 
-ENV = {'GROUPS': '1', 'REQUEST_TIMEOUT': '500'}
+ENV = {'GROUPS': '1', 'REQUEST_TIMEOUT': '500ms'}
 REFUSALS = ('LOADING', 'NOQUORUM', 'NOREPLICAS', 'UNCERTAIN', 'CLUSTERDOWN', 'BUSY')
 
 

@@ -56,7 +56,7 @@ def test_another_replication_factor_on_one_node_makes_no_second_owner():
 
 
 def test_clients_are_told_that_a_new_cluster_waits_for_a_member():
-    with Cluster(3, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
         first, second = (node.start() for node in cluster.nodes[:2])
         wait_for('the two nodes to connect', lambda: 'linked with' in first.log() and 'linked with' in second.log())
         with first.client() as client:

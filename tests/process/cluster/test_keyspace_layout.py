@@ -143,7 +143,7 @@ def test_a_joining_node_learns_the_layout():
 @traits(tier='default')
 def test_nodes_that_disagree_create_no_cluster():
     needs_raft('two nodes are too few')
-    with Cluster(2, env={'REQUEST_TIMEOUT': '200'}, per_node={'n1': {'KEYSPACE': 'single'}, 'n2': {'KEYSPACE': 'sharded'}}, start=False) as cluster:
+    with Cluster(2, env={'REQUEST_TIMEOUT': '200ms'}, per_node={'n1': {'KEYSPACE': 'single'}, 'n2': {'KEYSPACE': 'sharded'}}, start=False) as cluster:
         for node in cluster.nodes:
             node.start()
         wait_for('the reason in a log', lambda: any('its KEYSPACE differs' in node.log() for node in cluster.nodes))

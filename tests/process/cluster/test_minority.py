@@ -6,7 +6,7 @@ from harness import RETRY_WORDS, Cluster, Node, expect_error, retry, wait_for, w
 from proxy import ProxiedCluster
 from resp import as_map
 
-ENV = {'GROUPS': '1', 'REQUEST_TIMEOUT': '500'}
+ENV = {'GROUPS': '1', 'REQUEST_TIMEOUT': '500ms'}
 PATIENCE_S = 60
 
 

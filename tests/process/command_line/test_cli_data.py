@@ -129,11 +129,11 @@ def test_new_topics_are_reported_and_keys_are_listed():
         assert said('publish', 'orders', 'x') == said('consume', 'orders', '-g', 'billing', '--count', 1) == ''
         assert "topic 'ordrs', which does not exist yet (did you mean 'orders'?)" in said('consume', 'ordrs', '-g', 'g', '--block', 0)
         assert "did you mean 'billing'" in said('consume', 'orders', '-g', 'biling', '--block', 0)
-        assert "group 'billings', which does not exist yet (did you mean 'billing'?)" in said('seek', 'orders', 'END', '-g', 'billings')
+        assert "group 'billings', which does not exist yet (did you mean 'billing'?)" in said('seek', 'orders', 'END', '-g', 'billings', '--yes')
         assert synaxis(cluster, 'queue', 'seek', 'orders', int(time.time()) - 3600, '-g', 'billing').returncode == 2
-        assert said('seek', 'orders', 'END', '-g', 'billing') == said('lag', 'orders', '-g', 'billings') == ''
-        for command in 'lag', 'dlq', 'redrive', 'forget':
-            assert "consumer group 'audit' does not exist" in said(command, 'orders', '-g', 'audit')
+        assert said('seek', 'orders', 'END', '-g', 'billing', '--yes') == said('lag', 'orders', '-g', 'billings') == ''
+        for command in ['lag'], ['dlq'], ['redrive'], ['forget', '--yes']:
+            assert "consumer group 'audit' does not exist" in said(*command, 'orders', '-g', 'audit')
         assert said('consume', 'other', '-g', 'g', '--block', 0, '--quiet') == ''
 
         keys = {f'price:{number}' for number in range(2500)}
@@ -150,7 +150,7 @@ def test_new_topics_are_reported_and_keys_are_listed():
 @traits(tier='full')
 def test_commands_leave_a_node_that_is_cut_off():
     needs_one_program('it may not answer NOQUORUM')
-    with ProxiedCluster(3, env={'REQUEST_TIMEOUT': str(int(500 * SLOW))}) as cluster:
+    with ProxiedCluster(3, env={'REQUEST_TIMEOUT': f'{int(500 * SLOW)}ms'}) as cluster:
         wait_raised(cluster)
         alone = cluster.all[0]
         retry(alone.client().cmd, 'QUEUE.CREATE', 'orders')

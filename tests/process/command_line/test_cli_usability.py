@@ -1,9 +1,9 @@
-"""Help that fits a screen, addresses without a port, and the warnings about units and ignored options."""
+"""Help that fits a screen, addresses without a port, ambiguous values, confirmations and ignored options."""
 import json
 import os
 import re
 
-from harness import Cluster, needs_one_program, wait_for, wait_raised
+from harness import Cluster, expect_error, needs_one_program, wait_raised
 from test_cli import synaxis
 from traits import traits
 
@@ -32,28 +32,37 @@ def test_cluster_status_and_a_node_without_a_port():
         assert json.loads(done.stdout).keys() == json.loads(synaxis(cluster, 'status', '--json').stdout).keys()
 
 
-@traits(tier='extended')
-def test_a_duration_that_deletes_data_needs_a_unit_to_be_silent():
+def test_an_ambiguous_value_changes_nothing():
     with Cluster(1) as cluster:
-        for words, option in ((['queue', 'create', 't'], '--max-age'), (['queue', 'alter', 't'], '--max-age'),
-                              (['cache', 'set', 'k', 'v'], '--ttl')):
-            for number in 86400, 5000000:
-                done = synaxis(cluster, *words, option, number)
-                assert done.returncode == 0 or words[1] == 'create', done
-                assert f'{option} {number} is {number} milliseconds' in done.stderr and 'deleted' in done.stderr, done
-            assert synaxis(cluster, *words, option, '86400ms').stderr == ''
-        assert synaxis(cluster, 'queue', 'alter', 't', '--max-age', 0).stderr == ''
-        said = synaxis(cluster, 'lock', 'acquire', 'a', '--ttl', 3600, '--wait', 5).stderr
-        assert '--ttl 3600 is 3600 milliseconds' in said and '--wait 5 is 5 milliseconds' in said, said
-        assert synaxis(cluster, 'lock', 'acquire', 'b', '--ttl', 6000).stderr == ''
+        for words in (['queue', 'create', 't', '--max-age', 3600], ['queue', 'create', 't', '--retention', 10],
+                      ['cache', 'set', 'k', 'v', '--ttl', 5000000]):
+            done = synaxis(cluster, *words)
+            assert done.returncode == 2 and f'{words[-2]} {words[-1]} is ambiguous: write' in done.stderr, done
+        assert synaxis(cluster, 'queue', 'info', 't').returncode != 0 and synaxis(cluster, 'cache', 'get', 'k').returncode == 6
 
 
-def test_a_node_logs_what_a_capital_m_means() -> None:
-    needs_one_program('it does not warn about M', since=11)
+def test_config_set_refuses_an_ambiguous_value() -> None:
+    needs_one_program('it only warns')
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
-        assert client.cmd('CONFIG', 'SET', 'work-ceiling', '2M') == 'OK'
-        wait_for('the warning', lambda: '2M means 2 minutes' in cluster.nodes[0].log())
+        for name, text, clear, advice in ('work-ceiling', '2M', '2min', 'write 2min'), ('maxmemory-db3', '10', '10b', 'b for bytes'):
+            before = client.cmd('CONFIG', 'GET', name)
+            assert advice in expect_error('ERR', client.cmd, 'CONFIG', 'SET', name, text)
+            assert client.cmd('CONFIG', 'GET', name) == before and client.cmd('CONFIG', 'SET', name, clear) == 'OK'
+
+
+def test_a_subcommand_that_drops_unnamed_messages_asks_first() -> None:
+    with Cluster(1) as cluster:
+        def run(*words):
+            return synaxis(cluster, 'queue', *words)
+
+        assert run('create', 't').returncode == run('seek', 't', 'BEGIN', '-g', 'g').returncode == run('publish', 't', 'm').returncode == 0
+        destructive = ('seek', 't', 'END', '-g', 'g'), ('forget', 't', '-g', 'g'), ('purge', 't'), ('delete', 't')
+        for words in destructive:
+            done = run(*words)
+            assert done.returncode == 2 and 'use --yes' in done.stderr, done
+            assert json.loads(run('lag', 't', '-g', 'g', '--json').stdout)['ready'] == 1
+        assert [run(*words, '--yes').returncode for words in destructive] == [0] * 4 and run('info', 't').returncode != 0
 
 
 @traits(tier='extended')

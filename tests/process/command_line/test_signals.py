@@ -188,7 +188,7 @@ def test_only_a_request_to_stop_ends_the_descendants() -> None:
              ([], signal.SIGUSR1, False), ([], signal.SIGWINCH, False), (['env', '--ignore-signal=HUP'], signal.SIGHUP, False)]
     with Cluster(1) as cluster:
         for before, number, ends in cases:
-            with session([*before, *lock_run(), 'env', '--default-signal', 'sh', '-c', script], environment(cluster), cluster.base, False) as run:
+            with session([*before, *lock_run('--release-with-command'), 'env', '--default-signal', 'sh', '-c', script], environment(cluster), cluster.base, False) as run:
                 daemon = int(run.expect(r'daemon (\d+)\n'))
                 to_process(run, number)
                 assert run.child.wait(30 * SLOW) == 0
@@ -251,6 +251,20 @@ def test_job_control_of_a_command_that_leaves_the_process_group() -> None:
                 end(bash)
                 wait_for('both to end', lambda pids=pids: all(map(has_ended, pids)))
                 wait_for('the release', lambda name=name: not lock_info(cluster.nodes[0], name)['holders'])
+
+
+def test_job_control_after_the_command_has_exited() -> None:
+    with Cluster(1) as cluster, shell(cluster) as bash:
+        bash.type(shlex.join([*lock_run(), 'sh', '-c', 'setsid sleep 300 & echo daemon $!']) + '\n')
+        daemon = int(bash.expect(r'daemon (\d+)\n'))
+        bash.expect('until its descendants have exited')
+        bash.type('\x1a')
+        bash.expect('Stopped')
+        wait_for('the suspension', lambda: is_suspended(daemon))
+        bash.type('fg\n')
+        wait_for('the resumption', lambda: not is_suspended(daemon))
+        bash.type('\x03echo code $?\n')
+        assert bash.expect(r'code (\d+)\n') == '130' and has_ended(daemon)
 
 
 def test_no_process_runs_while_the_renewals_are_suspended() -> None:

@@ -120,9 +120,9 @@ def test_a_command_may_outlast_a_forwarded_signal_and_keeps_its_exit_code():
 def test_daemons_and_other_jobs_are_left_alone():
     daemon = 'sleep 300 >/dev/null 2>&1 & echo daemon $!'
     with Cluster(1) as cluster:
-        daemons = {int(synaxis(cluster, 'lock', 'run', 'job', '--grace', 0, 'sh', '-c', daemon).stdout.split()[1])}
+        daemons = {int(synaxis(cluster, 'lock', 'run', 'job', '--grace', 0, '--release-with-command', 'sh', '-c', daemon).stdout.split()[1])}
         fill(cluster, 'jobs', [daemon, '(sleep 300 & echo neighbour $!); sleep 300', 'echo script $$;' + SCRIPT], 'MAXDELIVER', 1)
-        with background(cluster, 'queue', 'work', 'jobs', '-c', 3, '--grace', 0, 'sh') as worker:
+        with background(cluster, 'queue', 'work', 'jobs', '-c', 3, '--grace', 0, '--release-with-command', 'sh') as worker:
             programs = started(worker)
             daemons |= wait_for('the daemon', lambda: worker.jobs('daemon'))
             neighbours = wait_for('the other job', lambda: worker.jobs('neighbour'))
@@ -211,16 +211,71 @@ def test_candidates_wait_through_outages():
             assert [run.child.wait(60 * SLOW) for run in (unlimited, limited)] == [0, 0]
 
 
-def test_a_reentry_warns_unless_it_is_nested():
-    def lock_run(name):
-        return 'lock', 'run', name, '--owner', 'ann', '--'
+def test_a_second_run_of_an_owner_waits_unless_it_is_nested():
+    def lock_run(name, *options):
+        return 'lock', 'run', name, '--owner', 'ann', *options, '--'
     with Cluster(1) as cluster:
         wait_raised(cluster)
         with background(cluster, *lock_run('a'), PROGRAM, *lock_run('b'), PROGRAM, *lock_run('a'), 'sh', '-c', 'echo ran 1; cat') as nested:
             started(nested, 1)
-            beside = synaxis(cluster, *lock_run('a'), 'true')
-            assert beside.returncode == 0 and '--once' in beside.stderr, beside
-            assert synaxis(cluster, 'lock', 'run', 'a', '--owner', 'ann', '--once', 'true').returncode == 4
-            nested.child.stdin.close()
-            assert nested.child.wait(30 * SLOW) == 0 and '--once' not in nested.text()
+            for options in ['--once'], ['--wait', '0'], ['--wait', '300ms']:
+                assert synaxis(cluster, *lock_run('a', *options), 'true').returncode == 4, options
+            # The descendant of an earlier run has inherited a token that no longer holds the lock.
+            stale = subprocess.run([PROGRAM, *lock_run('a', '--wait', '0'), 'true'], capture_output=True, check=False,
+                                   env={**environment(cluster), 'SYNAXIS_HELD_LOCKS': '[1 a]'})
+            assert stale.returncode == 4, stale
+            with background(cluster, *lock_run('a'), 'echo', 'ran', '2') as second:
+                wait_for('the second run to wait', lambda: 'waiting' in second.text())
+                assert not second.jobs('ran')
+                nested.child.stdin.close()
+                assert nested.child.wait(30 * SLOW) == 0 and second.child.wait(30 * SLOW) == 0
+                started(second, 1)
         assert not lock_info(cluster.nodes[0], 'a')['holders']
+
+
+SLEEPER = "sh -c 'echo ran $$; exec sleep 300'"
+LEFT_BEHIND = {'background': f'{SLEEPER} & exit 7', 'setsid': f'setsid --fork {SLEEPER}; exit 7', 'double-fork': f'({SLEEPER} &); exit 7'}
+
+
+def left_behind(process):
+    """Returns the ID of the descendant that outlives the command, once the wait for it has been announced."""
+    wait_for('the announcement', lambda: 'until its descendants have exited' in process.text())
+    return min(started(process, 1))
+
+
+def test_the_lock_is_held_until_the_last_descendant_has_exited():
+    with Cluster(1) as cluster:
+        for name, script in LEFT_BEHIND.items():
+            with background(cluster, 'lock', 'run', name, '--ttl', '1h', 'sh', '-c', script) as run:
+                program = left_behind(run)
+                assert synaxis(cluster, 'lock', 'run', name, '--wait', '0', 'true').returncode == 4
+                os.kill(program, signal.SIGKILL)
+                assert run.child.wait(30 * SLOW) == 7 and not lock_info(cluster.nodes[0], name)['holders']
+        assert synaxis(cluster, 'lock', 'run', 'plain', 'true').stderr == ''
+
+
+def test_awaited_descendants_never_run_without_the_lock():
+    with Cluster(1) as cluster:
+        for name, ttl, code in ('term', '1h', 143), ('kill', '1h', -signal.SIGKILL), ('lost', f'{3 * SLOW}s', 5):
+            with background(cluster, 'lock', 'run', name, '--ttl', ttl, 'sh', '-c', LEFT_BEHIND['setsid']) as run:
+                program = left_behind(run)
+                if name == 'lost':
+                    retry(cluster.nodes[0].client().cmd, 'LOCK.FORCE', name, 'REASON', 'a test')
+                else:
+                    run.child.send_signal(signal.SIGTERM if name == 'term' else signal.SIGKILL)
+                assert run.child.wait(30 * SLOW) == code, run.text()
+                wait_for('the end of the descendant', lambda program=program: has_ended(program))
+
+
+def test_a_message_is_held_until_the_last_descendant_has_exited():
+    with Cluster(1) as cluster:
+        def in_flight():
+            return as_map(retry(client.cmd, 'QUEUE.LAG', 'jobs', 'GROUP', 'workers'))['in_flight']
+
+        client = cluster.nodes[0].client(3)
+        retry(client.cmd, 'QUEUE.PUBLISH', 'jobs', 'job')
+        with background(cluster, 'queue', 'work', 'jobs', '--count', 1, 'sh', '-c', f'{SLEEPER} &') as worker:
+            program = left_behind(worker)
+            assert in_flight() == 1
+            os.kill(program, signal.SIGKILL)
+            assert worker.child.wait(30 * SLOW) == 0 and in_flight() == 0

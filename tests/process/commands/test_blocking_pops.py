@@ -326,7 +326,7 @@ def test_handovers_survive_a_backup_and_a_restart_and_end_with_flushdb():
 
 
 def test_waiters_keep_their_order_when_the_leader_is_killed():
-    with started(env={'REQUEST_TIMEOUT': '300'}) as cluster:
+    with started(env={'REQUEST_TIMEOUT': '300ms'}) as cluster:
         leader, nodes = cluster.leader(), cluster.followers()[:2]
         waiters = [block(nodes[i % len(nodes)], 'BLPOP', 'q', 0) for i in range(4)]
         timed = nodes[0].client()

@@ -307,7 +307,7 @@ def test_keys_are_listed_counted_and_deleted_by_database():
 @traits(tier='full')
 def test_keys_are_listed_counted_and_deleted_by_database_back():
     needs_raft('CACHE_WRITE_POLICY=back')
-    many_keys({**BACK, 'CACHE_FLUSH_INTERVAL': '100'})
+    many_keys({**BACK, 'CACHE_FLUSH_INTERVAL': '100ms'})
 
 
 def test_database_0_is_as_it_was():

@@ -69,7 +69,7 @@ def test_any_score_is_a_position():
 
 def test_a_search_pays_only_for_its_area():
     search = "local n = 0 for i = 1, 200 do n = n + #redis.call('GEORADIUS_RO', 'k', 5, 5, ARGV[1], 'km', 'COUNT', 9) end return n"
-    with cluster_with_engine(1, env={**PATIENT, 'WORK_CEILING': '20'}) as cluster, cluster.nodes[0].client() as client:
+    with cluster_with_engine(1, env={**PATIENT, 'WORK_CEILING': '20ms'}) as cluster, cluster.nodes[0].client() as client:
         client.cmd('GEOADD', 'k', *(word for i in range(10000) for word in (i % 100 / 10, i // 100 / 10, i)))
         assert client.cmd('EVAL', search, 1, 'k', 12) == 200 * 5
         assert 'WORK_CEILING' in expect_error('ERR', client.cmd, 'EVAL', search, 1, 'k', 2000)

@@ -193,7 +193,7 @@ def test_sources_need_read_access_and_destinations_write_access():
 
 @traits(tier='full')
 def test_large_requests_are_refused_and_change_nothing():
-    with cluster_with_engine(1, env={**CALM, 'WORK_CEILING': '20'}) as cluster:
+    with cluster_with_engine(1, env={**CALM, 'WORK_CEILING': '20ms'}) as cluster:
         say, large = speaker(cluster.nodes[0]), 'x' * 500000
         say('EVAL', 'return 1', 0)  # A script waits until the ceiling is in force.
         for i in range(8):

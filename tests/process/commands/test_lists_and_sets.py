@@ -91,7 +91,7 @@ def test_replies_may_exceed_a_frame():
 
 @traits(tier='extended')
 def test_huge_counts_and_offsets_are_bounded():
-    with started(1, {**CALM, 'WORK_CEILING': '20'}) as (_, client):
+    with started(1, {**CALM, 'WORK_CEILING': '20ms'}) as (_, client):
         client.cmd('EVAL', 'return 1', 0)  # A script waits until the ceiling is in force.
         client.cmd('SADD', 's', '')
         assert 'out of range' in expect_error('ERR', client.cmd, 'SRANDMEMBER', 's', -2 ** 63)

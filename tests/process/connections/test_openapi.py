@@ -45,7 +45,7 @@ def test_every_refusal_is_as_described():
 
 def test_no_majority_is_as_described():
     needs_one_program('it answers otherwise')
-    with Cluster(3, env={'REQUEST_TIMEOUT': '200'}) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '200ms'}) as cluster:
         door = Checked(cluster.nodes[0])
         for other in cluster.nodes[1:] + (cluster.all[3:] if PBFT else []):
             other.kill()

@@ -161,7 +161,7 @@ def test_the_archiver_is_admitted_and_a_restore_reads_its_claim():
     for source in ('restore.file=latest,backup.claim=own', 'restore.file=old,restore.until=latest,archive.claim=own'):
         checking = render(source, 'restore.check=true')
         pod = pods_of(checking)['orders-synaxis-check']
-        assert claims(pod) == {'own'} and pod['spec']['containers'][0]['command'][-1].endswith('--wait-for-replicas --check\n')
+        assert claims(pod) == {'own'} and pod['spec']['containers'][0]['command'][-1].endswith(' --check\n')
         assert ('PersistentVolumeClaim', 'data-orders-synaxis-0') not in checking
     # With --reuse-values, an upgrade from a release without the archive lacks the whole value.
     assert ('Deployment', name) not in {**restoring, **render('archive=null')}

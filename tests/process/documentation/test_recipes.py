@@ -126,12 +126,12 @@ def test_tail_follows_a_recreated_topic():
         for width, (partitions, count) in enumerate([(1, 2), (1, 2), (1, 20), (3, 30)], 2):
             wait_for('the messages', lambda: expected <= set(tail.text().split()))
             tail.child.send_signal(signal.SIGSTOP)
-            sh.run(help_example('queue delete'))
+            sh.run(help_example('queue delete', '--yes'))
             sh.send('QUEUE.CREATE', 'orders', 'PARTITIONS', partitions)
             expected.update(publish(sh, count, width))
             tail.child.send_signal(signal.SIGCONT)
         wait_for('the messages', lambda: expected <= set(tail.text().split()))
-        sh.run(help_example('queue delete'))
+        sh.run(help_example('queue delete', '--yes'))
         sh.run(help_example('queue tail'), succeeds=False)
         wait_for('two polls of the missing topic', lambda before=missing_topics(sh): missing_topics(sh) >= before + 2)
         sh.send('QUEUE.PUBLISH', 'orders', 'last')
@@ -196,13 +196,13 @@ def test_deletions_take_only_what_they_report():
         assert twice(help_example('queue cancel')) == 1
         for message in sh.send('QUEUE.CONSUME', 'orders', 'GROUP', 'billing', 'CONSUMER', 'c', 'COUNT', 250, 'BLOCK', 5000):
             sh.send('QUEUE.NACK', 'orders', 'GROUP', 'billing', message['receipt'], 'FATAL')
-        for unconfirmed in ('queue discard', 'queue purge'):
+        for unconfirmed in ('queue discard', 'queue purge', 'queue delete', 'queue forget'):
             sh.run(help_example(unconfirmed), succeeds=False)
         redriven = twice(help_example('queue redrive', '--count 100'))
         assert 100 <= redriven <= 200 and twice(help_example('queue discard') + ' --yes') == 250 - redriven
         sh.run(help_example('queue seek'))
         sh.send('QUEUE.LEAVE', 'orders', 'GROUP', 'billing', 'CONSUMER', 'c')
-        sh.run(help_example('queue forget'))
+        sh.run(help_example('queue forget') + ' --yes')
         assert twice(help_example('queue purge', '--yes')) == 49 + redriven
 
 

@@ -124,10 +124,10 @@ def test_deletions_that_succeed_during_a_rolling_restart_have_taken_effect():
     steps = [  # These are a preparation, a deletion, and a check of its effect.
         ('s cache set $n 1', 's cache del $n', 's cache get $n; [ $? = 6 ]'),
         ('seq 200 | s queue publish $n', 's queue purge $n --yes', '[ -z "$(s queue tail $n)" ]'),
-        ('seq 200 | s queue publish $n', 's queue delete $n', '! s queue info $n'),
+        ('seq 200 | s queue publish $n', 's queue delete $n --yes', '! s queue info $n'),
         ('s queue create $n --partitions 1 && s queue publish $n x', 's queue cancel $n $n:0:0', '[ -z "$(s queue tail $n)" ]'),
-        ('seq 200 | s queue publish $n', 's queue seek $n END --group g', '[ -z "$(s queue consume $n --group g --block 0)" ]'),
-        ('s queue create $n && s queue seek $n END --group gone', 's queue forget $n --group gone', '! s queue info $n --json | grep gone'),
+        ('seq 200 | s queue publish $n', 's queue seek $n END --group g --yes', '[ -z "$(s queue consume $n --group g --block 0)" ]'),
+        ('s queue create $n && s queue seek $n END --group gone --yes', 's queue forget $n --group gone --yes', '! s queue info $n --json | grep gone'),
     ]
     with shell(3) as sh:
         sh.script('bin/s', 'exec synaxis "$@" --timeout 30s')
@@ -137,7 +137,7 @@ def test_deletions_that_succeed_during_a_rolling_restart_have_taken_effect():
                     {delete} &
                     if {delete} || wait $!; then {{ {check}; }} || exit 1; echo checked; [ -e stop ] && exit 0; fi
                 fi
-                wait; s queue delete $n; sleep 0.1
+                wait; s queue delete $n --yes; sleep 0.1
             done''') for number, (prepare, delete, check) in enumerate(steps)]
         wait_for('a round of each', lambda: all('checked' in run.text() for run in runs), 30)
         rolling_restart(sh.cluster)

@@ -240,7 +240,7 @@ def test_a_pause_holds_the_writes_of_old_and_new_gateways():
 def test_a_stopping_gateway_serves_until_its_clients_have_gone():
     with behind_gateways(0, members=1) as (cluster,):
         path = f'{cluster.base}/gateway.sock'
-        patient, hasty = cluster.gateway(GATEWAY_GRACE_PERIOD='600000', UNIX_SOCKET=path), cluster.gateway(GATEWAY_GRACE_PERIOD='100')
+        patient, hasty = cluster.gateway(GATEWAY_GRACE_PERIOD='600000', UNIX_SOCKET=path), cluster.gateway(GATEWAY_GRACE_PERIOD='100ms')
         with patient.client() as worker, hasty.client() as other, socket.socket(socket.AF_UNIX) as late:
             assert worker.cmd('PING') == other.cmd('PING')
             patient.signal(signal.SIGTERM)

@@ -4,10 +4,10 @@ import json
 import pathlib
 import subprocess
 
-from harness import BINARY, SLOW, acquire, wait_for
+from harness import BINARY, SLOW, Cluster, acquire, wait_for
 from resp import Client, as_map
 from streams_compare import Redis
-from support.import_support import Tap, assert_same, contents, pipeline
+from support.import_support import Tap, assert_same, contents, pipeline, run_import
 from support.imports import HOUR, MIB, add_everything, servers
 from support.large_values import PATIENT
 from support.programs import Process, javascript
@@ -45,14 +45,26 @@ def test_redis_gets_every_key_and_the_rest_is_named():
         acquire(ours, 'report', 'TTL', HOUR * 1000)
         pipeline(ours, [('SELECT', 7), ('QUEUE.PUBLISH', 'mail', 'hello'), ('SELECT', 0)])
         for target in (path, redis):
-            named, _ = export(port, target)
-            assert named == {'left_out': {(0, 'report'): 'it is a lock, which Redis cannot hold',
-                                          (7, 'mail'): 'it is a topic, which Redis cannot hold'}}
+            named, _ = export(port, target, '--partial')
+            assert named == {'left_out': {(0, 'report'): 'it is a lock, which only a backup can copy',
+                                          (7, 'mail'): 'it is a topic, which only a backup can copy'}}
         with loaded(path) as (_, from_file):
             for client in (theirs, from_file):
                 assert_same(ours, client)
                 assert [row[0] for row in client.cmd('XPENDING', 'log', 'busy', 'IDLE', HOUR * 900, '-', '+', 9)] == ['30-1']
                 assert as_map(client.cmd('XINFO', 'GROUPS', 'log')[0])['entries-read'] == 1200
+
+
+def test_a_topic_is_left_out_only_on_request():
+    with servers(env=PATIENT) as (redis, cluster, theirs, ours), Cluster(1) as other:
+        port, path = cluster.nodes[0].resp, pathlib.Path(cluster.base, 'out.rdb')
+        pipeline(ours, [('SET', 'key', 1), ('QUEUE.PUBLISH', 'mail', 'hello')])
+        for target in (path, redis):
+            assert 'add --partial' in export(port, target, code=1)[1]
+        assert not path.exists() and theirs.cmd('DBSIZE') == 0
+        assert export(port, path, '--match', 'k*')[0] == {} and path.exists()
+        assert 'left out: db0 "mail"' in run_import(port, other, code=1).stdout
+        assert '1 copied' in run_import(port, other, '--partial').stdout
 
 
 def test_entries_without_an_owner_stay_pending():

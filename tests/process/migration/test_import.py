@@ -26,7 +26,7 @@ def test_a_redis_is_copied_into_a_sharded_cluster():
         assert (entry, consumer, deliveries) == ('30-1', 'bob', 7)
         [[_, [[entry, _]]]] = new.cmd('XREADGROUP', 'GROUP', 'busy', 'c', 'COUNT', 1, 'STREAMS', 'log', '>')
         assert entry == '1201-1'
-        counts, named = import_json(redis.port, cluster)
+        counts, named = import_json(redis.port, cluster, '--replace')
         assert counts == {'unchanged': len(before) - 1, 'replaced': 1, 'verified': len(before)}
         assert list(named['replaced']) == ['log']
 
@@ -43,14 +43,14 @@ def test_a_synaxis_is_copied_with_the_ttls_of_hash_fields():
         for key, field in fields.items():
             old.cmd('HEXPIRE', key, HOUR, 'FIELDS', 1, field)
         port = source.nodes[0].resp
-        assert 'only keys are copied' in run_import(port, target).stderr
+        run_import(port, target)
         for key, field in fields.items():
             assert HOUR - 600 < new.cmd('HTTL', key, 'FIELDS', 1, field)[0] <= HOUR + 60
         assert new.cmd('HTTL', 'long hash', 'FIELDS', 1, 'element 0') == [-1]
         new.cmd('HEXPIRE', 'long hash', 2 * HOUR, 'FIELDS', 1, 'element 2000')
         new.cmd('HPERSIST', 'hash', 'FIELDS', 1, '')
         assert set(import_json(port, target, '--check', '--match', '*hash', code=1)[1]['different']) == set(fields)
-        assert import_json(port, target, '--match', '*hash')[0] == {'replaced': 2, 'verified': 2}
+        assert import_json(port, target, '--match', '*hash', '--replace')[0] == {'replaced': 2, 'verified': 2}
         assert_same(old, new)
 
 
@@ -107,8 +107,23 @@ def test_every_kind_of_difference_is_named_and_repaired():
         assert counts == {'verified': 1, 'different': len(changes)} and set(named['different']) == set(changes), named
         assert named['different']['type'] == 'it is a string in the source and a set in the target'
         assert contents(new) == changed
-        assert set(import_json(redis.port, cluster)[1]['replaced']) == set(changes) - {'missing'}
+        counts, named = import_json(redis.port, cluster, code=1)
+        assert counts['copied'] == 1 and set(named['collision']) == set(changes) - {'missing'}, named
+        assert {name: value for name, value in contents(new).items() if name != (0, b'missing')} == changed
+        assert set(import_json(redis.port, cluster, '--replace')[1]['replaced']) == set(changes) - {'missing'}
         assert_same(old, new)
+
+
+def test_a_key_that_a_client_creates_during_the_import_is_kept():
+    values = {'string': ('SET', 'key', 'old'), 'small': ('SADD', 'key', 'old'), 'staged': ('RPUSH', 'key', *['old'] * 3000)}
+    with servers() as (redis, cluster, old, new):
+        for kind, write in values.items():
+            pipeline(old, [('FLUSHALL',), write])
+            new.cmd('FLUSHALL')
+            with Tap(cluster.nodes[0].resp, b'\r\nold\r\n', action=lambda: new.cmd('SET', 'key', 'newer')) as tap:
+                done = run_import(redis.port, [tap.port], code=1)
+            assert 'collision: db0 "key"' in done.stdout and '--replace' in done.stderr, (kind, done)
+            assert new.cmd('KEYS', '*') == ['key'] and new.cmd('GET', 'key') == 'newer'
 
 
 def test_a_write_during_the_import_fails_the_verification():
@@ -128,8 +143,10 @@ def test_keys_that_only_the_target_has_are_deleted_only_on_request():
         assert counts == {'copied': 1, 'verified': 1, 'only_in_target': 2}
         assert set(named['only_in_target']) == {'job:done', 'job:5'}
         assert import_json(redis.port, cluster, '--match', 'job:*', '--check', '--delete', code=1)[0]['different'] == 2
+        assert 'empty for database 5' in run_import(redis.port, cluster, '--match', 'job:*', '--delete', code=1).stderr
+        run_import(redis.port, cluster, '--match', 'job:new', '--delete')  # No key of database 5 matches.
         assert len(contents(new)) == 4
-        assert set(import_json(redis.port, cluster, '--match', 'job:*', '--delete')[1]['deleted']) == {'job:done', 'job:5'}
+        assert set(import_json(redis.port, cluster, '--match', 'job:*', '--delete', '--yes')[1]['deleted']) == {'job:done', 'job:5'}
         assert set(contents(new)) == {(0, b'job:new'), (0, b'other')}
         old.cmd('FLUSHALL')
         assert import_json(redis.port, cluster, '--delete', '--yes')[0] == {'deleted': 2} and not contents(new)
@@ -158,7 +175,7 @@ def test_what_cannot_be_copied_is_reported():
                        ('PFADD', 'visitors', 'a'), ('GEOADD', 'places', 13.4, 52.5, 'Berlin')])
         new.cmd('SET', 'wide', 'before')
         with Tap(redis.port, rewrite=lambda data: data.replace(b'+set\r\n', b'+ReJSON-RL\r\n')) as tap:
-            counts, named = import_json(tap.port, cluster, code=1)
+            counts, named = import_json(tap.port, cluster, '--replace', code=1)
         assert counts == {'copied': 2, 'verified': 2, 'hyperloglog': 1, 'not_copied': 6}, named
         reasons = named['not_copied']
         assert '16385 bytes' in reasons['n' * 16385] and 'ReJSON-RL' in reasons['module']
@@ -197,8 +214,8 @@ def test_passwords_work_and_are_never_printed():
         new.cmd('ACL', 'SETUSER', 'writer', 'on', '>writer-secret', '~*', '+@read', '+@connection', '+info', '+@write', '+@transaction')
         address = f'127.0.0.1:{redis.port}'
 
-        def attempt(url, *options, code=0, **env):
-            done = run_import(url, cluster, *options, code=code, env={'SYNAXIS_PASSWORD': 'target-secret', **env})
+        def attempt(url, *options, code=0, nodes=cluster, **env):
+            done = run_import(url, nodes, *options, code=code, env={'SYNAXIS_PASSWORD': 'target-secret', **env})
             assert not re.search('s3cret|secret', done.stdout + done.stderr), done
             return done.stderr
 
@@ -212,7 +229,7 @@ def test_passwords_work_and_are_never_printed():
         for url in (f'http://:s3cret@{address}', f'redis://:s3cret@{address}/x', f'redis://{address}?password=s3cret',
                     'redis://127.0.0.1:s3cret', 'redis://:s3cret@'):
             assert 'must be a URL' in attempt(url, code=2)
-        assert 'takes no credentials' in attempt(f'redis://{address}', '--nodes', f'redis://:s3cret@{address}', code=2)
+        assert 'takes no credentials' in attempt(f'redis://{address}', code=2, nodes=[f'6379,redis://:s3cret@{address}'])
         with Redis('--rename-command', 'AUTH', '') as echoing:
             assert 'unknown command' in attempt(f'redis://:s3cret@127.0.0.1:{echoing.port}', code=1)
 
@@ -243,11 +260,22 @@ def test_an_interrupted_import_shows_no_partial_key_and_can_be_repeated():
         new.cmd('RPUSH', 'jobs', 'before')
         started = []
         with Tap(cluster.nodes[0].resp, b'\r\nRPUSH\r\n', 7, lambda: wait_for('the process', lambda: started)[0].kill()) as tap:
-            started.append(subprocess.Popen(command_line(redis.port, [tap.port], '--quiet')))
+            started.append(subprocess.Popen(command_line(redis.port, [tap.port], '--replace', '--quiet')))
             assert started[0].wait(60 * SLOW) == -9
         [staging] = new.cmd('KEYS', 'synaxis-import-staging:*')
         assert new.cmd('LRANGE', 'jobs', 0, -1) == ['before'] and new.cmd('TTL', staging) > 0
-        assert import_json(redis.port, cluster)[0] == {'replaced': 1, 'verified': 1}
+        assert import_json(redis.port, cluster, '--replace')[0] == {'replaced': 1, 'verified': 1}
+        assert_same(old, new)
+
+
+def test_an_interrupted_import_is_completed_without_an_option():
+    with servers() as (redis, cluster, old, new):
+        pipeline(old, [('SET', 'first', 1), ('SELECT', 1), ('RPUSH', 'jobs', *(f'{i:0500}' for i in range(4000))), ('SELECT', 0)])
+        started = []
+        with Tap(cluster.nodes[0].resp, b'\r\nRPUSH\r\n', 7, lambda: wait_for('the process', lambda: started)[0].kill()) as tap:
+            started.append(subprocess.Popen(command_line(redis.port, [tap.port], '--quiet')))
+            assert started[0].wait(60 * SLOW) == -9
+        assert import_json(redis.port, cluster)[0] == {'unchanged': 1, 'copied': 1, 'verified': 2}
         assert_same(old, new)
 
 
@@ -296,7 +324,7 @@ def test_a_target_that_stays_away_ends_the_import():
         old.cmd('SET', 'a', 1)
         with Tap(cluster.nodes[0].resp, b'\r\nSET\r\n', action=cluster.nodes[0].kill) as tap:
             done = run_import(redis.port, [tap.port], '--timeout', f'{int(300 * SLOW)}ms', code=3)
-        assert 'giving up' in done.stderr and done.stdout.startswith('stopped'), done
+        assert 'the target is unavailable' in done.stderr and done.stdout.startswith('stopped'), done
 
 
 def test_progress_suits_terminals_and_pipes():

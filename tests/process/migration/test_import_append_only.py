@@ -58,7 +58,9 @@ def imports_every_kind(preamble, **cluster_options):
 
         [base], [increment] = directory.glob('*.base.*'), directory.glob('*.incr.aof')
         alone = shutil.copy(base, f'{cluster.base}/renamed.rdb') if preamble == 'yes' else str(base)
-        assert 'import the directory' in run_import(alone, cluster, '--delete', '--quiet').stderr
+        assert 'import the directory' in run_import(alone, cluster, '--delete', '--yes', code=1).stderr
+        assert_as_redis_loads(directory, new)
+        run_import(alone, cluster, '--delete', '--yes', '--partial')
         single = pathlib.Path(cluster.base, 'single')
         single.write_bytes(gzip.compress(base.read_bytes() + increment.read_bytes()))
         assert 'warning' not in run_import(str(single), cluster, '--delete').stderr
@@ -92,7 +94,8 @@ def test_only_the_last_file_may_be_truncated():
     with servers() as (_, cluster, _, new):
         for end in (1, -len(commands('EXEC')), -1):
             directory = write_directory(cluster, {'base': commands('SET n 10; SELECT 3'), 'a 1': whole, 'b': whole + tail[:end]})
-            assert f'last {len(tail[:end])} bytes' in run_import(f'{directory}/appendonly.aof.manifest', cluster, '--delete').stderr
+            assert f'last {len(tail[:end])} bytes' in run_import(directory, cluster, '--delete', code=1).stderr
+            run_import(f'{directory}/appendonly.aof.manifest', cluster, '--delete', '--partial')
             assert_as_redis_loads(directory, new)
         manifests = (b'', b'file ../b seq 1 type i\n', b'file b seq 1 type i\n' * 2, MANIFEST[:-1].encode())
         for files, words in (({'a 1': whole[:-1]}, 'a 1 is truncated'), ({'a 1': commands('MULTI')}, 'a 1 is truncated'),

@@ -47,7 +47,7 @@ def test_the_files_of_other_versions_are_imported():
         for path in files:
             new.cmd('FLUSHALL')
             unsupported = {'vectors', 'array'} if path.stem == 'redis-8.8' else set()
-            counts, named = import_json(str(path), cluster, code=1 if unsupported else 0)
+            counts, named = import_json(str(path), cluster, '--partial', code=1 if unsupported else 0)
             assert unsupported <= set(named.pop('not_copied', ()))
             named.pop('left_out', None)
             assert counts['copied'] == counts['verified'] == len(contents(new)) and not named, path
@@ -108,13 +108,13 @@ def test_what_a_file_cannot_give_is_named():
     with servers('--databases', '32') as (redis, cluster, old, new):
         old.cmd('FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
         for source in (save(redis, old), redis.port):
-            counts, named = import_json(source, cluster, '--quiet')
+            counts, named = import_json(source, cluster, '--quiet', '--partial')
             assert counts == {'left_out': 1} and 'function' in named['left_out']['None']
-            assert 'function' in run_import(source, cluster, '--quiet').stderr
+            assert 'function' in run_import(source, cluster, '--quiet', code=1).stderr
         pipeline(old, [('SELECT', 20), ('SET', 'far', 1)])
         done = run_import(save(redis, old), cluster, code=1)
         assert 'function' in done.stderr and 'not copied: db20 "far"' in done.stdout, done
-        run_import(save(redis, old), cluster, '--source-db', '20', '--db', '0')
+        run_import(save(redis, old), cluster, '--source-db', '20', '--db', '0', '--partial')
         module = b'\x07\x04json\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x05\x02{}\x00'
         expired = b'\xfc' + struct.pack('<Q', 1000) + b'\x00\x03old\x01v'
         timed_field = b'\x18\x01h' + struct.pack('<Q', int(time.time() + HOUR) * 1000) + b'\x02\x01\x01a\x01v\x00\x01b\x01v'
@@ -129,7 +129,8 @@ def test_delete_names_its_databases_first():
         old.cmd('SET', 'both', 1)
         for source in (redis.port, save(redis, old)):
             pipeline(new, [('MSET', 'both', 1, 'extra', 1), ('SELECT', 5), ('MSET', 'a', 1, 'both', 2), ('SELECT', 0)])
-            done = run_import(source, cluster, '--delete')
+            assert 'empty for database 5' in run_import(source, cluster, '--delete', code=1).stderr and len(contents(new)) == 4
+            done = run_import(source, cluster, '--delete', '--yes')
             assert done.stderr.splitlines()[:2] == [
                 'synaxis: import: --delete will remove all keys that the source lacks from database 0 of the target',
                 'synaxis: import: --delete will empty database 5 of the target, which has 2 keys'], done

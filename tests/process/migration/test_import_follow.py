@@ -153,6 +153,22 @@ def test_a_batch_applies_once_if_its_reply_is_lost_or_if_it_arrives_late():
             assert new.cmd('GET', 'counter') == '2' and new.cmd('DBSIZE') == 2
 
 
+def test_a_database_that_the_source_does_not_use_keeps_its_keys():
+    with servers(*AT_ONCE) as (redis, cluster, old, new):
+        old.cmd('SET', 'a', 1)
+        run_lines(new, 'SELECT 5; SET other 1')
+        assert 'empty for database 5' in run_import(redis.port, cluster, '--follow', '--delete', code=1).stderr
+        assert new.cmd('DEL', 'other') == 1
+        with Follower(redis.port, cluster, '--delete') as follower:
+            new.cmd('SET', 'other', 'mine')
+            run_lines(old, 'FLUSHALL; SET b 1')
+            wait_applied(old)
+            run_lines(old, 'SELECT 5; SET other theirs')
+            assert 'database 5 of the target has 1 keys' in follower.wait_to_end(1)
+        assert new.cmd('GET', 'other') == 'mine'
+        assert new.cmd('SELECT', 0) == 'OK' and new.cmd('KEYS', '*') == ['b']
+
+
 @traits(tier='full')
 def test_an_error_in_a_lost_reply_is_corrected_or_reported():
     for rights, code in (('+@read', 0), ('-@read', 1)):
@@ -160,6 +176,7 @@ def test_an_error_in_a_lost_reply_is_corrected_or_reported():
         with servers(*AT_ONCE) as (redis, cluster, old, new):
             old.cmd('ACL', 'SETUSER', 'u', 'on', '>secret', '~*', '+@all', rights)
             url = f'redis://u:secret@127.0.0.1:{redis.port}'
+            old.cmd('SET', 'first', 1)  # Otherwise the import would notice the target's keys at its first write.
             with Tap(cluster.nodes[0].resp, b'RPUSH', divert=caught.put) as tap, Follower(url, [tap.port], '--timeout', '60s') as follower:
                 new.cmd('MSET', 'jobs', 'not a list', 'done', 'not a list')
                 run_lines(old, 'MULTI; RPUSH jobs 1; EXPIRE jobs 1000; RPUSH done 1; LPOP done; EXEC')

@@ -1,4 +1,4 @@
-"""Tests that --rules and --match accumulate, and that other repeated options get a warning."""
+"""Tests that --rules and --match accumulate, and that no other repeated option is dropped silently."""
 import json
 import pathlib
 
@@ -43,8 +43,8 @@ def test_listings_and_files_use_every_pattern() -> None:
         assert len(json.loads(output(cluster, 'cache', 'keys', *MATCH, '--count', 2, '--json'))) == 2
         locks = json.loads(output(cluster, 'lock', 'list', *MATCH, '--json'))
         assert sorted(lock['resource'] for lock in locks) == SELECTED
-        output(cluster, 'export', f'{cluster.base}/all.rdb')
-        output(cluster, 'export', f'{cluster.base}/some.rdb', *MATCH)
+        output(cluster, 'export', f'{cluster.base}/all.rdb', '--partial')
+        output(cluster, 'export', f'{cluster.base}/some.rdb', '--partial', *MATCH)
         for name, options in ('all', MATCH), ('some', ()):
             client.cmd('FLUSHALL')
             output(cluster, 'import', f'{cluster.base}/{name}.rdb', *options)
@@ -67,10 +67,11 @@ def test_copies_between_servers_use_every_pattern_and_delete_nothing_else() -> N
             assert new.cmd('MGET', 'a4', '4b', 'new', 'c', *SELECTED) == ['1'] * 3 + [None] * 4
 
 
-def test_a_dropped_value_gets_a_warning_from_every_parser() -> None:
+def test_every_parser_names_a_repeated_option() -> None:
     with Cluster(1, start=False) as cluster:
         for words in (['-a', 'hunter1', 'version', '--password=hunter2'],
                       ['--lock-ttl', '1s', 'server', '--LOCK_TTL=2s', '--print-config'],
                       ['sim', '--seed', 1, '--seeds', '2..3', '--list-faults']):
             done = synaxis(cluster, *words)
-            assert done.returncode == 0 and 'more than once' in done.stderr and 'hunter' not in done.stderr, done
+            assert done.returncode == (2 if 'version' in words else 0), done
+            assert 'more than once' in done.stderr and 'hunter' not in done.stderr, done

@@ -142,7 +142,7 @@ def test_cache_line_events_with_write_back():
 def test_a_line_that_is_flushed_and_written_again():
     needs_one_program('it has no events')
     needs_raft('there are no lines')
-    with Cluster(3, env={'CACHE_WRITE_POLICY': 'back', 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '300'}) as cluster:
+    with Cluster(3, env={'CACHE_WRITE_POLICY': 'back', 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '300ms'}) as cluster:
         cluster.settle_leaders()
         with Events(cluster.nodes[1], 'protocol') as seen, cluster.nodes[0].client() as client:
             client.cmd('SET', 'k', '1')

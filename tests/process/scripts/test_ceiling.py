@@ -68,7 +68,7 @@ def test_similar_long_strings_take_linear_work():
                 local joined, at, found = table.concat(all, ','), 0, 0
                 while at do at, found = joined:find(',', at + 1, true), found + 1 end
                 return {seen[10007 .. text], found}'''
-    with cluster_with(1, WORK_CEILING='100') as cluster, connect(cluster) as client:
+    with cluster_with(1, WORK_CEILING='100ms') as cluster, connect(cluster) as client:
         assert client.cmd('EVAL', script, 0) == [7, 5000]
 
 
@@ -83,7 +83,7 @@ def test_the_memory_ceiling_counts_no_garbage():
 
 @traits(tier='full')
 def test_a_replay_stops_where_the_run_stopped():
-    with cluster_with(3, WORK_CEILING='10') as cluster:
+    with cluster_with(3, WORK_CEILING='10ms') as cluster:
         client = connect(cluster)
         error = expect_error('ERR', client.cmd, 'EVAL', "while true do redis.call('INCR', 'n') end", 0)
         assert 'WORK_CEILING' in error and 'What it wrote stays' in error
@@ -125,7 +125,7 @@ def test_ordinary_scripts_wait_for_a_long_one():
 @traits(tier='full')
 def test_a_transaction_says_whether_its_writes_remain():
     needs_one_program('earlier releases skip the remaining commands', since=13)
-    with cluster_with(1, WORK_CEILING='10') as cluster, connect(cluster) as client:
+    with cluster_with(1, WORK_CEILING='10ms') as cluster, connect(cluster) as client:
         client.cmd('SET', 'bits', 'x' * 1000000)
         for writes in (False, True):
             client.cmd('MULTI')
@@ -157,7 +157,7 @@ def test_many_clients_with_one_runaway_script_reach_the_ceiling_a_few_times():
 
 def test_a_restraint_spares_ordinary_calls_and_expires():
     loop = "for i = 1, tonumber(redis.call('GET', 'size')) do end return redis.call('INCR', 'done')"
-    with cluster_with(1, WORK_CEILING='10') as cluster, connect(cluster) as client:
+    with cluster_with(1, WORK_CEILING='10ms') as cluster, connect(cluster) as client:
         def given_up():
             client.cmd('SET', 'size', 1e12)
             return outcome(client, 'EVAL', loop, 0) == 'BUSY'
@@ -192,7 +192,7 @@ def test_a_transaction_ends_when_the_read_of_its_script_is_refused():
 
 
 def test_xdelex_pays_for_the_groups_that_it_moves():
-    with cluster_with(1, WORK_CEILING='10') as cluster, connect(cluster) as client:
+    with cluster_with(1, WORK_CEILING='10ms') as cluster, connect(cluster) as client:
         def repeat(call):
             for first in range(1, 3001, 500):
                 client.cmd('EVAL', f'for i = {first}, {first + 499} do redis.call({call}) end', 1, 's')

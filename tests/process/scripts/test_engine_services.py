@@ -160,7 +160,7 @@ def test_a_large_flush_ends_copies_streams_and_watches_but_keeps_guards():
 @traits(tier='extended')
 def test_a_database_too_large_for_one_entry_is_flushed_only_by_itself():
     needs_one_program('older nodes have no WORK_CEILING')
-    with Cluster(1, {**CALM, 'WORK_CEILING': '10'}) as cluster, connect(cluster) as client:
+    with Cluster(1, {**CALM, 'WORK_CEILING': '10ms'}) as cluster, connect(cluster) as client:
         # Only keys with a guard or a large value cost work.
         fill_database(client)
         assert together(client, ('FLUSHDB',), ('DBSIZE',)) == ['OK', 0]

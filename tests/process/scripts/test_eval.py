@@ -189,7 +189,7 @@ def test_errors_of_script_commands():
 
 @traits(tier='full')
 def test_what_a_script_may_not_do():
-    with Cluster(3, {**HEAVY, 'WORK_CEILING': '20'}, sharded=True) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(3, {**HEAVY, 'WORK_CEILING': '20ms'}, sharded=True) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 1)
         if not PBFT:  # PBFT has only one group.
@@ -211,7 +211,7 @@ def test_what_a_script_may_not_do():
 @traits(tier='full')
 def test_long_values_count_as_work():
     """Commands on a 1 MB value count towards the work limit by its size. A million of them would take minutes."""
-    with Cluster(1, env={'WORK_CEILING': '20'}) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'WORK_CEILING': '20ms'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 'x' * 1000000)
         for command in ("'SETBIT', KEYS[1], i, 1", "'BITCOUNT', KEYS[1]", "'COPY', KEYS[1], KEYS[2], 'REPLACE'", "'STRLEN', KEYS[1]"):
@@ -258,7 +258,7 @@ def test_each_selector_has_names_of_its_own_in_scripts():
 
 
 def test_a_node_without_a_cluster():
-    with Cluster(3, env={'REQUEST_TIMEOUT': '300'}, start=False) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}, start=False) as cluster:
         node = cluster.nodes[0].start()
         wait_for('it to listen', lambda: answers(node))
         with node.client() as client:
@@ -445,7 +445,7 @@ def test_a_script_without_keys_runs_where_locks_are():
 def test_the_scripts_of_a_transaction_share_one_work_limit():
     """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for a day."""
     needs_one_program('before cluster version 9, the transaction continues')
-    with Cluster(1, env={'WORK_CEILING': '20'}) as cluster, cluster.nodes[0].client(timeout=30) as client:
+    with Cluster(1, env={'WORK_CEILING': '20ms'}) as cluster, cluster.nodes[0].client(timeout=30) as client:
         wait_raised(cluster)
         client.cmd('MULTI')
         for _ in range(1000):

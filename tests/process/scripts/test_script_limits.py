@@ -56,7 +56,7 @@ def test_a_node_that_could_not_run_scripts_does_not_start():
 
 def test_endless_scripts_run_once_each_and_locks_go_on():
     endless = "redis.call('INCR', KEYS[1]) while true do end"
-    with Cluster(3, env={**CALM, 'WORK_CEILING': '20', 'REQUEST_TIMEOUT': str(int(60000 * SLOW))}) as cluster:
+    with Cluster(3, env={**CALM, 'WORK_CEILING': '20ms', 'REQUEST_TIMEOUT': str(int(60000 * SLOW))}) as cluster:
         wait_raised(cluster)
         clients = [cluster.nodes[i % 3].client(timeout=60) for i in range(12)]
         for i, client in enumerate(clients):

@@ -147,7 +147,7 @@ def test_replies_may_exceed_a_frame():
 
 def test_the_ceiling_fails_only_the_command_that_is_too_long():
     needs_one_program('earlier releases skip the remaining commands', since=13)
-    with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'WORK_CEILING': '10ms'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
         client.cmd('SET', '{a}1', 'x' * 1000000)
@@ -171,7 +171,7 @@ def test_the_ceiling_fails_only_the_command_that_is_too_long():
 def test_runaway_scripts_of_one_transaction_share_one_further_ceiling():
     needs_one_program('earlier releases skip the remaining commands', since=13)
     count = "while true do redis.call('INCR', KEYS[1]) for i = 1, 100 do end end"
-    with Cluster(1, env={'WORK_CEILING': '10'}) as cluster, cluster.nodes[0].client() as client:
+    with Cluster(1, env={'WORK_CEILING': '10ms'}) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         retry(client.cmd, 'EVAL', 'return 1', 0)  # A script waits until the setting is replicated.
         expect_error('ERR', client.cmd, 'EVAL', count + ' ', 1, '{a}alone')
@@ -214,7 +214,7 @@ def test_a_long_bitmap_needs_its_room_once():
 
 @traits(tier='extended')
 def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
-    with Cluster(1, env={'WORK_CEILING': '30'}) as cluster:
+    with Cluster(1, env={'WORK_CEILING': '30ms'}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         retry(client.cmd, 'EVAL', 'return 1', 0)

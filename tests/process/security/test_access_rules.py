@@ -82,7 +82,7 @@ def test_a_wiped_node_runs_nothing_before_it_knows_the_users():
 
 def test_nothing_runs_after_a_handshake_that_was_refused():
     needs_one_program('it goes on')
-    with Cluster(3, env={'REQUEST_TIMEOUT': '300'}, start=False) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300ms'}, start=False) as cluster:
         node = cluster.nodes[0].start()
         handshakes = (('SELECT', '1'), ('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
         clients = [wait_for('n1 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in range(4)]
@@ -145,7 +145,7 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
 def test_a_node_without_a_link_to_the_leader_learns_of_the_first_user():
     needs_one_program('its peers do not tell it')
     needs_raft('a replica follows the others without its primary')
-    with ProxiedCluster(3, {**CALM, 'REQUEST_TIMEOUT': '500'}) as cluster:
+    with ProxiedCluster(3, {**CALM, 'REQUEST_TIMEOUT': '500ms'}) as cluster:
         wait_raised(cluster)
         leader = cluster.leader()
         node = next(node for node in cluster.nodes if node is not leader)

@@ -96,7 +96,7 @@ def as_root(node, *words):
 
 def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
     needs_one_program('it ignores the edit', since=13)
-    with Cluster(1, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+    with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
         node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
         cluster.start()
         as_root(node, 'ACL', 'SETUSER', 'app', 'on')
@@ -122,7 +122,7 @@ def test_a_node_with_an_edited_acl_file_refuses_clients_until_it_is_loaded():
 
 def test_one_load_serves_the_nodes_that_have_the_same_file():
     needs_one_program('it ignores the edit', since=13)
-    with Cluster(3, env={'REQUEST_TIMEOUT': '500'}, start=False) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '500ms'}, start=False) as cluster:
         paths = give_files(cluster, ROOT + INTERN)
         cluster.start()
         first, second, absent = cluster.nodes[:3]
@@ -142,7 +142,7 @@ def test_one_load_serves_the_nodes_that_have_the_same_file():
 
 def test_an_upgrade_takes_the_acl_file_as_it_is():
     needs_raft('one node suffices')
-    with Cluster(1, env={'REQUEST_TIMEOUT': '200'}, start=False) as cluster:
+    with Cluster(1, env={'REQUEST_TIMEOUT': '200ms'}, start=False) as cluster:
         node, paths = cluster.nodes[0], give_files(cluster, ROOT + INTERN)
         node.start(released('d033241'))
         cluster.wait_ready()

@@ -169,7 +169,7 @@ def send_every_command(cluster, scale):
 
 
 # Some calls, such as the union of thousands of large sets, run until they reach the ceiling.
-SETTINGS = {**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s', 'WORK_CEILING': '300'}
+SETTINGS = {**CALM, **HEAVY, 'REQUEST_TIMEOUT': '60s', 'WORK_CEILING': '300ms'}
 
 
 def test_every_command():

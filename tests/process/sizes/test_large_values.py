@@ -286,7 +286,7 @@ def test_large_value_whose_client_leaves():
 def test_large_values_wait_for_slow_disks():
     """A stall that makes a small write time out does not abort a large write, as long as its group has a leader."""
     needs_raft('no node answers alone for a while')
-    with Cluster(3, env={**CALM, 'GROUPS': '1', 'REQUEST_TIMEOUT': '200'}) as cluster:
+    with Cluster(3, env={**CALM, 'GROUPS': '1', 'REQUEST_TIMEOUT': '200ms'}) as cluster:
         wait_raised(cluster)
         settled(cluster)
         leader = next(node for node in cluster.nodes if node.raft()['groups'][0]['role'] == 'LEADER')

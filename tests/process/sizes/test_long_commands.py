@@ -14,7 +14,7 @@ TRAITS = traits(tier='full')
 
 ENDLESS = 'while true do end'
 ELECTION_MS = int(1000 * SLOW)
-SETTINGS = {'GROUPS': '1', 'WORK_CEILING': '60s', 'PEER_SECRET': 'a secret for frame MACs', 'REQUEST_TIMEOUT': str(2 * ELECTION_MS),
+SETTINGS = {'GROUPS': '1', 'WORK_CEILING': '60s', 'PEER_SECRET': 'a secret for frame MACs', 'REQUEST_TIMEOUT': f'{2 * ELECTION_MS}ms',
             'ELECTION_TIMEOUT_MIN': str(ELECTION_MS * 3 // 4), 'ELECTION_TIMEOUT_MAX': str(ELECTION_MS)}
 
 

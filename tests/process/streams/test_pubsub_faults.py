@@ -99,7 +99,7 @@ def test_a_restarted_node_delivers_no_old_messages():
 
 @traits(tier='extended')
 def test_a_node_that_is_cut_off_closes_its_subscribers():
-    with ProxiedCluster(4 if PBFT else 3, {'REQUEST_TIMEOUT': '500'}) as cluster:
+    with ProxiedCluster(4 if PBFT else 3, {'REQUEST_TIMEOUT': '500ms'}) as cluster:
         node = cluster.leader()
         with subscribe(node.client(), 'c') as early, node.client() as late:
             cluster.proxy.isolate(node.name)

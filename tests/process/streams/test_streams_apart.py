@@ -67,7 +67,7 @@ def test_del_of_many_keys_is_atomic():
 @traits(tier='extended')
 def test_a_del_that_fails_halfway_says_so():
     for env in POLICIES:
-        with started(env={**env, 'REQUEST_TIMEOUT': str(int(1000 * SLOW))}) as (cluster, client):
+        with started(env={**env, 'REQUEST_TIMEOUT': f'{int(1000 * SLOW)}ms'}) as (cluster, client):
             cluster.nodes[1].kill()
             wait_for('the loss to be noticed', lambda: send(client, 'XADD s * f v') == ['LOADING'])
             client.cmd('SET', 'k', 'v')

@@ -26,9 +26,9 @@ def back_up(cluster, path, code=0):
 
 
 def restore(path, cluster, code=0):
-    """Restores a backup into the data directory of the cluster's first node, using that node's settings."""
+    """Restores a backup into the data directory of the cluster's first node, using that node's settings, and no lock pause."""
     node = cluster.nodes[0]
-    return tool('restore', path, code=code, env=node.env)
+    return tool('restore', path, '--lock-pause', '0', code=code, env=node.env)
 
 
 class Work(threading.Thread):
@@ -103,7 +103,8 @@ def check_restored(path, cluster, stage):
 
 
 def rescue(old, cluster, *options, code=0):
-    return tool('rescue', old, *options, code=code, env=cluster.nodes[0].env)
+    """Rescues a data directory into that of the cluster's first node, with no lock pause."""
+    return tool('rescue', old, '--lock-pause', '0', *options, code=code, env=cluster.nodes[0].env)
 
 
 def inspect(path, code=0):

@@ -20,7 +20,7 @@ def destroy(nodes):
 def restore(path, nodes, cluster_time=None):
     cluster_time = cluster_time or int(time.time())
     for node in nodes:
-        assert 'restore the other nodes' in tool('restore', path, '--cluster-time', str(cluster_time), env=node.env)
+        assert 'restore the other nodes' in tool('restore', path, '--cluster-time', str(cluster_time), '--lock-pause', '0', env=node.env)
 
 
 def keygen(*words, cwd):

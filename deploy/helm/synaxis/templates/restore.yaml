@@ -70,7 +70,7 @@ spec:
               ls -l
               [ "$FILE" != latest ] || FILE=$(printf '%s\n' synaxis-*.backup | tail -n 1)
               [ "$UNTIL" != latest ] || UNTIL=
-              exec synaxis restore "$FILE" ${UNTIL:+--until "$UNTIL"} ${PAUSE:+--lock-pause "$PAUSE"} --wait-for-replicas{{ if $check }} --check{{ end }}
+              exec synaxis restore "$FILE" ${UNTIL:+--until "$UNTIL"} ${PAUSE:+--lock-pause "$PAUSE"}{{ if $check }} --check{{ end }}
           env:
             - {name: TMPDIR, value: /var/lib/synaxis}
             - {name: PAUSE, value: {{ .Values.restore.lockPause | default "" | quote }}}

@@ -76,35 +76,37 @@ static void stop_if_cancelled(struct import *im)
 
 /* --- The snapshot */
 
-static void count_page(void *arg, struct import_key **keys, uint32_t n)
+/* The source's commands have the same effect only on the same data, so the target must have no keys of its own. */
+static void refuse_target_keys(struct import *im, uint32_t database, uint64_t keys)
 {
-    for (uint32_t i = 0; i < n; i++) {
-        *(uint64_t *)arg += !import_is_staging_key(keys[i]->name);
-    }
+    import_stop(&im->report, CLI_FAILED,
+                "database %" PRIu32 " of the target has %" PRIu64 " keys, and %s must start without any. "
+                "Remove them with --delete, or select other keys with --match or --source-db",
+                database, keys, im->file == NULL ? "--follow" : "the replay of an append-only file");
 }
 
-/* The source's commands have the same effect only on the same data, so the target must have no keys of its own.
- * Returns the number of keys that --delete is going to remove. */
-static uint64_t check_target_keys(struct import *im)
+void import_take_database(struct import *im, uint32_t database)
 {
-    const struct cli_options *o = &im->report.cli->opt;
-    uint64_t total = 0;
-    for (uint32_t database = 0; database < DATABASES; database++) {
-        uint64_t keys = 0;
-        if (import_writes_to(im, database)) {
-            import_scan(write_batch_server(im->batch, database), &o->match, count_page, &keys);
-        }
-        if (keys > 0 && o->delete_extra) {
-            import_announce_deletion(im, database, keys, true);
-        } else if (keys > 0) {
-            import_stop(&im->report, CLI_FAILED,
-                        "database %" PRIu32 " of the target has %" PRIu64 " keys, and %s must start without any. "
-                        "Remove them with --delete, or select other keys with --match or --source-db",
-                        database, keys, o->follow ? "--follow" : "the replay of an append-only file");
-        }
-        total += keys;
+    uint64_t keys = im->owns[database] ? 0 : import_count_selected(im, write_batch_server(im->batch, database));
+    if (keys > 0) {
+        refuse_target_keys(im, database, keys);
     }
-    return total;
+    im->owns[database] = !import_stopped(&im->report);
+}
+
+/* Counts the keys that --delete is going to remove from each database. */
+static void check_target_keys(struct import *im, uint64_t keys[DATABASES])
+{
+    for (uint32_t database = 0; database < DATABASES; database++) {
+        bool is_selected = import_writes_to(im, database);
+        keys[database] = is_selected ? import_count_selected(im, write_batch_server(im->batch, database)) : 0;
+        im->owns[database] = keys[database] > 0;
+        if (keys[database] > 0 && im->report.cli->opt.delete_extra) {
+            import_announce_deletion(im, database, keys[database], true);
+        } else if (keys[database] > 0) {
+            refuse_target_keys(im, database, keys[database]);
+        }
+    }
 }
 
 static void load_page(void *arg, struct import_key **keys, uint32_t n)
@@ -133,12 +135,11 @@ static bool check_nothing_failed(struct import *im)
 
 static void clear_database(struct import *im, uint32_t database)
 {
-    uint64_t left = 0;
     im->report.database = database;
     import_pass_begin(&im->report, "deleting", 0);
     write_batch_empty_database(im->batch, database);
     import_pass_end(&im->report);
-    import_scan(write_batch_server(im->batch, database), &im->report.cli->opt.match, count_page, &left);
+    uint64_t left = im->owns[database] ? import_count_selected(im, write_batch_server(im->batch, database)) : 0;
     if (left > 0) {
         import_stop(&im->report, CLI_FAILED,
                     "database %" PRIu32 " of the target still has %" PRIu64
@@ -150,6 +151,7 @@ static void clear_database(struct import *im, uint32_t database)
 static void load_database(struct import *im, struct snapshot *snapshot, uint32_t database)
 {
     uint64_t interrupted_before = im->interrupted_copies;
+    import_take_database(im, database);
     im->report.database = import_source_database(im, database);
     import_select(&im->target, database);
     import_pass_begin(&im->report, "copying", im->report.cli->opt.match.n == 0 ? snapshot->keys[database] : 0);
@@ -160,16 +162,17 @@ static void load_database(struct import *im, struct snapshot *snapshot, uint32_t
     }
 }
 
-/* Replaces the target's keys, of which `own_keys` are not from this import, by those of the snapshot. Returns false if
- * it has stopped the import without changing the target. */
-static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t own_keys)
+/* Replaces the target's keys by those of the snapshot. `old_keys` counts those that are not from this import, and is
+ * then zeroed. Returns false if it has stopped the import without changing the target. */
+static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t old_keys[DATABASES])
 {
-    uint64_t source_keys = snapshot->has_commands ? 1 : 0;
     snapshot_check(snapshot);
+    import_check_left_out(&im->report);
     for (uint32_t database = 0; database < DATABASES; database++) {
-        source_keys += snapshot->keys[database];
+        if (snapshot->keys[database] == 0 && !snapshot->is_written[database]) {
+            import_check_empty_source(im, database, old_keys[database]);
+        }
     }
-    import_check_empty_source(im, source_keys, own_keys);
     stop_if_cancelled(im);
     if (!check_nothing_failed(im)) {
         return false;
@@ -184,8 +187,9 @@ static bool load_snapshot(struct import *im, struct snapshot *snapshot, uint64_t
         if (import_writes_to(im, database)) {
             clear_database(im, database);
         }
+        im->report.counts[OUTCOME_DELETED] += import_stopped(&im->report) ? 0 : old_keys[database];
+        old_keys[database] = 0;
     }
-    im->report.counts[OUTCOME_DELETED] += import_stopped(&im->report) ? 0 : own_keys;
     held_ttls_free(im->held);
     im->held = held_ttls_new(im);
     for (uint32_t database = 0; database < DATABASES; database++) {
@@ -417,14 +421,13 @@ static void finish(struct import *im)
     }
 }
 
-/* Returns the number of keys that --delete is going to remove. */
-static uint64_t begin_replay(struct import *im)
+static void begin_replay(struct import *im, uint64_t old_keys[DATABASES])
 {
     im->report.replays = true;
     im->batch = write_batch_new(im);
     im->held = held_ttls_new(im);
     im->doubted = doubted_keys_new(im);
-    return check_target_keys(im);
+    check_target_keys(im, old_keys);
 }
 
 static void end_replay(struct import *im, bool has_written)
@@ -440,9 +443,10 @@ static void end_replay(struct import *im, bool has_written)
 void import_follow(struct import *im)
 {
     import_check_source_commands(im);
-    uint64_t own_keys = begin_replay(im);
+    uint64_t old_keys[DATABASES];
+    begin_replay(im, old_keys);
     bool has_written = false;
-    for (bool again = true; again && !import_stopped(&im->report); own_keys = 0) {
+    for (bool again = true; again && !import_stopped(&im->report);) {
         struct input_file file = {.name = "the source's snapshot"};
         struct snapshot snapshot = {.im = im};
         if (!im->report.cli->opt.quiet) {
@@ -452,12 +456,9 @@ void import_follow(struct import *im)
         if (f.link == NULL) {
             break;
         }
-        if (!has_written && !im->report.cli->opt.delete_extra) {
-            check_target_keys(im); /* A key that has appeared during the transfer must not be deleted unasked. */
-        }
         *array_push(snapshot.files.list, snapshot.files.n, snapshot.files.cap) = file;
         im->report.counts[OUTCOME_LEFT_OUT] = 0;
-        has_written |= load_snapshot(im, &snapshot, own_keys);
+        has_written |= load_snapshot(im, &snapshot, old_keys);
         f.replay.database = snapshot.stream_database;
         snapshot_fini(&snapshot);
         follow_stream(&f);
@@ -503,10 +504,11 @@ static bool apply_logged_commands(struct import *im)
 void import_replay_files(struct import *im)
 {
     const struct database_map final_databases = im->final_databases;
-    uint64_t own_keys = begin_replay(im), left_out = im->report.counts[OUTCOME_LEFT_OUT];
+    uint64_t old_keys[DATABASES], left_out = im->report.counts[OUTCOME_LEFT_OUT];
+    begin_replay(im, old_keys);
     struct queue_signals signals;
     queue_catch_signals(&signals);
-    bool has_written = load_snapshot(im, im->file, own_keys);
+    bool has_written = load_snapshot(im, im->file, old_keys);
     for (int attempt = 1; !apply_logged_commands(im) && !import_stopped(&im->report); attempt++) {
         if (attempt == FILE_ATTEMPTS) {
             import_stop(&im->report, CLI_NO_QUORUM, "the target's replies keep getting lost; check synaxis status");
@@ -514,7 +516,7 @@ void import_replay_files(struct import *im)
             import_say(&im->report, "a reply of the target was lost, and may have been an error; starting over");
             im->final_databases = final_databases;
             im->report.counts[OUTCOME_LEFT_OUT] = left_out;
-            load_snapshot(im, im->file, 0);
+            load_snapshot(im, im->file, old_keys);
         }
     }
     queue_restore_signals(&signals);

@@ -78,6 +78,8 @@ static bool selects_in(const struct call *c, uint64_t from, slice_t key)
     }
     if (!import_accepts_name(import_target_database(c->im, from), key, reason)) {
         refuse(c, reason);
+    } else {
+        import_take_database(c->im, (uint32_t)import_target_database(c->im, from));
     }
     return !import_stopped(&c->im->report);
 }
@@ -491,6 +493,7 @@ static void replay_function(struct call *c)
 {
     import_report_left_out(&c->im->report, NULL, "the source has run FUNCTION %.*s; functions are not copied",
                            SHOWN(c->argv[1]));
+    import_check_left_out(&c->im->report);
 }
 
 static void refuse_script(struct call *c)

@@ -410,7 +410,9 @@ void write_batch_empty_database(struct write_batch *b, uint32_t database)
     const struct cli_list *patterns = &b->im->report.cli->opt.match;
     claim_database(b, database);
     write_batch_delete_staging_keys(b, database); /* This comes first, because it stops any earlier import. */
-    import_scan(&b->servers[database], patterns, delete_page, &(struct deletion){b, database});
+    if (b->im->owns[database]) {
+        import_scan(&b->servers[database], patterns, delete_page, &(struct deletion){b, database});
+    }
 }
 
 void write_batch_finish(struct write_batch *b)

@@ -34,7 +34,7 @@ bool write_batch_commit(struct write_batch *b);
 /* Returns false if a commit has ended without a known outcome. Nothing may be queued after that. */
 bool write_batch_is_usable(const struct write_batch *b);
 
-/* Deletes the selected keys of a database, and the staging keys that earlier imports have left in it. */
+/* Deletes the staging keys that earlier imports have left in a database, and its selected keys if im->owns it. */
 void write_batch_empty_database(struct write_batch *b, uint32_t database);
 /* Stops the import if another one has taken over the database since it was emptied. */
 void write_batch_check_claim(struct write_batch *b, uint32_t database);

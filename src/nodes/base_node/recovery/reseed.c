@@ -258,8 +258,7 @@ static void write_cluster_meta(struct reseeding *r, const struct reseed *reseed)
     if (reseed->share != NULL) {
         n->meta.restored.phase = RESTORE_AGREEING;
     } else if (!consensus_is_bft(n->opt.protocol)) {
-        bool awaits = reseed->awaits_replicas && n->opt.n_members > 1;
-        n->meta.restored.phase = awaits ? RESTORE_REPLICATING : RESTORE_SPREADING;
+        n->meta.restored.phase = n->opt.n_members > 1 ? RESTORE_REPLICATING : RESTORE_SPREADING;
         n->meta.n_initial_members = n->meta.replicas = 1;
         n->meta.initial_members[0] =
             (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};

@@ -21,7 +21,6 @@ struct reseed {
     uint64_t index;
     /* If every node of a Raft cluster is restored, this node's share of the groups; otherwise NULL. */
     const struct seed_plan *share;
-    bool awaits_replicas;    /* No group accepts writes before its replicas have joined. A `share` implies it. */
     uint64_t cluster_id;     /* The new cluster's ID. Under PBFT it is derived from the state instead. */
     uint64_t backup_time_ms; /* The Unix time at which the backup was made; 0 if unknown. */
     uint64_t disk;           /* The uuid of the new data directory. */

@@ -200,6 +200,9 @@ void checkpoint_before_entry(struct node_group *g, const struct entry *e)
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e)
 {
     struct reader r = reader_of(e->payload);
+    if (g->cluster_version >= FEATURE_PBFT_IDENTITY) {
+        history_choose_identity(&g->checkpoints->history);
+    }
     if (e->type == ENTRY_CHECKPOINT) {
         on_mark(n, g, reader_u64(&r));
     }

@@ -3,6 +3,7 @@
 #include "nodes/base_node/recovery/backup_notice.h"
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/recovery/reseed.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/doors/door.h"
 #include "nodes/doors/server/cmd_archive.h"
 
@@ -18,13 +19,15 @@ static void put_last_groups(const struct service_layout *s, struct buf *out)
     resp_u64(out, 0);
 }
 
-/* Appends the cluster's ID as INFO shows it. It is empty until the node has learned it, and in a PBFT cluster that was
- * never restored. */
+/* Appends the ID that names the cluster's backups. A PBFT cluster that was never restored has no cluster ID, and uses
+ * its identity from FEATURE_PBFT_IDENTITY on. The result is empty while this node knows neither. */
 static void put_cluster_id(const struct node *n, struct buf *out)
 {
+    const struct group_checkpoints *pbft = n->groups[0].checkpoints;
+    uint64_t number = n->cluster_id == 0 && pbft != NULL ? pbft->history.identity : n->cluster_id;
     struct buf id = {0};
-    if (n->cluster_id != 0) {
-        buf_printf(&id, "%016llx", (unsigned long long)n->cluster_id);
+    if (number != 0) {
+        buf_printf(&id, "%016llx", (unsigned long long)number);
     }
     resp_bulk(out, buf_slice(&id));
     buf_fini(&id);

@@ -329,6 +329,10 @@ static bool may_set_quota(struct call *c, uint32_t i, uint32_t quota, struct pol
         refuse(c, c->argv[i], valid ? unavailable : "argument must be a memory value");
         return false;
     }
+    if (units_number(c->argv[i + 1], &(uint64_t){0}) && *bytes != 0 && *bytes < UNITS_PLAIN_BYTES_MIN) {
+        refuse(c, c->argv[i], "so small a number needs a unit: add gb for gigabytes, or b for bytes");
+        return false;
+    }
     changes->changed_quotas |= UINT64_C(1) << quota;
     return true;
 }
@@ -454,31 +458,16 @@ static bool may_set(struct call *c, uint32_t i, struct config_changes *changes)
 static void set_work_ceiling(struct call *c)
 {
     uint64_t ms = 0;
+    char advice[UNITS_ADVICE_BYTES];
     if (c->n->opt.is_gateway) {
         refuse(c, c->argv[2], "it is " NOT_AT_A_GATEWAY);
     } else if (!slice_ieq(c->argv[3], "default") &&
                (!units_ms(c->argv[3], &ms) || ms < 10 || ms > LIMIT_WORK_CEILING_MS)) {
         refuse(c, c->argv[2], "argument must be a duration from 10 ms to 10 minutes, or 'default'");
+    } else if (units_has_capital_m(c->argv[3], advice)) {
+        refuse(c, c->argv[2], advice);
     } else if (arg_needs_version(c, "CONFIG SET " WORK_CEILING_NAME, FEATURE_SCRIPT_CONTROL) && call_alone(c)) {
-        char warning[UNITS_WARNING_BYTES];
-        if (units_has_capital_m(c->argv[3], warning)) {
-            node_log(c->n, LOG_WARN, ABOUT(SETTINGS), "CONFIG SET " WORK_CEILING_NAME ": %s", warning);
-        }
         script_control_set_ceiling(c, (uint32_t)ms);
-    }
-}
-
-/* A quota without its unit makes the database full at once. */
-static void warn_about_tiny_quotas(struct node *n, const struct policy_changes *changes)
-{
-    enum { TINY_BYTES = 1000 };
-    for (uint32_t quota = 0; quota < QUOTA_COUNT; quota++) {
-        unsigned long long bytes = changes->quotas.bytes[quota / DATABASES][quota % DATABASES];
-        if (changes->changed_quotas >> quota & 1 && bytes != 0 && bytes < TINY_BYTES) {
-            node_log(n, LOG_WARN, ABOUT(SETTINGS),
-                     "CONFIG SET %s: the quota is %llu bytes, so the database is full; gigabytes are %llugb",
-                     quota_name(quota).text, bytes, bytes);
-        }
     }
 }
 
@@ -514,7 +503,6 @@ static void config_set(struct call *c)
     *c->n->doors->latency = changes.latency;
     slowlog_configure(c->n, changes.slowlog);
     if (replicated) {
-        warn_about_tiny_quotas(c->n, &changes.cluster);
         eviction_set_policies(c, &changes.cluster);
     } else {
         resp_simple(c->reply, "OK");
