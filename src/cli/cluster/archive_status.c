@@ -25,7 +25,7 @@ static void put_time(struct buf *out, const char *name, slice_t wall_ms)
     resp_field_str(out, name, text);
 }
 
-uint32_t archive_status_put(const struct view *view, struct buf *out)
+static const struct node_report *best_report(const struct view *view)
 {
     const struct node_report *best = NULL;
     uint64_t best_score = 0;
@@ -37,6 +37,20 @@ uint32_t archive_status_put(const struct view *view, struct buf *out)
             best_score = score > best_score ? score : best_score;
         }
     }
+    return best;
+}
+
+slice_t archive_status_line(const struct view *view, uint32_t index)
+{
+    const struct node_report *best = best_report(view);
+    char name[32];
+    snprintf(name, sizeof name, "archive%u", index);
+    return best != NULL && index <= UINT8_MAX ? node_report_info(best, name) : SLICE_NONE;
+}
+
+uint32_t archive_status_put(const struct view *view, struct buf *out)
+{
+    const struct node_report *best = best_report(view);
     if (best == NULL) {
         resp_null(out);
         return 0;
@@ -44,9 +58,7 @@ uint32_t archive_status_put(const struct view *view, struct buf *out)
     uint8_t count = (uint8_t)number_of(node_report_info(best, "archives"));
     resp_array(out, count);
     for (uint32_t i = 0; i < count; i++) {
-        char name[32];
-        snprintf(name, sizeof name, "archive%u", i);
-        slice_t line = node_report_info(best, name);
+        slice_t line = archive_status_line(view, i);
         resp_map(out, 5);
         resp_field_bulk(out, "archive", info_field(line, "id="));
         resp_field_bulk(out, "state", info_field(line, "state="));

@@ -1,6 +1,7 @@
 /* Judges the health of a cluster (verdict.h). It is OK only if every node answered and nothing is wrong. */
 #include "cli/cluster/verdict.h"
 
+#include "cli/cluster/archive_status.h"
 #include "utils/database.h"
 
 #include <ctype.h>
@@ -119,6 +120,18 @@ static void add_replica_problem(const struct view *view, const struct member *m,
     }
 }
 
+static void add_archive_problems(const struct view *view, struct problems *p)
+{
+    slice_t line;
+    for (uint32_t i = 0; (line = archive_status_line(view, i)).len > 0; i++) {
+        slice_t id = info_field(line, "id="), state = info_field(line, "state=");
+        if (!slice_eq(state, SLICE_LIT("ok"))) {
+            buf_printf(next_problem(p, HEALTH_DEGRADED), "the archive %.*s is unhealthy (%.*s)", (int)id.len,
+                       (const char *)id.ptr, (int)state.len, (const char *)state.ptr);
+        }
+    }
+}
+
 static void find_problems(const struct view *view, struct problems *p)
 {
     add_node_problems(view, false, p);
@@ -141,6 +154,7 @@ static void find_problems(const struct view *view, struct problems *p)
     if (view->gateways.warning[0] != '\0') {
         buf_append_str(next_problem(p, HEALTH_DEGRADED), view->gateways.warning);
     }
+    add_archive_problems(view, p);
 }
 
 /* Names a database if some node refuses it the resource, and returns true in that case. */

@@ -10,6 +10,7 @@ from faults import Faults
 from harness import Node, expect_error, needs_one_program, wait_for
 from support.archiver import Archiver
 from support.backups import flip, inspect, tool
+from support.status import run
 from traits import traits
 
 TRAITS = traits(tier='extended')
@@ -132,6 +133,8 @@ def test_a_dead_archiver_is_remembered_until_it_is_retired() -> None:
         [silent] = [row for row in status['archives'] if row['state'] == 'silent']
         assert silent['location'].endswith('/dead')
         assert re.search(silent['archive'] + ' +silent', tool('status', *nodes))
+        assert status['verdict'].startswith('DEGRADED') and f"the archive {silent['archive']} is unhealthy (silent)" in status['verdict']
+        assert run([first], 'status', '--check').returncode == 1
         absent.terminate()
         for wrong in '', '0' * 16, silent['archive'] + '0':
             expect_error('ERR', say, first, 'CLUSTER.BACKUP', 'RETIRE', wrong)
@@ -139,6 +142,7 @@ def test_a_dead_archiver_is_remembered_until_it_is_retired() -> None:
         cluster.start()
         for node in cluster.nodes:
             wait_states(node, 'ok')
+        wait_for('a healthy verdict', lambda: run([first], 'status', '--check').returncode == 0)
         dead.start()
         wait_states(absent, 'ok', 'ok')
 
