@@ -265,6 +265,7 @@ struct node_options {
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
     uint64_t lock_memory_bytes;       /* LOCK_MEMORY, which the node's groups share; 0 means no limit */
     uint64_t queue_memory_bytes;      /* QUEUE_MEMORY, which the node's groups share; 0 means no limit */
+    uint64_t earlier_lock_memory_bytes, earlier_queue_memory_bytes; /* Unless 0, these replace the two before FEATURE_FITTING_MEMORY. */
     uint32_t queue_chunk_bytes, queue_fragment_bytes;
     uint32_t key_events;              /* NOTIFY_KEYSPACE_EVENTS (utils/settings/key_event_classes.h) */
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */

@@ -160,19 +160,6 @@ static void set_default(struct config *c, enum setting s)
     v->text.len--;
 }
 
-/* Caps the default of a setting at 1 / `share` of the node's memory, but not below `mib_min`. */
-static void fit_to_memory(struct loading *l, enum setting s, uint64_t share, uint64_t mib_min)
-{
-    static const uint64_t MIB = 1024 * 1024;
-    uint64_t mib = l->in->memory_bytes / share / MIB;
-    if (l->in->memory_bytes != 0 && mib * MIB < config_number(l->c, s)) {
-        char text[32];
-        snprintf(text, sizeof text, "%llumb", (unsigned long long)(mib > mib_min ? mib : mib_min));
-        bool ok = set_text(l, s, slice_str(text), FROM_DEFAULT, "default");
-        syn_assert(ok);
-    }
-}
-
 bool config_read_file(struct loading *l, slice_t path, const char *what, struct buf *out)
 {
     const char *why = "files cannot be read here";
@@ -309,15 +296,7 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
         set_default(c, (enum setting)i);
     }
     c->is_gateway = in->is_gateway;
-    /* Keys get at most half of the memory: a snapshot in progress, cached copies, clients, queues and scripts need the rest. */
-    fit_to_memory(&l, SETTING_CACHE_MEMORY, 2, 1);
-    fit_to_memory(&l, SETTING_QUEUE_MEMORY, 4, 1);
-    fit_to_memory(&l, SETTING_LOCK_MEMORY, 8, 1);
-    /* The messages that a script adds are held twice while they are written, for which the smallest nodes lack room. */
-    fit_to_memory(&l, SETTING_SCRIPT_MEMORY, in->memory_bytes <= 768ull << 20 ? 8 : 4, 16);
-    if (in->memory_bytes < 2ull << 30) { /* A gateway stores no data, so its clients get more. */
-        fit_to_memory(&l, SETTING_CLIENT_MEMORY, in->is_gateway ? 2 : 8, 16);
-    }
+    config_fit_to_memory(&l);
     l.file = config_variable(&l, "SYNAXIS_CONFIG");
     l.file = l.file != NULL && l.file[0] != '\0' ? l.file : NULL;
     load_flags(&l, true);
@@ -378,10 +357,11 @@ const char *setting_computed_default(const struct setting_info *s)
         [SETTING_KEYSPACE] = "single in a new cluster, and otherwise the cluster's own value",
         [SETTING_STREAMS_WITH] = "queue in a new cluster, and otherwise the cluster's own value",
         [SETTING_CACHE_MEMORY] = "half of the memory that the machine, the cgroup and ulimit allow, at most 8gb",
-        [SETTING_QUEUE_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow, at most 4gb",
-        [SETTING_LOCK_MEMORY] = "an eighth of the memory that the machine, the cgroup and ulimit allow, at most 64gb",
-        [SETTING_SCRIPT_MEMORY] = "a quarter of the memory that the machine, the cgroup and ulimit allow (an eighth of up to 768mb), at most 2gb",
-        [SETTING_CLIENT_MEMORY] = "512mb; with less than 2 GiB of memory, an eighth of it (up to half on a gateway)",
+        [SETTING_QUEUE_MEMORY] = "a quarter of the spare memory, at most 4gb",
+        [SETTING_LOCK_MEMORY] = "a sixteenth of the spare memory, at most 64gb",
+        [SETTING_CACHE_SIZE] = "a 32nd of the spare memory, at most 64mb",
+        [SETTING_SCRIPT_MEMORY] = "a seventh of the spare memory, from 16mb to 2gb",
+        [SETTING_CLIENT_MEMORY] = "a tenth of the spare memory (a fifth on a gateway), from 16mb to 512mb",
         [SETTING_CACHE_LEASE] = "adaptive: normally 400 ms, and up to 2000 ms with client tracking, write-back, a slow "
                                 "link or long election timeouts",
     };

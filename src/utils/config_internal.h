@@ -65,6 +65,9 @@ bool config_ignore_variable(struct loading *l, slice_t variable, const char *whe
 /* The value of NAME=value in the environment, NULL when there is none. */
 const char *config_variable(const struct loading *l, const char *name);
 
+/* config_memory.c. Lowers the defaults of the memory limits so that they fit together. It must run before any source is read. */
+void config_fit_to_memory(struct loading *l);
+
 /* config_members.c: fills members from CLUSTER_NODES, or with this node alone. */
 bool config_read_members(struct loading *l);
 /* config_self.c: which of them this node is, and what the others are called. */

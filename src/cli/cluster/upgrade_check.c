@@ -38,6 +38,7 @@ static const struct {
     {12, "The libraries' set and delete succeed after a lost reply, instead of reporting an unknown outcome."},
     {12, "A library's worker that stops returns the messages that no handler began at once, without counting them."},
     {12, "A job runs alone only after a timeout, and not after a failure in another worker."},
+    {13, "QUEUE_MEMORY and LOCK_MEMORY have lower defaults, so that all memory limits fit into the machine."},
     {13, "SCRIPT_MEMORY also bounds the popped elements that blocked clients have yet to take."},
     {13, "A PBFT cluster gets an ID for its backups, which synaxis backup --keep needs to delete old ones."},
     {13, "A command that would store more than its share of the remaining disk, such as a large COPY, gets FULL."},

@@ -7,6 +7,7 @@
 #include "io/memory/script_memory.h"
 
 #include "nodes/node.h"
+#include "utils/compare.h"
 #include "utils/config.h"
 #include "utils/hash.h"
 
@@ -67,6 +68,11 @@ static void set_memory_budget(const struct config *c, struct node_options *o)
     o->lock_memory_bytes = config_number(c, SETTING_LOCK_MEMORY);
     o->queue_memory_bytes = config_number(c, SETTING_QUEUE_MEMORY);
     o->cache_memory_bytes = config_number(c, SETTING_CACHE_MEMORY);
+    /* A restart must not fill a database, so the lower defaults wait until `synaxis cluster upgrade` has checked them.
+     */
+    uint64_t mib = machine_memory_bytes() / MIB;
+    o->earlier_lock_memory_bytes = config_is_set(c, SETTING_LOCK_MEMORY) ? 0 : min_u64(mib / 8, 65536) * MIB;
+    o->earlier_queue_memory_bytes = config_is_set(c, SETTING_QUEUE_MEMORY) ? 0 : min_u64(mib / 4, 4096) * MIB;
 }
 
 /* Sets the options that decide how the node presents itself to Redis drivers. */

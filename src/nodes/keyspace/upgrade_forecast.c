@@ -1,7 +1,7 @@
-/* Implements tenants/upgrade_forecast.h. It applies the newest rules to a copy of the node's table of usage. Locks need
- * no step of their own, because every version measures them alike, even if it does not limit them. */
+/* Implements tenants/upgrade_forecast.h. It applies the newest rules to a copy of the node's table of usage. */
 #include "nodes/tenants/upgrade_forecast.h"
 
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 #include "nodes/cache_node/machine/directory_cost.h"
@@ -68,6 +68,15 @@ static void forecast_queues(struct node *n, struct tenant_table *t)
     tenants_update(t, RESOURCE_QUEUES, tenant_memory_budget(n->opt.queue_memory_bytes, used), used);
 }
 
+static void forecast_locks(const struct node *n, struct tenant_table *t)
+{
+    uint64_t used[DATABASES];
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        used[db] = t->of[RESOURCE_LOCKS][db].used;
+    }
+    tenants_update(t, RESOURCE_LOCKS, tenant_memory_budget(n->opt.lock_memory_bytes, used), used);
+}
+
 /* Measures a shallow copy of the node, so that the forecast and the refusals follow one rule. */
 static void forecast_disk(const struct node *n, struct tenant_table *t)
 {
@@ -86,7 +95,7 @@ static bool is_full_now(struct node *n, enum tenant_resource resource, uint32_t 
     const struct tenant_usage *u = &n->tenants.of[resource][db];
     if (resource == RESOURCE_QUEUES && n->cluster_version < FEATURE_TENANTS) {
         return n->cluster_version >= FEATURE_QUEUE_CONTROL && n->opt.queue_memory_bytes != 0 &&
-               queue_memory_used(n) >= n->opt.queue_memory_bytes;
+               queue_memory_used(n) >= levels_memory_limit(n, RESOURCE_QUEUES);
     }
     return u->is_refused || (resource == RESOURCE_DISK && n->space_low) ||
            (resource != RESOURCE_KEYS && n->cluster_version >= FEATURE_TENANTS && u->level >= LEVEL_FULL);
@@ -100,6 +109,7 @@ void upgrade_forecast_put(struct node *n, struct buf *out)
     struct tenant_table t = n->tenants;
     forecast_keys(n, &t);
     forecast_queues(n, &t);
+    forecast_locks(n, &t);
     forecast_disk(n, &t);
     buf_printf(out, "%s# Upgrade\r\nupgrade_version:%u\r\n", out->len > 0 ? "\r\n" : "", n->opt.version_max);
     for (uint32_t i = 0; i < DATABASES * RESOURCE_COUNT; i++) {

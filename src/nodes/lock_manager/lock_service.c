@@ -3,6 +3,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/lock_manager/lock_activity.h"
@@ -164,7 +165,8 @@ static void measure_tenants(struct node *n)
             budget->refusals[db] = 0;
         }
     }
-    tenants_update(&n->tenants, RESOURCE_LOCKS, tenant_memory_budget(n->opt.lock_memory_bytes, used), used);
+    tenants_update(&n->tenants, RESOURCE_LOCKS, tenant_memory_budget(levels_memory_limit(n, RESOURCE_LOCKS), used),
+                   used);
 }
 
 static void set_levels(struct node *n, struct node_group *g, const struct tenant_levels *levels)

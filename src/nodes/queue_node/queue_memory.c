@@ -2,6 +2,7 @@
 #include "nodes/queue_node/queue_memory.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/machine/queue_budget.h"
 
@@ -31,7 +32,7 @@ void queue_memory_duty(struct node *n, struct node_group *g)
     if (!group_leads(g) || g->cluster_version < FEATURE_QUEUE_CONTROL || !leader_entry_can_propose(n, g, entry)) {
         return;
     }
-    uint64_t limit = cluster_version_of(n, g) < FEATURE_TENANTS ? n->opt.queue_memory_bytes : 0;
+    uint64_t limit = cluster_version_of(n, g) < FEATURE_TENANTS ? levels_memory_limit(n, RESOURCE_QUEUES) : 0;
     uint64_t used = limit != 0 ? queue_memory_used(n) : 0;
     enum queue_memory_level recorded = queue_sm_memory_level(queue_machine(g)->sm), level = level_of(used, limit);
     /* The level falls only with a margin, so that it does not change with every message. */

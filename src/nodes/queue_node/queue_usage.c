@@ -1,6 +1,7 @@
 /* Implements queue_usage.h. */
 #include "nodes/queue_node/queue_usage.h"
 
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/queue_node/machine/queue_sizes.h"
 #include "nodes/queue_node/machine/topics_budget.h"
 
@@ -53,7 +54,7 @@ static struct tenant_budget measure(struct node *n, uint64_t used[DATABASES])
     for (uint32_t db = 0; db < DATABASES; db++) {
         used[db] = usage[db].memory;
     }
-    return tenant_memory_budget(n->opt.queue_memory_bytes, used);
+    return tenant_memory_budget(levels_memory_limit(n, RESOURCE_QUEUES), used);
 }
 
 void queue_measure_tenants(struct node *n)

@@ -129,9 +129,9 @@ def test_default_cache_memory_follows_the_available_memory():
     assert setting_with_memory('CACHE_MEMORY', 512 * MIB, '--cache-memory', '2gb') == '2gb'
 
 
-def test_default_client_memory_shrinks_only_below_2_gib():
+def test_default_client_memory_follows_the_spare_memory():
     needs_plain_build()
-    assert [setting_with_memory('CLIENT_MEMORY', mib * MIB) for mib in (512, 2047, 2048)] == ['64mb', '255mb', '512mb']
+    assert [setting_with_memory('CLIENT_MEMORY', mib * MIB) for mib in (512, 4096, 16384)] == ['16mb', '192mb', '512mb']
 
 
 @traits(tier='extended')

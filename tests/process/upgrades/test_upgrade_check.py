@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from harness import (ANY_RELEASE, CALM, Cluster, cluster_version, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
-from resp import Client, RespError
+from harness import (ANY_RELEASE, CALM, SANITIZER, Cluster, Skip, cluster_version, expect_error, needs_one_program, needs_raft, released,
+                     retry, wait_for, wait_raised)
+from resp import Client, RespError, encode
 from support.compat_data import data_sets, open_stored
 from support.database_usage import is_full, usage_of
 from support.status import run
@@ -129,6 +129,27 @@ def test_a_database_that_is_full_already_stops_the_upgrade() -> None:
         assert done.stderr.count('access rule `worker`') == done.stderr.count('database 0 (keys) is full already') == 1, done
         assert check(cluster, 0) == {'changed': False, 'done': True, 'message': 'the cluster runs at version 13', 'changes': [],
                                      'databases': [], 'code': 0}
+
+
+def test_the_lower_defaults_of_version_13_wait_for_the_upgrade() -> None:
+    """With 512 MiB, locks had 64 MiB and queues 128 MiB by default. They now have 8 MiB and 32 MiB."""
+    if SANITIZER:
+        raise Skip('a sanitizer needs more memory than the cap allows')
+    with begun_by('d033241') as cluster:
+        node = cluster.nodes[0]
+        with node.client() as client:
+            for batch in range(30):
+                client.send(b''.join(encode('LOCK.ACQUIRE', f'lock{batch}-{i}', 'EXCLUSIVE', 'TTL', 3600000, 'META', 'x' * 1000) for i in range(300)))
+                assert not [reply for reply in (client.read() for _ in range(300)) if isinstance(reply, RespError)]
+        node.wrapper = ['prlimit', f'--data={512 << 20}']
+        restart(cluster)
+        found, = check(cluster, 1, (0, 'locks', 'full'))['databases']
+        assert found['limit'] == 8 << 20 < found['used'] and node.metric('synaxis_queue_memory_bound_bytes') == 128 << 20, found
+        with node.client() as client:
+            retry(client.cmd, 'LOCK.ACQUIRE', 'before', 'EXCLUSIVE')
+            force(cluster)
+            wait_for('the refusal', lambda: is_full(client, 0, 'locks'))
+        assert node.metric('synaxis_queue_memory_bound_bytes') == 32 << 20
 
 
 def test_missing_figures_stop_the_upgrade() -> None:

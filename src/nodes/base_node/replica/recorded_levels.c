@@ -74,6 +74,16 @@ static enum tenant_level queue_level(struct node *n, uint32_t db)
     return is_full && u->used >= *start + allowance ? LEVEL_EXHAUSTED : u->level;
 }
 
+uint64_t levels_memory_limit(const struct node *n, enum tenant_resource resource)
+{
+    bool is_locks = resource == RESOURCE_LOCKS;
+    uint64_t earlier = is_locks ? n->opt.earlier_lock_memory_bytes : n->opt.earlier_queue_memory_bytes;
+    if (n->cluster_version < FEATURE_FITTING_MEMORY && earlier != 0) {
+        return earlier;
+    }
+    return is_locks ? n->opt.lock_memory_bytes : n->opt.queue_memory_bytes;
+}
+
 static void measure(struct node *n, const struct quotas *quotas)
 {
     struct node_levels *here = node_levels(n);

@@ -30,6 +30,9 @@ static inline const struct tenant_levels *recorded_levels(const struct node_grou
     return &((const struct level_machine *)g->machine[SERVICE_LEVELS])->levels;
 }
 
+/* Returns the limit on the memory of RESOURCE_QUEUES or RESOURCE_LOCKS at the cluster's version, or 0 for none. */
+uint64_t levels_memory_limit(const struct node *n, enum tenant_resource resource);
+
 /* Returns true if every level is LEVEL_AMPLE. */
 static inline bool levels_are_ample(const struct tenant_levels *levels)
 {

@@ -1,6 +1,7 @@
 /* Reports queue statistics for INFO and /metrics. INFO sums over all groups that have a replica on this node. /metrics
  * sums over the groups that this node leads, so that a sum over all nodes counts each message once. */
 #include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/replica/recorded_levels.h"
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/queue_node/queue_usage.h"
 #include "nodes/queue_node/queue_compaction.h"
@@ -106,7 +107,7 @@ void queue_metrics(struct node *n, struct buf *out)
         memory_bytes += usage[db].memory;
     }
     metrics_set(m, METRIC_QUEUE_MEMORY_BYTES, memory_bytes);
-    metrics_set(m, METRIC_QUEUE_MEMORY_BOUND_BYTES, n->opt.queue_memory_bytes);
+    metrics_set(m, METRIC_QUEUE_MEMORY_BOUND_BYTES, levels_memory_limit(n, RESOURCE_QUEUES));
     metrics_set(m, METRIC_QUEUE_IN_FLIGHT, s.in_flight);
     metrics_set(m, METRIC_QUEUE_DEAD, s.dead);
     metrics_set(m, METRIC_QUEUE_WAITING, queues_waiting(n));
