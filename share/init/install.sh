@@ -4,7 +4,9 @@
 #
 #   install [--force]      --force goes on although the machine has other settings, secrets or data
 set -eu
-name='{{name}}' role='{{role}}'
+name='{{name}}' host='{{host}}' role='{{role}}'
+# The PATH that sudo or su sets may lack the tarball's program, or useradd.
+PATH=$PATH:/usr/local/bin:/usr/bin:/usr/sbin:/sbin
 etc=/etc/synaxis data=/var/lib/synaxis
 begin='# BEGIN synaxis init. Its install script replaces these lines, so put your own after END.'
 end='# END synaxis init'
@@ -48,6 +50,35 @@ merged() {
     ! has_block "$1" || sed "1,/^$end\$/d" "$etc/$1"
 }
 
+# Prints the part of an installed file that this script writes.
+own_part() {
+    case $1 in
+    *.conf | *.env) sed -n "/^# BEGIN synaxis init/,/^$end\$/p" "$etc/$1" ;;
+    *) cat "$etc/$1" ;;
+    esac
+}
+
+# Prints a line of the record `installed` for the text on standard input, without its comments and empty lines.
+checksum() {
+    echo "$1 $(sed -e '/^#/d' -e '/^$/d' | sha256sum)"
+}
+
+# Succeeds if an installed file is neither this folder's, nor what the last run wrote.
+is_edited() {
+    case $1 in
+    *.conf) has_block "$1" || return 1 ;;
+    *.env) [ -e "$etc/$1" ] || return 1 ;;
+    *) [ -e "$etc/$1" ] && [ -e $etc/installed ] || return 1 ;;
+    esac
+    sum=$(own_part "$1" | checksum "$1")
+    if [ -e $etc/installed ]; then
+        ! grep -qxF "$sum" $etc/installed && [ "$sum" != "$(checksum "$1" <"./$1")" ]
+    else
+        # Release 0.10.0 kept no record, and wrote the same settings without the password for metrics.
+        [ "$sum" != "$(checksum "$1" <"./$1")" ] && [ "$sum" != "$(grep -v ^SYNAXIS_METRICS_ "./$1" | checksum "$1")" ]
+    fi
+}
+
 put_settings() {
     has_block "$1" || [ ! -e "$etc/$1" ] || cp -p "$etc/$1" "$etc/$1.before-init"
     text=$(merged "$1")
@@ -66,7 +97,7 @@ needing_restart() {
 
 check_machine() {
     [ "${old_name:-$name}" = "$name" ] || refuse "this machine is $old_name, not $name" "Use the folder of $old_name"
-    for file in tls/ca.crt password gateway-secret; do
+    for file in tls/ca.crt password gateway-secret metrics-password; do
         [ ! -e $file ] || [ ! -e "$etc/$file" ] || cmp -s $file "$etc/$file" ||
             refuse "$etc/$file differs from this folder's" "Check that the folder belongs to this cluster"
     done
@@ -74,11 +105,24 @@ check_machine() {
     if ! has_block "$conf" && grep -qsv -e '^#' -e '^$' -e "^DATA_DIR=$data\$" "$etc/$conf"; then
         refuse "$etc/$conf was written by hand" "Move it away"
     fi
+    for file in $files; do
+        ! is_edited "$file" || refuse "$etc/$file differs from this folder's, and may have been edited by hand" \
+            "Undo the edit (your own settings belong after the line END, or in nodes.conf)"
+    done
     # Only a node's data directory has the file IDENTITY. A standby creates it when it is promoted.
     if [ "$old_role $role" = 'standby node' ]; then
         [ -e "$data/IDENTITY" ] || refuse "this standby has not been promoted" "Run synaxis promote"
     elif [ "$old_role $role" != 'node node' ] && [ -e "$data/IDENTITY" ]; then
         refuse "$data has a node's data" "If you no longer need that node, stop it and move its data away"
+    fi
+}
+
+# The name may not have resolved where synaxis init ran.
+check_address() {
+    addresses=$(getent ahosts "$host" 2>/dev/null) || return 0
+    if [ "$(merged "$conf" | sed -n 's/^NODE_HOST=//p' | tail -n 1)" = 0.0.0.0 ] && ! echo "$addresses" | grep -q '^[0-9.]* '; then
+        refuse "$host has only IPv6 addresses, and the node would listen on IPv4" \
+            "Run synaxis init where that name resolves, or put NODE_HOST=:: into nodes.conf"
     fi
 }
 
@@ -112,6 +156,9 @@ put_files() {
     for folder in $etc $etc/tls; do
         [ -d "$folder" ] || mkdir -m 755 "$folder"
     done
+    for file in $files; do
+        ! is_edited "$file" || cp -p "$etc/$file" "$etc/$file.before-init"
+    done
     for file in tls/ca.crt "tls/$name.crt" machines; do
         [ ! -e "$file" ] || put "$file" 644 synaxis <"./$file"
     done
@@ -126,6 +173,7 @@ put_files() {
             [ -d "$folder" ] || install -d -m 700 -o synaxis -g synaxis "$folder"
         done
     fi
+    for file in $files; do checksum "$file" <"./$file"; done | put installed 600 root
     echo "$name $role" | put role 644 synaxis
 }
 
@@ -160,14 +208,16 @@ case "$*" in
 *) echo "usage: install [--force]" >&2 && exit 2 ;;
 esac
 [ "$(id -u)" = 0 ] || fail "only root can install the settings. Run this script with sudo."
-command -v synaxis >/dev/null || fail "synaxis is not in PATH. Install the package or the tarball first."
+command -v synaxis >/dev/null || fail "synaxis is neither in PATH nor in /usr/local/bin. Install the package or the tarball first."
 cd "$(dirname "$0")"
 umask 022
 case $role in
-gateway) conf=gateway.conf secrets=gateway-secret ;;
-*) conf=synaxis.conf secrets='gateway-secret password' ;;
+gateway) conf=gateway.conf secrets=gateway-secret files='' ;;
+*) conf=synaxis.conf secrets='gateway-secret password metrics-password' files=machines ;;
 esac
-for file in $conf $secrets tls/ca.crt "tls/$name.crt" "tls/$name.key"; do
+[ $role != standby ] || files="$files standby.env"
+files="$files $conf $secrets tls/ca.crt tls/$name.crt tls/$name.key"
+for file in $files; do
     [ -s "$file" ] || fail "nothing was changed, because this folder lacks $file. Copy the folder again."
 done
 old_name='' old_role='' old_settings=''
@@ -175,6 +225,7 @@ old_name='' old_role='' old_settings=''
 [ ! -e $etc/$conf ] || old_settings=$(needing_restart <$etc/$conf) || true
 
 check_machine
+[ $role = gateway ] || check_address
 create_account
 services daemon-reload
 stop_outdated_services

@@ -7,6 +7,7 @@ scrape_configs:
   - job_name: synaxis
     scheme: https
     tls_config: {ca_file: ca.crt}
+    basic_auth: {username: metrics, password_file: metrics-password}
     static_configs:
       - targets: [{{node_targets}}]
   - job_name: synaxis-standby

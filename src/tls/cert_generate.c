@@ -118,6 +118,51 @@ static bool read_authority(const struct tls_pem_pair *m, X509 **x, EVP_PKEY **ke
     return false;
 }
 
+/* Verifies a certificate as a node does that has `authorities` as its TLS_CA, at the time `when`. */
+static bool verify_at(const struct buf *authorities, X509 *x, int purpose, time_t when, struct buf *why)
+{
+    BIO *text = BIO_new_mem_buf(authorities->ptr, (int)authorities->len);
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    for (X509 *ca; (ca = PEM_read_bio_X509(text, NULL, NULL, NULL)) != NULL; X509_free(ca)) {
+        X509_STORE_add_cert(store, ca);
+    }
+    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+    syn_assert(check != NULL && X509_STORE_CTX_init(check, store, x, NULL) == 1);
+    X509_STORE_CTX_set_purpose(check, purpose);
+    X509_STORE_CTX_set_time(check, 0, when);
+    bool ok = X509_verify_cert(check) == 1;
+    if (!ok) {
+        tls_explain_verification(check, why);
+    }
+    X509_STORE_CTX_free(check);
+    X509_STORE_free(store);
+    BIO_free(text);
+    (void)tls_library_reason();
+    return ok;
+}
+
+bool tls_check_cert(const struct buf *authorities, const struct buf *cert, bool until_expiry, struct buf *why)
+{
+    BIO *text = BIO_new_mem_buf(cert->len > 0 ? cert->ptr : (const uint8_t *)"", (int)cert->len);
+    X509 *x = PEM_read_bio_X509(text, NULL, NULL, NULL);
+    if (x == NULL) {
+        buf_append_str(why, "it is not a certificate in PEM format");
+    }
+    /* Nodes are clients of each other, and only their certificates have alternative names. */
+    bool ok = x != NULL && verify_at(authorities, x, X509_PURPOSE_SSL_CLIENT, time(NULL), why) &&
+              (X509_get_ext_by_NID(x, NID_subject_alt_name, -1) < 0 ||
+               verify_at(authorities, x, X509_PURPOSE_SSL_SERVER, time(NULL), why));
+    if (ok && until_expiry &&
+        !verify_at(authorities, x, X509_PURPOSE_SSL_CLIENT, (time_t)tls_unix_time(X509_get0_notAfter(x)) - 1, why)) {
+        buf_append_str(why, " by the certificate's last day, so give fewer --days");
+        ok = false;
+    }
+    X509_free(x);
+    BIO_free(text);
+    return ok;
+}
+
 bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_name, const char *names, uint32_t days,
                        struct tls_pem_pair *out, struct buf *why)
 {

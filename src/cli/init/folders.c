@@ -56,17 +56,18 @@ static void append_list(const struct init *in, enum machine_role role, bool as_m
 static void append_value(const struct init *in, const struct machine *m, slice_t name, struct buf *out)
 {
     const struct machine *standby = machines_first(&in->machines, MACHINE_STANDBY);
-    bool is_ipv6 = strchr(m->host, ':') != NULL;
     if (slice_ieq(name, "name")) {
         buf_append_str(out, m->name);
+    } else if (slice_ieq(name, "host")) {
+        buf_append_str(out, m->host);
     } else if (slice_ieq(name, "role")) {
         buf_append_str(out, m->role == MACHINE_STANDBY && m != standby ? "spare" : MACHINE_ROLE_NAMES[m->role]);
     } else if (slice_ieq(name, "members")) {
         append_list(in, m->role == MACHINE_STANDBY ? MACHINE_STANDBY : MACHINE_NODE, true, out);
     } else if (slice_ieq(name, "any")) {
-        buf_append_str(out, is_ipv6 ? "::" : "0.0.0.0");
+        buf_append_str(out, m->is_ipv6_only ? "::" : "0.0.0.0");
     } else if (slice_ieq(name, "any_url")) {
-        buf_append_str(out, is_ipv6 ? "[::]" : "0.0.0.0");
+        buf_append_str(out, m->is_ipv6_only ? "[::]" : "0.0.0.0");
     } else if (slice_ieq(name, "common")) {
         buf_append_slice(out, buf_slice(&in->common));
     } else if (slice_ieq(name, "node_targets")) {
@@ -124,24 +125,23 @@ static bool needs_certificate(const struct init *in, const struct folder *f)
     return in->cli->opt.rotate || access(f->cert, F_OK) != 0 || access(f->key, F_OK) != 0;
 }
 
-/* The old certificate is deleted first, so an interruption cannot leave it beside a key that does not match. */
-static bool issue_certificate(const struct init *in, const struct machine *m, const struct folder *f)
+static bool generate_certificate(const struct init *in, const struct machine *m, struct tls_pem_pair *pair)
 {
-    struct tls_pem_pair pair = {0};
-    struct buf why = {0};
     char names[sizeof *m + sizeof KEYGEN_LOOPBACK_NAMES];
     bool has_host = strcmp(m->name, m->host) != 0;
     snprintf(names, sizeof names, "%s " KEYGEN_LOOPBACK_NAMES "%s%s", m->name, has_host ? " " : "",
              has_host ? m->host : "");
-    bool ok = tls_generate_cert(&in->ca, m->name, names, (uint32_t)in->cli->opt.days, &pair, &why);
-    if (!ok) {
-        buf_put_u8(&why, 0);
-        keygen_report_error(in->cli, m->name, (const char *)why.ptr);
-    }
-    ok = ok && remove_file(in, f->cert) && key_file_write(in->cli, f->key, &pair.key, 0600, true) == CLI_OK &&
-         key_file_write(in->cli, f->cert, &pair.cert, 0644, true) == CLI_OK;
+    return keygen_issue(in->cli, &in->ca, m->name, names, pair);
+}
+
+/* The old certificate is deleted first, so an interruption cannot leave it beside a key that does not match. */
+static bool issue_certificate(const struct init *in, const struct machine *m, const struct folder *f)
+{
+    struct tls_pem_pair pair = {0};
+    bool ok = generate_certificate(in, m, &pair) && remove_file(in, f->cert) &&
+              key_file_write(in->cli, f->key, &pair.key, 0600, true) == CLI_OK &&
+              key_file_write(in->cli, f->cert, &pair.cert, 0644, true) == CLI_OK;
     tls_pem_pair_wipe(&pair);
-    buf_fini(&why);
     return ok;
 }
 
@@ -176,7 +176,9 @@ static bool write_folder(const struct init *in, const struct machine *m)
         ok = ok && write_template(in, m, f.dir, "gateway.conf", TEMPLATE(gateway_conf), 0600);
     } else {
         ok = ok && write_template(in, m, f.dir, "synaxis.conf", TEMPLATE(synaxis_conf), 0600) &&
-             init_write(in, f.dir, PASSWORD_FILE, buf_slice(&in->password), 0600) && write_nodes(in, m, f.dir) &&
+             init_write(in, f.dir, PASSWORD_FILE, buf_slice(&in->password), 0600) &&
+             init_write(in, f.dir, METRICS_PASSWORD_FILE, buf_slice(&in->metrics_password), 0600) &&
+             write_nodes(in, m, f.dir) &&
              (replays_archive(in, m) ? write_template(in, m, f.dir, "standby.env", TEMPLATE(standby_env), 0600)
                                      : remove_file(in, standby_env));
     }
@@ -195,13 +197,15 @@ bool init_write_folders(const struct init *in)
            key_directory_create(in->cli, dir) == CLI_OK &&
            write_template(in, in->machines.v, dir, "prometheus.yml", TEMPLATE(prometheus_yml), 0644) &&
            init_write(in, dir, "synaxis.yml", TEMPLATE(synaxis_yml), 0644) &&
+           init_write(in, dir, METRICS_PASSWORD_FILE, buf_slice(&in->metrics_password), 0600) &&
            init_write(in, dir, "ca.crt", buf_slice(&in->ca.cert), 0644);
 }
 
 bool init_remove_folder(const struct init *in, const struct machine *m)
 {
-    static const char *const FILES[] = {"install",     "synaxis.conf", "gateway.conf", "standby.env",
-                                        MACHINES_FILE, PASSWORD_FILE,  CA_FILE,        GATEWAY_SECRET_FILE};
+    static const char *const FILES[] = {"install",     "synaxis.conf",      "gateway.conf",
+                                        "standby.env", MACHINES_FILE,       PASSWORD_FILE,
+                                        CA_FILE,       GATEWAY_SECRET_FILE, METRICS_PASSWORD_FILE};
     struct folder f;
     locate(in, m, &f);
     bool ok = remove_file(in, f.cert) && remove_file(in, f.key);
@@ -247,17 +251,37 @@ static bool check_settings(const struct init *in, const struct machine *m)
     return ok;
 }
 
+/* Checks the certificate that the machine keeps, or else that the existing CA can issue it one. */
+static bool check_certificate(const struct init *in, const struct machine *m)
+{
+    struct folder f;
+    struct tls_pem_pair pair = {0};
+    struct buf why = {0};
+    bool ok = false;
+    locate(in, m, &f);
+    if (!needs_certificate(in, &f)) {
+        key_file_read(f.cert, &pair.cert);
+        ok = tls_check_cert(&in->ca.cert, &pair.cert, false, &why);
+        if (!ok) {
+            fprintf(in->cli->err, "synaxis: init: nodes would refuse %s: %.*s\n  Add --renew to replace it.\n", f.cert,
+                    (int)why.len, (const char *)why.ptr);
+        }
+    } else if (in->ca.key.len == 0) {
+        fprintf(in->cli->err, "synaxis: init: a certificate for %s needs the CA's key: put it back as %s/%s\n", m->name,
+                in->dir, "tls/ca.key");
+    } else {
+        ok = generate_certificate(in, m, &pair);
+    }
+    tls_pem_pair_wipe(&pair);
+    buf_fini(&why);
+    return ok;
+}
+
 bool init_check_folders(const struct init *in)
 {
     for (const struct machine *m = in->machines.v; m < in->machines.v + in->machines.n; m++) {
-        struct folder f;
-        locate(in, m, &f);
-        if (m->role != MACHINE_GATEWAY && !check_settings(in, m)) {
-            return false;
-        }
-        if (in->ca.cert.len > 0 && in->ca.key.len == 0 && needs_certificate(in, &f)) {
-            fprintf(in->cli->err, "synaxis: init: a certificate for %s needs the CA's key: put it back as %s/%s\n",
-                    m->name, in->dir, "tls/ca.key");
+        if ((m->role != MACHINE_GATEWAY && !check_settings(in, m)) ||
+            (in->ca.cert.len > 0 && !check_certificate(in, m))) {
             return false;
         }
     }

@@ -48,7 +48,8 @@ static bool load_files(struct init *in, bool exists)
            (in->ca.cert.len > 0 || in->ca.key.len == 0 || load(in, CA_FILE, true, &in->ca.cert)) &&
            (in->ca.cert.len == 0 || in->ca.key.len > 0 || load(in, PENDING_KEY_FILE, false, &in->ca.key)) &&
            load(in, PASSWORD_FILE, exists, &in->password) &&
-           load(in, GATEWAY_SECRET_FILE, exists, &in->gateway_secret) && load(in, COMMON_FILE, false, &in->common);
+           load(in, GATEWAY_SECRET_FILE, exists, &in->gateway_secret) &&
+           load(in, METRICS_PASSWORD_FILE, false, &in->metrics_password) && load(in, COMMON_FILE, false, &in->common);
 }
 
 /* Secrets are hexadecimal, so that they need no escaping in a URL. */
@@ -171,8 +172,10 @@ static bool write_all(struct init *in, const struct machines *before, int dir_fd
     if (in->common.len == 0) {
         buf_append(&in->common, init_nodes_conf, init_nodes_conf_bytes);
     }
+    machines_resolve(&in->machines);
     bool ok = ensure_ca(in, dir_fd) && ensure_secret(in, PASSWORD_FILE, &in->password) &&
               ensure_secret(in, GATEWAY_SECRET_FILE, &in->gateway_secret) &&
+              ensure_secret(in, METRICS_PASSWORD_FILE, &in->metrics_password) &&
               init_write(in, in->dir, COMMON_FILE, buf_slice(&in->common), 0600) &&
               remove_outdated_folders(in, before) && init_write(in, in->dir, MACHINES_FILE, buf_slice(&list), 0644) &&
               init_write_folders(in);
@@ -199,7 +202,7 @@ static void report(const struct init *in)
 static const char *foreign_file(int dir_fd)
 {
     static const char *const FILES[] = {"push", "prometheus/prometheus.yml", "prometheus/synaxis.yml",
-                                        "prometheus/ca.crt"};
+                                        "prometheus/ca.crt", "prometheus/metrics-password"};
     for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++) {
         if (faccessat(dir_fd, FILES[i], F_OK, 0) == 0) {
             return FILES[i];
@@ -261,6 +264,7 @@ int cmd_init(struct cli *c)
     tls_pem_pair_wipe(&in.ca);
     buf_fini(&in.password);
     buf_fini(&in.gateway_secret);
+    buf_fini(&in.metrics_password);
     buf_fini(&in.common);
     return code;
 }

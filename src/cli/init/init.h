@@ -15,12 +15,12 @@ struct init {
     const char *dir;
     struct machines machines;
     struct tls_pem_pair ca; /* The key is empty if it is kept elsewhere. */
-    struct buf password, gateway_secret, common;
+    struct buf password, gateway_secret, metrics_password, common;
 };
 
 /* Gives the file DIR/NAME this text atomically, unless it has that text already. */
 bool init_write(const struct init *in, const char *dir, const char *name, slice_t text, mode_t mode);
-/* Checks the settings that the nodes and standbys would get, and that every certificate that is due can be signed. */
+/* Checks the settings that the nodes and standbys would get, and that nodes would accept every certificate. */
 bool init_check_folders(const struct init *in);
 /* Creates or updates the folders of all machines and of Prometheus. It issues the missing certificates, or with --renew
  * all of them. */

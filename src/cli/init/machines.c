@@ -2,6 +2,7 @@
 #include "cli/init/machines.h"
 
 #include "cli/security/keygen.h"
+#include "dns/name_lookup.h"
 #include "utils/alloc.h"
 #include "utils/config.h"
 
@@ -10,13 +11,13 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { MACHINES_MAX = 4096 };
+enum { MACHINES_MAX = 4096, LOOKUP_MS = 10000 };
 
 const char *const MACHINE_ROLE_NAMES[MACHINE_ROLES] = {"node", "gateway", "standby"};
 
 /* A machine's folder and certificate are named after it, so it cannot have the name of another file. */
-static const char *const RESERVED[] = {MACHINES_FILE, PASSWORD_FILE, GATEWAY_SECRET_FILE, "prometheus", "push", "tls",
-                                       "ca",          "role"};
+static const char *const RESERVED[] = {MACHINES_FILE, PASSWORD_FILE, GATEWAY_SECRET_FILE,  "prometheus", "push", "tls",
+                                       "ca",          "role",        METRICS_PASSWORD_FILE};
 
 void machines_fini(struct machines *list)
 {
@@ -147,6 +148,20 @@ bool machines_read(struct machines *list, const char *path, struct buf *why)
         return false;
     }
     return ok;
+}
+
+void machines_resolve(struct machines *list)
+{
+    for (struct machine *m = list->v; m < list->v + list->n; m++) {
+        struct name_lookup *lookup = m->role != MACHINE_GATEWAY ? name_lookup_start(m->host, 0) : NULL;
+        const struct addrinfo *a =
+            lookup != NULL && name_lookup_wait(lookup, LOOKUP_MS) ? name_lookup_addresses(lookup) : NULL;
+        m->is_ipv6_only = is_ipv6(m->host) || a != NULL;
+        for (; a != NULL; a = a->ai_next) {
+            m->is_ipv6_only = m->is_ipv6_only && a->ai_family == AF_INET6;
+        }
+        name_lookup_release(lookup);
+    }
 }
 
 void machine_append_line(struct buf *out, const struct machine *m)

@@ -9,6 +9,7 @@
 #define MACHINES_FILE "machines"
 #define PASSWORD_FILE "password"
 #define GATEWAY_SECRET_FILE "gateway-secret"
+#define METRICS_PASSWORD_FILE "metrics-password"
 #define CA_FILE "tls/ca.crt"
 
 /* The ports of a cluster that `synaxis init` has set up. */
@@ -21,7 +22,8 @@ extern const char *const MACHINE_ROLE_NAMES[MACHINE_ROLES];
 struct machine {
     enum machine_role role;
     char name[64];
-    char host[256]; /* An IPv6 address has no brackets. */
+    char host[256];    /* An IPv6 address has no brackets. */
+    bool is_ipv6_only; /* machines_resolve sets this. */
 };
 
 /* A list of machines, which starts zeroed and is released with machines_fini. */
@@ -42,6 +44,9 @@ const struct machine *machines_first(const struct machines *list, enum machine_r
 /* Adds the machines of the file at `path`. Returns false and appends the reason to `why` if the file is unreadable or
  * invalid, or lists no node. */
 bool machines_read(struct machines *list, const char *path, struct buf *why);
+/* Looks up the hosts of nodes and standbys, and notes which have only IPv6 addresses. A name that does not resolve here
+ * counts as IPv4, and the install script checks that on the machine. */
+void machines_resolve(struct machines *list);
 /* Appends the machine's line of that file. */
 void machine_append_line(struct buf *out, const struct machine *m);
 /* Appends HOST:PORT, with brackets around an IPv6 address. */

@@ -4,14 +4,15 @@
 
 #include "cli/cli.h"
 #include "cli/cli_args.h"
+#include "tls/cert_generate.h"
 #include "utils/buf.h"
 
 #include <sys/types.h>
 
 /* The size of a buffer for the path of a key or certificate file. */
 enum { KEY_PATH_BYTES = 4096 };
-/* The number of days for which a generated CA is valid. */
-enum { KEYGEN_CA_DAYS = 3650 };
+/* The number of days for which a generated CA is valid. It outlasts a certificate of the largest --days. */
+enum { KEYGEN_CA_DAYS = 3653 };
 /* Every node certificate includes these names, for clients on the node's own machine. */
 #define KEYGEN_LOOPBACK_NAMES "localhost 127.0.0.1 ::1"
 
@@ -27,6 +28,11 @@ int keygen_report_error(const struct cli *c, const char *path, const char *why);
 /* Creates the directory with mode 0700 unless it exists. Returns an exit code, and prints the reason for a failure to
  * c->err. */
 int key_directory_create(const struct cli *c, const char *dir);
+
+/* Generates a key and a certificate for --days, as tls_generate_cert does. Returns false, and prints the reason to
+ * c->err, unless nodes that trust `ca` accept the certificate for all of that time. The caller wipes `out`. */
+bool keygen_issue(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names,
+                  struct tls_pem_pair *out);
 
 /* Runs `synaxis keygen --tls`, and returns its exit code. */
 int keygen_tls(struct cli *c);

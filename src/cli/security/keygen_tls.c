@@ -135,17 +135,28 @@ static int load_or_create_ca(const struct cli *c, struct tls_pem_pair *out, bool
     return write_pem_pair(c, "ca", out, false);
 }
 
+bool keygen_issue(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names,
+                  struct tls_pem_pair *out)
+{
+    struct buf why = {0};
+    bool is_made = tls_generate_cert(ca, name, names, (uint32_t)c->opt.days, out, &why);
+    bool ok = is_made && tls_check_cert(&ca->cert, &out->cert, true, &why);
+    if (!ok) {
+        fprintf(c->err, "synaxis: %s: %s%.*s\n", name, is_made ? "nodes would refuse a certificate from this CA: " : "",
+                (int)why.len, (const char *)why.ptr);
+    }
+    if (!ok && is_made) {
+        fprintf(c->err, "  docs/tls.md explains how to replace the CA.\n");
+    }
+    buf_fini(&why);
+    return ok;
+}
+
 static int generate_cert(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names,
                          bool replace)
 {
     struct tls_pem_pair m = {0};
-    struct buf why = {0};
-    int code = CLI_FAILED;
-    if (tls_generate_cert(ca, name, names, (uint32_t)c->opt.days, &m, &why)) {
-        code = write_pem_pair(c, name, &m, replace);
-    } else {
-        fprintf(c->err, "synaxis: keygen: %s: %.*s\n", name, (int)why.len, (const char *)why.ptr);
-    }
+    int code = keygen_issue(c, ca, name, names, &m) ? write_pem_pair(c, name, &m, replace) : CLI_FAILED;
     if (code == CLI_OK) {
         const char *form =
             c->opt.json ? "{\"name\":\"%s\",\"certificate\":\"%s/%s.crt\",\"key\":\"%s/%s.key\",\"names\":\"%s\"}\n"
@@ -153,7 +164,6 @@ static int generate_cert(const struct cli *c, const struct tls_pem_pair *ca, con
         fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name, names != NULL ? names : "client programs");
     }
     tls_pem_pair_wipe(&m);
-    buf_fini(&why);
     return code;
 }
 

@@ -1,13 +1,16 @@
 """Tests `synaxis init`, its install script, and the clusters that they set up (docs/install.md)."""
+import base64
 import concurrent.futures
 import re
 import shutil
 import ssl
 import stat
 import subprocess
+import time
 import urllib.request
+from pathlib import Path
 
-from harness import SLOW, free_port, wait_for
+from harness import SLOW, Skip, free_port, needs_namespaces, released, wait_for
 from support.init_site import Site, site
 from support.programs import Process, javascript
 from test_http import promtool
@@ -28,7 +31,7 @@ def test_each_folder_has_only_what_its_machine_needs() -> None:
     with site() as s:
         s.init('--nodes', 'n1,n2.example.com,n3@[fd00::3]', '--gateways', 'app1', '--standby', 's1,s2')
         common = {'install', 'gateway-secret', 'tls/ca.crt'}
-        node = {*common, 'synaxis.conf', 'password', 'machines'}
+        node = {*common, 'synaxis.conf', 'password', 'metrics-password', 'machines'}
         for name, wanted in ('n1', node), ('n3', node), ('s1', {*node, 'standby.env'}), ('s2', node), ('app1', {*common, 'gateway.conf'}):
             assert set(s.files(s.dir / name)) == {*wanted, f'tls/{name}.crt', f'tls/{name}.key'}, name
             check_certificate(s, name)
@@ -110,6 +113,103 @@ def test_a_refused_run_changes_nothing() -> None:
         assert s.files() == before
         (s.dir / 'tls/ca.key').unlink()
         s.init('--remove', 'n2')
+
+
+def put_authority(s: Site, folder: Path, first_day: int, last_day: int, extensions: str = 'basicConstraints=CA:TRUE') -> None:
+    """Writes a CA that is valid between these days from now."""
+    start, end = (time.strftime('%Y%m%d%H%M%SZ', time.gmtime(time.time() + day * 86400)) for day in (first_day, last_day))
+    (s.base / 'index').write_text('')
+    (s.base / 'ca.cnf').write_text('[ca]\ndefault_ca=own\n[own]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\ndefault_md=sha256\n'
+                                   f'policy=any\nx509_extensions=ext\n[any]\ncommonName=supplied\n[ext]\n{extensions}\n')
+    s.run('openssl', 'req', '-new', '-newkey', 'ed25519', '-nodes', '-subj', '/CN=own', '-keyout', folder / 'ca.key', '-out', 'request')
+    s.run('openssl', 'ca', '-batch', '-notext', '-config', 'ca.cnf', '-selfsign', '-keyfile', folder / 'ca.key', '-in', 'request',
+          '-startdate', start, '-enddate', end, '-out', folder / 'ca.crt')
+
+
+def test_no_certificate_is_written_that_nodes_would_refuse() -> None:
+    with site() as s:
+        s.init('--nodes', 'n1', '--days', '3650')
+        for authority, reason in (((-9, -1), 'has expired'), ((1, 3000), 'not yet valid'), ((-1, 3000, 'basicConstraints=CA:FALSE'), 'would refuse'),
+                                  ((-1, 3000, 'basicConstraints=CA:TRUE\nextendedKeyUsage=clientAuth'), 'purpose'), ((-1, 30), 'fewer --days')):
+            put_authority(s, s.dir / 'tls', *authority)
+            before = s.files()
+            assert reason in s.init('--renew', '--nodes', 'n2', code=1).stderr
+            assert reason in s.run('synaxis', 'keygen', '--tls', 'n2', '--out', s.dir / 'tls', code=1).stderr
+            assert s.files() == before
+        # The certificate of n1 is still that of the first CA.
+        assert 'Add --renew' in s.init(code=1).stderr
+        s.init('--renew', '--days', '29')
+        check_certificate(s, 'n1')
+
+
+def test_a_host_with_only_ipv6_addresses_listens_on_ipv6() -> None:
+    needs_namespaces('the test needs its own /etc/hosts')
+    with site() as s:
+        (s.base / 'hosts').write_text('fd00::1 n1 s1 n2\n10.0.0.2 n2\n')
+        s.run('unshare', '--mount', '--net', 'sh', '-c', 'mount --bind hosts /etc/hosts && synaxis init --nodes n1,n2,n3 --standby s1')
+        files = s.files()
+        assert [re.findall(rb'NODE_HOST=(.*)', files[f'{name}/synaxis.conf']) for name in ('n1', 'n2', 'n3')] == [[b'::'], [b'0.0.0.0'], [b'0.0.0.0']]
+        assert files['s1/standby.env'] == b'STANDBY_HTTP=[::]:8001\n'
+
+
+@traits(tier='default')
+def test_install_stops_if_only_the_machine_knows_that_its_name_has_no_ipv4_address() -> None:
+    with site() as s:
+        s.init('--nodes', 'n1')
+        (s.base / 'n1').mkdir()
+        (s.base / 'n1/addresses').write_text('fd00::1 STREAM n1\n')
+        assert 'only IPv6 addresses' in s.install('n1', code=1).stderr
+        (s.dir / 'nodes.conf').write_text('NODE_HOST=::\n')
+        s.init()
+        s.install('n1')
+
+
+@traits(tier='default')
+def test_install_finds_the_tarballs_program_outside_path() -> None:
+    with site() as s:
+        if shutil.which('synaxis', path='/usr/bin:/bin'):
+            raise Skip('the package is installed on this machine')
+        s.init('--nodes', 'n1')
+        (s.base / 'n1/local').mkdir(parents=True)
+        program = (s.base / 'bin/synaxis').rename(s.base / 'synaxis')
+        s.env['PATH'] = f'{s.base}/bin:/usr/bin:/bin'
+        assert 'Install the package' in s.install('n1', code=1).stderr
+        program.rename(s.base / 'n1/local/synaxis')
+        s.install('n1')
+
+
+def test_install_reverts_no_edit_unless_it_is_forced() -> None:
+    with site() as s:
+        s.init('--nodes', 'n1', '--gateways', 'app1', '--standby', 's1')
+        for name, file, pattern in (('n1', 'synaxis.conf', 'NODE_HOST=.*'), ('n1', 'machines', 'node'), ('n1', 'tls/n1.crt', 'BEGIN'),
+                                    ('app1', 'gateway.conf', 'TLS_PLAIN=.*'), ('s1', 'standby.env', '8001')):
+            s.install(name)
+            path = s.base / name / 'etc' / file
+            edited = re.sub(pattern, '', path.read_text())
+            path.write_text(edited)
+            s.init('--renew')
+            before = s.files(s.base / name / 'etc')
+            assert f'{file} differs' in s.install(name, code=1).stderr
+            assert s.files(s.base / name / 'etc') == before and not s.calls(name)
+            s.install(name, '--force')
+            assert Path(f'{path}.before-init').read_text() == edited != path.read_text()
+
+
+def test_machines_of_release_0_10_get_the_password_for_metrics() -> None:
+    old = released('d033241')
+    with site() as s:
+        s.run(old, 'init', '--nodes', 'n1,n2', '--gateways', 'app1')
+        for name in 'n1', 'n2', 'app1':
+            s.install(name)
+        edited = s.base / 'n2/etc/synaxis.conf'
+        edited.write_text(re.sub('NODE_HOST=.*', 'NODE_HOST=127.0.0.1', edited.read_text()))
+        s.init('--renew')
+        s.install('n1')
+        s.install('app1')
+        assert 'edited by hand' in s.install('n2', code=1).stderr
+        assert (s.base / 'n1/etc/metrics-password').read_bytes() == (s.dir / 'prometheus/metrics-password').read_bytes()
+        # The folders can be installed before the upgrade, and need not be changed to go back.
+        s.run(old, 'server', '--config', s.base / 'n1/etc/synaxis.conf', '--print-config')
 
 
 def test_an_interrupted_run_is_completed() -> None:
@@ -241,7 +341,9 @@ def test_commands_and_a_gateway_reach_the_installed_cluster() -> None:
         assert s.on('n1', 'cache', 'get', 'price', '--db', '9').stdout.strip() == '10'
         scraper = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(
             context=ssl.create_default_context(cafile=s.dir / 'prometheus/ca.crt')))
-        with scraper.open(f'https://{host}:8000/metrics') as reply:
+        assert 'basic_auth: {username: metrics, password_file: metrics-password}' in (s.dir / 'prometheus/prometheus.yml').read_text()
+        login = base64.b64encode(b'metrics:' + (s.dir / 'prometheus/metrics-password').read_bytes().strip()).decode()
+        with scraper.open(urllib.request.Request(f'https://{host}:8000/metrics', headers={'Authorization': f'Basic {login}'})) as reply:
             assert b'synaxis_' in reply.read()
 
 

@@ -19,6 +19,7 @@ Result = subprocess.CompletedProcess[str]
 STUBS = {
     'id': 'echo 0',
     'chgrp': ':',
+    'getent': 'cat "$UNITS/../addresses"',
     'install': 'shift 7; mkdir -p "$1"',
     'systemctl': '''shift; verb=$1; shift; [ "$1" != --now ] || shift
         case $verb in is-active) exec test -e "$UNITS/$1";; daemon-reload) exit;; esac
@@ -38,7 +39,8 @@ class Site:
         for name, body in STUBS.items():
             (base / 'bin' / name).write_text(f'#!/bin/sh\n{body}\n')
             (base / 'bin' / name).chmod(0o755)
-        self.env = {'PATH': f'{base}/bin:{os.environ["PATH"]}', 'SYNAXIS_CLUSTER_DIR': str(self.dir)}
+        # With RES_OPTIONS, the machines' made-up names are not sent to a name server.
+        self.env = {'PATH': f'{base}/bin:{os.environ["PATH"]}', 'SYNAXIS_CLUSTER_DIR': str(self.dir), 'RES_OPTIONS': 'attempts:0'}
 
     def address(self, name: str) -> str:
         """Returns the machine's address. It contains the process ID, so the default ports are free on it."""
@@ -72,7 +74,8 @@ class Site:
         (root / 'units').mkdir(exist_ok=True)
         (root / 'calls').write_text('')
         local = {'/etc/synaxis': f'{root}/etc', '/var/lib/synaxis': f'{root}/data', '/var/backups/synaxis': f'{root}/backups',
-                 '/run/systemd/system': f'{root}/{"units" if systemd else "none"}', '0.0.0.0': self.address(name)}
+                 '/run/systemd/system': f'{root}/{"units" if systemd else "none"}', '0.0.0.0': self.address(name),
+                 '/usr/local/bin': f'{root}/local'}
         for path in (root / 'folder').iterdir():
             if path.suffix in ('.conf', '.env') or path.name == 'install':
                 path.write_text(re.sub('|'.join(map(re.escape, local)), lambda found: local[found[0]], path.read_text()))
