@@ -41,6 +41,7 @@ x-settings: &settings
   SYNAXIS_CLUSTER_NODES: n1:7380,n2:7380,n3:7380
   SYNAXIS_REQUIREPASS_FILE: /secrets/password
   SYNAXIS_PEER_SECRET_FILE: /secrets/peer-secret
+  SYNAXIS_METRICS_PASSWORD_FILE: /secrets/metrics-password
   SYNAXIS_STRICT_REDIS:
   # Sentinel drivers on the host are given the published ports, and those in containers the names n1 to n3.
   SYNAXIS_SENTINEL_PORT: "7378"
@@ -54,13 +55,13 @@ services:
     build: {context: ., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # The nodes use this image too.
     network_mode: none
     healthcheck: {disable: true}
-    environment: {SYNAXIS_REQUIREPASS, SYNAXIS_PEER_SECRET, SYNAXIS_GRAFANA_PASSWORD}
+    environment: {SYNAXIS_REQUIREPASS, SYNAXIS_PEER_SECRET, SYNAXIS_METRICS_PASSWORD, SYNAXIS_GRAFANA_PASSWORD}
     volumes: ["secrets:/var/lib/synaxis"] # This is the working directory, and a new volume inherits its owner.
     entrypoint: [sh, -ec]
     command:
       - |
         umask 077
-        chgrp "$$(id -g)" . # Grafana enters the directory through this group.
+        chgrp "$$(id -g)" . # Prometheus and Grafana enter the directory through this group.
         store() {
             file=$$1 mode=$$2 value=$$3
             if [ -z "$$value" ]; then
@@ -75,11 +76,13 @@ services:
         }
         store password 600 "$$SYNAXIS_REQUIREPASS"
         store peer-secret 600 "$$SYNAXIS_PEER_SECRET"
+        store metrics-password 640 "$$SYNAXIS_METRICS_PASSWORD"
         store grafana-password 640 "$$SYNAXIS_GRAFANA_PASSWORD"
         sync .
         echo "Clients need a password. These commands print the cluster's secrets:"
         echo "  docker compose exec -T n1 cat /secrets/password           # for clients and the console"
         echo "  docker compose exec -T n1 cat /secrets/peer-secret        # for the nodes"
+        echo "  docker compose exec -T n1 cat /secrets/metrics-password   # for the user metrics, as whom Prometheus logs in"
         echo "  docker compose exec -T n1 cat /secrets/grafana-password   # for Grafana's user admin"
 
   # The first two nodes each check one spelling of CONSENSUS_TYPE.
@@ -124,16 +127,39 @@ services:
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}7398:7378
       - ${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}8002:8000
 
+  # Takes a backup whenever the newest is a day old, and keeps seven.
+  backup:
+    <<: *container
+    restart: unless-stopped
+    networks: [cluster]
+    depends_on: {n1: {condition: service_started}}
+    healthcheck: {disable: true}
+    environment: {SYNAXIS_NODES: "n1:7379,n2:7379,n3:7379"}
+    volumes: ["backups:/var/lib/synaxis", "secrets:/secrets:ro"] # The first is the working directory.
+    entrypoint: [sh, -c]
+    command:
+      - |
+        trap exit TERM
+        while true; do
+            [ "$$(find . -name 'synaxis-*.backup' -mtime 0)" ] ||
+                SYNAXIS_PASSWORD=$$(cat /secrets/password) synaxis backup --dir . --keep 7
+            sleep 60 &
+            wait
+        done
+
   cluster-prometheus:
     image: ${SYNAXIS_PROMETHEUS_IMAGE:-prom/prometheus:v2.55.1}
     profiles: [monitoring]
     restart: unless-stopped
     networks: {cluster: {aliases: [prometheus]}} # Grafana's data source uses this name.
+    depends_on: {secrets: {condition: service_completed_successfully}}
+    group_add: ["10001"] # The nodes' group may read the passwords for monitoring, but not the other secrets.
     volumes:
+      - secrets:/secrets:ro
       - ./docker/monitoring/prometheus-three-nodes.yml:/etc/prometheus/prometheus.yml:ro
       - ./docker/monitoring/rules:/etc/prometheus/rules:ro
       - cluster-prometheus:/prometheus
-    ports: ["${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}9090:9090"]
+    ports: ["127.0.0.1:${SYNAXIS_PORT_PREFIX:-}9090:9090"] # Prometheus has no login, so only this machine may reach it.
 
   cluster-grafana:
     image: ${SYNAXIS_GRAFANA_IMAGE:-grafana/grafana:11.6.0}
@@ -141,7 +167,7 @@ services:
     restart: unless-stopped
     networks: [cluster]
     depends_on: {secrets: {condition: service_completed_successfully}}
-    group_add: ["10001"] # The nodes' group may read Grafana's password, but not the other secrets.
+    group_add: ["10001"]
     environment:
       GF_SECURITY_ADMIN_PASSWORD__FILE: /secrets/grafana-password
     volumes:
@@ -156,6 +182,7 @@ networks:
 
 volumes:
   secrets:
+  backups:
   n1:
   n2:
   n3:

@@ -31,6 +31,7 @@ x-settings: &settings
   TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
   SYNAXIS_GROUPS: "" # PBFT has a single group.
   SYNAXIS_REQUIREPASS: ${SYNAXIS_REQUIREPASS}
+  SYNAXIS_METRICS_PASSWORD: ${SYNAXIS_METRICS_PASSWORD}
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}
   # Compose cannot tell whether the URL already has a query. If it has, set the suffix to &prefix=pbft.
   SYNAXIS_REDIS_URL: ${SYNAXIS_REDIS_URL:-redis://redis:6379}${SYNAXIS_PBFT_REDIS_SUFFIX:-?prefix=pbft}

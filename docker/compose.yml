@@ -2,14 +2,14 @@
 # For one ordinary cluster of three nodes, use compose.yaml in the repository's root instead.
 #
 #   cd docker
-#   cp .env.example .env                           enough for a first try; its comments say what to change
+#   cp .env.example .env                           then set the secrets in it, as its comments say
 #   docker compose up -d                           or docker-compose, from 1.29
 #   docker compose --profile monitoring up -d      with Prometheus and Grafana
 #
 # Every variable begins with SYNAXIS_ and comes from .env or the shell.
 
 x-node: &node
-  image: "${SYNAXIS_IMAGE?it comes from .env. For a first try: cp .env.example .env}"
+  image: "${SYNAXIS_IMAGE?it comes from .env. Begin with: cp .env.example .env}"
   restart: unless-stopped
   stop_grace_period: 30s # A stopping node transfers its leaderships and finishes its requests.
   read_only: true
@@ -34,8 +34,9 @@ x-passed: &passed
 x-settings: &settings
   <<: *passed
   TMPDIR: /var/lib/synaxis # Import and export need temporary files, and only this volume is writable.
-  SYNAXIS_REQUIREPASS: "${SYNAXIS_REQUIREPASS?it comes from .env. For a first try: cp .env.example .env}"
-  SYNAXIS_PEER_SECRET: "${SYNAXIS_PEER_SECRET?it comes from .env. For a first try: cp .env.example .env}"
+  SYNAXIS_REQUIREPASS: "${SYNAXIS_REQUIREPASS?choose this secret in .env. Begin with: cp .env.example .env}"
+  SYNAXIS_PEER_SECRET: "${SYNAXIS_PEER_SECRET?choose this secret in .env. Begin with: cp .env.example .env}"
+  SYNAXIS_METRICS_PASSWORD: "${SYNAXIS_METRICS_PASSWORD:?choose this secret in .env. Begin with: cp .env.example .env}"
   SYNAXIS_STATE_STORE: ${SYNAXIS_STATE_STORE:-redis}
   SYNAXIS_REDIS_URL: ${SYNAXIS_REDIS_URL:-redis://redis:6379}
 
@@ -60,6 +61,8 @@ services:
     <<: *node
     extends: {file: consensus.yml, service: "${SYNAXIS_CONSENSUS_TYPE:-raft}"}
     build: {context: .., args: {BASE: "${SYNAXIS_BASE:-debian:bookworm-slim}"}} # The other nodes use this image too.
+    labels:
+      manual-backups: "${SYNAXIS_MANUAL_BACKUPS:?these clusters take no backups by themselves. Accept that in .env. Begin with: cp .env.example .env}"
     environment: {<<: *lock, SYNAXIS_NODE_ID: lock-1}
     volumes: ["lock-1:/var/lib/synaxis"]
     ports:
@@ -144,15 +147,21 @@ services:
     image: ${SYNAXIS_PROMETHEUS_IMAGE:-prom/prometheus:v2.55.1}
     profiles: [monitoring]
     restart: unless-stopped
+    environment: {SYNAXIS_METRICS_PASSWORD: "${SYNAXIS_METRICS_PASSWORD}"}
+    entrypoint: [sh, -ec] # Prometheus reads a password only from a file.
+    command:
+      - |
+        printenv SYNAXIS_METRICS_PASSWORD >/tmp/metrics-password
+        exec prometheus --config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/prometheus
     volumes: ["./monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
-    ports: ["${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}9090:9090"]
+    ports: ["127.0.0.1:${SYNAXIS_PORT_PREFIX:-}9090:9090"] # Prometheus has no login, so only this machine may reach it.
 
   grafana:
     image: ${SYNAXIS_GRAFANA_IMAGE:-grafana/grafana:11.6.0}
     profiles: [monitoring]
     restart: unless-stopped
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: "${SYNAXIS_GRAFANA_PASSWORD?it comes from .env. For a first try: cp .env.example .env}"
+      GF_SECURITY_ADMIN_PASSWORD: "${SYNAXIS_GRAFANA_PASSWORD:?choose this secret in .env. Begin with: cp .env.example .env}"
     volumes:
       - ./monitoring/grafana/provisioning:/etc/grafana/provisioning:ro
       - ./monitoring/grafana/dashboards:/var/lib/grafana/dashboards:ro

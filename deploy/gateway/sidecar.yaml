@@ -1,8 +1,8 @@
 # An application with a gateway in each pod, for the cluster `synaxis` of docs/kubernetes.md. Put your registry before
 # the images' names. It needs Kubernetes 1.29 or later.
 #
-# If the cluster uses TLS, mount a certificate from its authority, and set SYNAXIS_TLS_CERT, SYNAXIS_TLS_KEY,
-# SYNAXIS_TLS_CA and SYNAXIS_TLS_PLAIN=clients.
+# If the cluster uses TLS, mount a certificate from its authority, such as that of `synaxis keygen --tls gateway`, and set
+# SYNAXIS_TLS_CERT, SYNAXIS_TLS_KEY, SYNAXIS_TLS_CA and SYNAXIS_TLS_PLAIN=clients.
 #
 # In another namespace, copy the Secret's two keys there, and list the pods in the chart's networkPolicy.gateways. The
 # members' names lack their namespace, so also give the pod `dnsConfig: {searches: [NAMESPACE.svc.cluster.local]}`.

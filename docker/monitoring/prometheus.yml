@@ -1,4 +1,4 @@
-# Each cluster has its own target list, and the label `cluster` distinguishes them in alerts and dashboards. /metrics needs no password.
+# Each cluster has its own target list, and the label `cluster` distinguishes them in alerts and dashboards.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -6,6 +6,7 @@ rule_files:
   - rules/synaxis.yml
 scrape_configs:
   - job_name: synaxis
+    basic_auth: {username: metrics, password_file: /tmp/metrics-password} # compose.yml writes this file.
     static_configs:
       - targets: [lock-1:8000, lock-2:8000, lock-3:8000]
         labels: {cluster: lock}

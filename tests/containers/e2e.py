@@ -30,7 +30,7 @@ import three_nodes  # noqa: E402
 from harness import Skip, acquire, expect_error, retry, wait_for  # noqa: E402
 from project import Project  # noqa: E402
 from resp import Client, RespError, as_map  # noqa: E402
-from support.manifests import parts, pod_environment, pod_secrets  # noqa: E402
+from support.manifests import COMPOSE_CHOICES, parts, pod_environment, pod_secrets  # noqa: E402
 from support.programs import check_program, javascript  # noqa: E402
 
 PBFT = '--pbft' in sys.argv[1:]
@@ -39,8 +39,8 @@ REDIS = 'FROM {}\nRUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get i
 FILES = ['compose.yml', 'compose.pbft.yml'] if PBFT else ['compose.yml']
 # Variables in the environment override Compose's env file, which is the unmodified .env.example here.
 ENV = {**os.environ, 'COMPOSE_PROJECT_NAME': NAME, 'COMPOSE_FILE': ':'.join(FILES), 'SYNAXIS_IMAGE': NAME, 'SYNAXIS_REDIS_IMAGE': f'{NAME}-redis',
-       'SYNAXIS_PORT_PREFIX': '2'}
-PASSWORD = 'first-try'
+       'SYNAXIS_PORT_PREFIX': '2', **COMPOSE_CHOICES}
+PASSWORD = ENV['SYNAXIS_REQUIREPASS']
 PORTS = {f'{kind}-{i + 1}': first + 10 * i for kind, first in (('lock', 27379), ('queue', 27479), ('cache', 27579)) for i in range(4 if PBFT else 3)}
 PROJECT = Project(os.path.join(ROOT, 'docker'), ENV, '.env.example')
 run, compose, container, health = PROJECT.run, PROJECT.compose, PROJECT.container, PROJECT.health
@@ -182,7 +182,7 @@ def is_ready(pod):
 
 
 def pods():
-    """Starts the pods of deploy/kubernetes as Kubernetes would.
+    """Starts the pods of deploy/kubernetes/no-tls as Kubernetes would.
 
     Each gets the manifest's variables, host name, user and secret files, and a new volume that belongs to the pod's group.
     """

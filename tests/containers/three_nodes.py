@@ -26,7 +26,7 @@ def start(project):
     assert commands['password'] in README
     secrets = {name: project.compose(*command.split()) for name, command in commands.items()}
     visible = log + str([project.inspect(service) for service in (*PORTS, 'secrets')])
-    assert len(set(secrets.values())) == 3 and not any(secret in visible for secret in secrets.values())
+    assert len(set(secrets.values())) == 4 and not any(secret in visible for secret in secrets.values())
     assert '3 of 3 nodes up' in project.compose('exec', '-T', 'n1', 'synaxis', 'status')
     return secrets
 

@@ -17,14 +17,16 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 HEADER = '# Generated from deploy/helm/synaxis by tools/codegen/manifests.py. docs/kubernetes.md explains how to use it.\n'
-# `kubectl apply -f deploy/kubernetes` does not descend into jobs/, whose files are applied on demand.
-FILES = ('statefulset.yaml', 'services.yaml', 'disruption-budget.yaml', 'network-policy.yaml', 'upgrade-role.yaml', 'jobs/upgrade.yaml',
-         'jobs/backup.yaml')
+# Each variant has a folder, so that the operator chooses one.
+VARIANTS = {'tls': 'tls.secret=synaxis-tls', 'no-tls': 'unsafe.noTls=true'}
+# `kubectl apply -f` does not descend into jobs/, whose file is applied on demand.
+FILES = ('statefulset.yaml', 'services.yaml', 'disruption-budget.yaml', 'network-policy.yaml', 'upgrade-role.yaml', 'backup.yaml',
+         'jobs/upgrade.yaml')
 
 
-def render(helm: str) -> dict[str, list[str]]:
+def render(helm: str, values: str) -> dict[str, list[str]]:
     """Returns the chart's YAML documents by the name of their template."""
-    command = [helm, 'template', 'synaxis', str(ROOT / 'deploy/helm/synaxis'), '--set', 'backup.enabled=true']
+    command = [helm, 'template', 'synaxis', str(ROOT / 'deploy/helm/synaxis'), '--set', f'backup.enabled=true,upgrade.finalize=false,{values}']
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         sys.exit(done.stderr)
@@ -49,11 +51,12 @@ def main() -> None:
     if helm is None:
         sys.exit('helm is not installed: run tools/setup.sh helm')
     target = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / 'deploy/kubernetes'
-    documents = render(helm)
-    for name in FILES:
-        path = target / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(HEADER + '---\n'.join(documents[path.name]), encoding='utf-8')
+    for variant, values in VARIANTS.items():
+        documents = render(helm, values)
+        for name in FILES:
+            path = target / variant / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(HEADER + '---\n'.join(documents[path.name]), encoding='utf-8')
 
 
 if __name__ == '__main__':

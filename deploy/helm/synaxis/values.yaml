@@ -1,4 +1,12 @@
 # docs/kubernetes.md explains how to install, upgrade, scale and restore a cluster.
+#
+# The chart installs nothing until you have chosen TLS (tls.secret), backups (backup.enabled or archive.enabled), and
+# upgrade.finalize.
+
+# Set these to run a cluster without TLS, or without backups.
+unsafe:
+  noTls: false
+  noBackups: false
 
 # The name of the StatefulSet and of the clients' Service. The default is the release's name, followed by "-synaxis"
 # unless it contains that word.
@@ -17,15 +25,13 @@ image:
   # The names of the Secrets that hold the registry's credentials.
   pullSecrets: []
 
-# Any of docs/settings.md, without the prefix SYNAXIS_. If you raise these three, raise `resources` too.
+# Any of docs/settings.md, without the prefix SYNAXIS_. If you raise a memory limit, raise `resources` too.
 settings:
   CACHE_MEMORY: 1gb
-  CACHE_SIZE: 64mb
-  CLIENT_MEMORY: 256mb
 
 auth:
-  # An existing Secret with the keys requirepass and peer-secret. The default is the StatefulSet's name.
-  # All of its keys appear as files in /etc/synaxis/secrets.
+  # An existing Secret with the keys requirepass, peer-secret and metrics-password. The default is the StatefulSet's
+  # name. All of its keys appear as files in /etc/synaxis/secrets.
   secret: ""
   # If true, the nodes also accept the keys requirepass-old and peer-secret-old.
   acceptOld: false
@@ -51,8 +57,9 @@ tls:
   namespacedNames: false
 
 upgrade:
-  # If true, an upgrade ends with CLUSTER.UPGRADE, after which the previous version cannot start any more.
-  finalize: true
+  # Either false, or a release as in image.tag. If the pods run that release, the job ends by raising the cluster
+  # version, after which no earlier release can start. The value thus has no effect on the next release's upgrade.
+  finalize: null
   # A pod must have been ready for this long before the next one is replaced.
   minReadySeconds: 10
   # The job fails after this long, and leaves the pods as they are.
@@ -122,9 +129,9 @@ monitoring:
   # The labels by which your Prometheus selects ServiceMonitors and rules.
   labels: {}
 
-# The memory covers 1.3 times CACHE_MEMORY for catching up, CACHE_SIZE, CLIENT_MEMORY, 80Mi of log entries, and three
-# eighths of the limit for a script and its reply. The memory request equals the limit unless you set it, because
-# Kubernetes may evict a pod that uses more than its request.
+# The memory covers 1.3 times CACHE_MEMORY for catching up, and the other limits of docs/sizing.md, whose defaults follow
+# it. The memory request equals the limit unless you set it, because Kubernetes may evict a pod that uses more than its
+# request.
 resources:
   requests: {cpu: 500m}
   limits: {memory: 3Gi}

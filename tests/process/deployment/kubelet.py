@@ -137,7 +137,10 @@ class Pod:
         for variable in self.container.get('env', []):
             source = variable.get('valueFrom', {})
             if 'secretKeyRef' in source:
-                env[variable['name']] = self._secret(source['secretKeyRef']['name'])[source['secretKeyRef']['key']].decode()
+                reference = source['secretKeyRef']
+                secret = self._secret(reference['name'])
+                if reference['key'] in secret or not reference.get('optional'):
+                    env[variable['name']] = secret[reference['key']].decode()
             elif source:
                 env[variable['name']] = self._field(source['fieldRef']['fieldPath'])
             else:

@@ -14,6 +14,7 @@ from traits import traits
 TRAITS = traits(tier='full')
 
 CHART = f'{ROOT}/deploy/helm/synaxis'
+CHOICES = 'unsafe.noTls=true,unsafe.noBackups=true,upgrade.finalize=false'
 
 
 def helm(*arguments):
@@ -22,7 +23,7 @@ def helm(*arguments):
 
 def render(*values):
     """Returns the documents of the release `orders`, keyed by (kind, name)."""
-    done = helm('template', 'orders', CHART, '--namespace', 'shop', '--set', ','.join(values))
+    done = helm('template', 'orders', CHART, '--namespace', 'shop', '--set', CHOICES, '--set', ','.join(values))
     assert done.returncode == 0, done.stderr
     with tempfile.NamedTemporaryFile('w') as file:
         print(done.stdout, file=file, flush=True)
@@ -54,18 +55,50 @@ def test_only_names_that_the_certificate_has_are_announced():
 def test_the_chart_has_the_version_of_the_program():
     version = subprocess.run([BINARY, '--version'], capture_output=True, text=True, check=True).stdout.split()[1]
     assert re.findall(r'^(?:appV|v)ersion: (.*)', pathlib.Path(CHART, 'Chart.yaml').read_text(), re.M) == [version] * 2
-    assert f'image: synaxis:{version}\n' in pathlib.Path(ROOT, 'deploy/kubernetes/statefulset.yaml').read_text()
+    assert f'image: synaxis:{version}\n' in pathlib.Path(ROOT, 'deploy/kubernetes/tls/statefulset.yaml').read_text()
 
 
 def test_unsafe_and_mistyped_values_are_refused():
-    assert helm('lint', '--strict', CHART).returncode == 0
+    assert helm('lint', '--strict', CHART, '--set', CHOICES).returncode == 0
     for value, named in {'image.tag=latest': 'tag', 'replicas=2': 'replicas', 'tls.secrets=a': 'secrets', 'tls.authClients=true': 'tls.secret',
                          'settings.REQUIREPASS=a': 'REQUIREPASS', 'settings.CONSENSUS_TYPE=pbft': 'Raft', 'backup.keep=0': 'keep',
                          'settings.GATEWAY_SECRET=a': 'GATEWAY_SECRET', 'archive.retain=7': 'retain', 'archive.directory=../a': 'directory',
                          'restore.until=latest': 'restore.file', 'archive.enabled=true,restore.file=archive,restore.until=latest': 'a new name',
                          'zones.topologyKey=rack': 'zones.lookup', r'podLabels.app\.kubernetes\.io/name=a': 'podLabels'}.items():
-        done = helm('template', 'orders', CHART, '--set', value)
+        done = helm('template', 'orders', CHART, '--set', CHOICES, '--set', value)
         assert done.returncode != 0 and named in done.stderr, (value, done.stderr)
+
+
+@traits(tier='default')
+def test_tls_backups_and_the_cluster_version_must_be_chosen():
+    def open_choices(*values):
+        done = helm('template', 'orders', CHART, *(word for value in values for word in ('--set', value)))
+        found = re.findall(r'^- (TLS|Backups|The cluster version):', done.stderr, re.M)
+        assert (done.returncode == 0) == (not found), done.stderr
+        return found
+    assert open_choices() == ['TLS', 'Backups', 'The cluster version']
+    # These are the values of release 0.10.0, as --reuse-values passes them on.
+    assert open_choices('unsafe=null', 'upgrade.finalize=true') == ['TLS', 'Backups', 'The cluster version']
+    assert open_choices('tls.secret=certificate', 'upgrade.finalize=false') == ['Backups']
+    assert open_choices('archive.enabled=true', 'upgrade.finalize=0.11.0') == ['TLS']
+    assert not open_choices('tls.secret=certificate', 'backup.enabled=true', 'upgrade.finalize=false')
+
+
+@traits(tier='default')
+def test_the_cluster_version_is_raised_only_for_the_release_that_is_named():
+    for finalize, tag, raises in ('false', '1.0.0', 'false'), ('1.0.0', '1.0.0', 'true'), ('1.0.0', '1.1.0', 'false'):
+        done = helm('template', 'orders', CHART, '--set', CHOICES, '--set', f'upgrade.finalize={finalize},image.tag={tag}')
+        assert re.findall(r'FINALIZE, value: "(.*)"', done.stdout) == [raises], done.stderr
+
+
+@traits(tier='extended')
+def test_the_service_monitor_logs_in_with_the_nodes_password_for_metrics():
+    documents = render('monitoring.serviceMonitor=true', 'auth.secret=own')
+    login = documents['ServiceMonitor', 'orders-synaxis']['spec']['endpoints'][0]['basicAuth']
+    assert documents['Secret', login['username']['name']]['stringData'][login['username']['key']] == 'metrics'
+    [container] = pods_of(documents)['orders-synaxis']['spec']['containers']
+    assert login['password'] == {'name': 'own', 'key': 'metrics-password'}
+    assert {'name': 'SYNAXIS_METRICS_PASSWORD', 'valueFrom': {'secretKeyRef': {**login['password'], 'optional': True}}} in container['env']
 
 
 def test_selectors_find_the_nodes_and_not_the_jobs():
@@ -173,10 +206,10 @@ def test_the_memory_request_covers_the_settings():
     def mib(text):
         number, unit = re.fullmatch(r'(\d+)([mg])[ib]', text.lower()).groups()
         return int(number) * (1024 if unit == 'g' else 1)
-    keys, copies, clients = (mib(variable['value']) for variable in container['env'] if re.search('_(MEMORY|SIZE)$', variable['name']))
+    [keys] = (mib(variable['value']) for variable in container['env'] if re.search('_(MEMORY|SIZE)$', variable['name']))
     request, limit = (mib(container['resources'][kind]['memory']) for kind in ('requests', 'limits'))
-    # A script gets a quarter of the limit, and half as much for its reply. Recent log entries take 80 MiB (docs/sizing.md).
-    assert 1.3 * keys + copies + clients + limit * 3 / 8 + 80 < request <= limit
+    # The other limits and their peaks fit into the half that the default leaves them (tests/utils/test_config_memory.c).
+    assert 1.3 * keys + limit / 2 < request <= limit
 
 
 @traits(tier='extended')

@@ -6,7 +6,7 @@ import re
 import subprocess
 import tempfile
 
-from harness import BINARY, ROOT, SLOW
+from harness import BINARY, ROOT, SLOW, Cluster, wait_raised
 from support.manifests import COMPOSE, compose_config, installed, node, read, settings
 from traits import traits
 
@@ -16,7 +16,7 @@ NODES = ('n1', 'n2', 'n3')
 FIXED = """NODE_ID NODE_HOST NODE_PORT NODE_TYPE NODE_ZONE STREAMS_WITH CLUSTER_NODES RESP_PORT PEER_PORT METRICS_PORT PROBE_PORT DATA_DIR
            CONSENSUS_TYPE TLS_CERT TLS_KEY TLS_CA TLS_AUTH_CLIENTS TLS_PLAIN ACL_FILE PEER_KEYS UNIX_SOCKET UNIX_SOCKET_MODE
            SENTINEL_PORT ANNOUNCE_HOST ANNOUNCE_PORT ANNOUNCE_SENTINEL_PORT ANNOUNCE_TO GATEWAY_GRACE_PERIOD
-           HTTP_HOSTS METRICS_PASSWORD""".split()
+           HTTP_HOSTS""".split()
 
 
 @functools.cache
@@ -39,7 +39,7 @@ def make_secrets(volume, **variables):
 def test_secrets_are_generated_once_and_never_printed():
     with tempfile.TemporaryDirectory() as volume:
         first = make_secrets(volume)
-        assert len(set(first.values())) == 3 and all(re.fullmatch('[0-9a-f]{48}', secret) for secret in first.values())
+        assert len(set(first.values())) == 4 and all(re.fullmatch('[0-9a-f]{48}', secret) for secret in first.values())
         assert make_secrets(volume) == first
         assert make_secrets(volume, SYNAXIS_REQUIREPASS='my $own') == make_secrets(volume) == {**first, 'password': 'my $own'}
 
@@ -64,12 +64,35 @@ def test_it_needs_no_variables_and_publishes_on_loopback():
     assert node('manifests.mjs', 'compose', PATH) == (0, '')
     services = documents()[0]['services']
     assert set(re.findall(r'\$\{\w+(..)', str(services))) == {':-'}, 'every variable needs a default'
-    assert {name for name, service in services.items() if 'profiles' not in service} == {'secrets', *NODES}
+    assert {name for name, service in services.items() if 'profiles' not in service} == {'secrets', 'backup', *NODES}
     for name, service in services.items():
-        assert all(port.startswith('${SYNAXIS_BIND:-127.0.0.1}:') for port in service.get('ports', [])), name
+        address = '127.0.0.1:' if name == 'cluster-prometheus' else '${SYNAXIS_BIND:-127.0.0.1}:'
+        assert all(port.startswith(address) for port in service.get('ports', [])), name
         assert all(pathlib.Path(ROOT, mount.split(':')[0]).exists() for mount in service['volumes'] if mount.startswith('.')), name
-    [prometheus] = read(os.path.join(ROOT, services['cluster-prometheus']['volumes'][0].split(':')[0]))
+    [prometheus] = read(os.path.join(ROOT, services['cluster-prometheus']['volumes'][1].split(':')[0]))
     assert prometheus['scrape_configs'][0]['static_configs'][0]['targets'] == [f'{name}:8000' for name in NODES]
+    login = {'username': 'metrics', 'password_file': services['n1']['environment']['SYNAXIS_METRICS_PASSWORD_FILE']}
+    assert prometheus['scrape_configs'][0]['basic_auth'] == login and 'secrets:/secrets:ro' in services['cluster-prometheus']['volumes']
+
+
+@traits(tier='extended')
+def test_the_backup_service_takes_one_backup_a_day():
+    service = documents()[0]['services']['backup']
+    with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster, tempfile.TemporaryDirectory() as volume:
+        wait_raised(cluster)
+        pathlib.Path(volume, 'password').write_text('secret\n', encoding='ascii')
+        # The loop ends where it would sleep.
+        script = service['command'][0].replace('$$', '$').replace('/secrets', volume).replace('sleep 60 &', 'exit')
+        env = {'PATH': os.environ['PATH'], 'SYNAXIS_NODES': f'127.0.0.1:{cluster.nodes[0].resp}'}
+
+        def backups_after_a_pass():
+            subprocess.run([*service['entrypoint'], f'synaxis() {{ "$0" "$@"; }}\n{script}', BINARY], cwd=volume, env=env, capture_output=True,
+                           timeout=60 * SLOW, check=True)
+            return sorted(pathlib.Path(volume).glob('synaxis-*.backup'))
+        [first] = backups_after_a_pass()
+        assert backups_after_a_pass() == [first]
+        os.utime(first.rename(first.with_name('synaxis-old.backup')), (0, 0))
+        assert len(backups_after_a_pass()) == 2
 
 
 def test_each_node_announces_its_published_ports():

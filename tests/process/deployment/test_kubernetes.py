@@ -7,15 +7,18 @@ import ssl
 import subprocess
 
 from deployment.control_plane import ControlPlane
+from deployment.test_chart import CHOICES
 from harness import BINARY, ROOT, SLOW, released, retry, wait_for
 from resp import Client, as_map
 from traits import traits
 
 TRAITS = traits(tier='long', long_timeout=True)
 
-CHART, PLAIN, RELEASED_MANIFESTS = f'{ROOT}/deploy/helm/synaxis', f'{ROOT}/deploy/kubernetes', f'{ROOT}/tests/process/deployment/manifests/released'
+CHART, PLAIN = f'{ROOT}/deploy/helm/synaxis', f'{ROOT}/deploy/kubernetes/no-tls'
+RELEASED_MANIFESTS = f'{ROOT}/tests/process/deployment/manifests/released'
 IMAGE = 'synaxis:' + subprocess.run([BINARY, '--version'], capture_output=True, text=True, check=True).stdout.split()[1]
 PASSWORD, PEER_SECRET = 'the password', 'the secret of the peers'
+METRICS = '--from-literal=metrics-password=for Prometheus'
 NODES = ['synaxis-0', 'synaxis-1', 'synaxis-2']
 KEYS = {f'key:{number}': f'value {number}' for number in range(50)}
 
@@ -30,7 +33,7 @@ class Deployment(ControlPlane):
 
     def __enter__(self):
         super().__enter__()
-        self.put_secret('synaxis', f'--from-literal=requirepass={PASSWORD}', f'--from-literal=peer-secret={PEER_SECRET}')
+        self.put_secret('synaxis', f'--from-literal=requirepass={PASSWORD}', f'--from-literal=peer-secret={PEER_SECRET}', METRICS)
         return self
 
     def put_secret(self, name, *sources):
@@ -46,7 +49,7 @@ class Deployment(ControlPlane):
 
     @staticmethod
     def helm_arguments(verb, *values):
-        settings = ['upgrade.minReadySeconds=1', 'settings.ELECTION_TIMEOUT_MIN=1s', 'settings.ELECTION_TIMEOUT_MAX=2s', *values]
+        settings = [CHOICES, 'upgrade.minReadySeconds=1', 'settings.ELECTION_TIMEOUT_MIN=1s', 'settings.ELECTION_TIMEOUT_MAX=2s', *values]
         return [verb, 'synaxis', CHART, '--timeout', f'{200 * SLOW:.0f}s', *(word for value in settings for word in ('--set', value))]
 
     def helm(self, verb, *values, flags=(), fails=False):
@@ -89,8 +92,8 @@ class Deployment(ControlPlane):
     def wait_for_job(self, name):
         self.kubectl('wait', '--for=condition=complete', f'job/{name}', f'--timeout={200 * SLOW:.0f}s')
 
-    def run_plain_upgrade(self, finalize='true'):
-        job = pathlib.Path(PLAIN, 'jobs/upgrade.yaml').read_text().replace('FINALIZE, value: "true"', f'FINALIZE, value: "{finalize}"')
+    def run_plain_upgrade(self, finalize='true', folder=PLAIN):
+        job = pathlib.Path(folder, 'jobs/upgrade.yaml').read_text().replace('FINALIZE, value: "false"', f'FINALIZE, value: "{finalize}"')
         self.kubectl('replace', '--force', '-f', '-', stdin=job)
 
     def break_pod(self, name):
@@ -138,8 +141,21 @@ def test_a_released_cluster_is_upgraded_with_the_plain_manifests_and_adopted_by_
         cluster.check_keys()
         assert '3 of 3 nodes up' in cluster.kubelet.pod('synaxis-0').execute('synaxis', 'status').stdout
 
-        cluster.run('helm', 'install', 'synaxis', CHART, '--take-ownership', '--force-conflicts')
+        cluster.run('helm', 'install', 'synaxis', CHART, '--set', f'{CHOICES},backup.enabled=true', '--take-ownership', '--force-conflicts')
         assert not cluster.take_stopped()
+
+
+def test_the_plain_manifests_with_tls_start_a_cluster():
+    with Deployment() as cluster:
+        cluster.put_certificate()
+        cluster.kubectl('apply', '-f', f'{ROOT}/deploy/kubernetes/tls')
+        cluster.run_plain_upgrade(finalize='false', folder=f'{ROOT}/deploy/kubernetes/tls')
+        cluster.wait_for_job('synaxis-upgrade')
+        cluster.write_keys()
+        cluster.kubectl('create', 'job', 'backup-now', '--from=cronjob/synaxis-backup')
+        cluster.wait_for_job('backup-now')
+        scrape = 'curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', '--cacert', '/etc/synaxis/tls/ca.crt', 'https://synaxis-1.synaxis-nodes:8000/metrics'
+        assert [cluster.kubelet.pod('synaxis-0').execute(*scrape, *login).stdout for login in ((), ('-u', 'metrics:for Prometheus'))] == ['401', '200']
 
 
 def test_a_failed_upgrade_takes_one_pod_at_most_and_can_be_rolled_back():
@@ -221,6 +237,9 @@ def test_tls_and_new_secrets_are_rolled_out():
         cluster.password = 'the new password'
         new = [f'--from-literal=requirepass={cluster.password}', '--from-literal=peer-secret=the new secret of the peers']
         cluster.put_secret('synaxis', *new, f'--from-literal=requirepass-old={PASSWORD}', f'--from-literal=peer-secret-old={PEER_SECRET}')
+        advice = re.search(r'kubectl -n default patch secret .*', cluster.helm('upgrade', fails=True))[0]
+        assert not cluster.take_stopped()
+        subprocess.run(advice.replace('kubectl', cluster.tools['kubectl']), shell=True, env=cluster.env, capture_output=True, check=True)
         cluster.helm('upgrade', 'tls.secret=synaxis-tls', 'tls.allowPlain=true', 'auth.acceptOld=true')
         cluster.helm('upgrade', 'tls.secret=synaxis-tls')
         assert sorted(cluster.take_stopped()) == sorted(NODES * 2)
@@ -312,7 +331,7 @@ def test_the_archive_is_restored_to_before_a_flush():
 
 def test_a_lost_volume_and_a_restore_without_helm():
     with Deployment() as cluster:
-        cluster.kubectl('apply', '-f', PLAIN, '-f', f'{PLAIN}/jobs/backup.yaml')
+        cluster.kubectl('apply', '-f', PLAIN)
         cluster.wait_ready()
         cluster.write_keys()
         lost = cluster.kubelet.pod('synaxis-1')
@@ -326,7 +345,7 @@ def test_a_lost_volume_and_a_restore_without_helm():
         cluster.command('FLUSHALL')
         cluster.kubectl('delete', 'statefulset,pvc', '-l', 'app.kubernetes.io/name=synaxis')
         [backup] = cluster.base.glob('claims/*/synaxis-*.backup')
-        restore = cluster.run('helm', 'template', 'synaxis', CHART, '--set', f'restore.file={backup.name}', '-s', 'templates/restore.yaml')
+        restore = cluster.run('helm', 'template', 'synaxis', CHART, '--set', f'{CHOICES},restore.file={backup.name}', '-s', 'templates/restore.yaml')
         cluster.kubectl('create', '-f', '-', stdin=restore)
         cluster.wait_for_job('synaxis-restore')
         cluster.kubectl('apply', '-f', PLAIN)
@@ -361,7 +380,7 @@ def test_nodes_learn_their_zones_and_helm_does_not_wait_for_a_backup():
 def test_jobs_log_in_as_their_own_user():
     with Deployment() as cluster:
         cluster.put_secret('users', f'--from-literal=requirepass={PASSWORD}', f'--from-literal=peer-secret={PEER_SECRET}', '--from-literal=admin=letmein',
-                           '--from-literal=users.acl=user default off\nuser admin on >letmein ~* &* +@all\n')
+                           METRICS, '--from-literal=users.acl=user default off\nuser admin on >letmein ~* &* +@all\n')
         cluster.helm('install', 'auth.secret=users', 'auth.jobUser=admin', 'auth.jobPasswordKey=admin', 'backup.enabled=true',
                      'settings.ACL_FILE=/etc/synaxis/secrets/users.acl')
         cluster.kubectl('create', 'job', 'backup-now', '--from=cronjob/synaxis-backup')
@@ -373,9 +392,9 @@ def test_the_api_server_accepts_every_option_of_the_chart():
     with Deployment() as cluster:
         peers = '[{"podSelector": {"matchLabels": {"role": "client"}}}]'
         rendered = cluster.run('helm', 'template', 'orders', CHART, '--no-hooks', '--set-json', f'networkPolicy={{"clients": {peers}, "monitoring": {peers}}}',
-                               '--set', 'tls.secret=t,auth.acceptOld=true,backup.enabled=true,backup.className=slow,storage.className=fast',
+                               '--set', CHOICES, '--set', 'tls.secret=t,auth.acceptOld=true,backup.enabled=true,backup.className=slow,storage.className=fast',
                                '--set', 'monitoring.dashboards=true,image.pullSecrets={p},priorityClassName=high,nodeSelector.disk=ssd',
                                '--set', 'tolerations[0].operator=Exists,podAnnotations.number=1,podLabels.number=1,zones.lookup=true,settings.GROUPS=6')
         accepted = cluster.kubectl('apply', '--dry-run=server', '--validate=strict', '--warnings-as-errors', '-f', '-', stdin=rendered)
         assert 'networkpolicy.networking.k8s.io/orders-synaxis' in accepted and 'orders-synaxis-dashboard-overview' in accepted
-        cluster.kubectl('apply', '--dry-run=server', '--validate=strict', '--warnings-as-errors', '-R', '-f', PLAIN)
+        cluster.kubectl('apply', '--dry-run=server', '--validate=strict', '--warnings-as-errors', '-R', '-f', f'{ROOT}/deploy/kubernetes')

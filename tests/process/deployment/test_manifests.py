@@ -7,13 +7,15 @@ import subprocess
 import tempfile
 
 from harness import BINARY, ROOT, SLOW
-from support.manifests import COMPOSE, HERE, SIDECAR, compose_config, installed, kubernetes, node, parts, pod_environment, pod_secrets, read, settings
+from support.manifests import (COMPOSE, COMPOSE_CHOICES, HERE, SIDECAR, compose_config, installed, kubernetes, node, parts, pod_environment, pod_secrets,
+                               read, settings)
 from traits import traits
 
 TRAITS = traits(tier='full')
 
 TYPES = {'StatefulSet': 'apps/v1', 'Service': 'core/v1', 'PodDisruptionBudget': 'policy/v1', 'NetworkPolicy': 'networking/v1',
-         'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1', 'Deployment': 'apps/v1'}
+         'ServiceAccount': 'core/v1', 'Role': 'rbac/v1', 'RoleBinding': 'rbac/v1', 'Deployment': 'apps/v1', 'CronJob': 'batch/v1',
+         'PersistentVolumeClaim': 'core/v1'}
 
 
 def test_manifests_have_kubernetes_types():
@@ -106,8 +108,9 @@ def test_compose_publishes_each_port_once_and_on_loopback():
     for document in read(*COMPOSE):
         for name, service in document['services'].items():
             for port in service.get('ports', []):
-                assert port.startswith('${SYNAXIS_BIND:-127.0.0.1}:${SYNAXIS_PORT_PREFIX:-}'), f'{name}: {port}'
-                taken.append(port.split('}')[2].split(':')[0])
+                address = '127.0.0.1' if name == 'prometheus' else '${SYNAXIS_BIND:-127.0.0.1}'
+                assert port.startswith(address + ':${SYNAXIS_PORT_PREFIX:-}'), f'{name}: {port}'
+                taken.append(port.split('}')[-1].split(':')[0])
     assert len(taken) == len(set(taken)) == 2 * 12 + 2, sorted(taken)
 
 
@@ -118,6 +121,13 @@ def test_each_variable_of_compose_is_ours():
         with open(path, encoding='utf-8') as stream:
             used = set(re.findall(r'\$\{(\w+)', stream.read())) - {'CONSENSUS_TYPE'}  # That one is only checked.
         assert used and all(name.startswith('SYNAXIS_') for name in used), used
+
+
+def test_the_example_settings_leave_the_secrets_and_the_backups_to_the_operator():
+    assert compose_config('compose.yml').returncode == 0
+    for name in COMPOSE_CHOICES:
+        done = compose_config('compose.yml', **{name: None})
+        assert done.returncode != 0 and name in done.stderr, done.stderr
 
 
 def pbft_nodes(*more_files, **variables):

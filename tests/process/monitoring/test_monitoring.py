@@ -41,6 +41,7 @@ def queries():
 def shipped_config(clusters):
     """Returns docker/monitoring/prometheus.yml with other targets and a 1 s interval."""
     config = text_of(os.path.join(MONITORING, 'prometheus.yml')).replace('rules/synaxis.yml', RULES).replace('_interval: 15s', '_interval: 1s')
+    config = config.replace('password_file: /tmp/metrics-password', 'password: unused')  # The test's nodes need none.
     for name, nodes in clusters.items():
         targets = ', '.join(f'"127.0.0.1:{node.http}"' for node in nodes)
         config, found = re.subn(rf'targets: \[.*\]\n( *labels: {{cluster: {name}}})', rf'targets: [{targets}]\n\1', config)

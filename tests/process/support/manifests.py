@@ -13,6 +13,9 @@ from harness import BINARY, ROOT, SLOW, Skip
 HERE = os.path.join(ROOT, 'tests', 'process', 'deployment', 'manifests')
 SIDECAR = os.path.join(ROOT, 'deploy', 'gateway', 'sidecar.yaml')
 COMPOSE = [os.path.join(ROOT, 'docker', name) for name in ('compose.yml', 'compose.pbft.yml', 'compose.secrets.yml', 'compose.pbft-secrets.yml')]
+# The variables that docker/.env.example leaves to the operator.
+COMPOSE_CHOICES = {'SYNAXIS_MANUAL_BACKUPS': 'yes', **{f'SYNAXIS_{name}': f'the-test-chose-this-{name}'
+                                                       for name in ('REQUIREPASS', 'PEER_SECRET', 'METRICS_PASSWORD', 'GRAFANA_PASSWORD')}}
 
 
 def node(*words):
@@ -41,8 +44,8 @@ def read(*files):
 
 @functools.lru_cache(None)
 def kubernetes():
-    """Returns the documents of deploy/kubernetes, keyed by (kind, name)."""
-    return {(one['kind'], one['metadata']['name']): one for one in read(*sorted(glob.glob(os.path.join(ROOT, 'deploy', 'kubernetes', '*.yaml'))))}
+    """Returns the documents of deploy/kubernetes/no-tls, keyed by (kind, name)."""
+    return {(one['kind'], one['metadata']['name']): one for one in read(*sorted(glob.glob(f'{ROOT}/deploy/kubernetes/no-tls/*.yaml')))}
 
 
 def parts():
@@ -77,7 +80,8 @@ def pod_environment(number):
         # The first pod runs on a machine without a zone.
         fields = {'metadata.name': f'synaxis-{number}', 'metadata.namespace': 'shop',
                   "metadata.labels['topology.kubernetes.io/zone']": f'eu-west-{number}a' if number else ''}
-        value = one['value'] if 'value' in one else fields[one['valueFrom']['fieldRef']['fieldPath']]
+        source = one.get('valueFrom', {})
+        value = fields[source['fieldRef']['fieldPath']] if 'fieldRef' in source else 'the-value-of-a-secret' if source else one['value']
         env[one['name']] = re.sub(r'\$\((\w+)\)', lambda found: env[found[1]], value)
     return env
 
@@ -89,9 +93,10 @@ def settings():
 
 
 def compose_config(*names, **variables):
-    """Runs `docker-compose config` in docker/ with these files and variables, and returns the completed process."""
+    """Runs `docker-compose config` in docker/ with these files and variables, of which None unsets one."""
     if not shutil.which('docker-compose'):
         raise Skip('docker-compose is not installed')
     files = [word for name in names for word in ('-f', name)]
+    env = {name: value for name, value in {'PATH': os.environ['PATH'], **COMPOSE_CHOICES, **variables}.items() if value is not None}
     return subprocess.run(['docker-compose', '--env-file', '.env.example', *files, 'config'], cwd=os.path.join(ROOT, 'docker'),
-                          env={'PATH': os.environ['PATH'], **variables}, capture_output=True, text=True, timeout=60 * SLOW, check=False)
+                          env=env, capture_output=True, text=True, timeout=60 * SLOW, check=False)

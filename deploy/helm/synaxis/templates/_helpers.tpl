@@ -48,6 +48,16 @@ the disruption budget select by it too, so the pods of jobs and the backups' cla
 {{ include (ternary "synaxis.archiveClaim" "synaxis.backupClaim" (all .Values.restore.file .Values.restore.until)) . }}
 {{- end }}
 
+{{/* The release that the pods run. */}}
+{{- define "synaxis.release" -}}
+{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{/* Is "true" if the operator has asked to raise the cluster version to that of this release, and otherwise "false". */}}
+{{- define "synaxis.finalize" -}}
+{{ eq (toString .Values.upgrade.finalize) (include "synaxis.release" .) }}
+{{- end }}
+
 {{/* The RESP addresses of all nodes. */}}
 {{- define "synaxis.addresses" -}}
 {{- $name := include "synaxis.name" . -}}
@@ -117,6 +127,8 @@ securityContext:
 - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
 - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
 - {name: SYNAXIS_PEER_SECRET_FILE, value: /etc/synaxis/secrets/peer-secret}
+- name: SYNAXIS_METRICS_PASSWORD
+  valueFrom: {secretKeyRef: {name: {{ .Values.auth.secret | default $name | quote }}, key: metrics-password, optional: true}}
 {{- if .Values.auth.acceptOld }}
 - {name: SYNAXIS_REQUIREPASS_OLD_FILE, value: /etc/synaxis/secrets/requirepass-old}
 - {name: SYNAXIS_PEER_SECRET_OLD_FILE, value: /etc/synaxis/secrets/peer-secret-old}
@@ -137,7 +149,7 @@ securityContext:
 {{- fail "tls.authClients needs TLS: set tls.secret" }}
 {{- end }}
 {{- range $key, $value := .Values.settings }}
-{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE|SENTINEL)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET|GATEWAY_SECRET).*)$" $key }}
+{{- if regexMatch "^(SYNAXIS_.*|NODE_ID|NODE_ZONE|CLUSTER_NODES|DATA_DIR|CONSENSUS_TYPE|(NODE|RESP|PEER|PROBE|SENTINEL)_PORT|TLS_.*|(REQUIREPASS|PEER_SECRET|GATEWAY_SECRET|METRICS_PASSWORD).*)$" $key }}
 {{- fail (printf "settings.%s is not allowed: names have no prefix, and the chart itself sets members, zones, ports, paths, secrets, TLS and Raft (see values.yaml)" $key) }}
 {{- end }}
 {{- /* YAML reads on and off as booleans, and toJson keeps a large number from being printed with an exponent. */}}
@@ -233,7 +245,7 @@ spec:
             {{- if eq $step "shrink" }}
             - {name: WANTED_REPLICAS, value: "{{ int .Values.replicas }}"}
             {{- else }}
-            - {name: FINALIZE, value: "{{ .Values.upgrade.finalize }}"}
+            - {name: FINALIZE, value: "{{ include "synaxis.finalize" . }}"}
             {{- end }}
             - {name: SCHEMES, value: {{ if not .Values.tls.secret }}redis{{ else if .Values.tls.allowPlain }}rediss redis{{ else }}rediss{{ end }}}
             {{- include "synaxis.clientEnv" . | nindent 12 }}

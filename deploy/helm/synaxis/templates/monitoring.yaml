@@ -2,6 +2,14 @@
 {{- $labels := merge (dict "app.kubernetes.io/name" $name) .Values.monitoring.labels }}
 {{- if .Values.monitoring.serviceMonitor }}
 ---
+# A ServiceMonitor can read even the user's name only from a Secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-metrics-user
+  labels: {app.kubernetes.io/name: {{ $name }}}
+stringData: {username: metrics}
+---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -15,6 +23,9 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.monitoring.interval }}
+      basicAuth:
+        username: {name: {{ $name }}-metrics-user, key: username}
+        password: {name: {{ .Values.auth.secret | default $name | quote }}, key: metrics-password}
       relabelings:
         # A pod keeps its name when it is replaced, but not its address.
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}

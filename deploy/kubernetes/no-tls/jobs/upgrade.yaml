@@ -41,7 +41,7 @@ spec:
             - {name: STEP, value: upgrade}
             - {name: STATEFULSET, value: synaxis}
             - {name: TIMEOUT_SECONDS, value: "1800"}
-            - {name: FINALIZE, value: "true"}
+            - {name: FINALIZE, value: "false"}
             - {name: SCHEMES, value: redis}
             - {name: PASSWORD_FILE, value: /etc/synaxis/secrets/requirepass}
             - {name: SYNAXIS_USER, value: "default"}

@@ -78,9 +78,9 @@ spec:
             - {name: SYNAXIS_DATA_DIR, value: /var/lib/synaxis/data}
             - {name: SYNAXIS_REQUIREPASS_FILE, value: /etc/synaxis/secrets/requirepass}
             - {name: SYNAXIS_PEER_SECRET_FILE, value: /etc/synaxis/secrets/peer-secret}
+            - name: SYNAXIS_METRICS_PASSWORD
+              valueFrom: {secretKeyRef: {name: "synaxis", key: metrics-password, optional: true}}
             - {name: SYNAXIS_CACHE_MEMORY, value: "1gb"}
-            - {name: SYNAXIS_CACHE_SIZE, value: "64mb"}
-            - {name: SYNAXIS_CLIENT_MEMORY, value: "256mb"}
             # Import and export need temporary files. An emptyDir would make `kubectl drain` refuse to evict the pod.
             - {name: TMPDIR, value: /var/lib/synaxis}
           ports:
