@@ -96,7 +96,7 @@ struct sim_keys {
     struct model_memory memory;
     struct subscriber_view subscribers[SIM_CLIENTS_MAX];
     uint32_t items;  /* the number of IDs that list items and messages have used */
-    bool is_full;    /* the client that supplies the waiters after the heal was refused with -OOM */
+    bool is_full;    /* the client that supplies the waiters after the heal was refused for lack of memory */
     bool reads_all;  /* the last pipeline after the heal is in flight */
     bool has_engine; /* some node has used the command engine */
 };

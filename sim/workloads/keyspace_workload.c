@@ -343,7 +343,7 @@ void keyspace_on_reply(struct sim *s, struct sim_op *o, slice_t reply)
     bool is_error = reply.ptr[0] == '-', known = is_error && error_find(reply, &word);
     bool cut_short = is_error && client_was_cut_short(s, slice_of(reply.ptr + 1, reply.len - 1));
     bool lacks_key = q->form == REQUEST_SINGLE && q->commands[0].verb == VERB_RENAME && word == ERROR_ERR && !cut_short;
-    s->keys->is_full |= word == ERROR_OOM && s->healed && o->client == FEEDER;
+    s->keys->is_full |= (word == ERROR_OOM || word == ERROR_EXECABORT) && s->healed && o->client == FEEDER;
     bool lacks_memory = word == ERROR_OOM && executed && q->form == REQUEST_SINGLE;
     if (!is_error || word == ERROR_WRONGTYPE || lacks_key || lacks_memory) {
         o->status = OP_OK;
