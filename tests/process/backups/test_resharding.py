@@ -226,7 +226,7 @@ def test_a_planned_switch_reshards_what_the_standby_has_replayed():
 
 def test_an_unconfirmed_pop_and_a_contended_lock_follow_their_slot():
     needs_resharding()
-    with behind_gateways(1, 1, {'KEYSPACE': 'single'}) as (old, gateway), Cluster(1, start=False) as new:
+    with behind_gateways(1, 1, {'KEYSPACE': 'single', 'REQUEST_TIMEOUT': '10000'}) as (old, gateway), Cluster(1, start=False) as new:
         say, worker, waiter = speaker(old.nodes[0]), gateway.client(), old.nodes[0].client()
         held = say('LOCK.ACQUIRE', '{a}', 'EXCLUSIVE', 'TTL', HOUR)
         waiter.send(encode('LOCK.ACQUIREALL', 'EXCLUSIVE', 2, '{a}', '{b}', 'WAIT', 60000))
@@ -239,7 +239,8 @@ def test_an_unconfirmed_pop_and_a_contended_lock_follow_their_slot():
         gateway.kill()
         new.start()
         say = speaker(new.nodes[0])
-        wait_for('the job to be put back', lambda: say('LRANGE', 'a', 0, -1) == ['job'])
+        # The pop of a gateway's client also outlasts that gateway's REQUEST_TIMEOUT.
+        wait_for('the job to be put back', lambda: say('LRANGE', 'a', 0, -1) == ['job'], 60)
         assert say('KEYS', '*') == ['a']
         say('LOCK.RELEASE', '{a}', held['lock_id'])
         for name in ('{a}', '{b}'):
