@@ -144,14 +144,25 @@ static bool end_handover(struct sim *s, const struct executed_unit *x, const str
     return true;
 }
 
+static void renewal_executed(struct sim *s, const struct executed_unit *x, struct reader *op)
+{
+    struct model_handover *handover = find_handover(&s->keys->groups[x->group], request_id_read(op));
+    bool is_open = handover != NULL && handover->index == reader_u64(op);
+    if (x->body.ptr[0] == 1 && !is_open) {
+        sim_fail(s, "BP-once: entry %llu renewed a handover that has ended", (unsigned long long)x->index);
+    } else if (x->body.ptr[0] == 1) {
+        handover->due_ms = x->log_ms + HANDOVER_LEASE_MS;
+    }
+}
+
 void blocking_pops_executed(struct sim *s, const struct executed_unit *x, slice_t op)
 {
     struct group_history *h = &s->keys->groups[x->group];
     struct reader r = reader_of(op);
     enum handover_action action = reader_u8(&r);
     bool put_back = false;
-    if (action == HANDOVER_POP) {
-        pop_executed(s, x, &r);
+    if (action == HANDOVER_POP || action == HANDOVER_RENEW) {
+        (action == HANDOVER_POP ? pop_executed : renewal_executed)(s, x, &r);
         return;
     }
     while (r.ok && reader_left(&r) > 0) {

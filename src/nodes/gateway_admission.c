@@ -79,7 +79,7 @@ static bool is_own_report(const struct node_peer *from, slice_t op)
 {
     struct reader r = reader_of(op);
     uint8_t action = reader_u8(&r);
-    bool allowed = action == HANDOVER_CONFIRM || action == HANDOVER_RETURN;
+    bool allowed = action == HANDOVER_CONFIRM || action == HANDOVER_RETURN || action == HANDOVER_RENEW;
     for (; allowed && r.ok && reader_left(&r) > 0; reader_u64(&r)) {
         allowed = origin_is(request_id_read(&r).origin, from->origin);
     }

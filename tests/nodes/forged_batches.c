@@ -206,7 +206,7 @@ static void forge_handover(struct reader *choices, struct buf *steps)
     uint32_t action = choose(choices, 8), argc = 4;
     slice_t argv[ARGS_MAX] = {slice_str(NAMES[choose(choices, COUNT(NAMES))]), SLICE_LIT("l"), SLICE_LIT("a"),
                               SLICE_LIT("0")};
-    if (action > HANDOVER_POP && action <= HANDOVER_EXPIRE) {
+    if (action > HANDOVER_POP && action <= HANDOVER_RENEW) {
         handover_put_report(&op, action, id, reader_u8(choices));
     } else {
         argc = rarely(choices) ? some_command(choices, argv) : argc;

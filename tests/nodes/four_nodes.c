@@ -22,6 +22,7 @@ enum { CONNS = 4, LINKS_MAX = 4096, TURNS_MAX = 64, REPLY_MS = 3000, WALL_MS = 1
 struct four_conn {
     conn_id_t id;
     struct buf in, out;
+    bool stalled, closed_by_node;
 };
 
 struct four_node {
@@ -161,7 +162,14 @@ static void carry_out(struct four *f, int n, struct effect *e)
     case EF_REPLY:
         if (c != NULL) {
             buf_append_slice(&c->out, buf_slice(&e->data));
+        }
+        if (c != NULL && !c->stalled) {
             send_event(f, n, &(struct event){.type = EV_CONN_DRAINED, .conn = e->conn});
+        }
+        break;
+    case EF_CLOSE_CONN:
+        if (c != NULL) {
+            c->closed_by_node = true;
         }
         break;
     case EF_RESUME_CONN:
@@ -479,6 +487,20 @@ void four_close(struct four *f, int n, int conn)
     conn_id_t id = f->nodes[n].conns[conn].id;
     f->nodes[n].conns[conn].id = 0;
     send_event(f, n, &(struct event){.type = EV_CONN_CLOSED, .conn = id});
+}
+
+void four_stall_client(struct four *f, int n, int conn, bool stalled)
+{
+    struct four_conn *c = &f->nodes[n].conns[conn];
+    c->stalled = stalled;
+    if (!stalled) {
+        send_event(f, n, &(struct event){.type = EV_CONN_DRAINED, .conn = c->id});
+    }
+}
+
+bool four_node_has_closed(const struct four *f, int n, int conn)
+{
+    return f->nodes[n].conns[conn].closed_by_node;
 }
 
 void four_half_close(struct four *f, int n, int conn)

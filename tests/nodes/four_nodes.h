@@ -57,6 +57,13 @@ const char *four_ask(struct four *f, int n, int conn, const char *command);
 /* Closes a connection from the client's side. It cannot be used again until the node restarts. */
 void four_close(struct four *f, int n, int conn);
 
+/* While `stalled` is true, node n is not notified that a connection's output has been sent, as if its client were not
+ * reading. */
+void four_stall_client(struct four *f, int n, int conn, bool stalled);
+
+/* Returns true if node n has ever asked to close the connection. The connection stays open until four_close. */
+bool four_node_has_closed(const struct four *f, int n, int conn);
+
 /* Closes only the client's sending side of a connection, which can still receive. */
 void four_half_close(struct four *f, int n, int conn);
 

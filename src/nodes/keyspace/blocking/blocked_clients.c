@@ -266,7 +266,8 @@ static void deliver_elements(struct node *n, struct blocked_client *b, struct co
         } else {
             answer_first(n, b, reply, true);
         }
-        receipts_await_write(n, c, &(struct pop_receipt){b->group, b->id, result->index});
+        receipts_await_write(n, c, &(struct pop_receipt){b->group, b->id, result->index},
+                             b->moves ? 0 : handover_lease_ms(result->reply.len));
     }
 }
 

@@ -76,8 +76,11 @@ struct pop_receipt {
 };
 
 /* Confirms a handover once all output that the connection has now is written to its socket, and the client has sent
- * another command, has closed the connection, or has had a second to record the element. */
-void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt);
+ * another command, has closed the connection, or has had a second to record the element.
+ *
+ * Until that output is written, the lease is renewed, and the connection is closed before the lease can end. At least
+ * half of `lease_ms` must remain. It is 0 for a move, whose element does not go back. */
+void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt, uint64_t lease_ms);
 
 /* Confirms the handovers whose replies a connection that has closed did get. The others are left to expire. */
 void receipts_conn_closed(struct node *n, const struct conn *c);

@@ -1,5 +1,5 @@
 /* Sends the reports that end handovers: that a client has taken its element, that the client had gone, or that the
- * lease has ended (docs/internals/blocking.md, "Pop records"). */
+ * lease has ended (docs/internals/blocking.md, "Pop records"). It also renews the leases of slow readers. */
 #include "nodes/keyspace/blocking/blocking.h"
 
 #include "nodes/doors/sentinel/sentinel.h"
@@ -18,6 +18,11 @@ enum {
     TAKE_MS = 1000,
     TAKE_AT_SHUTDOWN_MS = 250,
     RETRY_MS = 50,
+    /* The lease of a reply that is not written yet is renewed after FIRST_RENEWAL_MS, and then every RENEWAL_MS. */
+    FIRST_RENEWAL_MS = 250,
+    RENEWAL_MS = 1000,
+    /* Log time may run ahead of this node's clock, so a renewed lease is assumed to be this much shorter. */
+    LEASE_MARGIN_MS = 1000,
     REPORT_BYTES_MAX = 64 * 1024,
     /* Expiry is proposed this much after the oldest lease has ended, so that the elements that were popped for a failed
      * node go back together and in their order. */
@@ -33,9 +38,12 @@ struct delivery {
     struct map_node by_conn;
     struct pop_receipt receipt;
     conn_id_t conn;
-    uint64_t end_bytes; /* the reply is written when conn.written_bytes reaches this */
-    uint64_t commands;  /* conn.commands at the time of the reply, without the later commands that had begun */
-    uint64_t at_ms, lease_ms;
+    uint64_t end_bytes;       /* the reply is written when conn.written_bytes reaches this */
+    uint64_t commands;        /* conn.commands at the time of the reply, without the later commands that had begun */
+    uint64_t at_ms, lease_ms; /* lease_ms is 0 if the connection need not be closed. */
+    uint64_t safe_until_ms;   /* The elements do not go back before this time. */
+    uint64_t renew_ms;        /* when the next renewal is due, or when the one in flight was made */
+    struct report *renewal;   /* the one in flight, or NULL */
     bool by_sentinel;
 };
 
@@ -47,6 +55,7 @@ struct report {
     uint64_t due_ms; /* when it is sent at the latest */
     bool failed;     /* it is sent again at due_ms, and not earlier */
     struct buf op, declared_keys;
+    struct delivery *renews; /* of HANDOVER_RENEW; NULL once the delivery has ended */
 };
 
 struct receipts {
@@ -81,17 +90,35 @@ static void free_report(struct report *take_r)
     free(take_r);
 }
 
+/* A gateway's handover outlasts its lease, because the confirmation may be waiting for the end of an outage. */
+static uint64_t expiry_delay_ms(const struct node *n, struct request_id id)
+{
+    return consensus_is_bft(n->opt.protocol) ? 0 : pop_number_delay_ms(id.seq);
+}
+
+static void renewal_done(const struct node *n, struct delivery *d, bool renewed)
+{
+    if (renewed) {
+        d->safe_until_ms = d->renew_ms + d->lease_ms - LEASE_MARGIN_MS + expiry_delay_ms(n, d->receipt.id);
+    }
+    d->renew_ms += renewed ? RENEWAL_MS : FIRST_RENEWAL_MS;
+    d->renewal = NULL;
+}
+
 static void report_done(struct node *n, void *arg, struct reply a)
 {
     struct report *r = arg;
-    if (a.kind != REPLY_RESULT && r->action != HANDOVER_EXPIRE) {
+    bool has_effect = a.kind == REPLY_RESULT && a.bytes.len == 1 && a.bytes.ptr[0] == 1;
+    if (a.kind != REPLY_RESULT && r->action != HANDOVER_EXPIRE && r->action != HANDOVER_RENEW) {
         r->failed = true;
         r->due_ms = n->now_ms + RETRY_MS;
         list_remove(&r->link);
         list_push_back(&receipts_of(n)->unsent, &r->link);
         return;
     }
-    if (a.kind == REPLY_RESULT && a.bytes.len == 1 && a.bytes.ptr[0] == 1) {
+    if (r->renews != NULL) {
+        renewal_done(n, r->renews, has_effect);
+    } else if (has_effect && r->action != HANDOVER_RENEW) {
         metrics_add(&n->metrics, r->action == HANDOVER_EXPIRE ? METRIC_POPS_EXPIRED_TOTAL : METRIC_POPS_RETURNED_TOTAL,
                     1);
     }
@@ -128,7 +155,7 @@ static void confirm(struct node *n, const struct delivery *d)
     handover_put_report(&r->op, HANDOVER_CONFIRM, d->receipt.id, d->receipt.index);
 }
 
-void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt)
+void receipts_await_write(struct node *n, const struct conn *c, const struct pop_receipt *receipt, uint64_t lease_ms)
 {
     /* A connection that is being closed for lack of memory is not sent the reply. */
     uint64_t end_bytes = c->evicted ? UINT64_MAX : c->written_bytes + c->unsent_bytes + c->out.len;
@@ -138,7 +165,9 @@ void receipts_await_write(struct node *n, const struct conn *c, const struct pop
                            .end_bytes = end_bytes,
                            .commands = c->commands - (c->next_slot - c->first_slot),
                            .at_ms = n->now_ms,
-                           .lease_ms = handover_lease_ms(c->unsent_bytes + c->out.len),
+                           .lease_ms = lease_ms,
+                           .safe_until_ms = n->now_ms + lease_ms / 2 + expiry_delay_ms(n, receipt->id),
+                           .renew_ms = n->now_ms + FIRST_RENEWAL_MS,
                            .by_sentinel = c->by_sentinel};
     list_push_back(&receipts_of(n)->deliveries, &d->link);
     map_insert(&receipts_of(n)->by_conn, &d->by_conn, hash_u64(d->conn));
@@ -162,6 +191,22 @@ static bool client_has_taken(struct node *n, const struct delivery *d, const str
     return waited && (!d->by_sentinel || n->stopping || sentinel_serves(n));
 }
 
+/* Makes sure that a reply which is not written yet cannot be completed after its elements have gone back. A client that
+ * has closed its side may still read, but its delivery would never be confirmed. */
+static void guard_unwritten(struct node *n, struct delivery *d, struct conn *c)
+{
+    if (n->now_ms >= d->safe_until_ms || c->hung_up) {
+        metrics_refused(&n->metrics, REFUSED_OUTPUT);
+        conn_end(n, c);
+        d->lease_ms = 0;
+    } else if (d->renewal == NULL && n->now_ms >= d->renew_ms && n->cluster_version >= FEATURE_POPS_UNTIL_CLOSE) {
+        d->renew_ms = n->now_ms;
+        d->renewal = add_report(n, d->receipt.group, HANDOVER_RENEW, n->now_ms);
+        d->renewal->renews = d;
+        handover_put_report(&d->renewal->op, HANDOVER_RENEW, d->receipt.id, d->receipt.index);
+    }
+}
+
 /* Confirms a delivery that the client has taken. Any other is kept while it can still be confirmed. */
 static void check_delivery(struct node *n, struct delivery *d, const struct conn *c, bool closed)
 {
@@ -169,7 +214,12 @@ static void check_delivery(struct node *n, struct delivery *d, const struct conn
     if (taken && !MUTANT("POP_UNCONFIRMED")) {
         confirm(n, d);
     }
-    if (taken || closed || busy_waited_ms(n, d->at_ms) > 2 * d->lease_ms) {
+    if (!closed && d->lease_ms != 0 && c->written_bytes < d->end_bytes) {
+        guard_unwritten(n, d, conn_find(n, d->conn));
+    } else if (taken || closed || busy_waited_ms(n, d->at_ms) > 2 * handover_lease_ms(c->unsent_bytes)) {
+        if (d->renewal != NULL) {
+            d->renewal->renews = NULL;
+        }
         list_remove(&d->link);
         map_remove(&receipts_of(n)->by_conn, &d->by_conn);
         free(d);
@@ -201,10 +251,9 @@ static bool is_expiring(const struct list *reports, uint32_t group)
     return false;
 }
 
-/* A gateway's handover outlasts its lease, because the confirmation may be waiting for the end of an outage. */
 static uint64_t expiry_ms(const struct node *n, const struct handover *h)
 {
-    return h->due_ms + (consensus_is_bft(n->opt.protocol) ? 0 : pop_number_delay_ms(h->id.seq));
+    return h->due_ms + expiry_delay_ms(n, h->id);
 }
 
 /* Returns true if a handover expired at least GATHER_MS ago. Only a lease of more than the usual length can end after a

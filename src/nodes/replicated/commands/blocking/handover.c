@@ -372,12 +372,32 @@ static bool execute_report(struct execution *x, enum handover_action action, str
     return true;
 }
 
+/* While the records are at their limit, slow readers must make room for the other clients. */
+static bool execute_renewal(struct execution *x, struct reader *r, struct buf *out)
+{
+    struct handover_table *table = &writer_of(x)->engine->handovers;
+    struct handover *h = handover_table_find(table, request_id_read(r));
+    uint64_t index = reader_u64(r);
+    if (!reader_done(r) || x->env.version < FEATURE_POPS_UNTIL_CLOSE) {
+        return false;
+    }
+    bool renews =
+        h != NULL && h->index == index && may_act_for(x, h->id) && !pop_records_are_full(x->env.engine, x->env.version);
+    if (renews) {
+        handover_table_renew(table, h, entry_of(x)->time_ms + handover_lease_ms(h->reply.len));
+    }
+    buf_put_u8(out, renews);
+    return true;
+}
+
 bool handover_execute(struct execution *x, slice_t op, struct buf *out)
 {
     struct reader r = reader_of(op);
     uint8_t action = reader_u8(&r);
-    if (!in_entry(x) || action < HANDOVER_POP || action > HANDOVER_EXPIRE) {
+    if (!in_entry(x) || action < HANDOVER_POP || action > HANDOVER_RENEW) {
         return false;
     }
-    return action == HANDOVER_POP ? execute_pop(x, &r, out) : execute_report(x, action, &r, out);
+    return action == HANDOVER_POP     ? execute_pop(x, &r, out)
+           : action == HANDOVER_RENEW ? execute_renewal(x, &r, out)
+                                      : execute_report(x, action, &r, out);
 }

@@ -13,6 +13,7 @@ enum handover_action {
     HANDOVER_CONFIRM, /* The replies were written to their sockets. Only this report may name several handovers. */
     HANDOVER_RETURN,  /* The reply was certainly not sent. */
     HANDOVER_EXPIRE,  /* The lease has ended, and it is unknown whether the reply was sent. */
+    HANDOVER_RENEW,   /* The reply is still being sent, so the lease begins again. */
 };
 
 enum pop_flags {
@@ -54,7 +55,7 @@ void handover_put_pop(struct buf *op, struct request_id id, uint64_t term, uint8
 void handover_put_report(struct buf *op, enum handover_action action, struct request_id id, uint64_t index);
 
 /* Executes an operation and appends its result. That of a report is one byte, which is 1 if elements were put back or
- * aside. Returns false, having done nothing, if the operation is malformed or not allowed. */
+ * aside, or the lease was renewed. Returns false, having done nothing, if the operation is malformed or not allowed. */
 bool handover_execute(struct execution *x, slice_t op, struct buf *out);
 
 #endif
