@@ -194,6 +194,8 @@ void cache_join_lcs(struct call *c);                       /* reads the two keys
 bool track_await_copies(struct call *c, slice_t keys, bool has_unanswered);
 /* Tracks the keys of such a read, which saw entry `index`. Those without a valid copy are invalidated at once. */
 void track_copied_keys(struct node *n, struct conn *c, slice_t keys, uint64_t index);
+/* Invalidates at once the keys of a read in a group without cached copies, whose changes no node would notice. */
+void track_uncopied_keys(struct node *n, struct conn *c, slice_t keys);
 void track_keys_read(struct node *n, struct conn *c, slice_t keys, uint64_t index); /* track_txn.c: unit_result.keys_read, as of that entry */
 struct cache_place cache_place(const struct node *n, slice_t key);
 struct cache_place call_place(const struct call *c);        /* of argv[1] */

@@ -59,6 +59,17 @@ void track_copied_keys(struct node *n, struct conn *c, slice_t keys, uint64_t in
     track_each(n, c, keys, index, track_since);
 }
 
+static void invalidate(struct node *n, struct conn *c, slice_t key, uint64_t index)
+{
+    (void)index;
+    track_push(n, c, &key);
+}
+
+void track_uncopied_keys(struct node *n, struct conn *c, slice_t keys)
+{
+    track_each(n, c, keys, 0, invalidate);
+}
+
 /* The copies are fetched only once for each command, because a key that is written continuously may never have one. */
 bool track_await_copies(struct call *c, slice_t keys, bool has_unanswered)
 {

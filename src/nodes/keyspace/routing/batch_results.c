@@ -157,7 +157,11 @@ static void track_unit(struct node *n, const struct pending_unit *u, slice_t key
         uint64_t read_at = reader_u64(&r);
         slice_t read = reader_bytes(&r);
         track_unsent_keys(n, c, slot, read);
-        (fetched_first ? track_copied_keys : track_keys_read)(n, c, read, read_at);
+        if (node_group_serves(n, u->route.group, SERVICE_CACHE)) {
+            (fetched_first ? track_copied_keys : track_keys_read)(n, c, read, read_at);
+        } else {
+            track_uncopied_keys(n, c, read);
+        }
     }
     buf_fini(&q->keys_read);
 }
@@ -215,7 +219,7 @@ static void deliver_result(struct node *n, struct pending_unit *u, const struct 
         doors_cache_reply(n, u->route.cookie, result->body);
     }
     cache_doors(n)->result_index = 0;
-    if (tracks && node_group_serves(n, u->route.group, SERVICE_CACHE)) { /* Other groups have no cached copies. */
+    if (tracks) {
         track_unit(n, u, result->keys_read, index, slot);
     }
 }

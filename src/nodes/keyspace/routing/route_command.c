@@ -93,12 +93,23 @@ static void record_broadcast_read(struct call *c, const struct engine_call *e)
 {
     if (cache_conn(c->conn)->track_bcast && (e->cmd->flags & CMD_READ || e->cmd->traits & TRAIT_RUNS_SCRIPT)) {
         struct buf keys = {0};
-        route_find_keys(c->n, e, &keys);
+        uint32_t group = route_find_keys(c->n, e, &keys).group;
         track_unsent_keys(c->n, c->conn, c->slot, buf_slice(&keys));
+        if (keys.len > 0 && !node_group_serves(c->n, group, SERVICE_CACHE)) {
+            track_uncopied_keys(c->n, c->conn, buf_slice(&keys));
+        }
         if (e->cmd->traits & TRAIT_RUNS_SCRIPT) {
             cache_conn(c->conn)->scripts_end = c->slot + 1;
         }
         buf_fini(&keys);
+    }
+}
+
+void engine_note_untracked_read(struct call *c, const slice_t *keys, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && cache_conn(c->conn)->tracking; i++) {
+        track_unsent_read(c->n, c->conn, c->slot, &keys[i]);
+        track_push(c->n, c->conn, &keys[i]);
     }
 }
 

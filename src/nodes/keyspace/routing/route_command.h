@@ -81,4 +81,8 @@ void engine_submit_release(struct call *c, uint32_t group, slice_t op);
 /* How EXEC submits a transaction to the engine (doors/transactions/transaction.h). */
 extern const struct transaction_format ENGINE_TRANSACTIONS;
 
+/* Notes that a handler reads these keys without the engine, so that CLIENT TRACKING cannot follow them. A tracking
+ * client gets their invalidations with the reply, and so keeps no copy of it. */
+void engine_note_untracked_read(struct call *c, const slice_t *keys, uint32_t count);
+
 #endif

@@ -12,6 +12,7 @@
 #include "nodes/doors/connections/overload.h"
 #include "nodes/replicated/engine/engine.h"
 #include "nodes/keyspace/routing/client_queue.h"
+#include "nodes/keyspace/routing/route_command.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -431,6 +432,7 @@ void xread_begin(struct call *c, const struct read_options *o, slice_t cursors)
         x->streams[i].of = x;
     }
     take_cursors(c->n, x->streams, o->n_keys, cursors);
+    engine_note_untracked_read(c, &c->argv[o->keys_at], o->n_keys);
     gather_hold(c->n, &x->g, x->g.conn, stream_read_memory(o));
     blocked_set_owner(c->n, c->conn, c->slot, end_wait, x);
     start_streams(c->n, x);
